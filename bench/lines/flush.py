@@ -1,0 +1,87 @@
+"""The lines with `flush.messages=1` on many partitions."""
+
+import statistics
+import time
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+
+from bench.runner.clients import Failed
+from bench.runner.figures import BASELINE, FLUXMQ, Cases, Figures, case_name
+from bench.runner.line import Line
+from bench.runner.servers import Server, Topic
+from bench.runner.session import Session, figures_of, latency_of
+from bench.runner.targets import Target
+from tests.support.harness.disk_model import give_disks
+from tests.support.harness.wire import kafka as wire
+
+FLUSHED = {"flush.messages": 1}
+SYNC_MS, BOUND_MS = 10, 50
+VALUE_BYTES = 100
+IN_FLIGHT = 5  # the default of the Java producer
+VERSION = 9
+
+
+def narrow(server: Server, topic: Topic, rate: int, seconds: float) -> Figures:
+    with server.cost() as cost:
+        report = server.rdkafka("produce", topic, f"ms={round(1000 * seconds)}", f"rate={rate}", "run=1")
+    server.read(topic)
+    return figures_of(report, cost) | latency_of(report)
+
+
+def wide(server: Server, topic: Topic, seconds: float) -> Figures:
+    """Each request has a record for every partition, and each response must give them all the next offset."""
+    batch = wire.encode_batch([(None, bytes(VALUE_BYTES), ())])
+    body = wire.produce_body([(topic.name, [(p, batch) for p in range(topic.partitions)])], version=VERSION)
+    sent: deque[float] = deque()
+    latencies_ms: list[float] = []
+    with server.first.connect(timeout=60) as conn:
+        offset = wire.read_produce(conn.call(wire.PRODUCE, VERSION, body), VERSION)[0].base_offset
+        with server.cost() as cost:
+            began = now = time.monotonic()
+            while sent or now < began + seconds:
+                while len(sent) < IN_FLIGHT and now < began + seconds:
+                    sent.append(time.monotonic())
+                    conn.send(wire.PRODUCE, VERSION, body)
+                response, now = conn.receive()[-1], time.monotonic()
+                latencies_ms.append(1000 * (now - sent.popleft()))
+                offset += 1
+                results = [(p.error, p.base_offset) for p in wire.read_produce(response, VERSION)]
+                if results != [(0, offset)] * topic.partitions:
+                    raise Failed(f"{server.name} should give offset {offset}, but (error, offset) is {set(results)}")
+    records = len(latencies_ms) * topic.partitions
+    report = {"records": records, "bytes": records * VALUE_BYTES, "seconds": now - began}
+    percentiles = statistics.quantiles(latencies_ms, n=100, method="inclusive")
+    return figures_of(report, cost) | {"p50": percentiles[49], "p99": percentiles[98]}
+
+
+def measure(session: Session, nodes: int, is_modelled: bool) -> Cases:
+    o = session.options
+    turns: dict[str, Callable[[float], Figures]] = {}
+    for kind in session.kinds(FLUXMQ, BASELINE):
+        server = session.add(kind, nodes)
+        if is_modelled:
+            give_disks(server.cluster, sync_ms=SYNC_MS)
+        server.cluster.start()
+        balanced = server.create(o.partitions, FLUSHED, balanced=True)
+        turns[case_name(kind, "librdkafka")] = partial(narrow, server, balanced, o.rate)
+        turns[case_name(kind, "wide requests")] = partial(wide, server, server.create(o.partitions, FLUSHED))
+    return session.in_turns(turns)
+
+
+def line(title: str, nodes: int, is_modelled: bool) -> Line:
+    return Line(
+        f"{title}, {{partitions:,}} partitions with `flush.messages=1`",
+        "librdkafka spreads {rate:,} records/s over the partitions. A wide request has a record for every partition, "
+        f"and {IN_FLIGHT} are in flight, as from a busy Java producer."
+        + (f" The disk is a model, on which syncs take {SYNC_MS} ms and can overlap." if is_modelled else ""),
+        partial(measure, nodes=nodes, is_modelled=is_modelled),
+        {"rounds": 3, "seconds": 3, "warm": 0, "partitions": 200, "rate": 2000},
+        ["p50", "p99", "rate", "cpu_per_record"], [Target("p50", None, BOUND_MS)] if is_modelled else [])
+
+
+LINES = {
+    "flush-slow": line("One node with a slow disk", 1, is_modelled=True),
+    "flush-slow-cluster": line("Three replicas on slow disks", 3, is_modelled=True),
+    "flush-wide": line("One node", 1, is_modelled=False),
+}
