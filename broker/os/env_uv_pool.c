@@ -6,7 +6,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "broker/os/elastic_pool.h"
+#include "broker/os/env_uv_elastic.h"
 #include "broker/os/env_uv_internal.h"
 #include "protocol/base/fair_queue.h"
 

@@ -7,7 +7,7 @@
  *  J3  A class that serves clients has no thread until it has a job, and starts another thread only
  *      when all of its threads are busy.
  *
- * JOB_FLUSH has an elastic pool, with the invariants J4 to J6 (elastic_pool.h).
+ * JOB_FLUSH has an elastic pool, with the invariants J4 to J6 (env_uv_elastic.h).
  *
  * Thread: any.
  */

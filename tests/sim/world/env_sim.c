@@ -390,7 +390,7 @@ static void pool_add_thread(struct env_sim *e, struct pool *p)
     t->fiber = fiber_spawn(e->o.process, p->name, pool_main, t);
 }
 
-/* As broker/os/elastic_pool.h, on a system that refuses one new thread in eight. */
+/* As broker/os/env_uv_elastic.h, on a system that refuses one new thread in eight. */
 static bool has_flush_thread(struct env_sim *e)
 {
     const struct pool *p = &e->pools[JOB_FLUSH];

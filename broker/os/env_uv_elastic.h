@@ -1,4 +1,4 @@
-/* broker/os/elastic_pool.h -- threads for many jobs that wait for the disk at the same time.
+/* broker/os/env_uv_elastic.h -- threads for many jobs that wait for the disk at the same time.
  *
  * The pool has no queue. A job either gets a thread at once or is refused.
  *
@@ -11,8 +11,8 @@
  *
  * Thread: any.
  */
-#ifndef FLUXMQ_BROKER_ELASTIC_POOL_H
-#define FLUXMQ_BROKER_ELASTIC_POOL_H
+#ifndef FLUXMQ_BROKER_ENV_UV_ELASTIC_H
+#define FLUXMQ_BROKER_ENV_UV_ELASTIC_H
 
 #include "protocol/base/env.h"
 

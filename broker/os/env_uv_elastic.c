@@ -1,4 +1,4 @@
-#include "broker/os/elastic_pool.h"
+#include "broker/os/env_uv_elastic.h"
 
 #include <errno.h>
 #include <pthread.h>
