@@ -896,10 +896,12 @@ static void syncs_take_turns(void **state)
     f->t.pool_at_once = false;
     log_request_sync(f->log);
     env_pool_submit(&f->t.env, JOB_SYNC, &other);
-    for (int i = 0; i < 4; i++)
-        assert_true(test_env_run_job(&f->t, JOB_SYNC));
+    assert_true(test_env_run_job(&f->t, JOB_SYNC));
     assert_null(other.work);
-    assert_in_range(log_durable_end_offset(f->log), 1, 4);
+    assert_int_equal(log_durable_end_offset(f->log), 0);
+    /* If threads are lacking, both classes share them. So a flusher must end its turn too. */
+    assert_true(test_env_run_job(&f->t, JOB_FLUSH));
+    assert_in_range(log_durable_end_offset(f->log), 1, 64);
     log_observe(f->log, &(struct log_observer){.on_durable = NULL});
     (void)test_env_run(&f->t);
 }
@@ -938,7 +940,7 @@ static void an_awaited_sync_goes_first(void **state)
     while (test_env_run_job(&f->t, JOB_SHORT))
         ;
     log_request_sync(last);
-    assert_true(test_env_run_job(&f->t, JOB_SYNC));
+    assert_true(test_env_run_job(&f->t, JOB_FLUSH));
     assert_int_equal(log_durable_end_offset(last), log_end_offset(last));
     assert_int_equal(log_durable_end_offset(logs[MANY / 2]), 0);
     (void)test_env_run(&f->t);

@@ -1,0 +1,75 @@
+/* sync_gate.c -- lets a test hold or fail the syncs of single partitions, and refuse new threads.
+ *
+ * SYNC_GATE names a directory, in which these files have a meaning:
+ *
+ *     TOPIC-N.hold     A sync of that partition's segments creates TOPIC-N.waits, and waits.
+ *     TOPIC-N.fail     The sync then fails with EIO.
+ *     threads.fail     pthread_create() creates threads.refused, and fails.
+ *
+ * The syncs of segments do not reach the disk. */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <libgen.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define REAL(name) ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
+#define POLL_US    20000
+
+static bool gate_path(char out[PATH_MAX], const char *name, const char *suffix)
+{
+    const char *gate = getenv("SYNC_GATE");
+
+    return gate != NULL && snprintf(out, PATH_MAX, "%s/%s.%s", gate, name, suffix) < PATH_MAX;
+}
+
+static bool exists(const char *name, const char *suffix)
+{
+    char path[PATH_MAX];
+
+    return gate_path(path, name, suffix) && access(path, F_OK) == 0;
+}
+
+static void create(const char *name, const char *suffix)
+{
+    char path[PATH_MAX];
+
+    if (gate_path(path, name, suffix))
+        (void)mknod(path, S_IFREG | 0600, 0);
+}
+
+int fdatasync(int fd)
+{
+    char link[64], path[PATH_MAX] = "";
+
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    if (readlink(link, path, sizeof path - 1) < 0 || strstr(path, "0.log") == NULL)
+        return REAL(fdatasync)(fd);
+
+    const char *partition = basename(dirname(path));
+
+    while (exists(partition, "hold")) {
+        create(partition, "waits");
+        (void)usleep(POLL_US);
+    }
+    if (!exists(partition, "fail"))
+        return 0;
+    errno = EIO;
+    return -1;
+}
+
+int pthread_create(pthread_t *thread, const pthread_attr_t *attr, void *(*routine)(void *),
+                   void *arg)
+{
+    if (!exists("threads", "fail"))
+        return REAL(pthread_create)(thread, attr, routine, arg);
+    create("threads", "refused");
+    return EAGAIN;
+}
