@@ -44,9 +44,13 @@
 #define DESCRIPTOR_PAUSE_US 10000
 
 /* When a small step is mapped; see is_dense(). */
-#define DENSE_WRITE_BYTES_MAX ((uint64_t)1 << 10)
-#define DENSE_FROM_BYTES      ((uint64_t)128 << 10)
+#define DENSE_WRITE_BYTES_MAX ((uint64_t)4 << 10)
+#define DENSE_FROM_BYTES      ((uint64_t)64 << 10)
 #define DENSE_DESCRIPTORS_MAX 4096
+
+/* See write_zeros(). In a larger step, the kernel's read-ahead makes large folios by itself. */
+#define FOLIO_BYTES           ((uint64_t)32 << 10)
+#define ZEROED_STEP_BYTES_MAX ((uint64_t)2 << 20)
 
 #ifndef MADV_POPULATE_WRITE
 #define MADV_POPULATE_WRITE 23
@@ -62,7 +66,8 @@ struct window {
     atomic_int refs;
     struct env *env;
     uint8_t *base;
-    uint64_t begin, end; /* file offsets; begin is a page boundary */
+    uint64_t begin, end;   /* file offsets; begin is a page boundary */
+    uint64_t prepared_end; /* the pages below it were created; only the appender uses this */
 };
 
 struct posix_file {
@@ -76,7 +81,7 @@ struct posix_file {
     _Atomic uint64_t size, ready_end;
     struct mutex lock;                   /* of the window table */
     struct window *windows[WINDOWS_MAX]; /* oldest first */
-    int window_count;
+    atomic_int window_count;             /* may be read without the lock */
     uint8_t *cells; /* FILE_CELLS_BYTES_MAX of address space, in use up to ready_end; or NULL */
     /* What came since room was made last, by either way: decides whether the next step is mapped.
      */
@@ -219,6 +224,46 @@ static void populate(void *p, size_t size)
     (void)madvise(p, size, MADV_POPULATE_WRITE);
 }
 
+static enum err write_at(struct posix_file *f, uint64_t offset, const uint8_t *p, size_t size,
+                         struct errmsg *why);
+
+static uint64_t folio_ceiling(uint64_t offset)
+{
+    return (offset + FOLIO_BYTES - 1) & ~(FOLIO_BYTES - 1);
+}
+
+/* Creates the pages of a mapped range. A fault would create one page, and call the file system for
+ * it. A write creates a large folio, which then takes one fault and is written back as one.
+ *
+ * The range must hold no data, and no other thread may write to it. It reads as zeros already, so a
+ * failure changes nothing. */
+static void write_zeros(struct posix_file *f, uint64_t from, uint64_t end)
+{
+    static const uint8_t zeros[FOLIO_BYTES];
+    struct errmsg ignored;
+
+    CHECK(from >= atomic_load(&f->size));
+    while (from < end) {
+        uint64_t to = MIN(folio_ceiling(from + 1), end);
+
+        if (write_at(f, from, zeros, (size_t)(to - from), &ignored) != ERR_NONE)
+            return;
+        from = to;
+    }
+}
+
+/* Before a write of [offset, end), whose last byte lies in the window. */
+static void window_prepare(struct posix_file *f, struct window *w, uint64_t offset, uint64_t end)
+{
+    if (offset < atomic_load(&f->size) || end <= w->prepared_end)
+        return;
+
+    uint64_t from = MAX(offset, w->prepared_end);
+
+    w->prepared_end = MIN(folio_ceiling(end), w->end);
+    write_zeros(f, from, w->prepared_end);
+}
+
 /* Maps [begin, end), which fallocate has made. Failure is no error: pwrite serves as well. */
 static struct window *window_new(struct posix_file *f, uint64_t begin, uint64_t end)
 {
@@ -234,17 +279,24 @@ static struct window *window_new(struct posix_file *f, uint64_t begin, uint64_t 
 
     if (p == MAP_FAILED)
         return NULL;
-    /* A small step may take seconds to fill. Its pages come one at a time, so that a sync writes no
-     * zeros and no large folio. */
-    if (end - begin <= DISK_STEP_UNMAPPED_BYTES)
+
+    /* A small step may take seconds to fill. Its folios come one at a time, so that a sync writes
+     * less than one folio of zeros. */
+    bool is_small = end - begin <= DISK_STEP_UNMAPPED_BYTES;
+
+    if (is_small) {
         (void)madvise(p, (size_t)(end - from), MADV_RANDOM);
-    else
+    } else {
+        if (end - begin <= ZEROED_STEP_BYTES_MAX)
+            write_zeros(f, begin, end);
         populate(p, (size_t)(end - from));
+    }
 
     struct window *w = xmalloc(sizeof *w);
 
     env->mappings++;
     *w = (struct window){.refs = 1, .env = env, .base = p, .begin = from, .end = end};
+    w->prepared_end = is_small ? begin : end;
     return w;
 }
 
@@ -282,6 +334,8 @@ static struct window *window_of(struct posix_file *f, uint64_t offset, size_t si
 {
     struct window *found = NULL;
 
+    if (atomic_load_explicit(&f->window_count, memory_order_relaxed) == 0)
+        return NULL;
     mutex_lock(&f->lock);
     for (int i = f->window_count - 1; i >= 0; i--) {
         struct window *w = f->windows[i];
@@ -441,7 +495,7 @@ static bool fills_between_syncs(const struct posix_file *f, uint64_t step_bytes)
     return MAX(atomic_load(&f->bytes_per_sync), unsynced_bytes(f)) >= step_bytes;
 }
 
-/* Whether so many writes share a page that one fault costs less than their system calls. A log that
+/* Whether so many writes share a folio that it costs less than their system calls. A log that
  * is still short keeps a file that ends with its last record. Descriptors are numbered from the
  * lowest free one, so the bound on the number also bounds the process's mappings. */
 static bool is_dense(struct posix_file *f, uint64_t begin)
@@ -452,9 +506,6 @@ static bool is_dense(struct posix_file *f, uint64_t begin)
     return bytes <= writes * DENSE_WRITE_BYTES_MAX && begin >= DENSE_FROM_BYTES &&
            f->fd < DENSE_DESCRIPTORS_MAX;
 }
-
-static enum err write_at(struct posix_file *f, uint64_t offset, const uint8_t *p, size_t size,
-                         struct errmsg *why);
 
 /* Takes the space that fallocate has not. The bytes are random, so that they cannot be compressed.
  */
@@ -585,12 +636,14 @@ static enum err posix_write(struct file *file, uint64_t offset, const void *p, s
 {
     struct posix_file *f = posix(file);
     struct window *w = NULL;
+    uint64_t end = offset + size;
     bool copied = false;
 
-    if (size < MEMCPY_BELOW_BYTES && offset + size <= posix_ready_end(file))
-        w = window_of(f, offset, size);
+    if (size > 0 && size < MEMCPY_BELOW_BYTES && end <= posix_ready_end(file))
+        w = window_of(f, end - 1, 1);
     if (w != NULL) {
-        copied = store_mapped(w->base + (offset - w->begin), p, size);
+        window_prepare(f, w, offset, end);
+        copied = offset >= w->begin && store_mapped(w->base + (offset - w->begin), p, size);
         window_unref(w);
     }
     if (copied) {
@@ -606,9 +659,6 @@ static enum err posix_write(struct file *file, uint64_t offset, const void *p, s
     }
 
     atomic_fetch_add_explicit(&f->writes, 1, memory_order_relaxed);
-
-    uint64_t end = offset + size;
-
     if (end > posix_size(file))
         atomic_store_explicit(&f->size, end, memory_order_release);
     if (end > posix_ready_end(file))
@@ -635,7 +685,7 @@ static enum err posix_view(struct file *file, uint64_t offset, size_t size, stru
     if (offset + size > posix_size(file))
         return ERR_IO;
 
-    struct posix_view *v = xcalloc(1, sizeof *v);
+    struct posix_view *v = xmalloc(sizeof *v);
 
     v->window = window_of(f, offset, size);
     v->buf = (struct iobuf){

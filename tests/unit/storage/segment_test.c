@@ -180,7 +180,7 @@ static void a_file_that_is_synced_often_is_not_mapped(void **state)
 static bool fill_small_step(struct file *f, size_t size)
 {
     uint64_t begin = file_size(f);
-    uint8_t piece[2048], found[sizeof piece];
+    uint8_t piece[8192], found[sizeof piece];
     struct iobuf *view;
     struct errmsg why;
     size_t n;
@@ -204,15 +204,47 @@ static void a_small_step_is_mapped_after_tiny_writes(void **state)
     struct file *f = open_new(*state);
     struct errmsg why;
 
-    assert_false(fill_small_step(f, 256));
     assert_false(fill_small_step(f, 256)); /* the file is still short */
-    assert_true(fill_small_step(f, 2048));
-    assert_false(fill_small_step(f, 256));
+    assert_true(fill_small_step(f, 8192));
+    assert_false(fill_small_step(f, 4096));
     assert_true(fill_small_step(f, 256));
     assert_int_equal(file_sync(f, &why), ERR_NONE);
     assert_int_equal(file_sync(f, &why), ERR_NONE);
     assert_false(fill_small_step(f, 256)); /* it is synced more often than a step fills */
     file_unref(f);
+}
+
+/* The zeros that create a mapped step's pages must never replace data. Here steps begin inside
+ * pages, appends cross steps, large appends pass the mapping by, and old bytes are written again.
+ */
+static void preparing_pages_keeps_all_data(void **state)
+{
+    enum { TOTAL = 4 << 20, LARGE = 40000 };
+    struct file *f = open_new(*state);
+    uint8_t *wanted = xmalloc(TOTAL), *found = xmalloc(TOTAL);
+    struct errmsg why;
+    size_t at = 0, n;
+
+    for (size_t i = 0; i < TOTAL; i++)
+        wanted[i] = (uint8_t)(1 + i % 251);
+    for (size_t i = 1, steps = 0; at + LARGE <= TOTAL; i++) {
+        size_t size = i % 150 == 0 ? LARGE : 1 + i * 37 % 1500;
+
+        if (file_ready_end(f) < at + LARGE) {
+            uint64_t step = ++steps % 5 == 0 ? 100001 : DISK_STEP_UNMAPPED_BYTES;
+
+            assert_int_equal(file_ready(f, file_ready_end(f) + step, &why), ERR_NONE);
+        }
+        assert_int_equal(file_write(f, at, wanted + at, size, &why), ERR_NONE);
+        assert_int_equal(file_write(f, at + size / 2, wanted + at + size / 2, 1, &why), ERR_NONE);
+        at += size;
+    }
+    assert_int_equal(file_read(f, 0, found, TOTAL, &n), ERR_NONE);
+    assert_int_equal(n, at);
+    assert_true(memcmp(found, wanted, at) == 0);
+    file_unref(f);
+    free(wanted);
+    free(found);
 }
 
 /* A step of the smallest size leaves the file's size alone: it ends with its last byte. */
@@ -307,6 +339,7 @@ int main(void)
         TEST(views_outlive_everything),
         TEST(large_pieces_are_not_mapped),
         TEST(a_file_that_is_synced_often_is_not_mapped),
+        TEST(preparing_pages_keeps_all_data),
         TEST(small_steps_do_not_show),
         TEST(a_small_step_is_mapped_after_tiny_writes),
         TEST(a_mapped_page_may_refuse_a_store),
