@@ -96,8 +96,21 @@ TARGET_SSE42 static inline uint32_t crc_register(uint32_t crc, const uint8_t *p,
 {
     uint64_t wide = crc;
 
-    for (; n >= 8; p += 8, n -= 8)
+    for (const uint8_t *end = p + (n & ~(size_t)31); p != end; p += 32) {
         wide = _mm_crc32_u64(wide, load_le64(p));
+        wide = _mm_crc32_u64(wide, load_le64(p + 8));
+        wide = _mm_crc32_u64(wide, load_le64(p + 16));
+        wide = _mm_crc32_u64(wide, load_le64(p + 24));
+    }
+    if (n & 16) {
+        wide = _mm_crc32_u64(wide, load_le64(p));
+        wide = _mm_crc32_u64(wide, load_le64(p + 8));
+        p += 16;
+    }
+    if (n & 8) {
+        wide = _mm_crc32_u64(wide, load_le64(p));
+        p += 8;
+    }
     crc = (uint32_t)wide;
     if (n & 4) {
         crc = _mm_crc32_u32(crc, load_le32(p));

@@ -93,7 +93,7 @@ static void note_record_error(struct record_verdict *v, int32_t index, enum reco
 }
 
 /* A record without a timestamp is in time; so is every one when the append time counts. */
-static bool timestamp_ok(const struct record_validation *rules, int64_t timestamp)
+static inline bool timestamp_ok(const struct record_validation *rules, int64_t timestamp)
 {
     int64_t age_ms;
 
@@ -139,8 +139,8 @@ static size_t decompressed_max(const struct record_batch *b)
 
 /* Has the effect of look_at_record() on each record of the run. If one of them might have to be
  * named in the response, it returns false and changes nothing. */
-static bool look_at_run(const struct record_run *run, const struct record_validation *rules,
-                        struct record_verdict *v)
+static inline bool look_at_run(const struct record_run *run, const struct record_validation *rules,
+                               struct record_verdict *v)
 {
     int64_t earliest, latest;
 
@@ -152,7 +152,8 @@ static bool look_at_run(const struct record_run *run, const struct record_valida
         return false;
     /* If two timestamps are in time, so are all between them. RECORD_NO_TIMESTAMP is always in
      * time, so it says nothing about the others. */
-    if (earliest < 0 || !timestamp_ok(rules, earliest) || !timestamp_ok(rules, latest))
+    if (earliest < 0 || !timestamp_ok(rules, earliest) ||
+        (latest != earliest && !timestamp_ok(rules, latest)))
         return false;
     if (latest > v->max_timestamp) {
         v->max_timestamp = latest;

@@ -53,6 +53,9 @@ static struct producer *find(const struct producer_state *s, int64_t producer_id
 {
     if (!s->made)
         return NULL;
+    /* A producer often writes several batches in a row. */
+    if (s->newest != NULL && s->newest->producer_id == producer_id)
+        return s->newest;
 
     uint64_t hash = hmap_hash(&s->producers, &producer_id, sizeof producer_id);
 
@@ -281,13 +284,13 @@ enum err producer_state_check(const struct producer_state *s, const struct recor
     *out = (struct producer_verdict){.duplicate = false};
     if (!record_batch_has_producer_id(b))
         return ERR_NONE;
-
-    const struct producer *p = MUTANT(12) ? NULL : find(s, b->producer_id);
-
     if (record_batch_is_control(b))
         return check_marker(b, origin);
     if (origin == APPEND_REPLICA)
         return ERR_NONE;
+
+    const struct producer *p = MUTANT(12) ? NULL : find(s, b->producer_id);
+
     /* One of whom nothing is known, perhaps any more, may begin with any sequence, as in Kafka. */
     if (p == NULL || p->producer_epoch < 0 || find_duplicate(p, b, out))
         return ERR_NONE;
