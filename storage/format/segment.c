@@ -201,7 +201,7 @@ bool checked_covers(const struct checked_ranges *c, uint64_t from, uint64_t to)
 
 /* ---- views ---- */
 
-void segment_view_take(struct segment *s, struct segment_view *out)
+void segment_view_take_records(struct segment *s, struct segment_view *out)
 {
     CHECK(s->file != NULL);
     s->idle_ticks = 0;
@@ -213,6 +213,11 @@ void segment_view_take(struct segment *s, struct segment_view *out)
         .size_bytes = s->size_bytes,
         .file = file_ref(s->file),
     };
+}
+
+void segment_view_take(struct segment *s, struct segment_view *out)
+{
+    segment_view_take_records(s, out);
     index_view_take(&s->offsets, &out->offsets);
     index_view_take(&s->times, &out->times);
 }

@@ -106,6 +106,8 @@ struct segment_view {
 };
 /* Under the log's lock; the file must be open. */
 void segment_view_take(struct segment *s, struct segment_view *out);
+/* The same for a reader that knows its positions. The view's indexes are empty. */
+void segment_view_take_records(struct segment *s, struct segment_view *out);
 void segment_view_drop(struct segment_view *v);
 /* Records that a reader gets bytes below `end`, and makes sure that `loans` exists. Under the log's
  * lock. */

@@ -302,8 +302,9 @@ static void hint_read(struct log *l, int64_t offset, int64_t segment_base, uint6
 
     if (h == NULL)
         return;
-    for (unsigned i = 0; i < h->read_count; i++) {
-        if (h->slots[h->appended_count + i].offset == offset)
+    for (unsigned i = 1; i <= h->read_count; i++) { /* the newest first */
+        if (h->slots[h->appended_count + ((h->read_next - i) & (h->read_count - 1))].offset ==
+            offset)
             return;
     }
     if (h->read_count < HINTS_READ && h->read_next == h->read_count)
@@ -501,7 +502,10 @@ static enum err publish(struct log *l, const struct record_batch *b, struct errm
 static enum err write_batch(struct log *l, const struct record_batch *b, const uint8_t *bytes,
                             enum append_origin origin, int64_t now_unix_ms) REQUIRES(l->lock)
 {
-    struct errmsg why = {""};
+    struct errmsg why;
+
+    why.text[0] = '\0'; /* an initializer would clear the whole text for each batch */
+
     enum err e =
         segment_append(log_active(l), b, bytes, l->config->index_interval_bytes, now_unix_ms, &why);
 
@@ -821,9 +825,7 @@ static enum err plan_read(struct log *l, const struct log_read_options *o, struc
     if (s->file == NULL || !s->index_checked ||
         (s->offsets.stored_count > 0 && s->offsets.file == NULL))
         return ERR_AGAIN;
-    segment_view_take(s, &p->view);
     log_descriptors_note_use(l, s);
-    p->view.resident_only = true;
     p->start_known =
         o->offset == s->base_offset || hint_find(l, o->offset, s->base_offset, &p->start);
     if (o->offset == s->base_offset)
@@ -833,6 +835,12 @@ static enum err plan_read(struct log *l, const struct log_read_options *o, struc
         p->limit_position = s->size_bytes;
     else
         p->limit_known = hint_find(l, p->limit, s->base_offset, &p->limit_position);
+    /* A reader at the tail gets all up to its limit, and needs no index. */
+    if (p->start_known && p->limit_known && p->limit_position <= p->start + (uint64_t)o->bytes_max)
+        segment_view_take_records(s, &p->view);
+    else
+        segment_view_take(s, &p->view);
+    p->view.resident_only = true;
     log_touch(l);
     return ERR_NONE;
 }
