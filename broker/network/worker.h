@@ -10,6 +10,7 @@
 #define FLUXMQ_BROKER_WORKER_H
 
 #include "broker/config/config.h"
+#include "broker/context/token_cache.h"
 #include "protocol/base/env.h"
 #include "protocol/base/fair_queue.h"
 #include "protocol/base/list.h"
@@ -88,6 +89,7 @@ struct worker {
     int index;
     struct loop *loop;
     struct image_cache images;
+    struct token_cache tokens;
     struct list conns;      /* the longest idle first */
     struct list dormant;    /* those of conn.h, C7, in the same order; they are not in `conns` */
     _Atomic int conn_count; /* read by whoever accepts */

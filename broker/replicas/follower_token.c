@@ -24,12 +24,26 @@ static bool is_same(const struct uuid *token, struct uuid expected)
     return CRYPTO_memcmp(token->b, expected.b, sizeof expected.b) == 0;
 }
 
-bool follower_token_fits(const struct uuid *token, const struct broker_image *follower,
-                         const struct broker_image *leader)
+static struct uuid bound_token(struct token_cache *cache, const struct broker_image *follower,
+                               const struct broker_image *leader)
+{
+    struct token_cache_slot *slot = &cache->slots[(uint32_t)follower->id % TOKEN_CACHE_SLOTS];
+
+    if (!uuid_eq(&slot->follower, &follower->incarnation) ||
+        !uuid_eq(&slot->leader, &leader->incarnation))
+        *slot = (struct token_cache_slot){
+            .follower = follower->incarnation,
+            .leader = leader->incarnation,
+            .token = follower_token(FOLLOWER_TOKEN_BOUND_LEVEL, follower, leader),
+        };
+    return slot->token;
+}
+
+bool follower_token_fits(struct token_cache *cache, const struct uuid *token,
+                         const struct broker_image *follower, const struct broker_image *leader)
 {
     if (uuid_is_zero(&follower->incarnation))
         return false;
     return is_same(token, follower->incarnation) ||
-           (leader != NULL &&
-            is_same(token, follower_token(FOLLOWER_TOKEN_BOUND_LEVEL, follower, leader)));
+           (leader != NULL && is_same(token, bound_token(cache, follower, leader)));
 }

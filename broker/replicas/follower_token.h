@@ -9,11 +9,12 @@
  * reaches FOLLOWER_TOKEN_BOUND_LEVEL. It is always accepted, since nodes see a new level at
  * different moments.
  *
- * Thread: any; no state.
+ * Thread: any; a cache belongs to one.
  */
 #ifndef FLUXMQ_BROKER_FOLLOWER_TOKEN_H
 #define FLUXMQ_BROKER_FOLLOWER_TOKEN_H
 
+#include "broker/context/token_cache.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/image.h"
 
@@ -21,7 +22,7 @@
 struct uuid follower_token(int level, const struct broker_image *follower,
                            const struct broker_image *leader);
 /* `leader` is NULL while the image does not have its registration. */
-bool follower_token_fits(const struct uuid *token, const struct broker_image *follower,
-                         const struct broker_image *leader);
+bool follower_token_fits(struct token_cache *cache, const struct uuid *token,
+                         const struct broker_image *follower, const struct broker_image *leader);
 
 #endif

@@ -114,7 +114,8 @@ bool target_is_peer(const struct request *r, int32_t node_id, const struct uuid 
 
     return b != NULL && peer_listener_admits(request_listener(r), b) &&
            node_id != r->home->config->node_id &&
-           follower_token_fits(token, b, image_broker(request_image(r), r->home->config->node_id));
+           follower_token_fits(&r->worker->tokens, token, b,
+                               image_broker(request_image(r), r->home->config->node_id));
 }
 
 /* ---- KIP-951 ---- */
