@@ -600,7 +600,8 @@ static void start_fetchers(struct node *n)
                   .backoff_ns =
                       (uint64_t)config_number(c, NULL, "replica.fetch.backoff.ms") * 1000000u,
                   .request_timeout_ns =
-                      (uint64_t)config_number(c, NULL, "replica.socket.timeout.ms") * 1000000u},
+                      (uint64_t)config_number(c, NULL, "replica.socket.timeout.ms") * 1000000u,
+                  .serves_consumers = c->rack_aware_readers},
         .request_bytes_max = (size_t)c->socket_request_max_bytes,
         .connect_timeout_ns = CONNECT_TIMEOUT_NS,
         .lost_links = &n->lost_links,

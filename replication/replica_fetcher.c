@@ -48,6 +48,7 @@ struct followed {
     bool removed;    /* but the session still names it */
     bool wanted;     /* can take what a request would bring (F6) */
     bool in_session; /* as the last request left it */
+    bool is_awaited; /* consumers read here, and the log goes beyond the high watermark (F15) */
     struct fetch_ask told;
     struct asked asked[OUTSTANDING_MAX]; /* newest first */
     uint64_t valid_since;                /* answers to earlier requests are stale (F1) */
@@ -83,7 +84,8 @@ struct replica_fetcher {
     struct list to_tell, to_forget;
     struct list ailing; /* the only partitions that the metrics must look at */
     struct heap retries;
-    int32_t count, wanted_count;
+    struct followed *last_effect_of; /* or NULL; its outcome usually comes next */
+    int32_t count, wanted_count, awaited_count;
     bool quota_exceeded;
 
     enum link_state link;
@@ -295,12 +297,22 @@ static void note_ailing(struct replica_fetcher *f, struct followed *p)
         list_remove(&p->ailing);
 }
 
+static void note_awaited(struct replica_fetcher *f, struct followed *p)
+{
+    bool is_awaited =
+        p->log.has_consumers && !p->removed && p->log.high_watermark < p->log.log_end_offset;
+
+    f->awaited_count += (int32_t)is_awaited - (int32_t)p->is_awaited;
+    p->is_awaited = is_awaited;
+}
+
 /* After anything about the partition has changed: what of it must the next request say? */
 static void touch(struct replica_fetcher *f, struct followed *p)
 {
     bool wanted = !p->removed && p->stage == STAGE_READY && !is_throttled(f, p);
 
     note_ailing(f, p);
+    note_awaited(f, p);
     f->wanted_count += (int32_t)wanted - (int32_t)p->wanted;
     p->wanted = wanted;
     if (wanted)
@@ -416,6 +428,7 @@ bool replica_fetcher_next(struct replica_fetcher *f, struct fetch_effect *out)
 
         if (e->ticket == 0 || !is_void(p, e)) {
             *out = *e;
+            f->last_effect_of = p;
             return true;
         }
         if (p != NULL && p->ticket == e->ticket) { /* of an epoch that has passed meanwhile */
@@ -442,6 +455,7 @@ static struct followed *new_followed(struct replica_fetcher *f, const struct fet
 static void free_followed(struct replica_fetcher *f, struct followed *p)
 {
     set_change(f, p, CHANGE_NONE);
+    f->last_effect_of = NULL;
     hmap_remove(&f->partitions, &p->node);
     free(p);
 }
@@ -601,7 +615,7 @@ static void add_ask(struct replica_fetcher *f, struct followed *p, struct fetch_
     p->in_session = true;
     note_asked(p, f->seq, p->told.fetch_offset);
     f->asks[out->ask_count++] = p->told;
-    touch(f, p);
+    set_change(f, p, CHANGE_NONE);
 }
 
 static void fill_full(struct replica_fetcher *f, struct fetch_order *out)
@@ -663,6 +677,7 @@ static void make_request(struct replica_fetcher *f, uint64_t now_ns, struct fetc
         .max_bytes = f->config.response_bytes_max,
         .partition_max_bytes = f->config.partition_bytes_max,
         .supersedes = f->outstanding_count > 0,
+        .has_no_consumers = f->config.serves_consumers && f->awaited_count == 0,
     };
     if (full)
         fill_full(f, out);
@@ -1131,8 +1146,10 @@ enum err replica_fetcher_on_answer(struct replica_fetcher *f, const struct fetch
 static struct followed *take_ticket(struct replica_fetcher *f, const struct fetch_key *key,
                                     uint64_t ticket, const struct fetch_log_view *log)
 {
-    struct followed *p = find(f, key);
+    struct followed *p = f->last_effect_of;
 
+    if (p == NULL || p->ticket != ticket) /* no two effects have the same ticket */
+        p = find(f, key);
     if (p == NULL || ticket == 0 || p->ticket != ticket)
         return NULL;
     p->ticket = 0;

@@ -46,6 +46,8 @@
  *      removal offset.
  *  F12 After an unclean election, a log that ends below its own or the leader's touched offset is
  *      copied again.
+ *  F15 A request lets the leader delay the high watermark only if no partition that consumers read
+ *      here has records above it.
  *
  * Thread:    one: the worker that owns the connection.
  * Ownership: copies all it keeps. Records in effects point into the answer's bytes: they must stay
@@ -71,6 +73,7 @@ struct replica_fetcher_config {
     int32_t response_bytes_max, partition_bytes_max;
     uint64_t backoff_ns; /* the longest pause after a failure */
     uint64_t request_timeout_ns;
+    bool serves_consumers; /* leaders send consumers to followers (KIP-392) */
 };
 
 /* `seed`: of the hash map. `broker_epoch`: this node's registration (KIP-903). */
@@ -101,6 +104,7 @@ struct fetch_log_view {
     bool durable_counts; /* flush.messages=1: the leader is told durable_end_offset [H12] */
     /* log_wants_producers(): nothing is taken before the leader has told who had written (F10). */
     bool wants_producers;
+    bool has_consumers; /* one has read from this replica lately */
     /* Of compaction (storage/log/log_cleaning.h). All are 0 for a log that was never compacted. */
     int64_t cleaned_offset, touched_offset, leader_cleaned_offset;
     int64_t removal_offset, began_under_offset;
@@ -169,7 +173,8 @@ struct fetch_order {
     int32_t ask_count;
     const struct fetch_key *forgotten;
     int32_t forgotten_count;
-    bool supersedes; /* the request before it, which has not been answered */
+    bool supersedes;       /* the request before it, which has not been answered */
+    bool has_no_consumers; /* that a new high watermark would give records (F15) */
 };
 
 MUST_USE enum fetch_action replica_fetcher_poll(struct replica_fetcher *f, uint64_t now_ns,

@@ -39,6 +39,7 @@ bool replica_fetch_view(struct replica *r, struct fetch_log_view *out)
         .durable_end_offset = log_durable_end_offset(r->log),
         .durable_counts = replica_counts_durable(r),
         .wants_producers = log_wants_producers(r->log),
+        .has_consumers = r->consumer_credit > 0,
         .cleaned_offset = log_cleaned_offset(r->log),
         .touched_offset = log_touched_offset(r->log),
         .leader_cleaned_offset = r->leader_cleaned_offset,
@@ -133,6 +134,8 @@ static enum err take(struct replica *r, const struct replica_take *t, size_t *ta
     struct log_view view = replica_log_view(r);
 
     partition_on_leader_high_watermark(r->partition, t->leader_high_watermark, &view, effects);
+    if (effects->count > 0 && r->consumer_credit > 0)
+        r->consumer_credit--;
     replica_apply(r, effects);
 
     enum err moved = follow_start(r, t->leader_log_start_offset);

@@ -68,6 +68,9 @@ struct replica {
     bool compacted GUARDED_BY(lock);               /* cleanup.policy contains compact */
     int64_t delete_retention_ms GUARDED_BY(lock);
     bool is_electable GUARDED_BY(lock); /* in the ISR or the ELR */
+    /* A consumer's read sets it, and each advance of a follower's high watermark lowers it (F15).
+     */
+    uint8_t consumer_credit GUARDED_BY(lock);
     /* From the last response that this follower took: its leader epoch, and the leader's cleaned
      * offset. */
     int32_t confirmed_epoch GUARDED_BY(lock);
@@ -184,8 +187,9 @@ void replica_manager_take_woken(struct replica_manager *m) REQUIRES(m->lock);
 /* Moves the log start offset as DeleteRecords has asked, unless a follower holds it back (R21). */
 MUST_USE enum err replica_advance_due_start(struct replica *r, uint64_t now_ns) REQUIRES(r->lock);
 void replica_update_totals(struct replica *r) REQUIRES(r->lock);
-/* Of replica_watch.c: fires all watches, or those of one follower. */
+/* Of replica_watch.c: fires all watches, those of all followers, or those of one follower. */
 void replica_fire_watches(struct replica *r) REQUIRES(r->lock);
+void replica_fire_follower_watches(struct replica *r) REQUIRES(r->lock);
 void replica_fire_watches_of(struct replica *r, int32_t follower) REQUIRES(r->lock);
 /* Updates `ticked`, and returns whether it has changed. */
 bool replica_note_unlocked_facts(struct replica *r) REQUIRES(r->lock);

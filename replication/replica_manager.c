@@ -136,7 +136,6 @@ static bool is_delayed(struct replica_delay *d)
  * know [H18]. */
 static void wake_followers(struct replica *r) REQUIRES(r->lock)
 {
-    replica_count_move(r);
     if (list_empty(&r->follower_waits))
         return;
 
@@ -631,12 +630,26 @@ static bool is_acknowledged(struct replica *r, int16_t acks, int64_t required_of
     return partition_high_watermark(r->partition) >= required_offset;
 }
 
+/* Consumers see nothing of an append until the high watermark passes it, so their watches stay
+ * (R18). The append of a mirror may also have moved the log start offset. */
+static void count_append(struct replica *r) REQUIRES(r->lock)
+{
+    if (log_start_offset(r->log) != r->woken_start_offset) {
+        replica_count_move(r);
+        return;
+    }
+    (void)atomic_fetch_add_explicit(&r->moves, 1, memory_order_release);
+    replica_fire_follower_watches(r);
+    replica_make_due(r);
+}
+
 void replica_on_append(struct replica *r, struct effects *effects)
 {
     struct log_view view = replica_log_view(r);
 
     partition_on_log(r->partition, &view, replica_now_ns(r), effects);
     replica_apply(r, effects);
+    count_append(r);
     wake_followers(r);
 }
 
@@ -803,6 +816,8 @@ static enum err begin_read(struct replica *r, const struct replica_read *q,
     out->leader_id = partition_leader(r->partition);
     out->leader_epoch = partition_leader_epoch(r->partition);
     out->moves = replica_moves(r);
+    if (q->replica_id == -1)
+        r->consumer_credit = UINT8_MAX;
     if (q->replica_id != -1)
         *end = log_end_offset(r->log);
     else /* a leader that has not settled is read up to its high watermark all the same [H18] */

@@ -79,6 +79,16 @@ void replica_fire_watches(struct replica *r)
         fire(r, list_entry(n, struct replica_watch, node));
 }
 
+void replica_fire_follower_watches(struct replica *r)
+{
+    list_for_each_safe (n, &r->watches) {
+        struct replica_watch *w = list_entry(n, struct replica_watch, node);
+
+        if (w->follower >= 0)
+            fire(r, w);
+    }
+}
+
 void replica_fire_watches_of(struct replica *r, int32_t follower)
 {
     list_for_each_safe (n, &r->watches) {

@@ -1,7 +1,8 @@
 /* replication/replica_watch.h -- tells a fetch session which of its idle partitions have changed.
  *
  * A watch stays on a replica between requests. It fires once, at the replica's next change
- * (replica_moves()), and then waits in its set's queue until the session takes it.
+ * (replica_moves()), and then waits in its set's queue until the session takes it. An append that
+ * moves only the log end offset does not fire a consumer's watch.
  *
  * A follower's Fetch counts for all partitions of its session, but does not visit the watched ones.
  * So the set keeps the time of the last Fetch, and the replica takes that time over when the watch

@@ -39,6 +39,8 @@ struct peer_fetch {
     uint64_t asking_since_ns; /* the first connect or request since the last response, or 0 */
     bool is_unused;           /* it has connected, and has sent no request yet */
     struct loop_timer timer;
+    uint64_t timer_ns;  /* its deadline, or UINT64_MAX if it is not set */
+    struct arena arena; /* of the one request or response that is being encoded or decoded */
     bool driving;
     /* what is under way */
     struct list deferred; /* struct deferred_follow */
@@ -187,9 +189,8 @@ static bool has_stalled_disk(const struct peer_fetch *f)
 static void send_request(struct peer_fetch *f, const struct fetch_order *order)
 {
     struct fetch_request q;
-    struct arena a;
+    struct arena *a = &f->arena;
 
-    arena_init(&a, ARENA_BYTES_MAX);
     codec_init(f->api->request, &q);
     q.replica_state.replica_id = f->options.node_id;
     q.replica_state.replica_epoch = order->broker_epoch;
@@ -199,14 +200,15 @@ static void send_request(struct peer_fetch *f, const struct fetch_order *order)
     q.session_id = order->session_id;
     q.session_epoch = order->session_epoch;
 
-    bool whole = fill_asks(&a, order, &q) && fill_forgotten(&a, order, &q) &&
-                 fetch_tags_set_token(&a, &q, &f->token) &&
-                 fetch_tags_set_leader(&a, &q, f->options.leader) &&
-                 (!has_stalled_disk(f) || fetch_tags_set_stalled_disk(&a, &q)) &&
-                 request_encode(f->api, f->version, order->correlation_id, f->client_id, &q,
-                                &f->link.out) == ERR_NONE;
+    bool whole =
+        fill_asks(a, order, &q) && fill_forgotten(a, order, &q) &&
+        fetch_tags_set_token(a, &q, &f->token) && fetch_tags_set_leader(a, &q, f->options.leader) &&
+        (!has_stalled_disk(f) || fetch_tags_set_stalled_disk(a, &q)) &&
+        (!order->has_no_consumers || fetch_tags_set_no_consumers(a, &q)) &&
+        request_encode(f->api, f->version, order->correlation_id, f->client_id, &q, &f->link.out) ==
+            ERR_NONE;
 
-    arena_deinit(&a);
+    arena_reset(a);
     if (whole)
         peer_link_send(&f->link);
     else
@@ -275,7 +277,7 @@ static enum err take_frame(void *ctx, const uint8_t *frame, size_t size)
 {
     struct peer_fetch *f = ctx;
     struct fetch_response in;
-    struct arena a;
+    struct arena *a = &f->arena;
     int32_t correlation_id;
     size_t used, body;
     enum err e = response_header_read(f->api, f->version, frame, size, &correlation_id, &used);
@@ -284,13 +286,12 @@ static enum err take_frame(void *ctx, const uint8_t *frame, size_t size)
     f->asking_since_ns = 0;
     if (e != ERR_NONE)
         return e;
-    arena_init(&a, ARENA_BYTES_MAX);
-    e = codec_decode(f->api->response, f->version, frame + used, size - used, &a, &in, &body);
+    e = codec_decode(f->api->response, f->version, frame + used, size - used, a, &in, &body);
     if (e == ERR_NONE && body != size - used)
         e = ERR_MALFORMED;
     if (e == ERR_NONE)
-        e = take_answer(f, correlation_id, &in, &a);
-    arena_deinit(&a);
+        e = take_answer(f, correlation_id, &in, a);
+    arena_reset(a);
     if (e == ERR_NONE)
         carry_out_effects(f);
     return e;
@@ -692,11 +693,11 @@ void peer_fetch_look(const struct peer_fetch *f, struct peer_fetch_view *out)
 }
 
 /* What any of this node's connections has fetched counts for all. */
-static void heed_throttle(struct peer_fetch *f)
+static void heed_throttle(struct peer_fetch *f, uint64_t at_ns)
 {
-    uint64_t until_ns = throttle_until_ns(throttle_of(f), now_ns(f));
+    uint64_t until_ns = throttle_until_ns(throttle_of(f), at_ns);
 
-    f->throttle_due_ns = until_ns != 0 ? MIN(until_ns, now_ns(f) + THROTTLE_LOOK_NS) : UINT64_MAX;
+    f->throttle_due_ns = until_ns != 0 ? MIN(until_ns, at_ns + THROTTLE_LOOK_NS) : UINT64_MAX;
     if (f->throttled == (until_ns != 0))
         return;
     f->throttled = until_ns != 0;
@@ -713,7 +714,12 @@ static void set_timer(struct peer_fetch *f)
         deadline = MIN(deadline, now_ns(f) + DEFERRED_NS);
     if (replica_fetcher_count(f->core) > 0)
         deadline = MIN(deadline, f->throttle_due_ns);
-    if (f->broker_epoch < 0 || deadline == UINT64_MAX)
+    if (f->broker_epoch < 0)
+        deadline = UINT64_MAX;
+    if (deadline == f->timer_ns)
+        return;
+    f->timer_ns = deadline;
+    if (deadline == UINT64_MAX)
         loop_timer_stop(&f->timer);
     else
         loop_timer_set(&f->timer, deadline);
@@ -729,13 +735,16 @@ static void drive(struct peer_fetch *f)
     f->driving = true;
     do {
         carry_out_effects(f);
-        heed_throttle(f);
+
+        uint64_t at_ns = now_ns(f);
+
+        heed_throttle(f, at_ns);
         action =
-            f->broker_epoch >= 0 ? replica_fetcher_poll(f->core, now_ns(f), &order) : FETCH_NOTHING;
+            f->broker_epoch >= 0 ? replica_fetcher_poll(f->core, at_ns, &order) : FETCH_NOTHING;
         if (action != FETCH_NOTHING)
             f->is_unused = false;
         if ((action == FETCH_CONNECT || action == FETCH_SEND) && f->asking_since_ns == 0)
-            f->asking_since_ns = now_ns(f);
+            f->asking_since_ns = at_ns;
         if (action == FETCH_CONNECT)
             peer_link_dial(&f->link, f->options.leader, f->host, f->port);
         else if (action == FETCH_SEND)
@@ -751,6 +760,7 @@ static void on_timer(struct loop_timer *t)
 {
     struct peer_fetch *f = CONTAINER_OF(t, struct peer_fetch, timer);
 
+    f->timer_ns = UINT64_MAX;
     if (now_ns(f) >= f->look_due_ns)
         look(f);
     retry_deferred(f);
@@ -899,6 +909,8 @@ struct peer_fetch *peer_fetch_new(const struct peer_fetch_options *o)
     list_init(&f->deferred);
     mutex_init(&f->lock, o->env);
     loop_timer_init(&f->timer, o->loop, on_timer);
+    f->timer_ns = UINT64_MAX;
+    arena_init(&f->arena, ARENA_BYTES_MAX);
     return f;
 }
 
@@ -926,6 +938,7 @@ void peer_fetch_free(struct peer_fetch *f)
         return;
     CHECK(f->closing && f->jobs == 0);
     replica_fetcher_free(f->core);
+    arena_deinit(&f->arena);
     mutex_deinit(&f->lock);
     free(f);
 }

@@ -10,6 +10,7 @@
 #define TAG_PRODUCERS       28004
 #define TAG_LEADER          28005
 #define TAG_STALLED_DISK    28008
+#define TAG_NO_CONSUMERS    28009
 
 #define TAG_FOLLOWER_CLEANING  28006
 #define TAG_LEADER_CLEANING    28007
@@ -39,6 +40,11 @@ bool fetch_tags_set_leader(struct arena *a, struct fetch_request *q, int32_t nod
 bool fetch_tags_set_stalled_disk(struct arena *a, struct fetch_request *q)
 {
     return own_tag_add(a, &q->unknown_tags, TAG_STALLED_DISK, "", 0);
+}
+
+bool fetch_tags_set_no_consumers(struct arena *a, struct fetch_request *q)
+{
+    return own_tag_add(a, &q->unknown_tags, TAG_NO_CONSUMERS, "", 0);
 }
 
 bool fetch_tags_set_durable_end(struct arena *a, struct fetch_request_fetch_partition *p,
@@ -133,6 +139,11 @@ int32_t fetch_tags_leader(const struct fetch_request *q)
 bool fetch_tags_has_stalled_disk(const struct fetch_request *q)
 {
     return own_tag_find(q->unknown_tags, TAG_STALLED_DISK) != NULL;
+}
+
+bool fetch_tags_has_no_consumers(const struct fetch_request *q)
+{
+    return own_tag_find(q->unknown_tags, TAG_NO_CONSUMERS) != NULL;
 }
 
 int64_t fetch_tags_durable_end(const struct fetch_request_fetch_partition *p)

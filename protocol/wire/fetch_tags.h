@@ -6,6 +6,7 @@
  *     request             tag 28005  int32  the node that it means to ask, whose address may be
  *                                           another's by now
  *     request             tag 28008  -      its disk is stalled; this is only for reports
+ *     request             tag 28009  -      none of its consumers needs a new high watermark (F15)
  *     request, partition  tag 28002  int64  DurableEndOffset: what the follower has on stable
  *                                           storage, where durable ends count [H12]
  *
@@ -37,6 +38,7 @@ MUST_USE bool fetch_tags_set_token(struct arena *a, struct fetch_request *q,
                                    const struct uuid *token);
 MUST_USE bool fetch_tags_set_leader(struct arena *a, struct fetch_request *q, int32_t node);
 MUST_USE bool fetch_tags_set_stalled_disk(struct arena *a, struct fetch_request *q);
+MUST_USE bool fetch_tags_set_no_consumers(struct arena *a, struct fetch_request *q);
 MUST_USE bool fetch_tags_set_durable_end(struct arena *a, struct fetch_request_fetch_partition *p,
                                          int64_t durable_end_offset);
 MUST_USE bool fetch_tags_set_wants_producers(struct arena *a,
@@ -56,6 +58,7 @@ bool fetch_tags_token(const struct fetch_request *q, struct uuid *out);
 int32_t fetch_tags_leader(const struct fetch_request *q);
 int64_t fetch_tags_durable_end(const struct fetch_request_fetch_partition *p);
 bool fetch_tags_has_stalled_disk(const struct fetch_request *q);
+bool fetch_tags_has_no_consumers(const struct fetch_request *q);
 bool fetch_tags_wants_producers(const struct fetch_request_fetch_partition *p);
 /* NULL: there are none. */
 const struct bytes *fetch_tags_producers(const struct fetch_response_partition_data *p);

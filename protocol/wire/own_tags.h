@@ -1,7 +1,7 @@
 /* protocol/wire/own_tags.h -- what ours add to Kafka's messages: tagged fields (KIP-482) that
  * Kafka's schema does not have. They travel as unknown tags; who does not know them skips them.
  *
- *     Fetch, OffsetForLeaderEpoch   28001-28008   fetch_tags.h
+ *     Fetch, OffsetForLeaderEpoch   28001-28009   fetch_tags.h
  *     DescribeCluster, broker       28010         PeerNodeState: why it is fenced
  *     DescribeLogDirs, directory    28011         PeerLogDirState: what is wrong in it
  *     OffsetForLeaderEpoch          28012         PeerSumQuestion, PeerSum:

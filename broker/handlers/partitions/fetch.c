@@ -51,8 +51,8 @@
 
 /* Each record is committed once the followers have asked for what follows it. To tell them so at
  * once takes a second answer and a second request for each record, half of what replication costs;
- * so it goes with the next record, or after this time. Where followers serve readers (KIP-392) it
- * is told at once, as in Kafka (KAFKA-9731). */
+ * so it goes with the next record, or after this time. If consumers read from the follower
+ * (KIP-392), it is sent at once, as in Kafka (KAFKA-9731, F15). */
 #define TELL_LATER_NS 10000000u
 
 #define LARGE_WAIT_MS 1000
@@ -862,7 +862,8 @@ static void take_reader(struct request *r, struct fetch *s)
                   : STR_NULL;
     s->is_in_rack = !str_is_null(s->rack) &&
                     is_in_rack(&(struct rack_query){r, s->rack}, r->home->config->node_id);
-    atomic_init(&s->tells_later.on, s->follower && !r->home->config->rack_aware_readers);
+    atomic_init(&s->tells_later.on, s->follower && (!r->home->config->rack_aware_readers ||
+                                                    fetch_tags_has_no_consumers(in)));
     if (s->replica_id >= 0 && !s->follower)
         authorize_pretender(r, s);
 }

@@ -688,6 +688,21 @@ static void a_follower_hears_of_the_high_watermark(void **state)
     assert_int_equal(answer(f, 0)->high_watermark, 100);
 }
 
+/* F15 */
+static void a_follower_without_consumers_gets_the_high_watermark_later(void **state)
+{
+    struct fixture *f = *state;
+
+    f->config.rack_aware_readers = true;
+    admit_follower(f);
+    follower_request(f, 100)->high_watermark = 90;
+    assert_true(fetch_tags_set_no_consumers(&f->r.arena, f->r.body));
+    fetch(f);
+    expect_end(f, PENDING);
+    fixture_expire(f);
+    assert_int_equal(answer(f, 0)->high_watermark, 100);
+}
+
 /* Having waited for that in vain, it waits for whatever comes first. */
 static void a_follower_waits_on_for_the_high_watermark(void **state)
 {
@@ -1132,6 +1147,28 @@ static void a_followers_fetch_visits_only_what_changed(void **state)
     visit_only_what_changed(*state, true);
 }
 
+static void a_consumer_is_woken_by_the_commit_and_not_by_the_append(void **state)
+{
+    struct fixture *f = *state;
+
+    admit_follower_to_a(f);
+
+    struct session s = idle_session(f, false, false);
+    struct replica *r = fixture_replica(f, 0);
+    const struct replica_fetch acknowledgement = {
+        .replica = 2, .broker_epoch = -1, .leader_epoch = 5, .fetch_offset = 101};
+    struct replica_read_result out = {.diverging_epoch = -1};
+
+    next_request(f, &s);
+    fetch(f);
+    append(f, 0);
+    assert_null(f->posted);
+    assert_int_equal(replica_on_fetch(r, &acknowledgement, -1, &out), ERR_NONE);
+    replica_unref(r);
+    fixture_run(f);
+    assert_int_equal(bytes_of(f, 0), 100);
+}
+
 static void append_to(struct fixture *f, int32_t partition)
 {
     struct record_batch b = {.record_count = 1};
@@ -1329,6 +1366,8 @@ int main(void)
         fixture_test(a_follower_may_use_its_own_inter_broker_listener),
         fixture_test(a_follower_that_must_cut_acknowledges_nothing),
         fixture_test(the_next_fetch_ends_a_followers_wait),
+        fixture_test(a_follower_without_consumers_gets_the_high_watermark_later),
+        fixture_test(a_consumer_is_woken_by_the_commit_and_not_by_the_append),
         fixture_test(a_follower_hears_of_the_high_watermark),
         fixture_test(a_follower_waits_on_for_the_high_watermark),
         fixture_test(what_has_not_moved_is_not_read_again),

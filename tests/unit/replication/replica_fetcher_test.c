@@ -1554,6 +1554,36 @@ static void a_new_limit_is_told_anew(void **state)
 #define t(name)       cmocka_unit_test_setup_teardown(name, setup, teardown)
 #define t_empty(name) cmocka_unit_test_setup_teardown(name, setup_empty, teardown)
 
+/* Returns whether the request after a response without records lets the leader delay. */
+static bool allows_delay(struct fixture *f, int32_t partition, struct fetch_log_view log)
+{
+    answer(f, part_of(partition));
+    expect_effect(f, FETCH_EFFECT_TAKE);
+    done(f, ERR_NONE, log);
+    assert_int_equal(replica_fetcher_poll(f->f, f->now_ns, &f->sent), FETCH_SEND);
+    return f->sent.has_no_consumers;
+}
+
+/* F15 */
+static void only_consumers_make_the_high_watermark_urgent(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_log_view read = log_to(100);
+    struct fetch_key k = key(0);
+
+    f->config.serves_consumers = true;
+    replica_fetcher_configure(f->f, &f->config);
+    assert_true(allows_delay(f, 0, read));
+    read.has_consumers = true;
+    assert_false(allows_delay(f, 0, read));
+    assert_false(allows_delay(f, 1, log_to(100))); /* partition 0 still waits */
+    replica_fetcher_unfollow(f->f, &k);
+    assert_true(allows_delay(f, 1, log_to(100)));
+    assert_false(allows_delay(f, 1, read));
+    read.high_watermark = 100;
+    assert_true(allows_delay(f, 1, read));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -1561,6 +1591,7 @@ int main(void)
         t(one_request_is_always_in_the_long_poll),
         t(appended_records_are_acknowledged_at_once),
         t(the_leaders_numbers_arrive_without_records),
+        t(only_consumers_make_the_high_watermark_urgent),
         t(a_durable_end_supersedes_the_long_poll),
         t(durable_ends_that_do_not_count_are_not_told),
         t(a_new_partition_supersedes_the_long_poll),

@@ -782,6 +782,35 @@ static void a_follower_takes_only_what_continues_its_log(void **state)
     assert_int_equal(take(f, 6, 120, 120, 0), ERR_KAFKA_STORAGE_ERROR);
 }
 
+static bool has_consumers(struct fixture *f)
+{
+    struct fetch_log_view view;
+
+    assert_true(replica_fetch_view(f->r, &view));
+    return view.has_consumers;
+}
+
+/* F15 */
+static void a_follower_remembers_a_consumer_for_a_while(void **state)
+{
+    struct fixture *f = *state;
+    const struct replica_read q = {.log = {.offset = 100},
+                                   .leader_epoch = -1,
+                                   .last_fetched_epoch = -1,
+                                   .replica_id = -1,
+                                   .from_any = true};
+    struct replica_read_result out;
+
+    follow_broker_2(f);
+    assert_false(has_consumers(f));
+    assert_int_equal(replica_read(f->r, &q, &out), ERR_NONE);
+    for (int i = 0; i < 255; i++) {
+        assert_true(has_consumers(f));
+        assert_int_equal(take(f, 6, f->log.end, f->log.end + 10, 0), ERR_NONE);
+    }
+    assert_false(has_consumers(f));
+}
+
 /* The leader counts durable ends from the moment they are configured, and knows none of a follower
  * whose log is idle: it must be told (R5). */
 static void a_follower_tells_its_durable_end_once_it_counts(void **state)
@@ -1072,6 +1101,7 @@ int main(void)
         t(a_cut_lowers_the_high_watermark_first),
         t(a_lowered_high_watermark_is_saved_in_the_end),
         t(what_a_cut_leaves_is_synced),
+        t(a_follower_remembers_a_consumer_for_a_while),
         t(a_follower_takes_only_what_continues_its_log),
         t(a_follower_tells_its_durable_end_once_it_counts),
     };
