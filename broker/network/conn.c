@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/config/config_keys.h"
 #include "broker/context/node_context.h"
 #include "broker/network/authenticator.h"
 #include "broker/network/client_quota.h"
@@ -17,6 +18,10 @@
 /* Answers that the peer has not read yet: beyond this nothing new starts for it. File ranges
  * count as well; they cost no memory, but a peer that reads nothing gets nothing more. */
 #define OUT_BYTES_MAX (1024 * 1024)
+/* See may_exceed_default(). */
+#define REQUESTS_MAX_DEFAULT 100
+#define SMALL_PRODUCES_MAX   1000
+#define SMALL_PRODUCE_BYTES  4096
 /* One connection's share of a turn. */
 #define READ_BYTES_PER_EVENT (4 * 1024 * 1024)
 /* After a frame this large another is expected: the read that finds its length takes little more,
@@ -374,6 +379,22 @@ static bool end_long_poll(struct conn *c)
     return c->request_count < before;
 }
 
+/* librdkafka sends a request for each partition, so the default of C3 would allow it only 100
+ * batches in the time of one sync. Beyond that default, a request is taken only behind a small
+ * Produce whose records are in the log, so the further requests hold little memory. */
+static bool may_exceed_default(const struct conn *c)
+{
+    if (c->request_count < REQUESTS_MAX_DEFAULT || c->request_count >= SMALL_PRODUCES_MAX)
+        return false;
+
+    const struct request *last = list_entry(c->requests.head.prev, struct request, node);
+
+    return request_is_produce(last) &&
+           (last->state == REQUEST_APPENDED || last->state == REQUEST_ANSWERED) &&
+           last->arena.bytes_used <= SMALL_PRODUCE_BYTES &&
+           !config_is_set(c->worker->node->config, "connection.inflight.requests.max");
+}
+
 static bool may_take_more(const struct conn *c)
 {
     const struct config *config = c->worker->node->config;
@@ -381,7 +402,7 @@ static bool may_take_more(const struct conn *c)
     if (authenticator_is_pending(c->authenticator) && c->request_count > 0)
         return false; /* A1: the outcome of one frame decides how the next is read */
     return !c->reading_over && c->muted_until_ns == 0 &&
-           c->request_count < config->connection_inflight_requests_max &&
+           (c->request_count < config->connection_inflight_requests_max || may_exceed_default(c)) &&
            (c->request_count == 0 || c->inflight_bytes < config->connection_inflight_bytes_max) &&
            c->out.bytes_total < OUT_BYTES_MAX;
 }

@@ -41,8 +41,8 @@ class Gate:
         patiently(lambda: self.waiting() >= count, PATIENCE, what=f"{count} syncs at the same time")
 
 
-def send(conn, partitions, batch=BATCH):
-    conn.send(wire.PRODUCE, 9, wire.produce_body([("t", [(p, batch) for p in partitions])]))
+def send(conn, partitions):
+    conn.send(wire.PRODUCE, 9, wire.produce_body([("t", [(p, BATCH) for p in partitions])]))
 
 
 def errors(conn):
@@ -50,9 +50,9 @@ def errors(conn):
 
 
 @contextlib.contextmanager
-def gated(fluxmq, nodes, partitions, refuse_threads=False):
+def gated(fluxmq, nodes, partitions, properties=None, refuse_threads=False):
     """Yields a cluster with the topic "t", a connection to the leader of all partitions, and the nodes' gates."""
-    with Cluster(nodes, fluxmq=fluxmq) as cluster:
+    with Cluster(nodes, properties, fluxmq=fluxmq) as cluster:
         gates = [Gate(node) for node in cluster.nodes.values()]
         cluster.start()
         if refuse_threads:
@@ -95,6 +95,24 @@ def test_the_requests_of_a_connection_sync_together_on_all_replicas(fluxmq):
         for gate in gates:
             gate.release(partitions)
         check(not any(errors(conn) for _ in partitions), "all requests are acknowledged")
+
+
+def test_how_many_requests_of_a_connection_may_wait(fluxmq):
+    """The last request within the limit writes to partition 1, and the next one to partition 2."""
+    unknown = range(10, 110)  # These partitions only make a request large.
+    for limit, properties, more in ((1000, {}, ()), (100, {}, unknown),
+                                    (100, {"connection.inflight.requests.max": 100}, ())):
+        with gated(fluxmq, 1, 3, properties) as (cluster, conn, [gate]):
+            gate.hold(range(3))
+            for _ in range(limit - 1):
+                send(conn, [0])
+            send(conn, [1, *more])
+            send(conn, [2])
+            gate.await_syncs(2)
+            cluster.create("other", 1, 1)
+            check(gate.waiting() == 2, f"with {properties} and {len(more)} more partitions, {limit} requests start")
+            gate.release(range(3))
+            check(all(errors(conn).keys() <= set(more) for _ in range(limit + 1)), "all are acknowledged afterwards")
 
 
 def test_a_node_without_new_threads_still_syncs(fluxmq):
