@@ -29,7 +29,7 @@ def narrow(server: Server, topic: Topic, rate: int, seconds: float) -> Figures:
     return figures_of(report, cost) | latency_of(report)
 
 
-def wide(server: Server, topic: Topic, seconds: float) -> Figures:
+def wide(server: Server, topic: Topic, in_flight: int, seconds: float) -> Figures:
     """Each request has a record for every partition, and each response must give them all the next offset."""
     batch = wire.encode_batch([(None, bytes(VALUE_BYTES), ())])
     body = wire.produce_body([(topic.name, [(p, batch) for p in range(topic.partitions)])], version=VERSION)
@@ -40,7 +40,7 @@ def wide(server: Server, topic: Topic, seconds: float) -> Figures:
         with server.cost() as cost:
             began = now = time.monotonic()
             while sent or now < began + seconds:
-                while len(sent) < IN_FLIGHT and now < began + seconds:
+                while len(sent) < in_flight and now < began + seconds:
                     sent.append(time.monotonic())
                     conn.send(wire.PRODUCE, VERSION, body)
                 response, now = conn.receive()[-1], time.monotonic()
@@ -65,7 +65,9 @@ def measure(session: Session, nodes: int, is_modelled: bool) -> Cases:
         server.cluster.start()
         balanced = server.create(o.partitions, FLUSHED, balanced=True)
         turns[case_name(kind, "librdkafka")] = partial(narrow, server, balanced, o.rate)
-        turns[case_name(kind, "wide requests")] = partial(wide, server, server.create(o.partitions, FLUSHED))
+        on_one_leader = server.create(o.partitions, FLUSHED)
+        turns[case_name(kind, "one wide request")] = partial(wide, server, on_one_leader, 1)
+        turns[case_name(kind, f"{IN_FLIGHT} wide requests")] = partial(wide, server, on_one_leader, IN_FLIGHT)
     return session.in_turns(turns)
 
 
@@ -73,7 +75,7 @@ def line(title: str, nodes: int, is_modelled: bool) -> Line:
     return Line(
         f"{title}, {{partitions:,}} partitions with `flush.messages=1`",
         "librdkafka spreads {rate:,} records/s over the partitions. A wide request has a record for every partition, "
-        f"and {IN_FLIGHT} are in flight, as from a busy Java producer."
+        "as from a busy Java producer, and each response is followed by the next request."
         + (f" The disk is a model, on which syncs take {SYNC_MS} ms and can overlap." if is_modelled else ""),
         partial(measure, nodes=nodes, is_modelled=is_modelled),
         {"rounds": 3, "seconds": 3, "warm": 0, "partitions": 200, "rate": 2000},
