@@ -6,6 +6,7 @@
 
 #include "protocol/base/mutant.h"
 #include "storage/dir/log_manager.h"
+#include "storage/dir/log_order.h"
 #include "storage/log/log_locks.h"
 #include "storage/salvage/salvage_catalog.h"
 
@@ -382,14 +383,6 @@ static int by_name_and_id(const struct log *x, const struct log *y)
     return c != 0 ? c : uuid_cmp(&x->id.topic_id, &y->id.topic_id);
 }
 
-static int by_name(const void *a, const void *b)
-{
-    const struct log *x = *(struct log *const *)a, *y = *(struct log *const *)b;
-    int c = by_name_and_id(x, y);
-
-    return c != 0 ? c : x->dir->index - y->dir->index;
-}
-
 /* Sorting costs far more than what most callers do with each log, so the order is kept until the
  * table changes. */
 static void keep_order(struct log_manager *m, struct log **all, size_t count, uint64_t changes)
@@ -406,7 +399,7 @@ struct log **log_manager_all(struct log_manager *m, size_t *count)
 {
     mutex_lock(&m->lock);
     struct log **all = xmalloc((m->by_id.count + 1) * sizeof(struct log *));
-    uint64_t changes = m->table_changes;
+    uint64_t changes = m->table_changes, seed = m->by_id.seed;
     bool is_sorted = m->sorted != NULL;
 
     *count = 0;
@@ -419,7 +412,7 @@ struct log **log_manager_all(struct log_manager *m, size_t *count)
     }
     mutex_unlock(&m->lock);
     if (!is_sorted && *count > 1) {
-        qsort(all, *count, sizeof(struct log *), by_name);
+        log_order_sort(all, *count, seed);
         keep_order(m, all, *count, changes);
     }
     return all;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/dir_scan.h"
 #include "storage/dir/log_manager.h"
 
 #define META_BYTES_MAX     ((size_t)64 << 10)
@@ -375,13 +376,23 @@ static bool is_filled_by_hand(const struct survey *s)
     return false;
 }
 
+static enum dir_interest skip_partitions(const char *name)
+{
+    char last = name[strlen(name) - 1];
+
+    return last >= '0' && last <= '9' ? DIR_SKIP : DIR_DETAILS;
+}
+
 enum err log_dir_open(struct log_dir *d, bool adopt, struct errmsg *why)
 {
     struct log_manager *m = d->manager;
     struct survey s = {.dir = d};
+    struct dir_scan scan = {.on_entry = survey_entry, .ctx = &s, .interest = skip_partitions};
     enum err e = take_dir(d, why);
 
     if (e == ERR_NONE)
+        e = dir_scan(m->env, d->path, &scan, why);
+    if (e == ERR_NONE && !s.ours) /* only then do its partitions matter here */
         e = dir_list(m->env, d->path, survey_entry, &s, why);
     if (e != ERR_NONE)
         return e;

@@ -6,6 +6,7 @@
  */
 #include <string.h>
 
+#include "protocol/base/dir_scan.h"
 #include "storage/dir/log_manager.h"
 #include "storage/format/swap_files.h"
 
@@ -39,6 +40,8 @@ struct comparison {
     const struct log *log;
     int segments_seen; /* the listing is sorted, as the segments are */
     int indexes_seen;
+    bool has_topic_id;
+    struct uuid topic_id;
     bool has_epochs, has_cleaned_state, has_link_state;
     int64_t changed_ms; /* the latest change of the directory or of partition.metadata */
     struct errmsg difference;
@@ -118,14 +121,49 @@ static int count_indexes(const struct log *l)
     return count;
 }
 
+/* Of the other files, compare_entry() uses only the names. */
+static enum dir_interest interest_in_file(const char *name)
+{
+    const char *suffix = strrchr(name, '.');
+
+    return suffix != NULL && (strcmp(suffix, ".log") == 0 || strcmp(suffix, ".metadata") == 0)
+               ? DIR_DETAILS
+               : DIR_NAME;
+}
+
+static void take_topic_id(void *ctx, const uint8_t *p, size_t size)
+{
+    struct comparison *c = ctx;
+    struct errmsg ignored;
+
+    c->has_topic_id = partition_metadata_parse(p, size, &c->topic_id, &ignored) == ERR_NONE;
+}
+
+void log_dir_note_device(struct log_dir *d, uint64_t device)
+{
+    if (device != 0 && device != d->format_device)
+        atomic_store(&d->shared->spans_file_systems, true);
+}
+
 bool log_matches_folder(struct log *l, int64_t folder_changed_ms, int64_t stopped_ms,
                         struct errmsg *why)
 {
     struct comparison c = {.log = l, .changed_ms = folder_changed_ms};
+    struct dir_scan scan = {.on_entry = compare_entry,
+                            .ctx = &c,
+                            .interest = interest_in_file,
+                            .content_name = "partition.metadata",
+                            .on_content = take_topic_id};
 
-    if (dir_list(l->env, l->folder, compare_entry, &c, why) != ERR_NONE)
+    if (dir_scan(l->env, l->folder, &scan, why) != ERR_NONE || !c.has_topic_id) {
+        why->text[0] = '\0'; /* recovery reports the cause */
         return false;
-    if (c.difference.text[0] != '\0')
+    }
+    log_dir_note_device(l->dir, scan.device);
+    c.changed_ms = MAX(c.changed_ms, scan.changed_unix_ms);
+    if (!uuid_eq(&c.topic_id, &l->id.topic_id))
+        errmsg_set(why, "partition.metadata has another topic id");
+    else if (c.difference.text[0] != '\0')
         *why = c.difference;
     else if (c.segments_seen < l->segment_count)
         errmsg_set(why, "%020lld.log is missing",

@@ -95,6 +95,8 @@ bool log_dir_find_entry(const struct log_dir *d, const char *name, struct dir_en
  * The clean state does not hold fluxmq-cleaned, so this also loads that file. */
 bool log_matches_folder(struct log *l, int64_t folder_changed_ms, int64_t stopped_ms,
                         struct errmsg *why);
+/* A partition directory was found on this device; 0 is unknown. */
+void log_dir_note_device(struct log_dir *d, uint64_t device);
 /* Whether the recovered log `now` holds the last record of `then`, which the clean stop left. */
 bool log_continues(struct log *now, struct log *then);
 

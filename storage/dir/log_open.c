@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/dir_scan.h"
 #include "protocol/base/elapsed.h"
 #include "storage/dir/clean_state.h"
 #include "storage/dir/log_manager.h"
@@ -71,7 +72,7 @@ static struct checked *check_find(const struct checks *c, const char *folder)
 static bool check_line(void *ctx, struct str line)
 {
     struct checks *c = ctx;
-    char folder[300];
+    char folder[288], name[LOG_TOPIC_SIZE];
     struct str topic;
     int32_t partition;
     int64_t offset;
@@ -79,7 +80,11 @@ static bool check_line(void *ctx, struct str line)
     if (!checkpoint_line_offset(line, &topic, &partition, &offset) || offset < 0 ||
         topic.len >= 250)
         return false;
-    (void)snprintf(folder, sizeof folder, "%.*s-%d", STR_ARG(topic), partition);
+    if (partition < 0)
+        return true; /* no directory has such a name */
+    memcpy(name, topic.ptr, (size_t)topic.len);
+    name[topic.len] = '\0';
+    log_identity_name(&(struct log_identity){.topic = name, .partition = partition}, folder);
 
     struct checked *k = check_find(c, folder);
 
@@ -158,9 +163,12 @@ struct opening {
 
 /* A partition directory that is recovered unless it agrees with the clean state. */
 struct pending {
-    char *name; /* NULL once it was found unchanged */
-    int64_t changed_ms;
-    struct log *at_stop; /* what the clean state said before the files changed, or NULL */
+    char *name;
+    bool is_open;              /* it was found unchanged, and the log manager has `at_stop` */
+    int64_t changed_ms;        /* 0 if the listing has not examined it */
+    struct clean_reader clean; /* at its entry, or without one */
+    struct checked *checked;   /* or NULL; no other thread uses it */
+    struct log *at_stop;       /* what the clean state said before the files changed, or NULL */
 };
 
 struct dir_opening {
@@ -179,6 +187,7 @@ struct dir_opening {
     int64_t stopped_ms; /* when the clean state was written */
     atomic_int recovered;
     size_t clean_count;
+    uint8_t *clean_bytes; /* NULL: none to trust */
 };
 
 struct worker {
@@ -274,6 +283,7 @@ static void dir_ended(struct dir_opening *d)
             log_unref(d->folders[i].at_stop);
     }
     free(d->folders);
+    free(d->clean_bytes);
     /* The life before may have deleted what they name. An unchanged log still has its directory,
      * and its name is recorded when that is deleted. */
     for (struct hmap_node *n = hmap_begin(&d->checks.by_folder); n != NULL;
@@ -545,26 +555,24 @@ static void run_worker(struct job *j)
 struct survey {
     struct dir_opening *d;
     struct clean_reader clean;
-    uint8_t *clean_bytes; /* NULL: none to trust */
-    uint64_t device;      /* of the log directory */
 };
 
-static void push_folder(struct dir_opening *d, const struct dir_entry *e, struct log *at_stop)
+static void push_folder(struct dir_opening *d, const struct pending *p)
 {
     if (d->folder_count == d->folder_capacity) {
         d->folder_capacity = MAX(d->folder_capacity * 2, (size_t)64);
         d->folders = xrealloc(d->folders, d->folder_capacity * sizeof *d->folders);
     }
-    d->folders[d->folder_count++] = (struct pending){
-        .name = xstrdup(e->name), .changed_ms = e->changed_unix_ms, .at_stop = at_stop};
+    d->folders[d->folder_count++] = *p;
 }
 
-static void account_for(struct dir_opening *d, const char *folder)
+static struct checked *account_for(struct dir_opening *d, const char *folder)
 {
     struct checked *k = check_find(&d->checks, folder);
 
     if (k != NULL)
         k->accounted_for = true;
+    return k;
 }
 
 /* Another log directory that has a partition directory of this name, or NULL. */
@@ -605,7 +613,7 @@ static void report_missing(struct dir_opening *d, const char *folder)
                  d->dir->path, folder);
     log_dir_miss_folder(d->dir, folder);
     d->dir->doubt_is_of_moves = only_moves && now != NULL;
-    account_for(d, folder);
+    (void)account_for(d, folder);
 }
 
 /* The clean state leaves out some logs, such as offline ones. The checkpoints of our own clean stop
@@ -659,24 +667,24 @@ static bool find_clean(struct survey *s, const char *folder, struct log_identity
 }
 
 /* The log as the clean state has it, or NULL. */
-static struct log *read_clean(struct survey *s, const char *folder)
+static struct log *read_clean(struct dir_opening *d, struct pending *p)
 {
-    struct dir_opening *d = s->d;
     struct log_identity id;
     char topic[LOG_TOPIC_SIZE];
 
-    if (!find_clean(s, folder, &id, topic))
+    if (!clean_reader_peek(&p->clean, &id, topic))
         return NULL;
 
     struct log *l = log_new(d->dir, &id, &d->dir->manager->options.default_config);
 
-    l->checkpointed_high_watermark = checked_offset(&d->checks, folder, CHECK_REPLICATION);
-    if (!clean_reader_next(&s->clean, l)) {
+    l->checkpointed_high_watermark =
+        p->checked != NULL ? p->checked->offsets[CHECK_REPLICATION] : -1;
+    if (!clean_reader_next(&p->clean, l)) {
         log_unref(l);
         return NULL;
     }
 
-    int64_t written = checked_offset(&d->checks, folder, CHECK_START);
+    int64_t written = p->checked != NULL ? p->checked->offsets[CHECK_START] : -1;
 
     /* Segments are still to go, yet a start within the first is not taken back (S13). */
     if (written > l->settled_start && written <= l->start_offset)
@@ -688,34 +696,37 @@ static struct log *read_clean(struct survey *s, const char *folder)
 static bool is_unchanged(const struct dir_opening *d, const struct pending *p)
 {
     struct log *l = p->at_stop;
-    struct log_identity id = l->id;
     struct errmsg why = {""};
-    bool blank;
 
-    if (read_identity(l->dir, p->name, &id, &blank, &why) != ERR_NONE)
-        return false; /* recover_folder() reports it */
-    if (!uuid_eq(&id.topic_id, &l->id.topic_id))
-        errmsg_set(&why, "partition.metadata has another topic id");
-    else if (log_matches_folder(l, p->changed_ms, d->stopped_ms, &why))
+    if (log_matches_folder(l, p->changed_ms, d->stopped_ms, &why))
         return true;
-    log_info(l->logger, "storage", "%s has changed since the clean stop and is recovered: %s",
-             l->folder, why.text);
+    if (why.text[0] != '\0')
+        log_info(l->logger, "storage", "%s has changed since the clean stop and is recovered: %s",
+                 l->folder, why.text);
     return false;
+}
+
+static void find_device(struct log_dir *d, const char *folder)
+{
+    struct dir_scan scan = {.on_entry = NULL};
+    char path[LOG_PATH_MAX];
+    struct errmsg ignored;
+
+    if (log_dir_path(d, folder, path) && dir_scan(d->env, path, &scan, &ignored) == ERR_NONE)
+        log_dir_note_device(d, scan.device);
 }
 
 static void take_if_unchanged(struct dir_opening *d, struct pending *p)
 {
-    if (p->at_stop == NULL || !is_unchanged(d, p))
+    p->at_stop = read_clean(d, p);
+    if (p->at_stop == NULL || !is_unchanged(d, p)) {
+        find_device(d->dir, p->name);
         return;
-
-    /* No thread changes the table now, and no other thread has this entry. */
-    struct checked *k = check_find(&d->checks, p->name);
-
-    if (k != NULL)
-        k->is_unchanged = true;
+    }
+    if (p->checked != NULL)
+        p->checked->is_unchanged = true;
     log_manager_insert(d->dir->manager, p->at_stop);
-    free(p->name);
-    *p = (struct pending){.name = NULL};
+    p->is_open = true;
 }
 
 static void report_unknown(struct log_dir *d, const struct dir_entry *e)
@@ -756,15 +767,29 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
         report_unknown(d->dir, e);
         return;
     }
-    account_for(d, e->name);
+
+    struct pending p = {.changed_ms = e->changed_unix_ms, .checked = account_for(d, e->name)};
+
     if (topic_is_internal(&id) && !is_export(d->dir, e->name)) {
         log_info(d->dir->logger, "storage", "%s/%s: Kafka's internal log is left untouched",
                  d->dir->path, e->name);
         return;
     }
-    if (e->is_dir && e->device != s->device)
-        atomic_store(&d->dir->shared->spans_file_systems, true);
-    push_folder(d, e, read_clean(s, e->name));
+    if (e->is_dir)
+        log_dir_note_device(d->dir, e->device);
+    if (find_clean(s, e->name, &id, topic)) {
+        p.clean = s->clean;
+        clean_reader_skip(&s->clean);
+    }
+    p.name = xstrdup(e->name);
+    push_folder(d, &p);
+}
+
+/* The workers examine the partition directories, side by side. */
+static enum dir_interest only_name(const char *name)
+{
+    (void)name;
+    return DIR_NAME;
 }
 
 static void note_device(void *ctx, const struct dir_entry *e)
@@ -772,7 +797,7 @@ static void note_device(void *ctx, const struct dir_entry *e)
     struct survey *s = ctx;
 
     if (strcmp(e->name, FILE_FORMAT) == 0)
-        s->device = e->device;
+        s->d->dir->format_device = e->device;
 }
 
 /* D2: our marker goes, durably, before anything is written. */
@@ -785,8 +810,9 @@ static enum err take_marker(struct survey *s, struct errmsg *why)
 
     (void)log_dir_path(d, FILE_CLEAN_STATE, path);
     if (d->marker == MARKER_OURS && /* else the state may be from before Kafka had it */
-        file_slurp(d->env, path, CLEAN_STATE_BYTES_MAX, &s->clean_bytes, &size, why) == ERR_NONE &&
-        !clean_reader_init(&s->clean, s->clean_bytes, size))
+        file_slurp(d->env, path, CLEAN_STATE_BYTES_MAX, &s->d->clean_bytes, &size, why) ==
+            ERR_NONE &&
+        !clean_reader_init(&s->clean, s->d->clean_bytes, size))
         log_warn(d->logger, "storage", "%s cannot be used, so every partition is checked", path);
     e = disk_unlink(d->env, path, why);
     if (e != ERR_NONE && e != ERR_NOT_FOUND)
@@ -847,7 +873,9 @@ static void recover_the_changed(struct dir_opening *d)
     size_t count = 0;
 
     for (size_t i = 0; i < d->folder_count; i++) {
-        if (d->folders[i].name != NULL)
+        if (d->folders[i].is_open)
+            free(d->folders[i].name);
+        else
             d->folders[count++] = d->folders[i];
     }
     d->clean_count = d->folder_count - count;
@@ -862,7 +890,8 @@ static void recover_the_changed(struct dir_opening *d)
 static void run_survey(struct job *j)
 {
     struct dir_opening *d = CONTAINER_OF(j, struct dir_opening, job);
-    struct survey s = {.d = d, .device = d->dir->format_device};
+    struct survey s = {.d = d};
+    struct dir_scan scan = {.on_entry = survey_entry, .ctx = &s, .interest = only_name};
     struct log_identity ignored;
     char topic[LOG_TOPIC_SIZE];
     struct errmsg why = {""};
@@ -881,12 +910,11 @@ static void run_survey(struct job *j)
     if (e == ERR_NONE)
         e = take_marker(&s, &why);
     if (e == ERR_NONE)
-        e = dir_list(d->dir->env, d->dir->path, survey_entry, &s, &why);
+        e = dir_scan(d->dir->env, d->dir->path, &scan, &why);
     if (e == ERR_NONE)
         (void)find_clean(&s, NULL, &ignored, topic);
     if (e == ERR_NONE && d->dir->marker == MARKER_OURS)
         report_missing_checked(d);
-    free(s.clean_bytes);
     if (e != ERR_NONE) { /* then no folder was listed */
         log_dir_set_offline(d->dir, why.text);
         dir_ended(d);

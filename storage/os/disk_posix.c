@@ -3,7 +3,6 @@
 #endif
 #include "storage/os/disk_posix.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -28,6 +27,7 @@
 #include <unistd.h>
 
 #include "protocol/base/descriptors.h"
+#include "storage/os/disk_listing.h"
 #include "storage/os/disk_pages.h"
 #include "protocol/base/reserve_file.h"
 
@@ -40,7 +40,6 @@
 #define LOAD_CHUNK_BYTES    ((size_t)64 << 10)
 #define LOAD_CHUNKS_MAX     32 /* of one read */
 #define FILLER_BYTES        ((size_t)1 << 20)
-#define LIST_ENTRIES_MAX    10000000u
 #define DESCRIPTOR_PAUSE_US 10000
 
 /* When a small step is mapped; see is_dense(). */
@@ -1167,87 +1166,25 @@ static enum err posix_dir_sync(struct env *env, const char *path, struct errmsg 
     return e;
 }
 
-static int by_name(const void *a, const void *b)
+static enum err posix_dir_scan(struct env *env, const char *path, struct dir_scan *scan,
+                               struct errmsg *why)
 {
-    return strcmp(((const struct dir_entry *)a)->name, ((const struct dir_entry *)b)->name);
-}
+    int code = disk_listing_scan(path, scan);
 
-/* The entry's d_type is not used, because some file systems give DT_UNKNOWN. An entry that cannot
- * be examined stays in the list as a file that holds something, and opening it reports the cause.
- * False: the entry was removed meanwhile. */
-static bool examine(int dir_fd, const struct dirent *d, struct dir_entry *out)
-{
-    struct stat st;
-    bool known = fstatat(dir_fd, d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0;
-
-    if (!known && errno == ENOENT)
-        return false;
-
-    bool is_link = known && S_ISLNK(st.st_mode);
-
-    if (is_link)
-        known = fstatat(dir_fd, d->d_name, &st, 0) == 0;
-    if (!known)
-        st = (struct stat){.st_size = 1};
-    *out = (struct dir_entry){
-        .name = xstrdup(d->d_name),
-        .is_dir = S_ISDIR(st.st_mode),
-        .is_link = is_link,
-        .size_bytes = S_ISDIR(st.st_mode) ? 0 : (uint64_t)st.st_size,
-        .modified_unix_ms = (int64_t)st.st_mtim.tv_sec * 1000 + st.st_mtim.tv_nsec / 1000000,
-        .changed_unix_ms = (int64_t)st.st_ctim.tv_sec * 1000 + st.st_ctim.tv_nsec / 1000000,
-        .device = st.st_dev,
-        .inode = st.st_ino,
-    };
-    return true;
+    (void)env;
+    if (code == E2BIG) {
+        errmsg_set(why, "%s: more than %u entries", path, LIST_ENTRIES_MAX);
+        return ERR_TOO_LARGE;
+    }
+    errno = code;
+    return code == 0 ? ERR_NONE : fail(why, "cannot be listed", path);
 }
 
 static enum err posix_dir_list(struct env *env, const char *path,
                                void (*fn)(void *ctx, const struct dir_entry *e), void *ctx,
                                struct errmsg *why)
 {
-    DIR *dir = opendir(path);
-    struct dir_entry *entries = NULL;
-    size_t count = 0, capacity = 0;
-    enum err e = ERR_NONE;
-
-    (void)env;
-    if (dir == NULL)
-        return fail(why, "cannot be listed", path);
-    for (;;) {
-        errno = 0;
-
-        struct dirent *d = readdir(dir);
-
-        if (d == NULL) {
-            if (errno != 0)
-                e = fail(why, "cannot be listed", path);
-            break;
-        }
-        if (strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0)
-            continue;
-        if (count == LIST_ENTRIES_MAX) {
-            errmsg_set(why, "%s: more than %u entries", path, LIST_ENTRIES_MAX);
-            e = ERR_TOO_LARGE;
-            break;
-        }
-        if (count == capacity) {
-            capacity = capacity == 0 ? 64 : capacity * 2;
-            entries = xrealloc(entries, capacity * sizeof *entries);
-        }
-        if (examine(dirfd(dir), d, &entries[count]))
-            count++;
-    }
-    (void)closedir(dir);
-    if (count > 0)
-        qsort(entries, count, sizeof *entries, by_name);
-    for (size_t i = 0; i < count; i++) {
-        if (e == ERR_NONE)
-            fn(ctx, &entries[i]);
-        free((char *)(uintptr_t)entries[i].name);
-    }
-    free(entries);
-    return e;
+    return posix_dir_scan(env, path, &(struct dir_scan){.on_entry = fn, .ctx = ctx}, why);
 }
 
 static enum err posix_space(struct env *env, const char *path, struct disk_space *out,
@@ -1451,6 +1388,7 @@ const struct disk_ops disk_posix_ops = {
     .rmdir = posix_rmdir,
     .dir_sync = posix_dir_sync,
     .dir_list = posix_dir_list,
+    .dir_scan = posix_dir_scan,
     .space = posix_space,
     .lock = posix_lock,
     .identify = posix_identify,

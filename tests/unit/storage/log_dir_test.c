@@ -685,6 +685,7 @@ static void one_broken_directory_is_not_the_end(void **state)
 
     log_fixture_close(f);
     f->t.disk.dir_list = broken_list;
+    f->t.disk.dir_scan = NULL;
     assert_int_equal(try_new(f, 1, "cluster", false, &why), ERR_IO);
     assert_non_null(strstr(why.text, "Input/output error"));
     f->t.disk.dir_list = disk_posix_ops.dir_list;
