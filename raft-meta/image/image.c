@@ -351,6 +351,8 @@ void image_set_voters_epoch(struct image *i, uint64_t epoch)
 
 /* ---- partitions ---- */
 
+#define SHARING_DISTANCE_MAX 16
+
 struct partition_item {
     atomic_int refs;
     struct partition_image pub;
@@ -390,6 +392,45 @@ static struct partition_item *partition_item_new(const struct partition_image *p
     n->pub.last_known_ends = carve_copy(&c, p->last_known_ends, (size_t)p->last_known_elr_count,
                                         sizeof *p->last_known_ends);
     return n;
+}
+
+static bool same_array(const void *a, int16_t a_count, const void *b, int16_t b_count, size_t size)
+{
+    return a_count == b_count &&
+           (a_count == 0 || (a != NULL && b != NULL && memcmp(a, b, (size_t)a_count * size) == 0));
+}
+
+static bool same_partition(const struct partition_image *a, const struct partition_image *b)
+{
+    _Static_assert(sizeof *a == 120, "a new field must be compared here");
+#define SAME(array, count) same_array(a->array, a->count, b->array, b->count, sizeof *a->array)
+    return a->leader == b->leader && a->leader_epoch == b->leader_epoch &&
+           a->partition_epoch == b->partition_epoch &&
+           a->effective_min_isr == b->effective_min_isr &&
+           a->leader_recovery == b->leader_recovery && a->durable == b->durable &&
+           a->recovering_epoch == b->recovering_epoch && a->removal_offset == b->removal_offset &&
+           SAME(replicas, replica_count) && SAME(isr, isr_count) && SAME(elr, elr_count) &&
+           SAME(last_known_elr, last_known_elr_count) && SAME(adding, adding_count) &&
+           SAME(removing, removing_count) && SAME(offline, offline_count) &&
+           SAME(directories, replica_count) && SAME(last_known_ends, last_known_elr_count);
+#undef SAME
+}
+
+/* Partitions with the same replicas mostly go through the same elections. An item never changes, so
+ * a partition shares that of an equal one before it in its chunk. It never keeps its present item,
+ * because readers of two images take a new address for a change. */
+static struct partition_item *partition_item_for(const struct partition_chunk *c, int32_t at,
+                                                 const struct partition_image *p)
+{
+    for (int32_t k = at - 1; k >= MAX(at - SHARING_DISTANCE_MAX, 0); k--) {
+        struct partition_item *n = c->partitions[k];
+
+        if (same_partition(&n->pub, p) && (at == c->count || n != c->partitions[at])) {
+            atomic_fetch_add_explicit(&n->refs, 1, memory_order_relaxed);
+            return n;
+        }
+    }
+    return partition_item_new(p);
 }
 
 static void partition_item_unref(struct partition_item *p)
@@ -598,7 +639,7 @@ void image_add_partition(struct image *i, const struct uuid *id, const struct pa
     struct partition_chunk **c = &t->chunks[t->chunk_count - 1];
 
     *c = chunk_own(*c);
-    (*c)->partitions[at] = partition_item_new(p);
+    (*c)->partitions[at] = partition_item_for(*c, at, p);
     (*c)->count = at + 1;
     t->pub.partition_count++;
     i->topics_index = 0;
@@ -615,7 +656,7 @@ void image_put_partition(struct image *i, const struct uuid *id, int32_t partiti
 
     struct partition_chunk **c = &t->chunks[partition / PARTITIONS_PER_CHUNK];
     /* Made before the old one goes: `p` may point into it. */
-    struct partition_item *n = partition_item_new(p);
+    struct partition_item *n = partition_item_for(*c, partition % PARTITIONS_PER_CHUNK, p);
 
     count_partition(i, topic_partition(&t->pub, partition), -1);
     count_partition(i, p, 1);
