@@ -17,36 +17,43 @@ static uint64_t moment(uint64_t now_ns)
     return now_ns + 1;
 }
 
-/* One replica as the image names it, and what the leader knows of it. */
-struct member {
-    int32_t id;
-    /* Told by the image. */
-    int64_t registered_epoch; /* -1: unknown */
-    bool live;                /* unfenced and not shutting down */
-    bool in_isr;              /* committed in partition_epoch */
-    bool proposed;            /* in the proposal in flight (R7) */
-    bool unresolved;          /* in one of this partition epoch whose outcome is unknown (R7) */
-    /* Told by its fetches in this leader epoch; -1: none yet (R4). */
-    int64_t log_end_offset, durable_end_offset, log_start_offset;
-    int64_t fetched_epoch; /* the broker epoch that it fetched with */
+/* What only a leader needs, and only of its followers. */
+struct history {
     /* The leader's end at some earlier fetch, and when that was: once the follower has reached it,
      * it was caught up then, although the log has grown since. */
     int64_t mark_end;
-    uint64_t mark_ns, caught_up_ns; /* NEVER, or when */
+    uint64_t mark_ns; /* NEVER, or when */
     /* The leader's end at its last fetch, and when that was: who has got there with the next one
      * lacks little. near_ns: when that was so last. */
     int64_t found_end;
     uint64_t found_ns, near_ns;
-    /* Its cleaned offset as of its last fetch. The leader's was `cleaned_mark` at cleaned_mark_ns,
+    /* The leader's cleaned offset was `cleaned_mark` at cleaned_mark_ns,
      * and the mark moves on when the follower has reached it. */
-    int64_t cleaned_offset, cleaned_mark;
+    int64_t cleaned_mark;
     uint64_t cleaned_mark_ns;
-    /* No DeleteRecords has been acknowledged beyond this offset (R12). It is -1 until the follower
-     * has fetched as a live broker. */
-    int64_t required_start_offset;
     /* When it fetched below the log start offset, or NEVER if it has restarted its log since.
      * DeleteRecords does not pass it before spared_until_ns (R21). */
     uint64_t overtaken_ns, spared_until_ns;
+};
+
+/* One replica as the image names it, and what the leader knows of it. */
+struct member {
+    int32_t id;
+    /* Told by the image. */
+    bool live;                /* unfenced and not shutting down */
+    bool in_isr;              /* committed in partition_epoch */
+    bool proposed;            /* in the proposal in flight (R7) */
+    bool unresolved;          /* in one of this partition epoch whose outcome is unknown (R7) */
+    int64_t registered_epoch; /* -1: unknown */
+    /* Told by its fetches in this leader epoch; -1: none yet (R4). */
+    int64_t log_end_offset, durable_end_offset, log_start_offset;
+    int64_t fetched_epoch;  /* the broker epoch that it fetched with */
+    int64_t cleaned_offset; /* as of its last fetch */
+    uint64_t caught_up_ns;  /* NEVER, or when */
+    /* No DeleteRecords has been acknowledged beyond this offset (R12). It is -1 until the follower
+     * has fetched as a live broker. */
+    int64_t required_start_offset;
+    struct history *history; /* NULL is the same as one in which every moment is NEVER */
 };
 
 struct partition {
@@ -56,10 +63,10 @@ struct partition {
     int32_t leads_since_epoch; /* leader: the first of its present reign */
     int effective_min_isr;
     bool recovering, durable, lacks_replicas;
+    bool reassigning;
     struct member *members; /* all replicas, this node among them, in the image's order */
     int member_count;
     int isr_count, incoming;
-    bool reassigning;
     bool in_flight; /* a proposal is */
     int64_t high_watermark;
     int64_t removal_offset;
@@ -82,10 +89,24 @@ struct partition *partition_new(int32_t node_id, int64_t high_watermark_checkpoi
     return p;
 }
 
+static struct history *history_of(struct member *m)
+{
+    if (m->history == NULL)
+        m->history = xcalloc(1, sizeof *m->history);
+    return m->history;
+}
+
+static void free_histories(struct partition *p)
+{
+    for (int i = 0; i < p->member_count; i++)
+        free(p->members[i].history);
+}
+
 void partition_free(struct partition *p)
 {
     if (p == NULL)
         return;
+    free_histories(p);
     free(p->members);
     free(p);
 }
@@ -222,8 +243,8 @@ static bool is_caught_up(const struct partition *p, const struct member *m,
 static bool is_near(const struct partition *p, const struct member *m, const struct log_view *log,
                     uint64_t now_ns)
 {
-    return m->near_ns != NEVER && moment(now_ns) <= m->near_ns + p->lag_max_ns &&
-           is_caught_up(p, m, log, now_ns);
+    return m->history != NULL && m->history->near_ns != NEVER &&
+           moment(now_ns) <= m->history->near_ns + p->lag_max_ns && is_caught_up(p, m, log, now_ns);
 }
 
 /* The maximal ISR, and whoever is about to join: without the latter a follower could chase a moving
@@ -483,9 +504,11 @@ static void take_members(struct partition *p, const struct partition_state *s, u
     int isr_found = 0;
 
     for (int i = 0; i < s->replica_count; i++) {
-        const struct member *old = find_member(p, s->replicas[i]);
+        struct member *old = find_member(p, s->replicas[i]);
 
         members[i] = old != NULL ? *old : new_member(s->replicas[i]);
+        if (old != NULL)
+            old->history = NULL;
         members[i].registered_epoch = registered_epoch_of(s, i, &members[i].live);
         if (!members[i].live) /* DeleteRecords does not wait for it now (R12) */
             members[i].required_start_offset = -1;
@@ -499,6 +522,7 @@ static void take_members(struct partition *p, const struct partition_state *s, u
             members[i].proposed = members[i].unresolved = false;
     }
     CHECK(isr_found == s->isr_count); /* the state machine keeps the ISR inside the replicas */
+    free_histories(p);                /* of the replicas that have left */
     /* An array that is replaced by another thread's leaves a hole in the first thread's heap. */
     if (p->members != NULL && p->member_count == s->replica_count) {
         memcpy(p->members, members, (size_t)s->replica_count * sizeof *members);
@@ -522,8 +546,8 @@ static void become_leader(struct partition *p, const struct log_view *log, uint6
 
         m->log_end_offset = m->durable_end_offset = m->log_start_offset = -1;
         m->fetched_epoch = m->required_start_offset = -1;
-        m->overtaken_ns = m->spared_until_ns = NEVER;
-        m->mark_ns = m->found_ns = m->near_ns = m->cleaned_mark_ns = NEVER;
+        if (m->history != NULL)
+            *m->history = (struct history){.mark_ns = NEVER};
         m->caught_up_ns = m->in_isr ? moment(now_ns) : NEVER;
     }
     effects_push(out, EFFECT_BEGIN_EPOCH)->epoch = p->leader_epoch;
@@ -672,10 +696,10 @@ void partition_on_overtaken(struct partition *p, int32_t replica, uint64_t now_n
 {
     struct member *m = find_member(p, replica);
 
-    if (p->role != PARTITION_LEADER || m == NULL || m->overtaken_ns != NEVER)
+    if (p->role != PARTITION_LEADER || m == NULL || history_of(m)->overtaken_ns != NEVER)
         return;
-    m->overtaken_ns = moment(now_ns);
-    m->spared_until_ns = m->overtaken_ns + p->lag_max_ns;
+    m->history->overtaken_ns = moment(now_ns);
+    m->history->spared_until_ns = m->history->overtaken_ns + p->lag_max_ns;
 }
 
 /* The follower must fetch what was written during its restart while more is written. This many
@@ -685,13 +709,13 @@ void partition_on_overtaken(struct partition *p, int32_t replica, uint64_t now_n
 static void note_restarted(const struct partition *p, struct member *m, const struct log_view *log,
                            uint64_t now_ns)
 {
-    if (m->overtaken_ns == NEVER || m->log_end_offset < log->log_start_offset)
+    if (m->history->overtaken_ns == NEVER || m->log_end_offset < log->log_start_offset)
         return;
 
-    uint64_t took_ns = elapsed_ns(moment(now_ns), m->overtaken_ns);
+    uint64_t took_ns = elapsed_ns(moment(now_ns), m->history->overtaken_ns);
 
-    m->spared_until_ns = moment(now_ns) + MIN(CATCH_UP_RESTARTS * took_ns, p->lag_max_ns);
-    m->overtaken_ns = NEVER;
+    m->history->spared_until_ns = moment(now_ns) + MIN(CATCH_UP_RESTARTS * took_ns, p->lag_max_ns);
+    m->history->overtaken_ns = NEVER;
 }
 
 /* Any earlier deletion may have been acknowledged without this follower. While the follower is
@@ -719,7 +743,8 @@ int64_t partition_take_due_start(struct partition *p, uint64_t now_ns)
     for (int i = 0; i < p->member_count; i++) {
         const struct member *m = &p->members[i];
 
-        if (m->live && moment(now_ns) < m->spared_until_ns && m->log_end_offset < offset)
+        if (m->live && m->history != NULL && moment(now_ns) < m->history->spared_until_ns &&
+            m->log_end_offset < offset)
             return 0;
     }
     p->wanted_start_offset = 0;
@@ -748,12 +773,13 @@ static bool holds_removal_back(struct member *m, int64_t cleaned_offset, uint64_
 {
     int64_t reached = counted_cleaned_offset(m);
 
-    if (!m->live || m->cleaned_mark_ns == NEVER || reached >= m->cleaned_mark) {
-        m->cleaned_mark = cleaned_offset;
-        m->cleaned_mark_ns = moment(now_ns);
+    if (history_of(m)->cleaned_mark_ns == NEVER || !m->live ||
+        reached >= m->history->cleaned_mark) {
+        m->history->cleaned_mark = cleaned_offset;
+        m->history->cleaned_mark_ns = moment(now_ns);
     }
     return reached < cleaned_offset &&
-           (!m->live || elapsed_ns(moment(now_ns), m->cleaned_mark_ns) > patience_ns);
+           (!m->live || elapsed_ns(moment(now_ns), m->history->cleaned_mark_ns) > patience_ns);
 }
 
 bool partition_review_removal(struct partition *p, int64_t cleaned_offset, uint64_t patience_ns,
@@ -818,18 +844,19 @@ static void note_fetch(struct member *m, const struct replica_fetch *f, const st
 
     if (end >= log->log_end_offset)
         m->caught_up_ns = moment(now_ns);
-    else if (m->mark_ns != NEVER && end >= m->mark_end)
-        m->caught_up_ns = MAX(m->caught_up_ns, m->mark_ns);
-    if (m->mark_ns == NEVER || end >= m->mark_end) { /* a sync may take longer than many fetches */
-        m->mark_end = log->log_end_offset;
-        m->mark_ns = moment(now_ns);
+    else if (m->history->mark_ns != NEVER && end >= m->history->mark_end)
+        m->caught_up_ns = MAX(m->caught_up_ns, m->history->mark_ns);
+    if (m->history->mark_ns == NEVER ||
+        end >= m->history->mark_end) { /* a sync may take longer than many fetches */
+        m->history->mark_end = log->log_end_offset;
+        m->history->mark_ns = moment(now_ns);
     }
     if (f->fetch_offset >= log->log_end_offset)
-        m->near_ns = moment(now_ns);
-    else if (m->found_ns != NEVER && f->fetch_offset >= m->found_end)
-        m->near_ns = m->found_ns;
-    m->found_end = log->log_end_offset;
-    m->found_ns = moment(now_ns);
+        m->history->near_ns = moment(now_ns);
+    else if (m->history->found_ns != NEVER && f->fetch_offset >= m->history->found_end)
+        m->history->near_ns = m->history->found_ns;
+    m->history->found_end = log->log_end_offset;
+    m->history->found_ns = moment(now_ns);
 }
 
 enum err partition_on_replica_fetch(struct partition *p, const struct replica_fetch *f,
@@ -851,10 +878,11 @@ enum err partition_on_replica_fetch(struct partition *p, const struct replica_fe
         return ERR_NOT_LEADER_OR_FOLLOWER; /* sent by an incarnation that is gone [H5] */
     if (f->fetch_offset < 0 || f->fetch_offset > log->log_end_offset)
         return ERR_OFFSET_OUT_OF_RANGE; /* it cannot have what we do not */
+    (void)history_of(m);
     if (m->fetched_epoch >= 0 && f->broker_epoch >= 0 && f->broker_epoch != m->fetched_epoch) {
         /* Nothing carries over from the life before, but that a member keeps its time to be caught
          * up again. */
-        m->mark_ns = m->found_ns = m->near_ns = NEVER;
+        m->history->mark_ns = m->history->found_ns = m->history->near_ns = NEVER;
         if (!m->in_isr)
             m->caught_up_ns = NEVER;
     }
@@ -893,10 +921,11 @@ void partition_on_idle_fetch(struct partition *p, int32_t replica, uint64_t fetc
     struct member *m = find_member(p, replica);
 
     CHECK(p->role == PARTITION_LEADER && m != NULL);
-    if (moment(fetched_ns) <= m->found_ns) /* the last Fetch that was counted is not older */
+    if (moment(fetched_ns) <=
+        history_of(m)->found_ns) /* the last Fetch that was counted is not older */
         return;
-    m->mark_end = m->found_end = m->log_end_offset;
-    m->mark_ns = m->found_ns = m->near_ns = moment(fetched_ns);
+    m->history->mark_end = m->history->found_end = m->log_end_offset;
+    m->history->mark_ns = m->history->found_ns = m->history->near_ns = moment(fetched_ns);
     m->caught_up_ns = MAX(m->caught_up_ns, moment(fetched_ns));
 }
 

@@ -24,11 +24,11 @@ struct replica_txn_state {
 /* Of replica_link.c. */
 struct replica_link_state {
     enum partition_link_mode mode;
+    enum seal_wait seal_wait;
     bool is_promoted;        /* at least once, so the log has a writable epoch */
     int32_t appended_epoch;  /* the last leader epoch in which the link has appended here, or 0 */
     int64_t epoch_start_end; /* the log's end if its last batch is an epoch start, or else 0 */
-    enum seal_wait seal_wait;
-    struct replica_link_proof proof;
+    struct replica_link_proof *proof; /* or NULL */
 };
 
 /* What a log changes without the replica's lock. Its observer is called only after some disk work,
@@ -38,17 +38,23 @@ struct unlocked_facts {
     bool is_offline;
 };
 
+struct replica_counts {
+    _Atomic uint64_t counts[TRAFFIC_KINDS];
+    struct traffic collected; /* of the thread that collects */
+};
+
 struct replica {
     /* In the manager, and under its lock. */
     struct hmap_node node;
     struct uuid topic_id; /* the log's, beside the node so that a lookup need not read the log */
     int32_t index;
+    bool is_in_quiet;     /* tick_node is in that list, and not in to_tick */
+    atomic_bool is_woken; /* it is on the manager's `woken` stack; this needs no lock */
     struct list_node tick_node;
-    uint64_t round;   /* in which it was ticked last */
-    bool is_in_quiet; /* tick_node is in that list, and not in to_tick */
+    uint64_t round; /* in which it was ticked last */
 
-    atomic_bool is_woken; /* it is on the manager's `woken` stack */
     atomic_int refs;
+    unsigned counted_in GUARDED_BY(lock); /* one bit for each enum replica_total */
     struct replica *next_woken;
     struct replica_manager *manager;
     struct log *log; /* one reference */
@@ -62,10 +68,10 @@ struct replica {
     _Atomic uint64_t moves;                        /* counted with the lock held */
     bool durable_wanted GUARDED_BY(lock);          /* flush.messages=1 */
     bool durable_promised GUARDED_BY(lock);        /* the image says that it has been so (R5) */
-    int32_t partition_epoch GUARDED_BY(lock);      /* last told */
-    int32_t recovering_epoch GUARDED_BY(lock);     /* the greatest that began so [H21c] */
     bool compacted_only GUARDED_BY(lock);          /* cleanup.policy=compact */
     bool compacted GUARDED_BY(lock);               /* cleanup.policy contains compact */
+    int32_t partition_epoch GUARDED_BY(lock);      /* last told */
+    int32_t recovering_epoch GUARDED_BY(lock);     /* the greatest that began so [H21c] */
     int64_t delete_retention_ms GUARDED_BY(lock);
     bool is_electable GUARDED_BY(lock); /* in the ISR or the ELR */
     /* A consumer's read sets it, and each advance of a follower's high watermark lowers it (F15).
@@ -82,14 +88,12 @@ struct replica {
     /* Lowered for a cut, and the disk has not heard of it: after a crash the old one would be above
      * what is committed, and refuse every cut (F4). */
     bool high_watermark_unsaved GUARDED_BY(lock);
+    bool removed GUARDED_BY(lock);
+    bool is_quiet GUARDED_BY(lock); /* R20 */
     struct partition_state *pending GUARDED_BY(lock);
     struct replica_txn_state txn GUARDED_BY(lock);
     struct replica_link_state link GUARDED_BY(lock);
-    bool removed GUARDED_BY(lock);
-    bool is_quiet GUARDED_BY(lock);       /* R20 */
-    unsigned counted_in GUARDED_BY(lock); /* one bit for each enum replica_total */
-    _Atomic uint64_t traffic[TRAFFIC_KINDS];
-    struct traffic collected_traffic; /* of the thread that collects */
+    _Atomic(struct replica_counts *) traffic; /* NULL until a request has named the replica */
 };
 
 /* What the metrics tell of all replicas. */
@@ -178,6 +182,8 @@ enum err replica_admit_sequence(struct replica *r, const struct replica_append *
 void replica_tick_txns(struct replica *r);
 /* For log_observer.keeps_producer. */
 bool replica_manager_keeps_producer(void *manager, int64_t producer_id);
+/* Of replica_traffic.c. */
+void replica_count_fetches(struct replica *r, uint64_t count);
 /* The replica has changed: see replica_moves(). */
 void replica_count_move(struct replica *r) REQUIRES(r->lock);
 /* Of replica_tick.c: the next round visits the replica. */

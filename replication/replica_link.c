@@ -16,7 +16,8 @@ void replica_link_take_state(struct replica *r, const struct partition_state *s)
 {
     if (r->link.mode != s->link_mode || s->leader_epoch != partition_leader_epoch(r->partition)) {
         r->link.seal_wait = SEAL_WAIT_NONE;
-        r->link.proof = (struct replica_link_proof){0};
+        free(r->link.proof);
+        r->link.proof = NULL;
     }
     r->link.mode = s->link_mode;
     r->link.is_promoted = s->writable_epoch > 0;
@@ -261,8 +262,11 @@ void replica_link_set_proof(struct replica *r, int32_t leader_epoch,
                             const struct replica_link_proof *proof)
 {
     mutex_lock(&r->lock);
-    if (check_mode(r, leader_epoch, PARTITION_LINK_FETCHING) == ERR_NONE)
-        r->link.proof = *proof;
+    if (check_mode(r, leader_epoch, PARTITION_LINK_FETCHING) == ERR_NONE) {
+        if (r->link.proof == NULL)
+            r->link.proof = xmalloc(sizeof *proof);
+        *r->link.proof = *proof;
+    }
     mutex_unlock(&r->lock);
 }
 
@@ -271,8 +275,8 @@ struct replica_link_proof replica_link_proof(struct replica *r)
     struct replica_link_proof proof = {0};
 
     mutex_lock(&r->lock);
-    if (check_mode(r, -1, PARTITION_LINK_FETCHING) == ERR_NONE)
-        proof = r->link.proof;
+    if (check_mode(r, -1, PARTITION_LINK_FETCHING) == ERR_NONE && r->link.proof != NULL)
+        proof = *r->link.proof;
     mutex_unlock(&r->lock);
     return proof;
 }

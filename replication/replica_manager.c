@@ -52,6 +52,8 @@ void replica_unref(struct replica *r)
     CHECK(list_empty(&r->waits) && list_empty(&r->follower_waits) && list_empty(&r->watches));
     partition_free(r->partition);
     free(r->pending);
+    free(r->link.proof);
+    free(r->traffic);
     log_unref(r->log);
     mutex_deinit(&r->lock);
     free(r);

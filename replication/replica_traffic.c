@@ -1,11 +1,34 @@
 #include "replication/replica_traffic.h"
 
+#include <stdlib.h>
+
 #include "replication/replica_internal.h"
 
-static void add(struct replica *r, enum traffic_kind kind, uint64_t amount)
+__attribute__((cold, noinline)) static struct replica_counts *allocate_counts(struct replica *r)
 {
-    if (r != NULL && amount > 0)
-        atomic_fetch_add_explicit(&r->traffic[kind], amount, memory_order_relaxed);
+    struct replica_counts *fresh = xcalloc(1, sizeof *fresh), *first = NULL;
+
+    if (atomic_compare_exchange_strong(&r->traffic, &first, fresh))
+        return fresh;
+    free(fresh);
+    return first;
+}
+
+static inline void add(struct replica *r, enum traffic_kind kind, uint64_t amount)
+{
+    if (r == NULL || amount == 0)
+        return;
+
+    struct replica_counts *c = atomic_load_explicit(&r->traffic, memory_order_acquire);
+
+    if (c == NULL)
+        c = allocate_counts(r);
+    atomic_fetch_add_explicit(&c->counts[kind], amount, memory_order_relaxed);
+}
+
+void replica_count_fetches(struct replica *r, uint64_t count)
+{
+    add(r, TRAFFIC_FETCHES, count);
 }
 
 void replica_traffic_on_append(struct replica *r, size_t bytes, int32_t records)
@@ -29,12 +52,15 @@ void replica_traffic_on_fetch(struct replica *r, size_t consumer_bytes, bool fai
 
 struct traffic replica_traffic_collect(struct replica *r, struct traffic *sum)
 {
-    struct traffic now;
+    struct replica_counts *c = atomic_load_explicit(&r->traffic, memory_order_acquire);
+    struct traffic now = {{0}};
 
+    if (c == NULL)
+        return now;
     for (int k = 0; k < TRAFFIC_KINDS; k++) {
-        now.counts[k] = atomic_load_explicit(&r->traffic[k], memory_order_relaxed);
-        sum->counts[k] += now.counts[k] - r->collected_traffic.counts[k];
+        now.counts[k] = atomic_load_explicit(&c->counts[k], memory_order_relaxed);
+        sum->counts[k] += now.counts[k] - c->collected.counts[k];
     }
-    r->collected_traffic = now;
+    c->collected = now;
     return now;
 }

@@ -189,7 +189,7 @@ bool replica_watch_count_fetches(struct replica_watch *w, uint64_t count)
     struct replica *r = w->replica;
 
     if (r != NULL)
-        atomic_fetch_add_explicit(&r->traffic[TRAFFIC_FETCHES], count, memory_order_relaxed);
+        replica_count_fetches(r, count);
     mutex_unlock(&w->set->lock);
     return r != NULL;
 }
