@@ -379,6 +379,43 @@ static void resolve_numbers(struct config *c)
     c->default_replication_factor = (int16_t)config_static_number(c, "default.replication.factor");
 }
 
+/* In a cluster of three, one fetcher for every four workers gives each worker one replication
+ * connection. More would only make the responses smaller. Each fetcher costs every leader a session
+ * and a connection, and this node the memory of a response, so low limits keep the number down. The
+ * leaders are assumed to have this node's limits. */
+static void resolve_fetchers(struct config *c)
+{
+    enum {
+        WORKERS_EACH = 4,
+        SESSIONS_EACH = 250,
+        CONNECTIONS_EACH = 250,
+        PER_IP_EACH = 16,
+        RESPONSES_EACH = 16
+    };
+    static const char *const texts[] = {"1", "2", "3", "4"};
+    const char *key = "num.replica.fetchers";
+
+    if (c->workers < 2 * WORKERS_EACH || config_is_set(c, key))
+        return;
+
+    int64_t response_bytes = config_static_number(c, "replica.fetch.response.max.bytes");
+    int64_t buffer_bytes =
+        c->queued_max_request_bytes > 0 ? c->queued_max_request_bytes : cli_memory_limit() / 4;
+    const int64_t bounds[] = {
+        c->workers / WORKERS_EACH,
+        c->fetch_session_slots / SESSIONS_EACH,
+        config_static_number(c, "max.connections") / CONNECTIONS_EACH,
+        config_static_number(c, "max.connections.per.ip") / PER_IP_EACH,
+        buffer_bytes / RESPONSES_EACH / MAX(response_bytes, 1),
+    };
+    int64_t count = ARRAY_COUNT(texts);
+
+    for (size_t i = 0; i < ARRAY_COUNT(bounds); i++)
+        count = MIN(count, bounds[i]);
+    if (count > 1)
+        c->store->values[config_key_index(str_from(key))].text = texts[count - 1];
+}
+
 static void resolve_words(struct config *c)
 {
     c->rack = config_static(c, "broker.rack")->text;
@@ -475,6 +512,7 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
     if (err != ERR_NONE)
         return err;
     resolve_numbers(c);
+    resolve_fetchers(c);
     resolve_words(c);
     if ((err = judge_together(c, why)) != ERR_NONE || (err = resolve_dirs(c, why)) != ERR_NONE ||
         (err = resolve_metrics(c, why)) != ERR_NONE ||

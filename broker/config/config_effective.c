@@ -340,6 +340,15 @@ static bool may_be_dynamic(const struct config_key *k)
     return k->dynamic || config_stored_only(str_from(k->name), &row) != STORED_ONLY_NO;
 }
 
+/* The default of num.replica.fetchers depends on other keys. */
+static struct str default_of(const struct config_key *k, const struct config_static_value *fixed)
+{
+    bool is_derived =
+        fixed->origin == ORIGIN_DEFAULT && strcmp(k->name, "num.replica.fetchers") == 0;
+
+    return str_from(is_derived ? fixed->text : k->default_value);
+}
+
 /* The broker keys that give a setting, level by level: this broker's dynamic values of all of
  * them, the cluster-wide ones, the static ones, the defaults. As Kafka does, what stands before
  * the first mention of `name` itself is dropped, even when it is what decides (a static
@@ -370,7 +379,7 @@ static void add_broker_synonyms(struct describer *d, const char *name)
             if (level == 2 && fixed->origin != ORIGIN_DEFAULT)
                 add_synonym(d, k, str_from(fixed->text), CONFIG_SOURCE_STATIC_BROKER);
             if (level == 3 && k->default_value != NULL && !k->unlisted)
-                add_synonym(d, k, str_from(k->default_value), CONFIG_SOURCE_DEFAULT);
+                add_synonym(d, k, default_of(k, fixed), CONFIG_SOURCE_DEFAULT);
         }
     }
     for (keep = begin; keep < d->count && !str_eq_lit(d->synonyms[keep].name, name); keep++)

@@ -545,7 +545,9 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("num.replica.alter.log.dirs.threads", INT, NULL, "", NULL, 0,
              "Threads that move replicas between log directories."),
     WORKS("num.replica.fetchers", INT, "1", "[1,]", NULL, 0,
-          "Number of connections from a follower to each leader. A change needs a restart."),
+          "Number of connections from a follower to each leader. If it is not set, a node with 8 "
+          "or more workers uses up to one for every 4 workers, and at most 4. A change needs a "
+          "restart."),
     WORKS("offset.metadata.max.bytes", INT, "4096", "", NULL, 0,
           "Maximum length of the metadata of a committed offset."),
     WORKS("offsets.commit.timeout.ms", INT, "5000", "[1,]", NULL, 0,

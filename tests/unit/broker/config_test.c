@@ -1720,7 +1720,7 @@ static int describe_setup(void **state)
     struct description *d = xcalloc(1, sizeof *d);
 
     d->config = load_ok("node.id=1\nnum.partitions=4\ncluster.secret=hunter2\nsome.plugin=x\n"
-                        "log.cleaner.threads=3\n");
+                        "log.cleaner.threads=3\nworkers=1\n");
     d->image = image_new();
     put_topic(d->image, "plain");
     put_topic(d->image, "over");
@@ -1986,6 +1986,37 @@ static void describing_stays_in_its_budget(void **state)
     }
 }
 
+static void the_default_number_of_fetchers_follows_the_workers(void **state)
+{
+    static const struct {
+        const char *text;
+        int fetchers;
+    } cases[] = {
+        {"workers=7", 1},
+        {"workers=8", 2},
+        {"workers=64", 4},
+        {"workers=16\nnum.replica.fetchers=1", 1},
+        {"workers=16\nnum.replica.fetchers=9", 9},
+        {"workers=16\nmax.incremental.fetch.session.cache.slots=100", 1},
+        {"workers=16\nmax.connections=500", 2},
+        {"workers=16\nmax.connections.per.ip=10", 1},
+        {"workers=16\nreplica.fetch.response.max.bytes=100000000", 1},
+        {"workers=16", 4},
+    };
+    struct description *d = *state;
+    char text[256];
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        (void)snprintf(text, sizeof text, "queued.max.request.bytes=1000000000\n%s\n",
+                       cases[i].text);
+        config_free(d->config);
+        d->config = load_ok(text);
+        assert_int_equal(config_number(d->config, NULL, "num.replica.fetchers"), cases[i].fetchers);
+    }
+    assert_int_equal(describe(d, CONFIG_BROKER, "1"), ERR_NONE);
+    assert_entry(d, "num.replica.fetchers", "4 5 [num.replica.fetchers=4@5]");
+}
+
 int main(int argc, char **argv)
 {
     if (argc > 1 && strcmp(argv[1], "--docs") == 0) {
@@ -2059,6 +2090,8 @@ int main(int argc, char **argv)
                                         describe_setup, describe_teardown),
         cmocka_unit_test_setup_teardown(describing_stays_in_its_budget, describe_setup,
                                         describe_teardown),
+        cmocka_unit_test_setup_teardown(the_default_number_of_fetchers_follows_the_workers,
+                                        describe_setup, describe_teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
