@@ -78,7 +78,9 @@ static enum err append_batches(struct replica *r, const struct replica_take *t, 
 
         if (e != ERR_NONE)
             return ERR_MALFORMED;
+        replica_set_appending(r, true);
         e = log_append_replicated(r->log, &b, b.ptr, t->now_unix_ms);
+        replica_set_appending(r, false);
         if (e == ERR_AGAIN)
             *room = (size_t)b.size_bytes;
         if (e != ERR_NONE)

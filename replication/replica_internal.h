@@ -53,6 +53,7 @@ struct replica {
     struct list_node tick_node;
     uint64_t round; /* in which it was ticked last */
 
+    atomic_bool is_appending; /* see replica_set_appending() */
     atomic_int refs;
     unsigned counted_in GUARDED_BY(lock); /* one bit for each enum replica_total */
     struct replica *next_woken;
@@ -123,6 +124,7 @@ struct replica_manager {
     bool is_round_begun GUARDED_BY(lock);
     _Atomic int64_t standing[REPLICA_TOTALS]; /* the sums over replica.counted_in */
     uint64_t round GUARDED_BY(lock);
+    uint64_t round_began_ns;               /* of the thread that ticks */
     uint64_t counting[REPLICA_TOTALS];     /* of this round; of the thread that ticks */
     struct counter totals[REPLICA_TOTALS]; /* of the last whole one */
     uint64_t seed;
@@ -148,6 +150,12 @@ void replica_tell_node(struct replica *r, const struct effects *effects);
 void replica_tick_removal(struct replica *r);
 /* Whether the replica is here, online and the leader. */
 enum err replica_check_leader(struct replica *r, int32_t leader_epoch) REQUIRES(r->lock);
+/* The kernel can block a write for long. The tick reads this hint so that it need not wait for the
+ * lock meanwhile. */
+static inline void replica_set_appending(struct replica *r, bool on) REQUIRES(r->lock)
+{
+    atomic_store_explicit(&r->is_appending, on, memory_order_relaxed);
+}
 /* The leader has appended to its log. */
 void replica_on_append(struct replica *r, struct effects *effects) REQUIRES(r->lock);
 /* What follows a leader's attempts to append. It releases the replica's lock. */

@@ -99,8 +99,10 @@ static enum err append_batch(struct replica *r, const struct record_batch *b, in
 {
     enum err e = log_link_admits(r->log, b) ? start_epoch(r, b, now_unix_ms) : ERR_INVALID_RECORD;
 
+    replica_set_appending(r, true);
     if (e == ERR_NONE)
         e = log_append_replicated(r->log, b, b->ptr, now_unix_ms);
+    replica_set_appending(r, false);
     if (e != ERR_NONE)
         return e;
     r->link.appended_epoch = b->partition_leader_epoch;

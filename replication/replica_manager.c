@@ -690,9 +690,11 @@ static enum err append(struct replica *r, const struct replica_append *a,
         e = replica_admit_sequence(r, a);
     if (e == ERR_NONE && a->must_be_duplicate && !log_has_batch(r->log, a->batch))
         e = ERR_NOT_ENOUGH_REPLICAS;
+    replica_set_appending(r, true);
     if (e == ERR_NONE)
         e = log_append(r->log, a->batch, a->bytes, partition_leader_epoch(r->partition),
                        a->now_unix_ms, &out->log);
+    replica_set_appending(r, false);
     if (e == ERR_NONE || a->txn != NULL) /* markers may precede a batch that is refused */
         replica_on_append(r, effects);
     if (e != ERR_NONE)

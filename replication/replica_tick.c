@@ -4,14 +4,20 @@
  * A replica is quiet if a tick would change nothing, however much time passes. It is then left out
  * until an event makes it due again (R20). Each round also visits a fixed number of quiet replicas,
  * to find what their logs have changed without a report.
+ *
+ * If a replica is in an append, the round returns to it in a later slice, because the kernel may
+ * block that append. After APPEND_PATIENCE_NS the round waits for the lock, so that it ends even if
+ * a replica is always appending.
  */
 #include "replication/first_sequences.h"
 #include "replication/replica_internal.h"
 
+#include "protocol/base/elapsed.h"
 #include "storage/log/log_txn.h"
 
-#define SLICE_MAX       500 /* replicas; less than a millisecond */
-#define QUIET_PER_ROUND 128
+#define SLICE_MAX          500 /* replicas; less than a millisecond */
+#define QUIET_PER_ROUND    128
+#define APPEND_PATIENCE_NS UINT64_C(3000000000)
 
 /* ---- the two lists ---- */
 
@@ -68,6 +74,7 @@ static void make_quiet(struct replica_manager *m, struct replica *r) REQUIRES(r-
 static void begin_round(struct replica_manager *m) REQUIRES(m->lock)
 {
     m->is_round_begun = true;
+    m->round_began_ns = env_now_ns(m->options.env);
     for (int i = 0; i < QUIET_PER_ROUND && !list_empty(&m->quiet); i++)
         move_to_due(m, list_entry(list_first(&m->quiet), struct replica, tick_node));
 }
@@ -94,6 +101,20 @@ static int take_slice(struct replica_manager *m, struct replica *slice[SLICE_MAX
     }
     mutex_unlock(&m->lock);
     return count;
+}
+
+/* Returns whether the replica is left to the next slice. */
+static bool postpone(struct replica_manager *m, struct replica *r)
+{
+    if (!atomic_load_explicit(&r->is_appending, memory_order_relaxed) ||
+        elapsed_ns(env_now_ns(m->options.env), m->round_began_ns) >= APPEND_PATIENCE_NS)
+        return false;
+    mutex_lock(&m->lock);
+    r->round = m->round - 1;
+    if (list_linked(&r->tick_node))
+        move_to_due(m, r);
+    mutex_unlock(&m->lock);
+    return true;
 }
 
 /* ---- the totals ---- */
@@ -184,14 +205,18 @@ bool replica_manager_tick(struct replica_manager *m, uint64_t lag_max_ns)
 {
     struct replica *slice[SLICE_MAX];
     int count = take_slice(m, slice);
+    bool is_over = count < SLICE_MAX;
 
     for (int i = 0; i < count; i++) {
-        tick_one(m, slice[i], lag_max_ns);
+        if (postpone(m, slice[i]))
+            is_over = false;
+        else
+            tick_one(m, slice[i], lag_max_ns);
         replica_unref(slice[i]);
     }
-    if (count < SLICE_MAX) {
+    if (is_over) {
         end_round(m);
         first_sequences_expire(m->first_sequences);
     }
-    return count < SLICE_MAX;
+    return is_over;
 }

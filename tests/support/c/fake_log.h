@@ -38,6 +38,7 @@ struct log {
     struct producer_view producer; /* of id 0: none */
     /* In the middle of a cut, and of writing the checkpoints before it. */
     void (*on_cut)(void *ctx), (*on_save)(void *ctx);
+    void (*on_append)(void *ctx); /* in the middle of a leader's append */
     void *ctx;
     int cuts, restarts, saves;
     enum err save_err;
@@ -78,6 +79,8 @@ enum err log_append(struct log *l, struct record_batch *batch, uint8_t *bytes, i
     assert_int_equal(leader_epoch, l->begun_epoch); /* an epoch begins before its first append */
     if (l->append_err != ERR_NONE)
         return l->append_err;
+    if (l->on_append != NULL)
+        l->on_append(l->ctx);
     if (!l->duplicate)
         l->end += batch->record_count;
     *out = (struct log_append_result){.base_offset = l->end - batch->record_count,

@@ -626,6 +626,29 @@ static int slices_of_round(struct fixture *f)
     return slices;
 }
 
+static void tick_during_append(void *ctx)
+{
+    struct fixture *f = ctx;
+
+    for (int i = 0; i < 3; i++)
+        assert_false(replica_manager_tick(f->m, 30000000000ull));
+}
+
+/* The tick does not wait for the lock of a blocked append, and visits the replica afterwards. */
+static void a_round_returns_to_an_appending_replica(void **state)
+{
+    struct fixture *f = *state;
+
+    add_follower(f);
+    test_env_advance_ms(&f->t, 31000);
+    f->log.on_append = tick_during_append;
+    f->log.ctx = f;
+    (void)append(f, 1);
+    assert_int_equal(f->proposals, 0);
+    assert_int_equal(slices_of_round(f), 1);
+    assert_int_equal(f->proposals, 1);
+}
+
 /* R20. The totals still count the quiet ones, and an append makes its replica due at once. */
 static void a_round_leaves_out_quiet_replicas(void **state)
 {
@@ -1095,6 +1118,7 @@ int main(void)
         t(lagging_members_are_proposed_to_leave),
         t(a_round_over_many_replicas_goes_in_slices),
         t(a_round_leaves_out_quiet_replicas),
+        t(a_round_returns_to_an_appending_replica),
         t(the_same_log_is_one_replica),
         t(a_log_that_is_broken_from_the_start_is_reported),
         t(a_state_waits_for_the_cut),
