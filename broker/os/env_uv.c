@@ -18,11 +18,16 @@
 #include "storage/os/disk_posix.h"
 
 #define MAIL_NS 10000000u /* of a turn */
+/* For so long, mail that causes more mail runs without a look at the sockets. */
+#define MAIL_CHAIN_NS 100000u
+/* A libuv timer that is further away than this may stay armed too early. */
+#define TIMER_FAR_NS 50000000u
 
 struct env_uv {
     struct env env;
     struct pools *pools;
     struct resolver *resolver;
+    pthread_key_t own_loop; /* the struct uv_env_loop of the calling thread, or NULL */
 };
 
 /* ---- clock and randomness ---- */
@@ -83,6 +88,7 @@ static void turn_end(struct uv_env_loop *l)
         if (l->turn_end != NULL)
             l->turn_end(l->turn_end_ctx);
     }
+    turn_leave(l);
 }
 
 static void on_check(uv_check_t *h)
@@ -90,122 +96,138 @@ static void on_check(uv_check_t *h)
     turn_end(h->data);
 }
 
-/* ---- messages ---- */
-
-/* Under the lock. True: the caller must send_signal(). */
-static bool claim_signal(struct uv_env_loop *l)
-{
-    bool first = !l->signalled;
-
-    l->signalled = true;
-    return first;
-}
-
-/* Brings the loop to on_wake(), which alone takes mail from now on: the loop may end with what it
- * takes, and the sender needs it until here.
+/* ---- messages ----
  *
- * Not uv_async_send(): whoever that wakes spins until the sender is back from its write, and when
- * they share a core the sender cannot run meanwhile. */
-static void send_signal(const struct uv_env_loop *l)
-{
-    const uint64_t one = 1;
-
-    CHECK(write(l->wake_fd, &one, sizeof one) == sizeof one);
-}
-
-/* Sockets have their turn: what is left after MAIL_NS comes first the next time. */
-static void run_all(struct uv_env_loop *l, struct list *messages)
-{
-    uint64_t began_ns = monotonic_ns(); /* the turn may have begun with long work for sockets */
-
-    for (struct list_node *n; (n = list_pop_front(messages)) != NULL;) {
-        struct message *m = list_entry(n, struct message, node);
-
-        m->run(m);
-        if (list_empty(messages) || l->stopping || monotonic_ns() - began_ns < MAIL_NS)
-            continue;
-        pthread_mutex_lock(&l->lock);
-        list_splice_back(messages, &l->mailbox);
-        list_splice_back(&l->mailbox, messages);
-        pthread_mutex_unlock(&l->lock);
-        l->own_mail = true;
-    }
-}
-
-static void on_wake(uv_poll_t *h, int status, int events)
-{
-    struct uv_env_loop *l = h->data;
-    struct list batch;
-    uint64_t count;
-
-    (void)status;
-    (void)events;
-    CHECK(read(l->wake_fd, &count, sizeof count) == sizeof count);
-    turn_enter(l);
-    l->own_mail = false;
-    list_init(&batch);
-    pthread_mutex_lock(&l->lock);
-    l->signalled = false;
-    list_splice_back(&batch, &l->mailbox);
-    pthread_mutex_unlock(&l->lock);
-    run_all(l, &batch);
-}
-
-/* What the loop has posted to itself needs no signal; while one is on its way all waits for that.
+ * M1  A loop never sleeps on its mail. It sets `is_asleep` and then reads `has_mail`, and a poster
+ *     does the reverse, so at least one sees the other. Mail for a busy loop costs no system call.
+ * M2  A worker wakes other loops only when its callback ends. It mostly posts with a replica's lock
+ *     held, and a loop that woke at once would only wait for that lock.
+ * M3  A loop is not freed while `wakers` counts a poster, for it may take the mail unwoken and end.
  */
-static void take_own_mail(struct uv_env_loop *l)
-{
-    struct list batch;
 
-    turn_enter(l);
-    l->own_mail = false;
-    list_init(&batch);
-    pthread_mutex_lock(&l->lock);
-    if (!l->signalled)
-        list_splice_back(&batch, &l->mailbox);
-    pthread_mutex_unlock(&l->lock);
-    run_all(l, &batch);
+static pthread_key_t own_loop_key(const struct uv_env_loop *l)
+{
+    return CONTAINER_OF(l->loop.env, struct env_uv, env)->own_loop;
 }
 
-/* Before the loop sleeps: what timers did is a turn as well, and so is what it has told itself.
- * What that brings comes after the sockets. */
-static void on_prepare(uv_prepare_t *h)
+/* uv_async_send() is not used. The thread that it wakes spins until the sender is back from its
+ * write, and if they share a core, the sender cannot run meanwhile. */
+static void wake(struct uv_env_loop *l)
 {
-    struct uv_env_loop *l = h->data;
+    static const uint64_t one = 1;
 
-    turn_end(l);
-    atomic_store_explicit(&l->turn_began_ns, 0, memory_order_relaxed);
-    if (!l->own_mail)
-        return;
-    take_own_mail(l);
-    turn_end(l);
-    atomic_store_explicit(&l->turn_began_ns, 0, memory_order_relaxed);
-    if (!l->own_mail)
-        return;
-    pthread_mutex_lock(&l->lock);
+    if (atomic_load(&l->has_mail) && atomic_exchange(&l->is_asleep, false))
+        CHECK(write(l->wake_fd, &one, sizeof one) == sizeof one);
+    atomic_fetch_sub(&l->wakers, 1);
+}
 
-    bool signal = claim_signal(l);
+void env_uv_send_owed_wakes(struct uv_env_loop *l)
+{
+    for (int i = 0; i < l->owed_wake_count; i++)
+        wake(l->owed_wakes[i]);
+    l->owed_wake_count = 0;
+}
 
-    pthread_mutex_unlock(&l->lock);
-    if (signal)
-        send_signal(l);
+static bool owes_wake(const struct uv_env_loop *from, const struct uv_env_loop *to)
+{
+    for (int i = 0; i < from->owed_wake_count; i++)
+        if (from->owed_wakes[i] == to)
+            return true;
+    return false;
 }
 
 static void uv_loop_post(struct loop *loop, struct message *m)
 {
-    struct uv_env_loop *l = loop_of(loop);
-    bool own = pthread_equal(pthread_self(), l->self);
+    struct uv_env_loop *l = loop_of(loop), *from = pthread_getspecific(own_loop_key(l));
+    bool needs_wake = from == NULL || (from != l && !owes_wake(from, l));
 
-    pthread_mutex_lock(&l->lock);
+    if (needs_wake)
+        atomic_fetch_add(&l->wakers, 1);
+    env_uv_mutex_lock(&l->lock);
+    if (list_empty(&l->mailbox))
+        atomic_store(&l->has_mail, true);
     list_push_back(&l->mailbox, &m->node);
+    env_uv_mutex_unlock(&l->lock);
+    if (!needs_wake)
+        return;
+    /* Only workers have that hook. The callbacks of other loops may wait for the disk. */
+    if (from != NULL && from->turn_end != NULL && from->owed_wake_count < OWED_WAKES_MAX)
+        from->owed_wakes[from->owed_wake_count++] = l;
+    else
+        wake(l);
+}
 
-    bool signal = !own && claim_signal(l);
+/* Sockets have their turn: what is left after MAIL_NS comes first the next time. */
+static void run_mail(struct uv_env_loop *l)
+{
+    bool begins_turn = atomic_load_explicit(&l->turn_began_ns, memory_order_relaxed) == 0;
+    struct list messages;
 
-    pthread_mutex_unlock(&l->lock);
-    if (own)
-        l->own_mail = true;
-    else if (signal)
-        send_signal(l);
+    turn_enter(l);
+    list_init(&messages);
+    env_uv_mutex_lock(&l->lock);
+    list_splice_back(&messages, &l->mailbox);
+    atomic_store_explicit(&l->has_mail, false, memory_order_relaxed);
+    env_uv_mutex_unlock(&l->lock);
+
+    uint64_t began_ns = begins_turn ? l->now_ns : monotonic_ns();
+
+    for (struct list_node *n; (n = list_pop_front(&messages)) != NULL;) {
+        struct message *m = list_entry(n, struct message, node);
+
+        m->run(m);
+        turn_leave(l);
+        if (list_empty(&messages) || l->stopping || monotonic_ns() - began_ns < MAIL_NS)
+            continue;
+        env_uv_mutex_lock(&l->lock);
+        list_splice_back(&messages, &l->mailbox);
+        list_splice_back(&l->mailbox, &messages);
+        atomic_store(&l->has_mail, true);
+        env_uv_mutex_unlock(&l->lock);
+    }
+}
+
+static void on_wake(uv_poll_t *h, UNUSED int status, UNUSED int events)
+{
+    struct uv_env_loop *l = h->data;
+    uint64_t count;
+
+    CHECK(read(l->wake_fd, &count, sizeof count) == sizeof count);
+    if (atomic_load(&l->has_mail))
+        run_mail(l);
+}
+
+static void on_idle(uv_idle_t *h)
+{
+    uv_idle_stop(h);
+}
+
+/* Runs before the loop sleeps. What timers did is a turn as well, and so is each round of mail. */
+static void on_prepare(uv_prepare_t *h)
+{
+    struct uv_env_loop *l = h->data;
+    uint64_t until_ns = 0;
+
+    for (;;) {
+        turn_end(l);
+        atomic_store_explicit(&l->turn_began_ns, 0, memory_order_relaxed);
+        if (l->stopping && uv_is_closing((uv_handle_t *)h))
+            return;
+        if (!atomic_load(&l->has_mail)) {
+            atomic_store(&l->is_asleep, true);
+            if (!atomic_load(&l->has_mail)) /* M1 */
+                break;
+        }
+        if (until_ns != 0 && monotonic_ns() >= until_ns) {
+            uv_idle_start(&l->idle, on_idle);
+            return;
+        }
+        run_mail(l);
+        if (until_ns == 0)
+            until_ns = l->now_ns + MAIL_CHAIN_NS;
+    }
+    if (until_ns != 0) /* or else timers would be late by the time that the mail took */
+        uv_update_time(&l->uv);
 }
 
 static uint64_t uv_loop_now_ns(const struct loop *loop)
@@ -240,6 +262,7 @@ static void timers_arm(struct uv_env_loop *l)
 {
     struct heap_node *n = heap_min(&l->timers);
 
+    l->armed_ns = n != NULL ? n->key : 0;
     if (n == NULL) {
         uv_timer_stop(&l->timer);
         return;
@@ -268,6 +291,7 @@ static void on_timer(uv_timer_t *h)
 
         heap_remove(&l->timers, n);
         t->fire(t);
+        turn_leave(l);
     }
     timers_arm(l);
 }
@@ -285,6 +309,9 @@ static void uv_timer_set_(struct loop_timer *t, uint64_t deadline_ns)
     if (heap_contains(n))
         heap_remove(&l->timers, n);
     heap_push(&l->timers, n, deadline_ns);
+    /* Most requests end long before their timeouts, each of which is later than the one before. */
+    if (l->armed_ns <= deadline_ns && l->armed_ns > l->now_ns + TIMER_FAR_NS)
+        return;
     if (heap_min(&l->timers) == n)
         timers_arm(l);
 }
@@ -306,13 +333,14 @@ static void *loop_thread(void *arg)
 {
     struct uv_env_loop *l = arg;
 
-    l->self = pthread_self();
-    pthread_setname_np(l->self, l->name);
+    CHECK(pthread_setspecific(own_loop_key(l), l) == 0);
+    pthread_setname_np(pthread_self(), l->name);
     turn_enter(l);
     if (l->on_start != NULL)
         l->on_start(&l->loop, l->start_ctx);
     uv_sem_post(&l->started);
     uv_run(&l->uv, UV_RUN_DEFAULT);
+    turn_leave(l);
     return NULL;
 }
 
@@ -327,6 +355,7 @@ static void on_stop_message(struct message *m)
     uv_close((uv_handle_t *)&l->wake, NULL);
     uv_close((uv_handle_t *)&l->prepare, NULL);
     uv_close((uv_handle_t *)&l->check, NULL);
+    uv_close((uv_handle_t *)&l->idle, NULL);
     uv_close((uv_handle_t *)&l->timer, NULL);
 }
 
@@ -343,10 +372,12 @@ static void uv_loop_stop(struct loop *loop)
     l->stop_message.run = on_stop_message;
     loop_post(loop, &l->stop_message);
     pthread_join(l->thread, NULL);
+    while (atomic_load(&l->wakers) > 0) /* M3 */
+        uv_sleep(1);
     CHECK(uv_loop_close(&l->uv) == 0); /* fails when a stream or timer of its own was left open */
     close(l->wake_fd);
     heap_deinit(&l->timers);
-    pthread_mutex_destroy(&l->lock);
+    env_uv_mutex_deinit(&l->lock);
     uv_sem_destroy(&l->started);
     free(l);
 }
@@ -382,7 +413,7 @@ static enum err env_uv_loop_new(struct env *env, const char *name,
     list_init(&l->mailbox);
     list_init(&l->lookups);
     heap_init(&l->timers);
-    CHECK(pthread_mutex_init(&l->lock, NULL) == 0);
+    env_uv_mutex_init(&l->lock);
     CHECK(uv_sem_init(&l->started, 0) == 0);
 
     int rv = uv_loop_init(&l->uv);
@@ -396,6 +427,7 @@ static enum err env_uv_loop_new(struct env *env, const char *name,
     CHECK(uv_poll_init(&l->uv, &l->wake, l->wake_fd) == 0);
     CHECK(uv_prepare_init(&l->uv, &l->prepare) == 0);
     CHECK(uv_check_init(&l->uv, &l->check) == 0);
+    CHECK(uv_idle_init(&l->uv, &l->idle) == 0);
     CHECK(uv_timer_init(&l->uv, &l->timer) == 0);
     l->wake.data = l->prepare.data = l->check.data = l->timer.data = l;
     uv_poll_start(&l->wake, UV_READABLE, on_wake);
@@ -410,7 +442,7 @@ static enum err env_uv_loop_new(struct env *env, const char *name,
 
 fail:
     uv_sem_destroy(&l->started);
-    pthread_mutex_destroy(&l->lock);
+    env_uv_mutex_deinit(&l->lock);
     free(l);
     return ERR_IO;
 }
@@ -451,6 +483,7 @@ enum err env_uv_new(int pool_threads, struct env **out, struct errmsg *why)
         free(e);
         return ERR_IO;
     }
+    CHECK(pthread_key_create(&e->own_loop, NULL) == 0);
     e->resolver = resolver_new(env_random_u64(&e->env));
     *out = &e->env;
     return ERR_NONE;
@@ -462,5 +495,6 @@ void env_uv_free(struct env *env)
 
     pools_free(e->pools);
     resolver_free(e->resolver);
+    pthread_key_delete(e->own_loop);
     free(e);
 }

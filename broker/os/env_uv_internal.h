@@ -10,6 +10,8 @@
 
 #include "protocol/base/heap.h"
 
+#define OWED_WAKES_MAX 16 /* further loops are woken at once */
+
 struct uv_env_loop {
     struct loop loop;
     uv_loop_t uv;
@@ -17,12 +19,17 @@ struct uv_env_loop {
     int wake_fd;
     uv_prepare_t prepare;
     uv_check_t check;
+    uv_idle_t idle; /* is active while mail is left, so that polling does not wait */
     uv_timer_t timer;
-    pthread_t thread, self; /* the same; `self` is there before anything runs */
-    pthread_mutex_t lock;
-    struct list mailbox; /* under lock */
-    bool signalled;      /* under lock: `wake_fd` was written, or will be, and not read yet */
-    bool own_mail;       /* something in it the loop has posted itself */
+    uint64_t armed_ns; /* the deadline of `timer`; 0: it has none */
+    pthread_t thread;
+    struct mutex lock;
+    struct list mailbox;   /* under lock */
+    atomic_bool has_mail;  /* is written under lock */
+    atomic_bool is_asleep; /* it sees no new mail unless `wake_fd` is written */
+    atomic_int wakers;     /* threads that have posted, and may still write `wake_fd` */
+    struct uv_env_loop *owed_wakes[OWED_WAKES_MAX]; /* to which this callback has posted */
+    int owed_wake_count;
     struct heap timers;
     uint64_t now_ns;
     _Atomic uint64_t turn_began_ns;
@@ -58,9 +65,19 @@ static inline void turn_enter(struct uv_env_loop *l)
 {
     l->ran = true;
     if (atomic_load_explicit(&l->turn_began_ns, memory_order_relaxed) == 0) {
+        atomic_store_explicit(&l->is_asleep, false, memory_order_relaxed);
         l->now_ns = monotonic_ns();
         atomic_store_explicit(&l->turn_began_ns, l->now_ns, memory_order_relaxed);
     }
+}
+
+void env_uv_send_owed_wakes(struct uv_env_loop *l);
+
+/* Ends a callback that may have posted. If one omits this, the end of the turn makes up for it. */
+static inline void turn_leave(struct uv_env_loop *l)
+{
+    if (l->owed_wake_count > 0)
+        env_uv_send_owed_wakes(l);
 }
 
 /* Ends one of the loop's `attempts`. */

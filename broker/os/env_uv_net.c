@@ -61,9 +61,10 @@ static struct uv_stream *stream_of(const struct stream *s)
 static void on_poll(uv_poll_t *h, int status, int events)
 {
     struct uv_stream *s = h->data;
+    struct uv_env_loop *l = loop_of(s->stream.loop);
     unsigned e = 0;
 
-    turn_enter(loop_of(s->stream.loop));
+    turn_enter(l);
     if (status < 0)
         e |= STREAM_HANGUP;
     if (events & (UV_READABLE | UV_DISCONNECT))
@@ -71,6 +72,7 @@ static void on_poll(uv_poll_t *h, int status, int events)
     if (events & UV_WRITABLE)
         e |= STREAM_WRITABLE;
     s->stream.on_event(&s->stream, e);
+    turn_leave(l);
 }
 
 static void uv_stream_attach(struct stream *stream)
@@ -242,7 +244,10 @@ static enum err uv_stream_send(struct stream *stream, struct ioqueue *q)
         if (s->loading != NULL || before - q->bytes_total >= SEND_BYTES_PER_CALL)
             return ERR_AGAIN;
 
-        ssize_t n = send_leading(s, q);
+        /* Most responses are one piece of memory, for which the kernel need not copy a vector. */
+        ssize_t n = q->count == 1 && sl->buf->ptr != NULL
+                        ? send(s->fd, sl->buf->ptr + sl->offset, sl->len, MSG_NOSIGNAL)
+                        : send_leading(s, q);
 
         if (n == 0)
             n = send_file(s, sl);
