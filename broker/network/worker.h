@@ -114,6 +114,8 @@ struct worker {
     uint8_t *scratch; /* WORKER_SCRATCH_BYTES */
     struct frame_buffer *frames[FRAME_CLASSES];
     size_t frames_cached_bytes;
+    struct list spare_requests; /* see request_pool.h */
+    int spare_request_count;
     int32_t fetch_memo_room; /* partitions that its connections' memos may still add */
     uint64_t seed;           /* of what it hashes */
     bool closing;
