@@ -174,21 +174,29 @@ struct record_run record_run_take_scalar(const uint8_t *p, size_t size, int32_t 
     return run;
 }
 
+#if defined(__x86_64__)
+/* This is not inlined, so that a batch of few records does not pay for its stack frame. */
+__attribute__((noinline)) static struct record_run take_many(const uint8_t *p, size_t size,
+                                                             int32_t index, int32_t index_end)
+{
+    /* If no record is ordinary, this function is called for each one and must fail fast. */
+    struct record_run run = record_run_take_scalar(p, size, index, index + 1);
+
+    if (run.count == 0)
+        return run;
+    if (run.size_bytes > AVX2_RECORD_BYTES_MAX)
+        return record_run_take_scalar(p, size, index, index_end);
+    record_run_extend_avx2(&run, p, size, index, index_end);
+    extend(&run, p, size, index, index_end, NULL);
+    return run;
+}
+#endif
+
 struct record_run record_run_take(const uint8_t *p, size_t size, int32_t index, int32_t index_end)
 {
 #if defined(__x86_64__)
-    if ((int64_t)index_end - index >= AVX2_RECORDS_MIN && __builtin_cpu_supports("avx2")) {
-        /* If no record is ordinary, this function is called for each one and must fail fast. */
-        struct record_run run = record_run_take_scalar(p, size, index, index + 1);
-
-        if (run.count == 0)
-            return run;
-        if (run.size_bytes <= AVX2_RECORD_BYTES_MAX) {
-            record_run_extend_avx2(&run, p, size, index, index_end);
-            extend(&run, p, size, index, index_end, NULL);
-            return run;
-        }
-    }
+    if ((int64_t)index_end - index >= AVX2_RECORDS_MIN && __builtin_cpu_supports("avx2"))
+        return take_many(p, size, index, index_end);
 #endif
     return record_run_take_scalar(p, size, index, index_end);
 }

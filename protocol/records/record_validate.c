@@ -214,9 +214,6 @@ static enum err look_at_records(struct record_iterator *it, const struct record_
 
 static enum err check_records(const struct record_validation *rules, struct record_verdict *v)
 {
-    if (records_are_plainly_right(rules, v))
-        return ERR_NONE;
-
     struct record_iterator it;
     size_t limit = decompressed_max(&v->batch);
     bool late = false, hasty = rules->patience_bytes > 0 && rules->patience_bytes < limit;
@@ -286,7 +283,7 @@ enum err record_batch_validate(const uint8_t *p, size_t n, const struct record_v
         return err;
     if ((err = check_meaning(out)) != ERR_NONE)
         return err;
-    if ((err = check_records(rules, out)) != ERR_NONE)
+    if (!records_are_plainly_right(rules, out) && (err = check_records(rules, out)) != ERR_NONE)
         return err;
 
     if (rules->log_append_time) {
