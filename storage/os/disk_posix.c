@@ -74,7 +74,7 @@ struct posix_file {
     atomic_int refs;
     int fd;
     char *path; /* as it was opened, for messages */
-    bool read_only, no_fallocate, is_reserving;
+    bool read_only, no_fallocate, is_reserving, no_access_time;
     atomic_bool kept_elsewhere; /* what was read of it is not in the page cache */
     atomic_bool counts_pages;   /* it was loaded, and cachestat() then saw its pages */
     _Atomic uint64_t size, ready_end;
@@ -525,6 +525,15 @@ static enum err write_filler(struct posix_file *f, uint64_t begin, uint64_t end,
     return e == ERR_NONE ? file_sync(&f->base, why) : e;
 }
 
+/* With relatime, the first read after each append would write the access time to the inode, and
+ * could wait for the journal. Only the file's owner may turn that off, so a failure is ignored. */
+static void stop_access_time(struct posix_file *f)
+{
+    if (!f->no_access_time)
+        (void)fcntl(f->fd, F_SETFL, O_NOATIME);
+    f->no_access_time = true;
+}
+
 static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
 {
     struct posix_file *f = posix(file);
@@ -532,6 +541,7 @@ static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
 
     if (end <= begin)
         return ERR_NONE;
+    stop_access_time(f);
 
     /* An unmapped step leaves the file's size alone: it then ends with its last record. */
     bool dense = is_dense(f, begin) && end - begin == DISK_STEP_UNMAPPED_BYTES;

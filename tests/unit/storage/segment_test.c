@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -247,6 +248,19 @@ static void preparing_pages_keeps_all_data(void **state)
     free(found);
 }
 
+static void reading_the_tail_leaves_the_inode_alone(void **state)
+{
+    struct file *f = open_new(*state);
+    const struct timespec times[2] = {{.tv_sec = 1000}, {.tv_sec = 1000}};
+    struct stat st;
+
+    assert_int_equal(futimens(f->ops->descriptor(f), times), 0);
+    assert_false(fill_small_step(f, 8192)); /* which also reads */
+    assert_int_equal(fstat(f->ops->descriptor(f), &st), 0);
+    assert_int_equal(st.st_atime, 1000);
+    file_unref(f);
+}
+
 /* A step of the smallest size leaves the file's size alone: it ends with its last byte. */
 static void small_steps_do_not_show(void **state)
 {
@@ -340,6 +354,7 @@ int main(void)
         TEST(large_pieces_are_not_mapped),
         TEST(a_file_that_is_synced_often_is_not_mapped),
         TEST(preparing_pages_keeps_all_data),
+        TEST(reading_the_tail_leaves_the_inode_alone),
         TEST(small_steps_do_not_show),
         TEST(a_small_step_is_mapped_after_tiny_writes),
         TEST(a_mapped_page_may_refuse_a_store),
