@@ -100,7 +100,8 @@ struct fetch_context {
     int32_t session_epoch;         /* as this request left it */
     int32_t count, capacity;
     int32_t session_size; /* incremental: the session's partitions, as this request left them */
-    struct context_item *items;
+    struct context_item *items; /* first_items, until the context grows */
+    struct context_item first_items[];
 };
 
 /* ---- one session's partitions ---- */
@@ -518,15 +519,17 @@ static int32_t next_epoch(int32_t epoch)
 static struct fetch_context *context_new(struct fetch_session_cache *c, enum context_kind kind,
                                          const struct fetch_request_view *q, size_t capacity)
 {
-    struct fetch_context *x = xcalloc(1, sizeof *x);
+    struct fetch_context *x = xmalloc(sizeof *x + capacity * sizeof *x->items);
 
-    x->items = xcalloc(MAX(capacity, (size_t)1), sizeof *x->items);
-    x->capacity = (int32_t)capacity;
-    x->cache = c;
-    x->kind = kind;
-    x->owner = q->owner;
-    x->privileged = q->from_follower;
-    x->by_topic_id = q->by_topic_id;
+    *x = (struct fetch_context){
+        .cache = c,
+        .kind = kind,
+        .owner = q->owner,
+        .privileged = q->from_follower,
+        .by_topic_id = q->by_topic_id,
+        .capacity = (int32_t)capacity,
+        .items = x->first_items,
+    };
     return x;
 }
 
@@ -574,7 +577,7 @@ static struct fetch_context *context_of_request(struct fetch_session_cache *c,
             seen[i].item = x->count;
             hmap_insert(&by_key, &seen[i].node, hash);
         }
-        x->items[x->count++].at = *p;
+        x->items[x->count++] = (struct context_item){.at = *p};
     }
     hmap_deinit(&by_key);
     free(seen);
@@ -784,6 +787,12 @@ enum err fetch_session_begin(struct fetch_session_cache *c, const struct fetch_r
     return ERR_NONE;
 }
 
+static void free_items(struct fetch_context *x)
+{
+    if (x->items != x->first_items)
+        free(x->items);
+}
+
 void fetch_session_end(struct fetch_context *x)
 {
     if (x == NULL)
@@ -796,7 +805,7 @@ void fetch_session_end(struct fetch_context *x)
         mutex_unlock(&x->session->lock);
         session_unref(x->session);
     }
-    free(x->items);
+    free_items(x);
     free(x);
 }
 
@@ -824,7 +833,7 @@ static bool is_current(const struct fetch_context *x) REQUIRES(x->session->lock)
 
 bool fetch_context_take_changed(struct fetch_context *x)
 {
-    if (fetch_context_idle_count(x) == 0)
+    if (fetch_context_idle_count(x) == 0 || watch_set_fired_count(&x->session->watches) == 0)
         return true;
 
     struct fetch_session *s = x->session;
@@ -852,7 +861,12 @@ void fetch_context_grow(struct fetch_context *x)
     int32_t needed = x->count + watch_set_fired_count(&x->session->watches) + SPARE_ITEMS;
 
     x->capacity = MIN(MAX(needed, 2 * x->capacity), x->session_size);
-    x->items = xrealloc(x->items, (size_t)x->capacity * sizeof *x->items);
+
+    struct context_item *items = xmalloc((size_t)x->capacity * sizeof *items);
+
+    memcpy(items, x->items, (size_t)x->count * sizeof *items);
+    free_items(x);
+    x->items = items;
 }
 
 void fetch_context_listen(struct fetch_context *x, void (*on_changed)(void *ctx), void *ctx)

@@ -38,7 +38,6 @@ bool replica_fetch_view(struct replica *r, struct fetch_log_view *out)
         .last_epoch = log_latest_epoch(r->log),
         .durable_end_offset = log_durable_end_offset(r->log),
         .durable_counts = replica_counts_durable(r),
-        .wants_producers = log_wants_producers(r->log),
         .has_consumers = r->consumer_credit > 0,
         .cleaned_offset = log_cleaned_offset(r->log),
         .touched_offset = log_touched_offset(r->log),
@@ -46,6 +45,8 @@ bool replica_fetch_view(struct replica *r, struct fetch_log_view *out)
         .removal_offset = partition_removal_offset(r->partition),
         .confirmed_epoch = r->is_electable ? INT32_MAX : r->confirmed_epoch,
     };
+    if (out->log_start_offset == out->log_end_offset)
+        out->wants_producers = log_wants_producers(r->log);
     if (out->log_end_offset < out->removal_offset)
         out->began_under_offset = log_began_under_offset(r->log);
     mutex_unlock(&r->lock);

@@ -30,16 +30,13 @@ void watch_set_listen(struct watch_set *s, void (*on_fired)(void *ctx), void *ct
 
 int32_t watch_set_fired_count(struct watch_set *s)
 {
-    mutex_lock(&s->lock);
-
-    int32_t count = s->fired_count;
-
-    mutex_unlock(&s->lock);
-    return count;
+    return s->fired_count;
 }
 
 struct replica_watch *watch_set_take(struct watch_set *s)
 {
+    if (s->fired_count == 0)
+        return NULL;
     mutex_lock(&s->lock);
 
     struct list_node *n = list_pop_front(&s->fired);

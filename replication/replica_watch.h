@@ -28,7 +28,7 @@ struct replica_read;
 struct watch_set {
     struct mutex lock;
     struct list fired GUARDED_BY(lock);
-    int32_t fired_count GUARDED_BY(lock);
+    _Atomic int32_t fired_count; /* written under the lock, and before on_fired is called */
     void (*on_fired)(void *ctx) GUARDED_BY(lock);
     void *ctx GUARDED_BY(lock);
     _Atomic uint64_t fetched_ns; /* when the session's last request began */

@@ -45,6 +45,7 @@
 #include "broker/network/authorize.h"
 #include "broker/network/conn.h"
 #include "broker/network/worker.h"
+#include "protocol/base/arena_raw.h"
 #include "protocol/base/hmap.h"
 #include "protocol/records/compress.h"
 #include "protocol/wire/fetch_tags.h"
@@ -69,10 +70,14 @@
 
 /* ---- reading ---- */
 
-static void drop_read(struct fetch_item *item)
+static void release_read(struct fetch_item *item)
 {
     ioqueue_deinit(&item->read.data.data);
     free(item->read.data.aborted);
+}
+
+static void init_read(struct fetch_item *item)
+{
     item->read = (struct replica_read_result){
         .high_watermark = -1,
         .last_stable_offset = -1,
@@ -85,12 +90,18 @@ static void drop_read(struct fetch_item *item)
     ioqueue_init(&item->read.data.data);
 }
 
+static void drop_read(struct fetch_item *item)
+{
+    release_read(item);
+    init_read(item);
+}
+
 static void drop_all(void *p)
 {
     struct fetch *s = p;
 
     for (int32_t i = 0; i < s->count; i++) {
-        drop_read(&s->items[i]);
+        release_read(&s->items[i]);
         log_consumer_deinit(&s->items[i].consumer);
         replica_unref(s->items[i].replica);
     }
@@ -106,7 +117,7 @@ static void add_item(struct fetch *s, const struct fetch_partition *at, bool cou
 
     *item = (struct fetch_item){
         .at = at, .counted = counted, .consumer.marker_comes_early = s->marker_comes_early};
-    drop_read(item);
+    init_read(item);
 }
 
 /* Makes items for what the context has gained. */
@@ -576,7 +587,7 @@ static uint64_t watch(struct fetch *s, int32_t i)
 static void look_again(struct fetch *s, struct fetch_item *item)
 {
     s->bytes -= item->read.data.bytes;
-    drop_read(item);
+    release_read(item);
     read_one(s, item, s->bytes_max > s->bytes ? s->bytes_max - s->bytes : 0, s->bytes == 0);
     s->bytes += item->read.data.bytes;
 }
@@ -794,7 +805,7 @@ static bool take_context(struct request *r, struct fetch *s)
     const struct fetch_request *in = r->body;
 
     s->capacity = s->memo != NULL ? capacity_for_memo(s) : fetch_context_capacity(s->context);
-    s->items = arena_array(&r->arena, (size_t)MAX(s->capacity, 1), sizeof *s->items);
+    s->items = arena_raw_array(&r->arena, (size_t)MAX(s->capacity, 1), sizeof *s->items);
     if (s->items == NULL)
         return false;
     if (s->memo == NULL)
