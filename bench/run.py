@@ -29,7 +29,7 @@ LOADS = ("commit", "fetch", "group", "keyed", "ordinary", "produce", "rdkafka", 
 def provide(o: Namespace) -> None:
     """Builds or downloads the programs that the command line has not named."""
     provision.install_clients()
-    provision.install("time")
+    provision.install("time", "libmimalloc-dev")
     o.fluxmq = o.fluxmq or str(provision.build("release", "fluxmq") / "fluxmq")
     o.tools = o.tools or provision.build("release", "floor", "raw_producer", *(f"{load}_load" for load in LOADS))
     o.kafka = getattr(o, "kafka_broker", o.kafka)

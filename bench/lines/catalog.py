@@ -1,13 +1,14 @@
 """All lines, and the names that select several of them."""
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
-from bench.lines import links, ordinary, schemas, security, transactions
+from bench.lines import flush, links, ordinary, schemas, security, transactions
 
 SETS = {
     "ordinary": ordinary.LINES,
     "core": core.LINES,
     "single": clients.SINGLE,
     "cluster": clients.CLUSTER,
+    "syncs": flush.LINES,
     "commands": commands.LINES,
     "failover": failover.LINES,
     "groups": groups.LINES,

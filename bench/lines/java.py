@@ -49,7 +49,10 @@ def compared(session: Session, load: Workload) -> Cases:
             with server.cost() as cost:
                 report = send(jvm, server, topic, load, min(seconds, max(session.options.seconds, 10)))
             client_s = machine.cpu_s(jvm.pid) - client_before
-        return figures_of(report, cost) | {"client_cpu_per_record": client_s * 1e6 / report["records"]}
+        return figures_of(report, cost) | {
+            "client_cpu_per_record": client_s * 1e6 / report["records"],
+            "device_mb_per_s": cost.device_written / 1e6 / report["seconds"],
+        }
 
     servers = session.single_nodes(FLUXMQ, KAFKA, FLOOR)
     jvm = warm_producers(session, servers[-1], load)

@@ -17,7 +17,7 @@ from tests.support.harness.toolchains import Cache, newest_librdkafka
 
 RDKAFKA, JAVA = "librdkafka", "Java"
 NODES, PARTITIONS, RATE, BOUND_MS = 3, 120, 2000, 50
-FILL_RATE = 40_000  # One second of it takes each log past its first 128 KiB, after which fluxmq maps it.
+FILL_RATE = 40_000  # One second of it takes each log past the size at which fluxmq maps it.
 WARM_S, CLIENT_WARM_S = 120, 20  # of Kafka, and of the Java clients
 
 
@@ -61,8 +61,10 @@ def warm_up(loads: list[Load], library: str, rate: int, seconds: float) -> None:
     if library == JAVA:
         loads[0].warm(rate, began + min(seconds, CLIENT_WARM_S) - time.monotonic())
     for load in loads:
-        load.turn(FILL_RATE, min(seconds, 1))
-        load.warm(rate, min(seconds, 5 if load.server.is_kafka else 0.5))
+        if not load.server.is_kafka:
+            load.turn(FILL_RATE, min(seconds, 1))
+    for load in loads:
+        load.warm(rate, min(seconds, 5 if load.server.is_kafka else 1))
 
 
 @contextmanager

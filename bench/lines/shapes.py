@@ -12,7 +12,7 @@ from bench.runner.session import Session, figures_of
 
 RATE = 2000  # requests per second to the busy partition
 SPREAD = ("size=200", "run=1", "queue.buffering.max.messages=2000")
-STEADY_RECORDS = 250_000  # of the line spread: fluxmq maps a log only after its first 128 KiB
+STEADY_RECORDS = 250_000  # of the line spread: fluxmq maps a log only after its first writes
 
 
 def start_with(

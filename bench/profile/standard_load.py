@@ -39,7 +39,7 @@ LOADS = {
 @contextmanager
 def three_nodes(binary: str | None) -> Iterator[Server]:
     """Without a binary, this builds the release."""
-    provision.install("librdkafka-dev")
+    provision.install("librdkafka-dev", "libmimalloc-dev")
     tools = provision.build("release", "rdkafka_load", *([] if binary else ["fluxmq"]))
     with Cluster(3, {"log.segment.delete.delay.ms": 100}, fluxmq=binary or tools / "fluxmq", workers=1) as cluster:
         cluster.start()

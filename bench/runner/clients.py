@@ -14,6 +14,8 @@ from bench.runner.machine import ROOT
 
 Report = dict[str, Any]
 LOAD = ROOT / "bench" / "load"
+# With glibc's malloc, the threads of a fast librdkafka consumer wait for each other, and that decides its rate.
+PRELOADS = {"rdkafka_load": "libmimalloc.so.2"}
 PATIENCE_S = 120  # beyond the time that a client was told to run
 
 
@@ -44,20 +46,24 @@ class Client:
         return self.report()
 
 
+def _with(preload: str | None) -> dict[str, str] | None:
+    return os.environ | {"LD_PRELOAD": preload} if preload else None
+
+
 @contextmanager
 def started(*command: object, preload: str | None = None) -> Iterator[Client]:
     words = [str(word) for word in command]
-    environment = os.environ | {"LD_PRELOAD": preload} if preload else None
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, env=environment) as process:
+    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, env=_with(preload)) as process:
         try:
             yield Client(process, Path(words[0]).name)
         finally:
             process.kill()
 
 
-def output_of(*command: object) -> str:
+def output_of(*command: object, preload: str | None = None) -> str:
     words = [str(word) for word in command]
-    done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=900, check=False)
+    done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=900, check=False,
+                          env=_with(preload))
     if done.returncode:
         raise Failed(f"{Path(words[0]).name} ended with {done.returncode}: {done.stderr[-2000:]}")
     return done.stdout
@@ -86,7 +92,7 @@ class Clients:
             yield client
 
     def run(self, tool: str, *arguments: object) -> Report:
-        return dict(json.loads(output_of(self.tools / tool, *arguments) or "{}"))
+        return dict(json.loads(output_of(self.tools / tool, *arguments, preload=PRELOADS.get(tool)) or "{}"))
 
     def java(self, main: str, *flags: str) -> list[str]:
         """The command that runs a class of Kafka's or of bench/load/."""

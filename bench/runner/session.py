@@ -142,7 +142,7 @@ class Session:
             first = number % len(names)
             for name in names[first:] + names[:first]:
                 for server in self.servers:
-                    server.wait_until_calm(0.5, 0.02)
+                    server.wait_until_calm(3 if server.is_kafka else 0.5, 0.02)
                 results[name].append(cases[name](stretch * o.seconds))
         return results
 
