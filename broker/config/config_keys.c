@@ -84,7 +84,8 @@ const struct config_key config_broker_keys[] = {
           "reading it."),
     WORKS("connection.inflight.requests.max", INT, "100", "[1,]", NULL, OURS,
           "Maximum number of requests in progress on one connection. At the limit, the node pauses "
-          "reading it."),
+          "reading it. If this key is not set, up to 1,000 Produce requests with few partitions "
+          "may wait for their acknowledgements."),
     WORKS("connections.max.idle.ms", LONG, "600000", "", NULL, 0,
           "A client connection that is idle for this long is closed."),
     WORKS("connections.max.reauth.ms", LONG, "0", "", NULL, 0,
