@@ -1,11 +1,10 @@
 #include "broker/network/dispatch.h"
 
-#include <stdlib.h>
-
 #include "broker/context/node_context.h"
 #include "broker/network/authorize.h"
 #include "broker/network/client_quota.h"
 #include "broker/network/conn.h"
+#include "broker/network/request_pool.h"
 #include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/frame.h"
@@ -176,10 +175,9 @@ struct request *dispatch_parse(struct conn *c, struct worker *w,
         return NULL;
     }
 
-    struct request *r = xcalloc(1, sizeof *r);
+    struct request *r = request_pool_take(w, REQUEST_ARENA_BYTES_MAX - ANSWER_ROOM_BYTES);
 
     r->conn = c;
-    r->worker = w;
     r->home = w->node;
     r->api = h.api;
     r->version = h.api_version;
@@ -191,8 +189,6 @@ struct request *dispatch_parse(struct conn *c, struct worker *w,
     r->body_offset = h.used;
     r->listener = listener;
     r->received_ns = env_now_ns(w->node->env);
-    arena_init(&r->arena, REQUEST_ARENA_BYTES_MAX - ANSWER_ROOM_BYTES);
-    ioqueue_init(&r->out);
     loop_timer_init(&r->timer, w->loop, NULL);
     return r;
 }

@@ -10,6 +10,7 @@
 #include "broker/network/conn.h"
 #include "broker/network/dispatch.h"
 #include "broker/network/request_metrics.h"
+#include "broker/network/request_pool.h"
 #include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
@@ -21,12 +22,13 @@ static void request_free(struct request *r)
 {
     loop_timer_stop(&r->timer);
     client_quotas_unref(r->quotas);
-    ioqueue_deinit(&r->out);
-    arena_deinit(&r->arena);
+    if (r->out.bytes_total > 0)
+        ioqueue_deinit(&r->out);
+    arena_reset(&r->arena);
     if (r->frame != NULL)
         iobuf_unref(r->frame);
     principal_unref(r->principal);
-    free(r);
+    request_pool_put(r);
 }
 
 void request_detach(struct request *r)

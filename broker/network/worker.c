@@ -7,6 +7,7 @@
 #include "broker/network/conn.h"
 #include "broker/network/dispatch.h"
 #include "broker/network/request.h"
+#include "broker/network/request_pool.h"
 #include "broker/config/topic_settings_cache.h"
 #include "broker/security/authorizer.h"
 #include "protocol/wire/api.h"
@@ -227,6 +228,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     fair_queue_init(&w->postponed);
     w->run_postponed.run = on_run_postponed;
     list_init(&w->orphans);
+    list_init(&w->spare_requests);
     list_init(&w->to_make);
     list_init(&w->producer_id_waiters);
     w->seed = env_random_u64(n->env);
@@ -294,6 +296,7 @@ void worker_free(struct worker *w)
     env_loop_stop(w->loop);
     if (w->batch != NULL)
         w->batch->destroy(w->batch);
+    request_pool_free(w);
     fair_queue_deinit(&w->postponed);
     image_cache_deinit(&w->images);
     authorizer_cache_free(w->authorizer_cache);

@@ -36,11 +36,13 @@ bool str_list_eq(const struct str *a, int32_t a_count, const struct str *b, int3
 
 bool str_eq(struct str a, struct str b)
 {
-    return str_cmp(a, b) == 0;
+    return a.len == b.len && (a.len <= 0 || memcmp(a.ptr, b.ptr, (size_t)a.len) == 0);
 }
 
 bool str_eq_lit(struct str a, const char *c_string)
 {
+    if (a.len > 0 && c_string != NULL && a.ptr[0] != c_string[0])
+        return false;
     return str_eq(a, str_from(c_string));
 }
 

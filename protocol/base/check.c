@@ -6,6 +6,8 @@
 #include <string.h>
 
 #define BACKTRACE_FRAMES_MAX 64
+/* Up to this size, glibc's malloc() uses a cache of the thread, whereas calloc() takes a lock. */
+#define THREAD_CACHE_BYTES_MAX 1024
 
 _Noreturn void check_failed(const char *file, int line, const char *what)
 {
@@ -26,6 +28,15 @@ void *xmalloc(size_t size)
 
 void *xcalloc(size_t count, size_t size)
 {
+    size_t bytes;
+
+    if (!__builtin_mul_overflow(count, size, &bytes) && bytes <= THREAD_CACHE_BYTES_MAX) {
+        void *small = xmalloc(bytes);
+
+        __asm__("" : "+r"(small), "+r"(bytes)); /* or the compiler would call calloc() again */
+        return memset(small, 0, bytes);
+    }
+
     void *p = calloc(count > 0 ? count : 1, size > 0 ? size : 1);
     CHECK(p != NULL);
     return p;

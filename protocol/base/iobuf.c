@@ -81,16 +81,18 @@ void ioqueue_init(struct ioqueue *q)
 
 void ioqueue_deinit(struct ioqueue *q)
 {
+    if (q->slices == NULL)
+        return;
     for (size_t i = 0; i < q->count; i++)
         iobuf_unref(slice_at(q, i)->buf);
     free(q->slices);
     ioqueue_init(q);
 }
 
-static void grow(struct ioqueue *q)
+static __attribute__((noinline)) void grow(struct ioqueue *q)
 {
     size_t capacity = q->capacity == 0 ? SLICES_FIRST : q->capacity * 2;
-    struct ioslice *slices = xcalloc(capacity, sizeof *slices);
+    struct ioslice *slices = xmalloc(capacity * sizeof *slices);
 
     for (size_t i = 0; i < q->count; i++)
         slices[i] = *slice_at(q, i);
@@ -144,10 +146,11 @@ void ioqueue_push_copy(struct ioqueue *q, const void *ptr, size_t len)
 void ioqueue_splice(struct ioqueue *to, struct ioqueue *from)
 {
     CHECK(to != from);
-    for (size_t i = 0; i < from->count; i++) {
-        const struct ioslice *s = slice_at(from, i);
-        ioqueue_push(to, s->buf, s->offset, s->len);
-    }
+    while (UNLIKELY(to->capacity - to->count < from->count))
+        grow(to);
+    for (size_t i = 0; i < from->count; i++)
+        *slice_at(to, to->count++) = *slice_at(from, i);
+    to->bytes_total += from->bytes_total;
     from->head = from->count = 0;
     from->bytes_total = 0;
 }

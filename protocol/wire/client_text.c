@@ -21,13 +21,22 @@ static struct str from(struct str s, int32_t at)
     return (struct str){s.ptr + at, s.len - at};
 }
 
-static bool is_ascii(struct str s)
+/* The last word overlaps the one before it. */
+static inline bool is_ascii(struct str s)
 {
-    uint8_t all = 0;
+    uint64_t all = 0;
 
-    for (int32_t i = 0; i < s.len; i++)
-        all |= (uint8_t)s.ptr[i];
-    return all < 0x80;
+    if (s.len >= 8) {
+        all = load_le64(s.ptr + s.len - 8);
+        for (int32_t i = 0; i < s.len - 8; i += 8)
+            all |= load_le64(s.ptr + i);
+    } else if (s.len >= 4) {
+        all = load_le32(s.ptr) | load_le32(s.ptr + s.len - 4);
+    } else {
+        for (int32_t i = 0; i < s.len; i++)
+            all |= (uint8_t)s.ptr[i];
+    }
+    return (all & UINT64_C(0x8080808080808080)) == 0;
 }
 
 static int hex_value(char c)
@@ -113,18 +122,19 @@ bool client_text_shortens_to(struct str s, struct str shortened)
     return s.len > CLIENT_TEXT_WHOLE_MAX && str_eq((struct str){form, shorten(s, form)}, shortened);
 }
 
-static bool is_own_form(struct str s)
+static __attribute__((noinline)) bool needs_no_escape(struct str s)
 {
-    if (s.len > CLIENT_TEXT_MAX)
-        return false;
-    if (is_ascii(s))
-        return true;
     for (int32_t at = 0, kept; at < s.len; at += kept) {
         kept = kept_length(from(s, at));
         if (kept == 0)
             return false;
     }
     return true;
+}
+
+static inline bool is_own_form(struct str s)
+{
+    return s.len <= CLIENT_TEXT_MAX && (is_ascii(s) || needs_no_escape(s));
 }
 
 bool client_text_is_verbatim(const struct client_text *t, struct str s)

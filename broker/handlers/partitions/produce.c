@@ -21,6 +21,7 @@
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 #include "broker/config/topic_settings_cache.h"
+#include "protocol/base/arena_raw.h"
 #include "protocol/records/record_batch.h"
 #include "replication/replica_traffic.h"
 
@@ -355,7 +356,7 @@ static enum err find_replica(struct request *r, struct append *a,
 static struct record_validation *make_rules(struct request *r, const struct topic_image *t,
                                             const struct topic_settings *s)
 {
-    struct record_validation *rules = arena_alloc(&r->arena, sizeof *rules);
+    struct record_validation *rules = arena_raw_array(&r->arena, 1, sizeof *rules);
 
     if (rules != NULL)
         *rules = (struct record_validation){
@@ -426,7 +427,12 @@ static bool has_producer_id(const struct append *a, struct record_batch *b)
 
 static bool is_transactional(const struct append *a, struct record_batch *b)
 {
-    return has_producer_id(a, b) && record_batch_is_transactional(b);
+    const struct records *records = &a->in->records;
+
+    /* The attributes alone rule out most batches. */
+    return records->len >= RECORD_BATCH_CRC_START + 2 &&
+           (load_be16(records->ptr + RECORD_BATCH_CRC_START) & RECORD_BATCH_TRANSACTIONAL) != 0 &&
+           has_producer_id(a, b);
 }
 
 static void validate_on_pool(struct request *r)
@@ -540,7 +546,7 @@ static bool prepare(struct request *r, struct produce *s, struct append *a)
 
         a->needs_schema_check = settings->validates_schemas;
         a->rules = make_rules(r, t, settings);
-        a->verdict = arena_alloc(&r->arena, sizeof *a->verdict);
+        a->verdict = arena_raw_array(&r->arena, 1, sizeof *a->verdict); /* validate() fills it */
         if (a->rules == NULL || a->verdict == NULL) {
             e = ERR_MESSAGE_TOO_LARGE;
             if (s->acks != 0)
@@ -636,7 +642,8 @@ static void note_refusals(struct request *r, const struct produce *s)
     for (const struct append *a = s->appends; a < s->appends + s->count; a++) {
         bool is_too_large = a->err == ERR_MESSAGE_TOO_LARGE;
 
-        if (!(is_retriable(a->err) || is_too_large) || !has_producer_id(a, &b))
+        if (a->err == ERR_NONE || !(is_retriable(a->err) || is_too_large) ||
+            !has_producer_id(a, &b))
             continue;
         /* The Java client splits such a batch and sends its sequences again (KAFKA-14359). */
         if (is_too_large && b.record_count < 2)
@@ -707,7 +714,7 @@ static bool lay_out(struct request *r, struct produce *s)
 
     for (int32_t t = 0; t < in->topic_data.n; t++)
         count += in->topic_data.v[t].partition_data.n;
-    s->appends = arena_array(&r->arena, (size_t)count + 1, sizeof *s->appends);
+    s->appends = arena_array(&r->arena, (size_t)count, sizeof *s->appends);
     if (s->appends == NULL || !CODEC_ARRAY(&r->arena, out->responses, in->topic_data.n,
                                            produce_response_topic_produce_response))
         return false;
