@@ -3,9 +3,11 @@
 #include "replication/fetch_session.h"
 #include "tests/support/c/test_env.h"
 
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <string.h>
 #include <cmocka.h>
 
 #define MINUTE_NS (60ull * 1000000000u)
@@ -493,6 +495,73 @@ static void a_session_lasts_many_requests(void **state)
 
 #define t(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+struct race {
+    struct fixture *f;
+    _Atomic int32_t ids[4]; /* the newest session of each thread */
+    atomic_int threads, served;
+};
+
+/* Returns the session's id, or 0 after an error. */
+static int32_t exchange(struct fixture *f, const struct fetch_request_view *q)
+{
+    const struct fetch_outcome outcomes[] = {quiet(1), quiet(1)};
+    struct fetch_context *x = NULL;
+    int32_t id = 0;
+
+    if (fetch_session_begin(f->cache, q, f->now_ns, &x) != ERR_NONE ||
+        fetch_session_commit(x, outcomes, f->now_ns, &id) != ERR_NONE)
+        id = 0;
+    fetch_session_end(x);
+    return id;
+}
+
+/* It opens, grows and shrinks sessions, and closes those of another thread. Followers evict. */
+static void *use_sessions(void *ctx)
+{
+    struct race *race = ctx;
+    const struct fetch_partition first = named("t", 0, 0), second = named("t", 1, 0);
+    int me = race->threads++;
+
+    for (int i = 0; i < 5000; i++) {
+        bool follows = i % 2 == 0;
+        int32_t id =
+            exchange(race->f, view(.session_id = race->ids[(me + 1) % 4], .partitions = &first,
+                                   .partition_count = 1, .from_follower = follows));
+
+        race->ids[me] = id;
+        for (int32_t epoch = 1; epoch < 6; epoch++)
+            race->served +=
+                exchange(race->f,
+                         view(.session_id = id, .session_epoch = epoch, .from_follower = follows,
+                              .partitions = &second, .partition_count = epoch % 2,
+                              .forgotten = &second, .forgotten_count = 1 - epoch % 2)) != 0;
+        (void)exchange(race->f, view(.session_id = id, .session_epoch = -1));
+    }
+    return NULL;
+}
+
+static void sessions_can_be_closed_while_other_threads_use_them(void **state)
+{
+    struct race race = {.f = *state};
+    struct metrics *metrics = metrics_new(&race.f->t.env);
+    pthread_t threads[ARRAY_COUNT(race.ids)];
+    size_t size;
+
+    for (size_t i = 0; i < ARRAY_COUNT(threads); i++)
+        assert_int_equal(pthread_create(&threads[i], NULL, use_sessions, &race), 0);
+    for (size_t i = 0; i < ARRAY_COUNT(threads); i++)
+        assert_int_equal(pthread_join(threads[i], NULL), 0);
+    assert_true(race.served > 0);
+    fetch_session_cache_register_metrics(race.f->cache, metrics);
+
+    char *text = metrics_scrape(metrics, &size);
+
+    assert_non_null(strstr(text, "numincrementalfetchsessions 0\n"));
+    assert_non_null(strstr(text, "numincrementalfetchpartitionscached 0\n"));
+    free(text);
+    metrics_free(metrics);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -516,6 +585,7 @@ int main(void)
         t(remembered_partitions_are_bounded),
         t(stale_sessions_make_room_for_partitions),
         t(followers_partitions_come_first),
+        t(sessions_can_be_closed_while_other_threads_use_them),
         t(a_session_lasts_many_requests),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
