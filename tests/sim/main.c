@@ -51,6 +51,8 @@ static const char *const expected[] = {
     "corrupt batch refused",
     "offset out of range",
     "acknowledged with flush.messages=1",
+    "more than four flush threads at once",
+    "flush thread refused",
     "node started",
     "record lost with the page cache",
     "producer id",
