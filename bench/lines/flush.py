@@ -1,6 +1,5 @@
 """The lines with `flush.messages=1` on many partitions."""
 
-import statistics
 import time
 from collections import deque
 from collections.abc import Callable
@@ -51,8 +50,8 @@ def wide(server: Server, topic: Topic, in_flight: int, seconds: float) -> Figure
                     raise Failed(f"{server.name} should give offset {offset}, but (error, offset) is {set(results)}")
     records = len(latencies_ms) * topic.partitions
     report = {"records": records, "bytes": records * VALUE_BYTES, "seconds": now - began}
-    percentiles = statistics.quantiles(latencies_ms, n=100, method="inclusive")
-    return figures_of(report, cost) | {"p50": percentiles[49], "p99": percentiles[98]}
+    latencies_ms.sort()
+    return figures_of(report, cost) | {f"p{n}": latencies_ms[len(latencies_ms) * n // 100] for n in (50, 99)}
 
 
 def measure(session: Session, nodes: int, is_modelled: bool) -> Cases:

@@ -24,7 +24,7 @@ class Line:
     relative_to: str = ""  # The docs show only the ratios of its figures to those of this case.
 
     def targets_of(self, variant: str, against: bool = False) -> list[Target]:
-        if against:
+        if against and self.shown:
             return [Target(f, BASELINE, 1 - TOLERANCE, is_minimum=True) if higher_is_better(f)
                     else Target(f, BASELINE, 1 + TOLERANCE) for f in self.shown if not f.startswith("max_")]
         return [target for target in self.targets if variant.startswith(target.variant)]
