@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "raft-meta/image/image_edit.h"
 #include "raft-meta/image/pmap.h"
 #include "tests/support/c/test_env.h"
 
@@ -237,12 +238,36 @@ static void configs_are_sorted(void **state)
     meta_free(m);
 }
 
+static void only_equal_partitions_share_their_state(void **state)
+{
+    const struct uuid id = {{1}};
+    struct uuid directory = {{2}};
+    int32_t node = 1;
+    struct partition_image p = {.replicas = &node, .replica_count = 1, .directories = &directory};
+    struct image *i = image_new();
+
+    (void)state;
+    image_put_topic(i, &id, STR_LIT("t"), 1);
+    for (int k = 0; k < 3; k++)
+        image_add_partition(i, &id, &p);
+    directory.b[0] = 3;
+    image_put_partition(i, &id, 1, &p);
+
+    const struct topic_image *t = image_topic_by_id(i, &id);
+
+    assert_ptr_equal(topic_partition(t, 0), topic_partition(t, 2));
+    assert_int_equal(topic_partition(t, 0)->directories->b[0], 2);
+    assert_int_equal(topic_partition(t, 1)->directories->b[0], 3);
+    image_unref(i);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(versions_are_independent),
         cmocka_unit_test(old_images_do_not_change),
         cmocka_unit_test(images_live_until_the_turn_is_over),
+        cmocka_unit_test(only_equal_partitions_share_their_state),
         cmocka_unit_test(iteration_is_by_key),
         cmocka_unit_test(configs_are_sorted),
         cmocka_unit_test(lookups_of_what_is_not_there),

@@ -13,7 +13,9 @@
 
 #include <cmocka.h>
 
+#include "protocol/base/dir_scan.h"
 #include "storage/dir/log_manager.h"
+#include "storage/os/disk_posix.h"
 #include "tests/support/c/log_fixture.h"
 
 #define FIRST_SEGMENT "00000000000000000000.log"
@@ -241,6 +243,77 @@ static void dangling_link_is_not_adopted(void **state)
     assert_non_null(strstr(why.text, "__consumer_offsets-3: is a symbolic link"));
 }
 
+/* Overwrites a file in place, and dates the clean state so that no change time gives it away. */
+static void overwrite_unseen(const struct log_fixture *f, const char *name, const char *text)
+{
+    const struct timespec future[2] = {{.tv_sec = INT32_MAX}, {.tv_sec = INT32_MAX}};
+    char path[1024];
+    int fd = open(path_of(f, path, name), O_WRONLY);
+
+    assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+    assert_int_equal(close(fd), 0);
+    assert_int_equal(utimensat(AT_FDCWD, path_of(f, path, FILE_CLEAN_STATE), future, 0), 0);
+}
+
+static void another_topic_id_is_noticed_without_a_clock(void **state)
+{
+    struct log_fixture *f = *state;
+
+    fill(f, 10, 1);
+    log_fixture_close(f);
+    overwrite_unseen(f, "orders-0/partition.metadata", "version: 0\ntopic_id: ZZZZ");
+    log_fixture_open(f);
+    assert_false(claims_previous_run(f));
+}
+
+/* The listing of the log directory does not give this time, so the comparison must find it. */
+static void the_change_time_of_the_directory_counts(void **state)
+{
+    struct log_fixture *f = *state;
+    struct dir_entry before, after;
+    struct errmsg why;
+
+    fill(f, 100, 1);
+    log_fixture_close(f);
+    log_fixture_open(f);
+    assert_true(log_dir_find_entry(f->log->dir, "orders-0", &before));
+    assert_true(log_matches_folder(f->log, 0, INT64_MAX, &why));
+    do {
+        assert_int_equal(chmod(f->log->folder, 0755), 0);
+        assert_true(log_dir_find_entry(f->log->dir, "orders-0", &after));
+    } while (after.changed_unix_ms == before.changed_unix_ms);
+    assert_false(log_matches_folder(f->log, 0, after.changed_unix_ms - 1, &why));
+    assert_non_null(strstr(why.text, "copied, moved or modified"));
+}
+
+static enum err scan_on_another_device(struct env *env, const char *path, struct dir_scan *scan,
+                                       struct errmsg *why)
+{
+    enum err e = disk_posix_ops.dir_scan(env, path, scan, why);
+
+    scan->device++;
+    return e;
+}
+
+static void a_mounted_partition_is_noticed_after_a_stop_and_a_crash(void **state)
+{
+    struct log_fixture *f = *state;
+
+    fill(f, 1, 1);
+    for (int round = 0; round < 4; round++) {
+        bool is_mounted = round >= 2;
+
+        if (round % 2 == 0)
+            log_fixture_close(f);
+        else
+            log_fixture_crash(f);
+        if (is_mounted)
+            f->t.disk.dir_scan = scan_on_another_device;
+        log_fixture_open(f);
+        assert_int_equal(f->manager->shared.spans_file_systems, is_mounted);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -252,6 +325,9 @@ int main(void)
         TEST(removed_offline_partition_is_missed),
         TEST(renamed_partition_is_missed),
         TEST(linked_segments_are_synced_one_by_one),
+        TEST(another_topic_id_is_noticed_without_a_clock),
+        TEST(the_change_time_of_the_directory_counts),
+        TEST(a_mounted_partition_is_noticed_after_a_stop_and_a_crash),
         TEST(dangling_link_is_not_adopted),
         TEST(removing_a_tree_does_not_follow_links),
     };
