@@ -695,6 +695,7 @@ static void a_follower_without_consumers_gets_the_high_watermark_later(void **st
 
     f->config.rack_aware_readers = true;
     admit_follower(f);
+    f->logs[0].epoch_end = 100;
     follower_request(f, 100)->high_watermark = 90;
     assert_true(fetch_tags_set_no_consumers(&f->r.arena, f->r.body));
     fetch(f);
