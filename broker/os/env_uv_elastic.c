@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <time.h>
@@ -14,7 +15,7 @@
 
 struct elastic_thread {
     struct elastic_pool *pool;
-    pthread_cond_t wake;
+    sem_t wake; /* is posted once for each job that the idle thread is given, and at the stop */
     struct list_node node; /* in elastic_pool.idle */
     struct job *job;
 };
@@ -51,34 +52,45 @@ static void uncount_thread(struct elastic_pool *p)
 static struct elastic_thread *thread_new(struct elastic_pool *p, struct job *j)
 {
     struct elastic_thread *t = xcalloc(1, sizeof *t);
-    pthread_condattr_t attributes;
 
     t->pool = p;
     t->job = j;
-    CHECK(pthread_condattr_init(&attributes) == 0);
-    CHECK(pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC) == 0);
-    CHECK(pthread_cond_init(&t->wake, &attributes) == 0);
-    pthread_condattr_destroy(&attributes);
+    CHECK(sem_init(&t->wake, 0, 0) == 0);
     return t;
 }
 
 static void thread_free(struct elastic_thread *t)
 {
-    pthread_cond_destroy(&t->wake);
+    sem_destroy(&t->wake);
     free(t);
+}
+
+/* Returns false if the thread was not woken within the idle time. It releases the lock meanwhile.
+ */
+static bool sleep_idle(struct elastic_pool *p, struct elastic_thread *t)
+{
+    uint64_t until_ns = monotonic_ns() + p->idle_ns;
+    struct timespec until = {(time_t)(until_ns / 1000000000), (long)(until_ns % 1000000000)};
+    int result;
+
+    pthread_mutex_unlock(&p->lock);
+    do {
+        result = sem_clockwait(&t->wake, CLOCK_MONOTONIC, &until);
+    } while (result != 0 && errno == EINTR);
+    pthread_mutex_lock(&p->lock);
+    return result == 0;
 }
 
 /* Returns false if the thread must end. The caller holds the lock. */
 static bool await_job(struct elastic_pool *p, struct elastic_thread *t)
 {
-    uint64_t until_ns = monotonic_ns() + p->idle_ns;
-    struct timespec until = {(time_t)(until_ns / 1000000000), (long)(until_ns % 1000000000)};
-    int error = 0;
-
+    if (p->thread_count > thread_limit(p))
+        return false;
     t->job = NULL;
     list_push_front(&p->idle, &t->node);
-    while (t->job == NULL && error != ETIMEDOUT && p->thread_count <= thread_limit(p))
-        error = pthread_cond_timedwait(&t->wake, &p->lock, &until);
+    /* If a job came just as the time ran out, its post is still on its way. */
+    while (!sleep_idle(p, t) && t->job != NULL)
+        ;
     if (t->job == NULL)
         list_remove(&t->node);
     return t->job != NULL;
@@ -153,11 +165,13 @@ bool elastic_pool_run(struct elastic_pool *p, struct job *j)
         struct elastic_thread *t = list_entry(idle, struct elastic_thread, node);
 
         t->job = j;
-        pthread_cond_signal(&t->wake);
+        pthread_mutex_unlock(&p->lock); /* first, or the thread would wake only to wait for it */
+        sem_post(&t->wake);
+        return true;
     }
     p->thread_count += grows;
     pthread_mutex_unlock(&p->lock);
-    return idle != NULL || (grows && start_thread(p, j));
+    return grows && start_thread(p, j);
 }
 
 struct elastic_pool *elastic_pool_new(const char *name, int threads_max, uint64_t idle_ns)
@@ -178,7 +192,7 @@ void elastic_pool_stop(struct elastic_pool *p)
     pthread_mutex_lock(&p->lock);
     p->stopping = true;
     list_for_each (n, &p->idle)
-        pthread_cond_signal(&list_entry(n, struct elastic_thread, node)->wake);
+        sem_post(&list_entry(n, struct elastic_thread, node)->wake);
     while (p->thread_count > 0)
         pthread_cond_wait(&p->emptied, &p->lock);
     pthread_mutex_unlock(&p->lock);
