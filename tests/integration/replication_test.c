@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -979,5 +980,7 @@ int main(void)
         t(an_unclean_leader_takes_the_others_back),
         t(acknowledged_is_durable_everywhere),
     };
+
+    (void)signal(SIGPIPE, SIG_IGN); /* as the server does, because sendfile() can raise it */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
