@@ -1070,12 +1070,12 @@ void replica_manager_each_if(struct replica_manager *m,
 
     struct replica **all = xcalloc(capacity, sizeof *all);
 
-    for (int i = 0; i < STRIPE_COUNT; i++) {
-        const struct hmap *map = &m->replicas.stripes[i].map;
-
-        for (struct hmap_node *n = hmap_begin(map); n != NULL; n = hmap_after(map, n))
-            all[count++] = replica_ref(CONTAINER_OF(n, struct replica, node));
-    }
+    /* Each replica is in one of these lists, whose order is close to that in memory. */
+    list_for_each (n, &m->to_tick)
+        all[count++] = replica_ref(list_entry(n, struct replica, tick_node));
+    list_for_each (n, &m->quiet)
+        all[count++] = replica_ref(list_entry(n, struct replica, tick_node));
+    CHECK(count + 1 == capacity);
     mutex_unlock(&m->lock);
     for (size_t i = 0; i < count; i++) {
         if (wanted == NULL || wanted(ctx, all[i]))

@@ -368,7 +368,9 @@ enum log_claim transitions_claim(const struct image *i, int32_t node_id,
 
 /* ---- one topic ---- */
 
-static void change_topic(struct node *n, const struct transition *x, const struct uuid *topic_id)
+/* If `all_told` is set, every replica that x->after assigns here exists and has its state. */
+static void change_topic(struct node *n, const struct transition *x, const struct uuid *topic_id,
+                         bool all_told)
 {
     const struct topic_image *before =
         x->before != NULL ? image_topic_by_id(x->before, topic_id) : NULL;
@@ -388,9 +390,12 @@ static void change_topic(struct node *n, const struct transition *x, const struc
 
         if (old == new && !is_new_mode)
             continue; /* images share what did not change */
-        if (new != NULL && replica_index(new, me) >= 0)
+
+        bool is_here = new != NULL &&replica_index(new, me) >= 0;
+
+        if (is_here && (!all_told || is_new_mode))
             follow_partition(n, x, after, p, x->before != NULL && !was_here, &rules);
-        else if (was_here)
+        else if (!is_here && was_here)
             drop_partition(n, topic_id, p, old, new);
     }
     drop_rules(&rules);
@@ -442,22 +447,34 @@ static void tell_fetchers(struct node *n, const struct image *i)
     }
 }
 
+/* Returns false if the partition is assigned here, but has no replica yet. */
+static bool tell_if_present(struct node *n, const struct image *i, const struct topic_image *t,
+                            int32_t partition)
+{
+    const struct partition_image *p = topic_partition(t, partition);
+
+    if (replica_index(p, n->config->node_id) < 0)
+        return true;
+
+    struct replica *r = replica_manager_find(n->replicas, &t->id, partition);
+
+    if (r == NULL)
+        return false;
+    tell_replica(n, i, p, r);
+    replica_unref(r);
+    return true;
+}
+
 static void tell_partition(struct node *n, const struct image *i, const struct topic_image *t,
                            int32_t partition)
 {
-    const struct partition_image *p = topic_partition(t, partition);
-    struct replica *r = replica_index(p, n->config->node_id) >= 0
-                            ? replica_manager_find(n->replicas, &t->id, partition)
-                            : NULL;
-
-    if (r != NULL)
-        tell_replica(n, i, p, r);
-    replica_unref(r);
+    (void)tell_if_present(n, i, t, partition);
 }
 
-/* Who lives is part of each partition's state. */
-static void follow_brokers(struct node *n, const struct transition *x)
+/* Who lives is part of each partition's state. Returns true if every replica was told. */
+static bool follow_brokers(struct node *n, const struct transition *x)
 {
+    bool all_told = !x->everything;
     struct str after = STR_NULL;
     const struct topic_image *t;
 
@@ -466,9 +483,10 @@ static void follow_brokers(struct node *n, const struct transition *x)
     tell_fetchers(n, x->after);
     while (!x->everything && (t = image_topic_next(x->after, after)) != NULL) {
         for (int32_t p = 0; p < t->partition_count && !atomic_load(x->ended); p++)
-            tell_partition(n, x->after, t, p);
+            all_told = tell_if_present(n, x->after, t, p) && all_told;
         after = t->name;
     }
+    return all_told;
 }
 
 static void set_throttles(struct node *n, const struct image *i)
@@ -499,19 +517,19 @@ static void carry_out(struct node *n, const struct transition *x)
                      "docs/operate/disaster-recovery.md)");
     }
 
-    if (x->brokers)
-        follow_brokers(n, x);
+    bool all_told = x->brokers && follow_brokers(n, x);
+
     if (x->everything) {
         struct str after = STR_NULL;
 
         while ((t = image_topic_next(x->after, after)) != NULL) {
-            change_topic(n, x, &t->id);
+            change_topic(n, x, &t->id, false);
             after = t->name;
         }
         return;
     }
     for (int32_t i = 0; i < x->topic_count; i++)
-        change_topic(n, x, &x->topics[i]);
+        change_topic(n, x, &x->topics[i], all_told);
     if (x->all_configs) {
         struct str after = STR_NULL;
 

@@ -322,8 +322,9 @@ static uint64_t hash_id(const struct log_manager *m, const struct uuid *topic_id
     uint8_t key[20];
 
     memcpy(key, topic_id->b, sizeof topic_id->b);
-    store_be32(key + 16, (uint32_t)partition);
-    return hmap_hash(&m->by_id, key, sizeof key);
+    store_be32(key + 16, (uint32_t)partition / 64);
+    /* Partitions are mostly visited in order, so neighbours get neighbouring buckets. */
+    return hmap_hash(&m->by_id, key, sizeof key) + (uint32_t)partition % 64;
 }
 
 static struct log *find_locked(struct log_manager *m, const struct uuid *topic_id,

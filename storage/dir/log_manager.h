@@ -92,6 +92,8 @@ bool log_dir_find_entry(const struct log_dir *d, const char *name, struct dir_en
 /* Compares the partition directory with `l`, which was read from the clean state.
  * `folder_changed_ms` is the directory's change time and `stopped_ms` is when the clean state was
  * written. False: they differ, `why` says how, and the log must be recovered from its files.
+ * If the directory or its topic id cannot be read, `why` is empty. `folder_changed_ms` may be 0
+ * if it comes from dir_scan().
  * The clean state does not hold fluxmq-cleaned, so this also loads that file. */
 bool log_matches_folder(struct log *l, int64_t folder_changed_ms, int64_t stopped_ms,
                         struct errmsg *why);

@@ -55,9 +55,17 @@ struct checks {
     int kind; /* being read */
 };
 
+/* Names come in order, so those that differ in the last digit get neighbouring buckets. */
+static uint64_t hash_folder(const struct checks *c, const char *folder)
+{
+    size_t last = strlen(folder) - 1;
+
+    return hmap_hash(&c->by_folder, folder, last) + (uint8_t)folder[last];
+}
+
 static struct checked *check_find(const struct checks *c, const char *folder)
 {
-    uint64_t hash = hmap_hash(&c->by_folder, folder, strlen(folder));
+    uint64_t hash = hash_folder(c, folder);
 
     for (struct hmap_node *n = hmap_first_with_hash(&c->by_folder, hash); n != NULL;
          n = hmap_next_with_hash(n)) {
@@ -96,7 +104,7 @@ static bool check_line(void *ctx, struct str line)
             k->offsets[i] = -1;
         k->accounted_for = k->is_unchanged = false;
         memcpy(k->folder, folder, size);
-        hmap_insert(&c->by_folder, &k->node, hmap_hash(&c->by_folder, folder, size - 1));
+        hmap_insert(&c->by_folder, &k->node, hash_folder(c, folder));
     }
     k->offsets[c->kind] = offset;
     return true;
@@ -180,6 +188,7 @@ struct dir_opening {
     struct pending *folders;
     size_t folder_count, folder_capacity;
     _Atomic size_t next;
+    size_t share; /* how many folders a worker takes at once */
     atomic_int workers_left;
     /* What the workers do with each folder, and what the last of them does afterwards. */
     void (*visit)(struct dir_opening *d, struct pending *p);
@@ -539,11 +548,12 @@ static void run_worker(struct job *j)
     struct dir_opening *d = w->dir;
 
     for (;;) {
-        size_t i = atomic_fetch_add(&d->next, 1);
+        size_t i = atomic_fetch_add(&d->next, d->share);
 
         if (i >= d->folder_count)
             break;
-        d->visit(d, &d->folders[i]);
+        for (size_t k = i; k < MIN(i + d->share, d->folder_count); k++)
+            d->visit(d, &d->folders[k]);
     }
     free(w);
     if (atomic_fetch_sub(&d->workers_left, 1) == 1)
@@ -831,6 +841,8 @@ static void start_workers(struct dir_opening *d,
         then(d);
         return;
     }
+    /* Neighbours lie close together on the disk and in memory. But one recovery can take long. */
+    d->share = visit == take_if_unchanged ? d->folder_count / (size_t)count / 100 + 1 : 1;
     d->visit = visit;
     d->then = then;
     atomic_store(&d->next, 0);
