@@ -382,7 +382,7 @@ static bool end_long_poll(struct conn *c)
 /* librdkafka sends a request for each partition, so the default of C3 would allow it only 100
  * batches in the time of one sync. Beyond that default, a request is taken only behind a small
  * Produce whose records are in the log, so the further requests hold little memory. */
-static bool may_exceed_default(const struct conn *c)
+static __attribute__((noinline, cold)) bool may_exceed_default(const struct conn *c)
 {
     if (c->request_count < REQUESTS_MAX_DEFAULT || c->request_count >= SMALL_PRODUCES_MAX)
         return false;
@@ -410,6 +410,11 @@ static bool may_take_more(const struct conn *c)
 static bool feed_leftover(struct conn *c);
 static bool read_after_hangup(struct conn *c);
 
+static bool has_work(const struct conn *c)
+{
+    return c->request_count > 0 || c->leftover != NULL || c->hung_up;
+}
+
 /* Starts what may start (C5: at least one if it `must`); looks at bytes already read once there is
  * room. Handlers that answer at once come back here through conn_request_answered(): the loop is
  * then already running. */
@@ -420,7 +425,7 @@ void conn_pump(struct conn *c, bool must)
     if (c->pumping)
         return;
     c->pumping = true;
-    while (!conn_is_postponed(c)) {
+    while (has_work(c) && !conn_is_postponed(c)) {
         if (c->out.bytes_total < OUT_BYTES_MAX && (r = next_to_start(c)) != NULL) {
             if (!must && conn_postpones_start(c))
                 break;

@@ -125,47 +125,46 @@ static size_t aligned(size_t size)
 }
 
 /* This is not inlined, so that the callers' usual path saves no registers. */
-static __attribute__((noinline)) void *take_slowly(struct arena *a, size_t size)
+static __attribute__((noinline)) void *take_slowly(struct arena *a, size_t size, bool zeroed)
 {
     if (size > SIZE_MAX - ALIGNMENT)
         return NULL;
     size = aligned(MAX(size, (size_t)1));
 
     void *p = size > BLOCK_BYTES_FIRST / 4 ? alloc_alone(a, size) : alloc_shared(a, size);
-    if (p != NULL)
-        a->bytes_used += size;
-    return p;
+    if (p == NULL)
+        return NULL;
+    a->bytes_used += size;
+    return zeroed ? memset(p, 0, size) : p;
 }
 
 /* Outside the budget; NULL only when the machine has no memory. */
-static inline void *take(struct arena *a, size_t size)
+static inline void *take(struct arena *a, size_t size, bool zeroed)
 {
     struct arena_block *block = a->blocks;
 
     if (UNLIKELY(block == NULL || size - 1 >= block->capacity - block->used))
-        return take_slowly(a, size);
+        return take_slowly(a, size, zeroed);
 
     void *p = block->bytes + block->used;
 
     block->used += aligned(size);
     a->bytes_used += aligned(size);
-    return p;
+    return zeroed ? memset(p, 0, aligned(size)) : p;
 }
 
-static inline void *take_from_budget(struct arena *a, size_t size)
+static inline void *take_from_budget(struct arena *a, size_t size, bool zeroed)
 {
     size_t total;
 
     if (UNLIKELY(__builtin_add_overflow(a->bytes_used, size, &total) || total > a->bytes_max))
         return NULL;
-    return take(a, size);
+    return take(a, size, zeroed);
 }
 
 void *arena_alloc(struct arena *a, size_t size)
 {
-    void *p = take_from_budget(a, size);
-
-    return p != NULL ? memset(p, 0, aligned(size)) : NULL;
+    return take_from_budget(a, size, true);
 }
 
 void *arena_array(struct arena *a, size_t count, size_t size)
@@ -174,7 +173,7 @@ void *arena_array(struct arena *a, size_t count, size_t size)
 
     if (__builtin_mul_overflow(count, size, &bytes))
         return NULL;
-    return arena_alloc(a, bytes);
+    return take_from_budget(a, bytes, true);
 }
 
 void *arena_raw_array(struct arena *a, size_t count, size_t size)
@@ -183,7 +182,7 @@ void *arena_raw_array(struct arena *a, size_t count, size_t size)
 
     if (__builtin_mul_overflow(count, size, &bytes))
         return NULL;
-    return take_from_budget(a, bytes);
+    return take_from_budget(a, bytes, false);
 }
 
 bool arena_str(struct arena *a, struct str s, struct str *out)
@@ -222,7 +221,7 @@ struct str arena_printf(struct arena *a, const char *fmt, ...)
 
 void arena_hold(struct arena *a, void *object, void (*release)(void *object))
 {
-    struct arena_held *held = take(a, sizeof *held);
+    struct arena_held *held = take(a, sizeof *held, false);
 
     CHECK(held != NULL);
     *held = (struct arena_held){.next = a->held, .object = object, .release = release};

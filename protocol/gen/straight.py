@@ -8,12 +8,9 @@ handles an array of one struct in one version. Versions that would get the same 
 
 import argparse
 from pathlib import Path
-from typing import Any
 
-from protocol.gen import msgc as untyped_msgc
+from protocol.gen import msgc
 from protocol.gen.msgc import Field, Message, Struct
-
-msgc: Any = untyped_msgc
 
 WIDTHS = {"bool": 1, "int8": 1, "int16": 2, "int32": 4, "int64": 8, "uuid": 16}
 Lines = list[str]

@@ -192,7 +192,9 @@ __attribute__((noinline)) static struct record_run take_many(const uint8_t *p, s
 }
 #endif
 
-struct record_run record_run_take(const uint8_t *p, size_t size, int32_t index, int32_t index_end)
+/* For a batch of one record, a further call would be a twentieth of the validation. */
+__attribute__((flatten)) struct record_run record_run_take(const uint8_t *p, size_t size,
+                                                           int32_t index, int32_t index_end)
 {
 #if defined(__x86_64__)
     if ((int64_t)index_end - index >= AVX2_RECORDS_MIN && __builtin_cpu_supports("avx2"))

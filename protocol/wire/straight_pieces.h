@@ -94,6 +94,10 @@ static NEVER_INLINE const uint8_t *straight_read_long_varint(struct straight_rea
         r->varint = (at[0] & 0x7fu) | (uint32_t)at[1] << 7;
         return at + 2;
     }
+    if (r->end - at >= 3 && at[2] < 0x80) { /* as fluxmq's own tags are */
+        r->varint = (at[0] & 0x7fu) | (at[1] & 0x7fu) << 7 | (uint32_t)at[2] << 14;
+        return at + 3;
+    }
 
     size_t used = uvarint32_read(at, (size_t)(r->end - at), &r->varint);
 

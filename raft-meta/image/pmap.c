@@ -28,12 +28,15 @@ static int compare(struct bytes a, struct bytes b)
 }
 
 /* Numbers in the order of their keys, but for those that begin alike. */
-static uint64_t prefix_of(struct bytes key)
+static inline uint64_t prefix_of(struct bytes key)
 {
     uint64_t prefix = 0;
 
     if (key.len >= 8)
         return load_be64(key.ptr);
+    if (key.len >= 4) /* the two words overlap */
+        return (uint64_t)load_be32(key.ptr) << 32 | (uint64_t)load_be32(key.ptr + key.len - 4)
+                                                        << (64 - 8 * key.len);
     for (int32_t i = 0; i < key.len; i++)
         prefix |= (uint64_t)key.ptr[i] << (56 - 8 * i);
     return prefix;

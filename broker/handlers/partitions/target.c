@@ -99,6 +99,8 @@ bool target_copy_ids(struct request *r, struct int32_array *out, const int32_t *
 
 bool target_is_internal(struct str topic)
 {
+    if (topic.len <= 0 || topic.ptr[0] != '_')
+        return false;
     return str_eq_lit(topic, "__consumer_offsets") || str_eq_lit(topic, "__transaction_state") ||
            str_eq_lit(topic, "__share_group_state");
 }

@@ -156,6 +156,20 @@ static void metric_labels_stay_distinct(void **state)
     assert_string_not_equal(a, metric_label(s, b));
 }
 
+static void an_invalid_byte_is_found_at_every_position(UNUSED void **state)
+{
+    const struct client_text t = {0};
+    char text[40];
+
+    for (int32_t length = 0; length < (int32_t)sizeof text; length++) {
+        for (int32_t at = 0; at <= length; at++) {
+            memset(text, 'a', sizeof text);
+            text[at] = '\xfc';
+            assert_int_equal(client_text_is_verbatim(&t, (struct str){text, length}), at == length);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -166,6 +180,7 @@ int main(void)
         cmocka_unit_test(lengths_are_counted_as_in_java),
         cmocka_unit_test(messages_are_truncated_between_characters),
         cmocka_unit_test(a_long_json_line_stays_valid),
+        cmocka_unit_test(an_invalid_byte_is_found_at_every_position),
         cmocka_unit_test(metric_labels_stay_distinct),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
