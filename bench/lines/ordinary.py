@@ -1,5 +1,6 @@
 """The load that most teams run: keyed records over many partitions, three replicas and two consumer groups."""
 
+import os
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -63,6 +64,8 @@ def warm_up(loads: list[Load], library: str, rate: int, seconds: float) -> None:
     for load in loads:
         if not load.server.is_kafka:
             load.turn(FILL_RATE, min(seconds, 1))
+    if seconds >= 1:
+        os.sync()  # Otherwise the first turn would pay for what the warm-up of every server has written.
     for load in loads:
         load.warm(rate, min(seconds, 5 if load.server.is_kafka else 1))
 

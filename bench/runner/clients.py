@@ -52,8 +52,8 @@ def _with(preload: str | None) -> dict[str, str] | None:
 
 @contextmanager
 def started(*command: object, preload: str | None = None) -> Iterator[Client]:
-    words = [str(word) for word in command]
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, env=_with(preload)) as process:
+    words, pipe = [str(word) for word in command], subprocess.PIPE
+    with subprocess.Popen(words, stdin=pipe, stdout=pipe, bufsize=0, env=_with(preload)) as process:
         try:
             yield Client(process, Path(words[0]).name)
         finally:
