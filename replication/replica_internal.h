@@ -55,7 +55,6 @@ struct replica {
 
     atomic_bool is_appending; /* see replica_set_appending() */
     atomic_int refs;
-    unsigned counted_in GUARDED_BY(lock); /* one bit for each enum replica_total */
     struct replica *next_woken;
     struct replica_manager *manager;
     struct log *log; /* one reference */
@@ -73,6 +72,7 @@ struct replica {
     bool compacted GUARDED_BY(lock);               /* cleanup.policy contains compact */
     int32_t partition_epoch GUARDED_BY(lock);      /* last told */
     int32_t recovering_epoch GUARDED_BY(lock);     /* the greatest that began so [H21c] */
+    unsigned counted_in GUARDED_BY(lock);          /* one bit for each enum replica_total */
     int64_t delete_retention_ms GUARDED_BY(lock);
     bool is_electable GUARDED_BY(lock); /* in the ISR or the ELR */
     /* A consumer's read sets it, and each advance of a follower's high watermark lowers it (F15).

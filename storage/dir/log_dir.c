@@ -753,7 +753,7 @@ enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
     if (e == ERR_NONE)
         e = forget_deleted(d, id, why);
     if (e == ERR_NONE)
-        e = disk_rename(d->env, path, l->folder, why);
+        e = disk_rename(d->env, path, log_folder(l).text, why);
     if (e != ERR_NONE) {
         log_unref(l);
         return e;

@@ -60,7 +60,7 @@ void log_note_stray(struct log *l)
     log_path(l, FILE_SALVAGE, path);
     if (m.cause == SALVAGE_FOUND) /* the directory may have been a stray before */
         (void)!disk_unlink(l->env, path, &why);
-    else if (salvage_manifest_write(l->env, l->folder, &m, false, &why) != ERR_NONE)
+    else if (salvage_manifest_write(l->env, log_folder(l).text, &m, false, &why) != ERR_NONE)
         log_warn(l->logger, "storage", "%s", why.text);
 }
 

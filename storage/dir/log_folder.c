@@ -155,7 +155,7 @@ bool log_matches_folder(struct log *l, int64_t folder_changed_ms, int64_t stoppe
                             .content_name = "partition.metadata",
                             .on_content = take_topic_id};
 
-    if (dir_scan(l->env, l->folder, &scan, why) != ERR_NONE || !c.has_topic_id) {
+    if (dir_scan(l->env, log_folder(l).text, &scan, why) != ERR_NONE || !c.has_topic_id) {
         why->text[0] = '\0'; /* recovery reports the cause */
         return false;
     }

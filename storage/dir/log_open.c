@@ -482,7 +482,7 @@ static void compare_with_stop(struct log *l, struct log *at_stop, const char *fo
         return; /* it leaves the ISR as an offline replica */
     if (!log_continues(l, at_stop)) {
         log_warn(l->logger, "storage", "%s was replaced while the node was stopped: it %s",
-                 l->folder,
+                 log_folder(l).text,
                  same_topic ? "no longer contains its last record" : "has another topic id");
         log_dir_miss_folder(l->dir, folder);
         l->checkpointed_high_watermark = -1;
@@ -712,7 +712,7 @@ static bool is_unchanged(const struct dir_opening *d, const struct pending *p)
         return true;
     if (why.text[0] != '\0')
         log_info(l->logger, "storage", "%s has changed since the clean stop and is recovered: %s",
-                 l->folder, why.text);
+                 log_folder(l).text, why.text);
     return false;
 }
 

@@ -24,21 +24,15 @@ void log_allocate_producers(struct log *l)
 struct log *log_new(struct log_dir *dir, const struct log_identity *id,
                     const struct log_config *config)
 {
-    char name[288];
+    size_t topic_size = strlen(id->topic) + 1;
+    struct log *l = xcalloc(1, MAX(offsetof(struct log, topic) + topic_size, sizeof *l));
 
-    log_identity_name(id, name);
-
-    struct log *l = xcalloc(1, offsetof(struct log, folder) + strlen(dir->path) + 1 + strlen(name) +
-                                   1 + strlen(id->topic) + 1);
-    char *topic = stpcpy(stpcpy(stpcpy(l->folder, dir->path), "/"), name) + 1;
-
-    (void)stpcpy(topic, id->topic);
     l->refs = 1;
     l->env = dir->env;
     l->logger = dir->logger;
     l->dir = dir;
     l->id = *id;
-    l->id.topic = topic;
+    l->id.topic = memcpy(l->topic, id->topic, topic_size);
     l->segments = &l->only_segment;
     l->segment_capacity = 1;
     l->stray_snapshot = -1;
@@ -116,11 +110,22 @@ struct log_dir *log_directory(const struct log *l)
 
 void log_path(const struct log *l, const char *name, char out[LOG_PATH_MAX])
 {
+    char folder[288];
+
+    log_name(l, folder);
     /* The directory's own length was checked at start. */
-    CHECK(strlen(l->folder) + 1 + strlen(name) < LOG_PATH_MAX);
-    out = stpcpy(out, l->folder);
+    CHECK(strlen(l->dir->path) + 1 + strlen(folder) + 1 + strlen(name) < LOG_PATH_MAX);
+    out = stpcpy(stpcpy(stpcpy(out, l->dir->path), "/"), folder);
     if (name[0] != '\0')
         (void)stpcpy(stpcpy(out, "/"), name);
+}
+
+struct folder_path log_folder(const struct log *l)
+{
+    struct folder_path path;
+
+    log_path(l, "", path.text);
+    return path;
 }
 
 /* A start needs several names for each partition, and snprintf() is slow. */

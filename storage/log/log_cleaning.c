@@ -132,7 +132,7 @@ struct cleaned_state log_cleaned_state(struct log *l)
 enum err log_load_cleaned(struct log *l, struct errmsg *why)
 {
     struct cleaned_state s;
-    enum err e = cleaned_state_read(l->env, l->folder, &s, why);
+    enum err e = cleaned_state_read(l->env, log_folder(l).text, &s, why);
 
     mutex_lock(&l->lock);
     set_stored(l, &s);
@@ -147,7 +147,7 @@ enum err log_store_cleaned(struct log *l, const struct cleaned_state *s, struct 
 
     bool paused = log_pause_upkeep(l);
     int slot = log_dir_io_begin(l->dir);
-    enum err e = cleaned_state_write(l->env, l->folder, s, why);
+    enum err e = cleaned_state_write(l->env, log_folder(l).text, s, why);
 
     log_dir_io_end(l->dir, slot);
     mutex_lock(&l->lock);
@@ -183,7 +183,8 @@ enum err log_lower_cleaned(struct log *l, int64_t offset, struct errmsg *why)
 {
     struct cleaned_state s = log_cleaned_state(l);
     /* Recovery stores the gap limit itself. */
-    enum err e = l->recovering ? ERR_NONE : gaps_state_lower(l->env, l->folder, offset, why);
+    enum err e =
+        l->recovering ? ERR_NONE : gaps_state_lower(l->env, log_folder(l).text, offset, why);
 
     if (e != ERR_NONE || s.cleaned_offset <= offset)
         return e;

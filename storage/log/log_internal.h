@@ -236,7 +236,7 @@ struct log {
     bool sync_running;         /* a syncer is at it, */
     enum sync_need sync_again; /* and who has asked meanwhile is heard when that has ended */
 
-    char folder[]; /* its path, followed by id.topic */
+    char topic[]; /* what id.topic points to */
 };
 
 #define SYNCERS_PER_DIR 2
@@ -351,6 +351,11 @@ struct log *log_new(struct log_dir *dir, const struct log_identity *id,
                     const struct log_config *config);
 /* "DIR/TOPIC-N/name"; name may be empty: the folder itself. */
 void log_path(const struct log *l, const char *name, char out[LOG_PATH_MAX]);
+struct folder_path {
+    char text[LOG_PATH_MAX];
+};
+/* The partition directory. log_folder(l).text is valid until the end of the statement. */
+struct folder_path log_folder(const struct log *l);
 /* For the operator's eyes: "TOPIC-N". */
 void log_identity_name(const struct log_identity *id, char out[288]);
 void log_name(const struct log *l, char out[288]);

@@ -45,7 +45,7 @@ bool log_link_enter_epoch(struct log *l, int32_t leader_epoch)
 enum err log_load_link(struct log *l, struct errmsg *why)
 {
     int32_t epoch;
-    enum err e = link_state_read(l->env, l->folder, &epoch, why);
+    enum err e = link_state_read(l->env, log_folder(l).text, &epoch, why);
 
     mutex_lock(&l->lock);
     l->link.writable_epoch = l->link.stored_epoch = epoch;
@@ -64,7 +64,7 @@ enum err log_store_wanted_link(struct log *l, struct errmsg *why)
     if (is_stored)
         return ERR_NONE;
 
-    enum err e = link_state_write(l->env, l->folder, epoch, why);
+    enum err e = link_state_write(l->env, log_folder(l).text, epoch, why);
 
     mutex_lock(&l->lock);
     if (e == ERR_NONE) {

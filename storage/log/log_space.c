@@ -223,7 +223,7 @@ enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_
         errmsg_set(
             why,
             "%s: writing %llu more bytes would leave less free space than log.dir.reserve.bytes",
-            l->folder, (unsigned long long)needed);
+            log_folder(l).text, (unsigned long long)needed);
         return ERR_NO_SPACE;
     }
 

@@ -612,12 +612,12 @@ int64_t log_gap_limit(const struct log *l)
 static enum err note_gaps(struct log *l, struct errmsg *why)
 {
     int64_t limit;
-    enum err e = gaps_state_read(l->env, l->folder, &limit, why);
+    enum err e = gaps_state_read(l->env, log_folder(l).text, &limit, why);
 
     if (e == ERR_NOT_FOUND)
-        e = gaps_state_write(l->env, l->folder, log_gap_limit(l), why);
+        e = gaps_state_write(l->env, log_folder(l).text, log_gap_limit(l), why);
     else if (e == ERR_NONE)
-        e = dir_sync(l->env, l->folder, why);
+        e = dir_sync(l->env, log_folder(l).text, why);
     mutex_lock(&l->lock);
     l->gaps = e == ERR_NONE;
     mutex_unlock(&l->lock);

@@ -987,12 +987,12 @@ static void close_files(struct log *l)
 static enum err read_folder(struct log *l, struct folder *f, struct errmsg *why)
 {
     struct swap_files swaps;
-    enum err e = folder_read(l->env, l->folder, f, why);
+    enum err e = folder_read(l->env, log_folder(l).text, f, why);
 
     if (e != ERR_NONE || !f->swaps)
         return e;
     folder_deinit(f);
-    e = swap_files_read(l->env, l->folder, &swaps, why);
+    e = swap_files_read(l->env, log_folder(l).text, &swaps, why);
     for (int i = 0; e == ERR_NONE && i < swaps.committed_count; i++) {
         const struct swap_segment *s = &swaps.committed[i];
 
@@ -1002,14 +1002,14 @@ static enum err read_folder(struct log *l, struct folder *f, struct errmsg *why)
             e = ERR_CORRUPT;
         } else {
             log_info(l->logger, "storage",
-                     "%s: completing the interrupted compaction of offsets %lld to %lld", l->folder,
-                     (long long)s->base_offset, (long long)s->next_offset - 1);
+                     "%s: completing the interrupted compaction of offsets %lld to %lld",
+                     log_folder(l).text, (long long)s->base_offset, (long long)s->next_offset - 1);
         }
     }
     if (e == ERR_NONE)
-        e = swap_files_finish(l->env, l->folder, &swaps, why);
+        e = swap_files_finish(l->env, log_folder(l).text, &swaps, why);
     swap_files_deinit(&swaps);
-    return e == ERR_NONE ? folder_read(l->env, l->folder, f, why) : e;
+    return e == ERR_NONE ? folder_read(l->env, log_folder(l).text, f, why) : e;
 }
 
 /* Recovers the log, and brings fluxmq-cleaned into line with what was found. */
@@ -1062,7 +1062,7 @@ static enum err store_gap_limit(struct recovery *r)
     if (!is_needed || (limit <= r->gap_limit && r->gap_limit <= log_end_offset(l)))
         return ERR_NONE;
 
-    enum err e = gaps_state_write(l->env, l->folder, limit, &r->why);
+    enum err e = gaps_state_write(l->env, log_folder(l).text, limit, &r->why);
 
     if (e == ERR_NO_SPACE && l->gaps && r->gap_limit == GAP_LIMIT_UNKNOWN)
         return ERR_NONE; /* the file of the earlier release still serves */
@@ -1094,7 +1094,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
         remove_leftovers(l, &f);
         e = f.link ? recover_link(&r) : ERR_NONE;
         if (e == ERR_NONE && f.gaps)
-            e = gaps_state_read(l->env, l->folder, &r.gap_limit, &r.why);
+            e = gaps_state_read(l->env, log_folder(l).text, &r.gap_limit, &r.why);
         if (e == ERR_NONE)
             e = recover_cleaned(&r, &f, start_offset);
         if (e == ERR_NONE)

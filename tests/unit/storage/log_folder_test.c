@@ -279,7 +279,7 @@ static void the_change_time_of_the_directory_counts(void **state)
     assert_true(log_dir_find_entry(f->log->dir, "orders-0", &before));
     assert_true(log_matches_folder(f->log, 0, INT64_MAX, &why));
     do {
-        assert_int_equal(chmod(f->log->folder, 0755), 0);
+        assert_int_equal(chmod(log_folder(f->log).text, 0755), 0);
         assert_true(log_dir_find_entry(f->log->dir, "orders-0", &after));
     } while (after.changed_unix_ms == before.changed_unix_ms);
     assert_false(log_matches_folder(f->log, 0, after.changed_unix_ms - 1, &why));

@@ -213,7 +213,8 @@ static void an_earlier_releases_log_needs_no_recovery_point(void **state)
     lose_power(c);
     remove_file(c, RECOVERY_POINTS);
     assert_opens_whole(c);
-    assert_int_equal(gaps_state_read(&c->f.t.env, c->f.log->folder, &limit, &why), ERR_NONE);
+    assert_int_equal(gaps_state_read(&c->f.t.env, log_folder(c->f.log).text, &limit, &why),
+                     ERR_NONE);
     assert_int_equal(limit, 4);
 }
 
