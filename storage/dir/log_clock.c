@@ -17,6 +17,15 @@
 
 /* ---- the clock's work ---- */
 
+/* Logs that were first written together would all be due for a sync at the same tick, again and
+ * again. So if there are many, each tick syncs its share of them without waiting for that. */
+static bool has_turn_to_sync(const struct log_manager *m, size_t index, size_t count)
+{
+    uint64_t period = (uint64_t)m->options.sync_behind_ms / 2 * 1000000u / TICK_NS;
+
+    return period > 0 && count >= 2 * period && (index + m->ticks) % period == 0;
+}
+
 static void tick_dir(struct log_dir *d)
 {
     int64_t sync_behind_ms = d->manager->options.sync_behind_ms;
@@ -40,7 +49,8 @@ static void tick_dir(struct log_dir *d)
     crowded = atomic_exchange(&d->crowded, false) || (most > 0 && (int64_t)count > most);
 
     for (size_t i = 0; i < count; i++) {
-        if (log_tick(active[i], is_short, crowded, sync_behind_ms))
+        if (log_tick(active[i], is_short, crowded, sync_behind_ms,
+                     has_turn_to_sync(d->manager, i, count)))
             log_dir_request_sync(d, active[i], SYNC_BEHIND);
         log_unref(active[i]);
     }
@@ -221,6 +231,7 @@ static void tick_job(struct job *j)
 
     for (int i = 0; i < m->dir_count && !m->closing; i++)
         tick_dir(&m->dirs[i]);
+    m->ticks++;
     mutex_lock(&m->lock);
     m->ticking = false;
     mutex_unlock(&m->lock);

@@ -63,6 +63,7 @@ struct log_manager {
     /* When the checkpoints were last written by the clock, and all write-back until then. */
     uint64_t checkpointed_ns, checkpointed_units;
     bool ticking, maintaining, removing; /* the job is queued or runs */
+    uint64_t ticks;                      /* only the tick job uses it */
     _Atomic bool closing;
 
     struct loop *loop; /* the clock; NULL until started */

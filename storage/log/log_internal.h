@@ -434,7 +434,8 @@ size_t log_stop_writing(struct log *l);
 void log_stop_synced(struct log *l);
 MUST_USE bool log_stop_end(struct log *l);
 /* Once a second for each active log. True: a sync is due. */
-bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_behind_ms);
+bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_behind_ms,
+              bool syncs_early);
 /* Ends the active segment where it is and begins a new one at log_end_offset, with room for
  * `want` bytes; under `structure`. */
 MUST_USE enum err log_roll(struct log *l, uint64_t want, struct errmsg *why);

@@ -812,7 +812,8 @@ void log_rest(struct log *l)
     close_all(l);
 }
 
-bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_behind_ms)
+bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_behind_ms,
+              bool syncs_early)
 {
     uint64_t now = env_now_ns(l->env);
 
@@ -832,7 +833,7 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
     int64_t dirty_ms =
         l->dirty_since_ns == 0 ? 0 : (int64_t)(elapsed_ns(now, l->dirty_since_ns) / 1000000u);
     bool due = l->dirty_since_ns != 0 &&
-               (dirty_ms >= sync_behind_ms / 2 || dirty_ms >= l->config->flush_ms ||
+               (syncs_early || dirty_ms >= sync_behind_ms / 2 || dirty_ms >= l->config->flush_ms ||
                 l->idle_ticks >= IDLE_TICKS_MAX - 1);
 
     /* Acknowledgements may wait for this sync, but each attempt that fails costs a rewrite. */

@@ -12,6 +12,7 @@ static const uint64_t backlog_limit_units[WRITE_BACK_QUEUES] = {
 };
 #define CATCHING_UP_TURN_EVERY 4
 #define PACE_CREDITS_PER_UNIT  32
+#define SLOW_STRIDES_PER_UNIT  8
 /* Recovery reads and rewrites what lies above the recovery point, so a busy log is synced sooner
  * than by the clock. */
 #define SYNC_AFTER_UNITS 128
@@ -41,10 +42,23 @@ static uint64_t written_end(const struct segment *s)
     return s->size_bytes - s->unwritten_bytes;
 }
 
-/* The incomplete unit at the end of the active segment is still being appended to. */
+/* WB5. Where the backlog of an active segment of this size ends. A step of preallocation is one
+ * second of the log's rate. The golden ratio spreads any run of partition numbers evenly. */
+static uint64_t due_end(const struct log *l, uint64_t size)
+{
+    if (l->step_bytes >= unit_of(l) / 2)
+        return size & ~(unit_of(l) - 1);
+
+    uint64_t stride = unit_of(l) / SLOW_STRIDES_PER_UNIT;
+    uint64_t lag = (((uint32_t)l->id.partition * 0x9e3779b9u) * stride) >> 32;
+
+    return (size - MIN(size, lag)) & ~(stride - 1);
+}
+
+/* The end of the active segment is still being appended to. */
 static uint64_t backlog_end(const struct log *l, const struct segment *s)
 {
-    uint64_t end = s->sealed ? s->size_bytes : s->size_bytes & ~(unit_of(l) - 1);
+    uint64_t end = s->sealed ? s->size_bytes : due_end(l, s->size_bytes);
 
     return s->file != NULL ? MAX(end, written_end(s)) : written_end(s);
 }
@@ -125,8 +139,8 @@ void log_write_back_appended(struct log *l, uint64_t size, bool replicated) REQU
     s->unwritten_bytes += size;
     if (l->write_back.throttled)
         l->write_back.credit_bytes -= (int64_t)size;
-    /* The backlog grows only when a unit is completed or a segment was rolled. */
-    if (before > 0 && (before ^ s->size_bytes) < unit_of(l))
+    /* The backlog grows only when another stride joins it or a segment was rolled. */
+    if (before > 0 && due_end(l, before) == due_end(l, s->size_bytes))
         return;
     l->write_back.catching_up = replicated && !l->in_sync;
     count(l, 0);
@@ -197,7 +211,7 @@ static bool has_large_tail(const struct log *l) REQUIRES(l->lock)
 }
 
 /* Writes back the oldest piece of the log's backlog, and returns its size. If `with_tail` is set
- * and there is no backlog, that piece is the incomplete unit at the log's end. */
+ * and there is no backlog, that piece is what remains unwritten at the log's end. */
 static uint64_t write_next_piece(struct log *l, bool with_tail)
 {
     struct errmsg why = {""};

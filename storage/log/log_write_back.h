@@ -4,8 +4,8 @@
  * would wait behind it. Write-back makes nothing durable; only a sync moves the recovery point.
  *
  * Sizes are multiples of the directory's *unit*, which is 2 MiB outside tests. A log's *backlog* is
- * what it has appended in whole units and not yet written back. A log with a backlog waits in one
- * of the directory's two *queues*, and the logs of a queue take turns, one *piece* at a time.
+ * what it has appended in whole *strides* and not yet written back. A log with a backlog waits in
+ * one of the directory's two *queues*, and the logs of a queue take turns, one *piece* at a time.
  *
  * Invariants
  *  WB1 No write-back, and no sync of a segment, has more than a few pieces to write.
@@ -16,6 +16,9 @@
  * are throttled. They may append one unit for each of their pieces that is written. They may also
  *      append a little at each log_write_back_pace(), unless the backlog is above twice the limit.
  *  WB4 While both queues wait, replicas that are catching up get one piece in four.
+ *  WB5 A stride is a unit, or an eighth of it for a slow log, whose folios are small. So many slow
+ *      logs leave little for a sync. A slow log completes its strides a little later, by an
+ *      amount of its own, or else all partitions of a keyed topic would do so at the same moment.
  *
  * Thread: as marked. log.lock is taken before log_dir.lock.
  */

@@ -280,16 +280,13 @@ static struct window *window_new(struct posix_file *f, uint64_t begin, uint64_t 
         return NULL;
 
     /* A small step may take seconds to fill. Its folios come one at a time, so that a sync writes
-     * less than one folio of zeros. */
-    bool is_small = end - begin <= DISK_STEP_UNMAPPED_BYTES;
+     * less than one folio of zeros, and many logs do not create their pages at the same moment. */
+    bool is_small = end - begin <= ZEROED_STEP_BYTES_MAX;
 
-    if (is_small) {
+    if (is_small)
         (void)madvise(p, (size_t)(end - from), MADV_RANDOM);
-    } else {
-        if (end - begin <= ZEROED_STEP_BYTES_MAX)
-            write_zeros(f, begin, end);
+    else
         populate(p, (size_t)(end - from));
-    }
 
     struct window *w = xmalloc(sizeof *w);
 

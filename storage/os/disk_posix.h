@@ -1,6 +1,6 @@
 /* storage/os/disk_posix.h -- files on a POSIX system, behind env.h's disk_ops.
  *
- * Two ways in: a write below 32 KB into the mapped, populated step is one memcpy; everything else
+ * Two ways in: a write below 32 KB into a mapped step is one memcpy; everything else
  * is a pwrite (the page cache is one, readers see both). A file is extended by fallocate, so that a
  * full disk is an errno; where a mapped page cannot be written all the same, the SIGBUS is caught
  * and a pwrite says why. A step of DISK_STEP_UNMAPPED_BYTES or less belongs to a file that is

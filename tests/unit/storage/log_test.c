@@ -979,10 +979,10 @@ static void who_looks_at_a_segment_keeps_its_file(void **state)
     struct segment *s = f->log->segments[0];
 
     assert_int_equal(log_view_segment(f->log, s, &view, &why), ERR_NONE);
-    (void)log_tick(f->log, false, true, 30000);
+    (void)log_tick(f->log, false, true, 30000, false);
     assert_non_null(s->file);
     segment_view_drop(&view);
-    (void)log_tick(f->log, false, true, 30000);
+    (void)log_tick(f->log, false, true, 30000, false);
     assert_null(s->file);
 }
 

@@ -498,6 +498,49 @@ static void a_disk_that_completes_no_sync_is_stalled(void **state)
     log_dir_io_end(dir_of(x), slot);
 }
 
+/* WB5, with the real unit. The clock moves, so that the logs are slow. */
+static void partitions_that_grow_together_are_written_back_in_turn(void **state)
+{
+    struct fixture *x = *state;
+    const uint64_t stride = WRITE_BACK_UNIT_BYTES / 8;
+    uint64_t written = 0;
+
+    dir_of(x)->write_back.unit_bytes = WRITE_BACK_UNIT_BYTES;
+    while (x->log_count < 16)
+        (void)add_log(x);
+    for (uint64_t size = 0; size < 2 * stride; size += VALUE_BYTES) {
+        test_env_advance_ms(&x->f.t, 10);
+        for (int i = 0; i < x->log_count; i++)
+            assert_true(append(x, x->logs[i], false));
+        assert_true(log_write_back_backlog(dir_of(x)) <= stride);
+        written += log_write_back_backlog(dir_of(x));
+        while (test_env_run_job(&x->f.t, JOB_SYNC))
+            ;
+    }
+    assert_true(written >= 16 * stride);
+}
+
+static void many_logs_take_turns_in_their_background_syncs(void **state)
+{
+    struct fixture *x = *state;
+    int before = 0;
+
+    while (x->log_count < 45)
+        assert_true(append(x, add_log(x), false));
+    (void)test_env_run(&x->f.t);
+    for (int second = 0; second < 17; second++) {
+        int synced = 0;
+
+        test_env_advance_ms(&x->f.t, 1000);
+        (void)test_env_run(&x->f.t);
+        for (int i = 0; i < x->log_count; i++)
+            synced += log_durable_end_offset(x->logs[i]) == 1;
+        assert_true(synced - before <= 6);
+        before = synced;
+    }
+    assert_int_equal(before, 45);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -516,6 +559,8 @@ int main(void)
         TEST(replicas_that_catch_up_get_a_quarter_of_the_disk),
         TEST(an_old_operation_on_a_working_disk_is_no_stall),
         TEST(a_disk_that_completes_no_sync_is_stalled),
+        TEST(partitions_that_grow_together_are_written_back_in_turn),
+        TEST(many_logs_take_turns_in_their_background_syncs),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
