@@ -46,7 +46,7 @@ static uint64_t written_end(const struct segment *s)
  * second of the log's rate. The golden ratio spreads any run of partition numbers evenly. */
 static uint64_t due_end(const struct log *l, uint64_t size)
 {
-    if (l->step_bytes >= unit_of(l) / 2)
+    if (l->step_bytes >= unit_of(l) / 2 || l->step_bytes == 0)
         return size & ~(unit_of(l) - 1);
 
     uint64_t stride = unit_of(l) / SLOW_STRIDES_PER_UNIT;
