@@ -296,6 +296,35 @@ def test_one_node(fluxmq):
         audit_log(broker, admin, audit_path)
 
 
+@pytest.mark.parametrize("version", [12, 16])
+def test_remembered_partitions(fluxmq, version):
+    """A connection remembers the idle partitions of a Fetch without a session, and must not hide changes (R22)."""
+    by_id = version >= 13
+    right = Acl("alice", "Read", "Topic", "orders")
+    with SecuredBroker(USERS, fluxmq=fluxmq, workers=4) as broker:
+        broker.start()
+        with broker.connect() as admin, broker.log_in("alice") as alice:
+            (topic_id,) = create(admin, "orders")
+
+            def poll():
+                (partition,) = wire.fetch(alice, [(topic_id if by_id else "orders", [(0, 1)])], version)
+                return partition.error, partition.high_watermark, bool(partition.records)
+
+            patiently(lambda: produce(admin, "orders") == 0, what="the first record")
+            create_acls(admin, [Acl("alice", "Describe", "Topic", "orders"), right])
+            assert poll() == poll() == (0, 1, False)
+            delete_acls(admin, [right])
+            assert poll() == (TOPIC_DENIED, -1, False)
+            create_acls(admin, [right])
+            assert poll() == poll() == (0, 1, False)
+
+            assert wire.delete_topics(admin, ["orders"]) == {"orders": 0}
+            create(admin, "orders")
+            for _ in range(2):
+                patiently(lambda: produce(admin, "orders") == 0, what="a record in the new topic")
+            assert poll() == ((UNKNOWN_TOPIC_ID, -1, False) if by_id else (0, 2, True))
+
+
 def test_without_an_authorizer(fluxmq):
     with brokers.Broker(fluxmq=fluxmq) as broker:
         conn = broker.start().connect()
