@@ -6,7 +6,7 @@ defaults of those lines. bench/README.md describes the suite.
 
 The exit code is 1 if a target is missed or a line failed, and 2 if a line of `core` failed.
 
-other commands:
+other commands, whose name must come before any option:
   ./dev bench publish    puts the results into bench/results.json and the docs
   ./dev bench check      finds regressions by instruction counts
   ./dev bench vector     times the log's loops in scalar and in AVX2 form
@@ -53,8 +53,8 @@ COUNTS = {
 
 
 def count(text: str) -> int:
-    if int(text) < 1:
-        raise argparse.ArgumentTypeError("must be positive")
+    if not text.replace("_", "").isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError("must be positive and written in digits, such as 2000")
     return int(text)
 
 
@@ -90,7 +90,7 @@ def parser() -> argparse.ArgumentParser:
     add("--out", metavar="FILE", type=Path, default=results.OF_LAST_RUN, help="(build/bench/results.json)")
     add = p.add_argument_group("options of the lines", argument_default=argparse.SUPPRESS).add_argument
     add("--seconds", type=seconds, metavar="S", help="length of a turn")
-    add("--warm", type=seconds, metavar="S", help="Kafka's warm-up before a line; for groups, a number of groups")
+    add("--warm", type=seconds, metavar="S", help="warm-up, mainly of Kafka; for groups, a number of groups")
     for name, text in COUNTS.items():
         add(f"--{name}", type=count, metavar="N", help=text)
     add("--connections", type=count, nargs="+", metavar="N", help="commits takes two, for the rate and the latency")
@@ -152,9 +152,11 @@ def parse(arguments: list[str]) -> argparse.Namespace:
         p.exit()
     related = [line for lines in SETS.values() if lines.keys() & o.lines for line in lines.values()]
     for name in given.difference(*(line.options for line in related)):
-        p.error(f"none of these lines takes --{name.replace('_', '-')}")
+        p.error(f"none of these lines takes --{name.replace('_', '-')}; add --help to see their options")
     if SETS["commits"].keys() & o.lines and "connections" in o and len(o.connections) != 2:
         p.error("the lines of commits need two numbers after --connections")
+    if o.tools and not any(o.tools.glob("*_load")):
+        p.error(f"{o.tools} has no load generators; without --tools, the suite builds them")
     if "spread" in o and o.spread < TOPIC_PARTITIONS:
         p.error(f"--spread must be at least {TOPIC_PARTITIONS}")
     try:

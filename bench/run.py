@@ -125,6 +125,10 @@ def run_lines(session: Session, o: Namespace) -> int:
     done = {name: r for name, r in o.earlier.items() if o.resume and name in o.lines and not r.error}
     if done:
         print(f"These lines have a result and are skipped: {', '.join(done)}.", flush=True)
+    for name, result in done.items():
+        wanted = vars(options.of_line(o, name))
+        if other := options.as_flags({key: v for key, v in result.options.items() if wanted.get(key, v) != v}):
+            print(f"Warning: {name} was measured with {' '.join(other)}. To repeat it, leave out --resume.")
     for name in sorted(o.lines, key=lambda n: (-LINES[n].shared_nodes, n == "many")):
         if name not in done:
             done[name] = run_line(session, o, name)
@@ -145,7 +149,8 @@ def main(arguments: list[str]) -> int:
         with tempfile.TemporaryDirectory(prefix="bench-") as work, closing(Session(o, Path(work))) as session:
             code = run_lines(session, o)
     except KeyboardInterrupt:
-        print(f"The finished lines are in {o.out}, and --resume runs the others.")
+        if o.out.exists():
+            print(f"The finished lines are in {o.out}, and --resume runs the others.")
         raise
     if SETS["core"].keys() & o.lines:
         publish.draw(o.out, o.out.parent)

@@ -231,7 +231,9 @@ def report(counts: Counts, reference: Counts) -> int:
 def run(options: argparse.Namespace) -> int:
     install("valgrind")
     options.fluxmq = options.fluxmq or str(build("release", "fluxmq") / "fluxmq")
-    paths = [path for path in HOT_PATHS if options.only in path.name]
+    if not Path(options.fluxmq).is_file():
+        raise LookupError(f"{options.fluxmq} is not a program.")
+    paths = [path for path in HOT_PATHS if options.only.lower() in path.name.lower()]
     if not paths or (options.only and options.update):
         raise LookupError("--only needs a part of a path's name, and cannot be used with --update.")
     if options.update:

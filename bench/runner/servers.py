@@ -111,6 +111,12 @@ class Server:
             if self.cpu_s() - before < step_s / 10:
                 return
 
+    def check_running(self) -> None:
+        """Clients survive the death of a node, but the figures would then be those of a smaller cluster."""
+        for i, node in self.cluster.nodes.items():
+            if node.process and (code := node.process.poll()) is not None:
+                raise Failed(f"node {i} of {self.name} ended with {code} during the load")
+
     @contextmanager
     def cost(self) -> Iterator[Cost]:
         """The cost is known after the block. It includes work that the server does just after the load."""
@@ -118,6 +124,7 @@ class Server:
         compiler, written, read = self.compiler_s(), machine.device_written(), machine.device_read()
         cpu = self.cpu_s()
         yield cost
+        self.check_running()
         self.wait_until_calm(0.3)
         cpu = self.cpu_s() - cpu
         cost.compiler_s = max(0, self.compiler_s() - compiler)

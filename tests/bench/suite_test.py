@@ -232,3 +232,10 @@ def test_a_name_selects_its_lines_and_takes_their_flags(parse):
     for wrong in ("nothing", "quotas --keys 5", "--rounds 0", "commits --connections 5"):
         with pytest.raises(SystemExit, match="2"):
             parse(wrong)
+
+
+def test_a_node_that_dies_during_the_load_fails_the_line(session):
+    (server,) = session.single_nodes(FLUXMQ)
+    with pytest.raises(Failed, match="node 1 of fluxmq ended with -9"), server.cost():
+        server.first.process.kill()
+        server.first.process.wait()
