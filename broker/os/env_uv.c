@@ -88,7 +88,6 @@ static void turn_end(struct uv_env_loop *l)
         if (l->turn_end != NULL)
             l->turn_end(l->turn_end_ctx);
     }
-    turn_leave(l);
 }
 
 static void on_check(uv_check_t *h)
@@ -100,9 +99,7 @@ static void on_check(uv_check_t *h)
  *
  * M1  A loop never sleeps on its mail. It sets `is_asleep` and then reads `has_mail`, and a poster
  *     does the reverse, so at least one sees the other. Mail for a busy loop costs no system call.
- * M2  A worker wakes other loops only when its callback ends. It mostly posts with a replica's lock
- *     held, and a loop that woke at once would only wait for that lock.
- * M3  A loop is not freed while `wakers` counts a poster, for it may take the mail unwoken and end.
+ * M2  A loop is not freed while `wakers` counts a poster, for it may take the mail unwoken and end.
  */
 
 static pthread_key_t own_loop_key(const struct uv_env_loop *l)
@@ -121,25 +118,10 @@ static void wake(struct uv_env_loop *l)
     atomic_fetch_sub(&l->wakers, 1);
 }
 
-void env_uv_send_owed_wakes(struct uv_env_loop *l)
-{
-    for (int i = 0; i < l->owed_wake_count; i++)
-        wake(l->owed_wakes[i]);
-    l->owed_wake_count = 0;
-}
-
-static bool owes_wake(const struct uv_env_loop *from, const struct uv_env_loop *to)
-{
-    for (int i = 0; i < from->owed_wake_count; i++)
-        if (from->owed_wakes[i] == to)
-            return true;
-    return false;
-}
-
 static void uv_loop_post(struct loop *loop, struct message *m)
 {
-    struct uv_env_loop *l = loop_of(loop), *from = pthread_getspecific(own_loop_key(l));
-    bool needs_wake = from == NULL || (from != l && !owes_wake(from, l));
+    struct uv_env_loop *l = loop_of(loop);
+    bool needs_wake = pthread_getspecific(own_loop_key(l)) != l;
 
     if (needs_wake)
         atomic_fetch_add(&l->wakers, 1);
@@ -148,12 +130,7 @@ static void uv_loop_post(struct loop *loop, struct message *m)
         atomic_store(&l->has_mail, true);
     list_push_back(&l->mailbox, &m->node);
     env_uv_mutex_unlock(&l->lock);
-    if (!needs_wake)
-        return;
-    /* Only workers have that hook. The callbacks of other loops may wait for the disk. */
-    if (from != NULL && from->turn_end != NULL && from->owed_wake_count < OWED_WAKES_MAX)
-        from->owed_wakes[from->owed_wake_count++] = l;
-    else
+    if (needs_wake)
         wake(l);
 }
 
@@ -176,7 +153,6 @@ static void run_mail(struct uv_env_loop *l)
         struct message *m = list_entry(n, struct message, node);
 
         m->run(m);
-        turn_leave(l);
         if (list_empty(&messages) || l->stopping || monotonic_ns() - began_ns < MAIL_NS)
             continue;
         env_uv_mutex_lock(&l->lock);
@@ -291,7 +267,6 @@ static void on_timer(uv_timer_t *h)
 
         heap_remove(&l->timers, n);
         t->fire(t);
-        turn_leave(l);
     }
     timers_arm(l);
 }
@@ -340,7 +315,6 @@ static void *loop_thread(void *arg)
         l->on_start(&l->loop, l->start_ctx);
     uv_sem_post(&l->started);
     uv_run(&l->uv, UV_RUN_DEFAULT);
-    turn_leave(l);
     return NULL;
 }
 
@@ -372,7 +346,7 @@ static void uv_loop_stop(struct loop *loop)
     l->stop_message.run = on_stop_message;
     loop_post(loop, &l->stop_message);
     pthread_join(l->thread, NULL);
-    while (atomic_load(&l->wakers) > 0) /* M3 */
+    while (atomic_load(&l->wakers) > 0) /* M2 */
         uv_sleep(1);
     CHECK(uv_loop_close(&l->uv) == 0); /* fails when a stream or timer of its own was left open */
     close(l->wake_fd);

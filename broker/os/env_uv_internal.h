@@ -10,8 +10,6 @@
 
 #include "protocol/base/heap.h"
 
-#define OWED_WAKES_MAX 16 /* further loops are woken at once */
-
 struct uv_env_loop {
     struct loop loop;
     uv_loop_t uv;
@@ -28,8 +26,6 @@ struct uv_env_loop {
     atomic_bool has_mail;  /* is written under lock */
     atomic_bool is_asleep; /* it sees no new mail unless `wake_fd` is written */
     atomic_int wakers;     /* threads that have posted, and may still write `wake_fd` */
-    struct uv_env_loop *owed_wakes[OWED_WAKES_MAX]; /* to which this callback has posted */
-    int owed_wake_count;
     struct heap timers;
     uint64_t now_ns;
     _Atomic uint64_t turn_began_ns;
@@ -69,15 +65,6 @@ static inline void turn_enter(struct uv_env_loop *l)
         l->now_ns = monotonic_ns();
         atomic_store_explicit(&l->turn_began_ns, l->now_ns, memory_order_relaxed);
     }
-}
-
-void env_uv_send_owed_wakes(struct uv_env_loop *l);
-
-/* Ends a callback that may have posted. If one omits this, the end of the turn makes up for it. */
-static inline void turn_leave(struct uv_env_loop *l)
-{
-    if (l->owed_wake_count > 0)
-        env_uv_send_owed_wakes(l);
 }
 
 /* Ends one of the loop's `attempts`. */

@@ -72,7 +72,6 @@ static void on_poll(uv_poll_t *h, int status, int events)
     if (events & UV_WRITABLE)
         e |= STREAM_WRITABLE;
     s->stream.on_event(&s->stream, e);
-    turn_leave(l);
 }
 
 static void uv_stream_attach(struct stream *stream)

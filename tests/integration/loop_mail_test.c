@@ -1,4 +1,4 @@
-/* Mail and timers of the real loops: M1 to M3 of broker/os/env_uv.c. The loops have no tick, so a
+/* Mail and timers of the real loops: M1 and M2 of broker/os/env_uv.c. The loops have no tick, so a
  * lost wake-up makes a test wait until it gives up. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,7 +12,7 @@
 
 #include "broker/os/env_uv_internal.h"
 
-#define LOOPS      (OWED_WAKES_MAX + 3)
+#define LOOPS      19
 #define PATIENCE_S 30
 #define NS_PER_MS  UINT64_C(1000000)
 
