@@ -120,7 +120,9 @@ class Runner:
         builds = [build for item in items for build in builds_of(item)]
         jobs = {}
         for preset in sorted({build[0] for build in builds}, key=lambda name: (name != "release", name)):
-            targets = [] if (preset,) in builds else sorted({t for b in builds if b[0] == preset for t in b[1:]})
+            targets = sorted({t for b in builds if b[0] == preset for t in b[1:]})
+            if (preset,) in builds:  # A named target of the release build may be one that `all` leaves out.
+                targets = ["all", *targets] if preset == "release" and targets else []
             jobs[preset] = Job(f"build {preset}", partial(run_build, preset, targets), logs / f"build-{preset}.log",
                                shlex.join(["./dev", "build-preset", preset, *targets]), {"compiler"}, SLOW_TIMEOUT_S)
         return jobs
