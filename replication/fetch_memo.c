@@ -257,9 +257,8 @@ bool fetch_memo_begin(struct fetch_memo *m, const struct fetch_request *in, bool
                       const struct fetch_reader *reader)
 {
     CHECK(reader->replica_id == -1);
-    while (m->due_count > 0) /* The last request has failed before it took them. */
-        (void)fetch_memo_take(m);
-    if (m->by_topic_id != by_topic_id)
+    /* If partitions are still due, the last request has failed before it took them. */
+    if (m->due_count > 0 || m->by_topic_id != by_topic_id)
         forget_all(m);
     m->by_topic_id = by_topic_id;
     if (!make_room(m, in) || !match(m, in)) {

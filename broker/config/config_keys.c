@@ -547,8 +547,8 @@ const struct config_key config_broker_keys[] = {
              "Threads that move replicas between log directories."),
     WORKS("num.replica.fetchers", INT, "1", "[1,]", NULL, 0,
           "Number of connections from a follower to each leader. If it is not set, a node with 8 "
-          "or more workers uses up to one for every 4 workers, and at most 4. A change needs a "
-          "restart."),
+          "or more workers uses up to one for every 4 workers, and at most 4. To change it, edit "
+          "the node's file and restart the node."),
     WORKS("offset.metadata.max.bytes", INT, "4096", "", NULL, 0,
           "Maximum length of the metadata of a committed offset."),
     WORKS("offsets.commit.timeout.ms", INT, "5000", "[1,]", NULL, 0,

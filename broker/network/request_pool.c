@@ -50,7 +50,7 @@ void request_pool_put(struct request *r)
     struct worker *w = r->worker;
 
     CHECK(r->out.count == 0 && r->arena.bytes_used == 0);
-    if (!KEEPS_SPARES || w->spare_request_count == REQUEST_POOL_SPARES_MAX) {
+    if (w->spare_request_count == REQUEST_POOL_SPARES_MAX || !KEEPS_SPARES) {
         destroy(r);
         return;
     }

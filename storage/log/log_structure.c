@@ -833,8 +833,8 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
     int64_t dirty_ms =
         l->dirty_since_ns == 0 ? 0 : (int64_t)(elapsed_ns(now, l->dirty_since_ns) / 1000000u);
     bool due = l->dirty_since_ns != 0 &&
-               (syncs_early || dirty_ms >= sync_behind_ms / 2 || dirty_ms >= l->config->flush_ms ||
-                l->idle_ticks >= IDLE_TICKS_MAX - 1);
+               ((syncs_early && dirty_ms > 0) || dirty_ms >= sync_behind_ms / 2 ||
+                dirty_ms >= l->config->flush_ms || l->idle_ticks >= IDLE_TICKS_MAX - 1);
 
     /* Acknowledgements may wait for this sync, but each attempt that fails costs a rewrite. */
     if (l->sync_lacked_space)

@@ -15,14 +15,20 @@ struct listing {
     size_t count, capacity;
 };
 
+/* ThreadSanitizer sees open() but not openat(); see tests/support/tsan.supp. */
+static int open_in(int dir_fd, const char *name, int flags)
+{
+    return dir_fd == AT_FDCWD ? open(name, flags) : openat(dir_fd, name, flags);
+}
+
 /* A new access time would have to be written to the disk. Only the owner may leave it out. */
 static int open_to_read(int dir_fd, const char *name, int flags)
 {
     flags |= O_RDONLY | O_CLOEXEC | O_NONBLOCK;
 
-    int fd = openat(dir_fd, name, flags | O_NOATIME);
+    int fd = open_in(dir_fd, name, flags | O_NOATIME);
 
-    return fd < 0 && (errno == EPERM || errno == EINTR) ? openat(dir_fd, name, flags) : fd;
+    return fd < 0 && (errno == EPERM || errno == EINTR) ? open_in(dir_fd, name, flags) : fd;
 }
 
 static int64_t ms_of(struct timespec t)

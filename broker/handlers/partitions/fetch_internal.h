@@ -42,16 +42,16 @@ struct fetch {
     struct replica_delay tells_later;
     size_t bytes_max, bytes_min, bytes;
     size_t producers_bytes;
+    struct fetch_loads loads;
+    struct str rack; /* where it is, when it is to be sent to one nearby; null: not */
+    int32_t next;    /* to be read in this pass */
     bool read_committed;
     bool marker_comes_early; /* see struct log_consumer */
     bool from_any;           /* a consumer that may be served by followers (KIP-392) */
-    struct str rack;         /* where it is, when it is to be sent to one nearby; null: not */
     bool is_in_rack;         /* this node is in that rack */
     bool last;               /* the pass that makes the answer */
-    int32_t next;            /* to be read in this pass */
     bool must_load;          /* something of what this pass has read */
-    struct fetch_loads loads;
-    bool superseded; /* before it could wait */
+    bool superseded;         /* before it could wait */
 };
 
 static inline struct fetch *fetch_of(struct request *r)
