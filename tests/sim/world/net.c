@@ -342,11 +342,21 @@ static void push_segment(struct connection *c, int side)
 }
 
 /* After a change of the links: what was held is sent again. */
+/* A node sends a keepalive each second on a connection that it has dialed (env_uv_net.c). If the
+ * peer gave the connection up during a cut, the first keepalive after the cut gets a reset. */
+static void send_keepalive(struct connection *c)
+{
+    if (c->ends[1].reset && !c->ends[0].reset && c->ends[0].owner != NULL && !is_held(c, 0) &&
+        !is_held(c, 1))
+        pipe_event(c, 0, sim_now(c->net->sim) + SIM_S(1), on_rst);
+}
+
 static void resume_stalled(struct net *n)
 {
     list_for_each (node, &n->connections) {
         struct connection *c = list_entry(node, struct connection, node);
 
+        send_keepalive(c);
         for (int side = 0; side < 2; side++) {
             struct pipe *p = &c->pipes[side];
 
