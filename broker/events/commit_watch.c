@@ -90,6 +90,27 @@ static void on_watched_snapshot(struct apply_watcher *watcher, const struct imag
     (void)advance_mark(w, after);
 }
 
+/* Records the events that waited for a date. When `clock` shows `now_ms`, the time is `unix_ms`. */
+static void date_undated(struct commit_watch *w, const struct entry_clock *clock, int64_t now_ms,
+                         int64_t unix_ms)
+{
+    struct journal_view v;
+
+    journal_read(w->undated, &(struct journal_query){0}, &v);
+    if (v.dropped_sequence != 0)
+        record_gap(w);
+    for (size_t i = 0; i < v.count; i++) {
+        struct event e = *v.events[i];
+
+        recorder_mark(w->node->recorder)->index = e.index;
+        e.time_ms = unix_ms - entry_clock_age_ms(clock, e.time_ms, now_ms);
+        recorder_add(w->node->recorder, &(struct event_line){.event = &e, .is_late = true});
+    }
+    journal_view_release(&v);
+    journal_free(w->undated);
+    w->undated = NULL;
+}
+
 struct dating {
     struct commit_watch *watch;
     const struct applied_command *applied;
@@ -114,6 +135,12 @@ static void on_derived(void *ctx, const struct event *derived, struct str names)
     struct journal_mark *mark = recorder_mark(w->node->recorder);
     struct event e = *derived;
 
+    /* The level was raised while events waited. They come first (E2), and this command has both
+     * a cluster time and a date, which gives theirs. */
+    if (c->unix_ms > 0 && w->undated != NULL) {
+        date_undated(w, &(struct entry_clock){.offset_ms = 0}, c->time_ms, c->unix_ms);
+        mark->index = e.index;
+    }
     w->has_history = w->has_history || c->unix_ms > 0;
     e.time_ms = c->unix_ms > 0 ? c->unix_ms : d->now_ms;
     if (c->unix_ms <= 0 && !w->is_registered) {
@@ -151,26 +178,8 @@ static void on_watched_command(struct apply_watcher *watcher, const struct appli
 
 static void record_undated(struct commit_watch *w)
 {
-    if (w->undated == NULL)
-        return;
-
-    int64_t unix_ms = env_unix_ms(w->node->env);
-    int64_t now_ms = monotonic_ms(w);
-    struct journal_view v;
-
-    journal_read(w->undated, &(struct journal_query){0}, &v);
-    if (v.dropped_sequence != 0)
-        record_gap(w);
-    for (size_t i = 0; i < v.count; i++) {
-        struct event e = *v.events[i];
-
-        recorder_mark(w->node->recorder)->index = e.index;
-        e.time_ms = unix_ms - entry_clock_age_ms(&w->clock, e.time_ms, now_ms);
-        recorder_add(w->node->recorder, &(struct event_line){.event = &e, .is_late = true});
-    }
-    journal_view_release(&v);
-    journal_free(w->undated);
-    w->undated = NULL;
+    if (w->undated != NULL)
+        date_undated(w, &w->clock, monotonic_ms(w), env_unix_ms(w->node->env));
 }
 
 void commit_watch_init(struct commit_watch *w, struct node *n, const struct uuid *incarnation)
