@@ -18,6 +18,7 @@ from bench.runner.session import Session, turns_of
 from bench.runner.targets import Target
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.primitives import WireError
 
 REST_S = 3  # until a node has finished what a start or a load left to do
 POLL_S = 0.0002  # Without this pause, the client would take a core from the node.
@@ -34,6 +35,15 @@ def offer(conn: wire.Connection, topic: Topic, partitions: Iterable[int]) -> set
     return {a.index for a in taken}
 
 
+def is_accepted(conn: wire.Connection) -> bool:
+    """While newly written partitions hold all its free descriptors, a node closes new connections."""
+    try:
+        conn.call(wire.API_VERSIONS, 0, b"")
+    except (WireError, ConnectionError):
+        return False
+    return True
+
+
 def write_each(server: Server, topic: Topic, partitions: Iterable[int] | None = None) -> None:
     """Offers a record for each partition to every running node, until the partition's leader has taken it."""
     left = set(range(topic.partitions) if partitions is None else partitions)
@@ -41,8 +51,10 @@ def write_each(server: Server, topic: Topic, partitions: Iterable[int] | None = 
     def is_written() -> bool:
         """a record in every partition"""
         for node in server.cluster.running():
-            if left:
-                with server.cluster.nodes[node].connect(timeout=300) as conn:
+            if not left:
+                break
+            with server.cluster.nodes[node].connect(timeout=300) as conn:
+                if is_accepted(conn):
                     left.difference_update(offer(conn, topic, left))
         return not left
 
@@ -142,6 +154,7 @@ def restarts(session: Session, sizes: dict[str, int], crashes: bool) -> Cases:
         server, topics = start_with(session, count, 1, BASELINE if name == BASELINE else FLUXMQ, name)
         for topic in topics:
             write_each(server, topic)
+        server.wait_until_calm(60, 0.5)
         nodes.append((server, server.create(), topics))
         timed_stop(server)
     cases = session.in_turns({s.name: partial(case, s, probe) for s, probe, _ in reversed(nodes)}, warm_up=False)
