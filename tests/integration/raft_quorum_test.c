@@ -944,7 +944,7 @@ struct on_loop {
     int voter_count;
     struct peer_identity who;
     int ms;
-    bool done;
+    bool done, held, released;
 };
 
 static void run_stall(struct message *message)
@@ -1395,12 +1395,37 @@ static void observer_believes_no_nonsense(void **state)
     create(o, "unharmed");
 }
 
+static void run_hold(struct message *message)
+{
+    struct on_loop *o = CONTAINER_OF(message, struct on_loop, message);
+
+    flag(o->m->c, &o->held);
+    (void)flag_wait(o->m->c, &o->released, WAIT_S);
+    flag(o->m->c, &o->done);
+}
+
+/* A voter begins a snapshot only when it applies an entry, and one may already be under way. */
+static void create_until_snapshots(struct cluster *c)
+{
+    for (int i = 0, k = 0; i < NODES; i++) {
+        const struct counter *taken = &c->members[i].raft->snapshots;
+
+        for (uint64_t enough = counter_get(taken) + 3; counter_get(taken) < enough; k++) {
+            char name[16];
+
+            assert_true(k < 10000);
+            (void)snprintf(name, sizeof name, "more%d", k);
+            create(&c->members[i], name);
+        }
+    }
+}
+
 /* What it missed is not in the voters' memory any more. */
 static void observer_gets_a_snapshot(void **state)
 {
     struct cluster *c = *state;
     struct member *o = &c->members[3];
-    struct on_loop stall = {.ms = 1500};
+    struct on_loop stall = {0};
     uint64_t restored;
 
     start_all(c);
@@ -1410,13 +1435,16 @@ static void observer_gets_a_snapshot(void **state)
     restored = o->raft->restored;
     for (int i = 0; i < NODES; i++)
         c->members[i].raft->snapshot_always = true;
-    post(o, &stall, run_stall);
+    post(o, &stall, run_hold);
+    assert_true(flag_wait(c, &stall.held, WAIT_S));
     for (int k = 0; k < 30; k++) {
         char name[16];
 
         (void)snprintf(name, sizeof name, "t%d", k);
         create(&c->members[0], name);
     }
+    create_until_snapshots(c);
+    flag(c, &stall.released);
     assert_true(flag_wait(c, &stall.done, WAIT_S));
     UNTIL(has_topic(o, "t29"));
     assert_true(o->raft->restored > restored);
