@@ -18,6 +18,7 @@
 #include "protocol/wire/api.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/transport/peer_handshake.h"
+#include "raft-meta/quorum/feed_window.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 #include "raft-meta/fsm/snapshot.h"
 
@@ -1437,16 +1438,18 @@ static void observer_gets_a_snapshot(void **state)
         c->members[i].raft->snapshot_always = true;
     post(o, &stall, run_hold);
     assert_true(flag_wait(c, &stall.held, WAIT_S));
-    for (int k = 0; k < 30; k++) {
+    /* The source sends a window of responses ahead, and the observer may still read those. */
+    for (int k = 0; k < NODES * (FEED_WINDOW_RESPONSES + 4); k++) {
         char name[16];
 
         (void)snprintf(name, sizeof name, "t%d", k);
-        create(&c->members[0], name);
+        create(&c->members[k % NODES], name);
     }
+    create(&c->members[0], "last");
     create_until_snapshots(c);
     flag(c, &stall.released);
     assert_true(flag_wait(c, &stall.done, WAIT_S));
-    UNTIL(has_topic(o, "t29"));
+    UNTIL(has_topic(o, "last"));
     assert_true(o->raft->restored > restored);
 }
 
