@@ -16,13 +16,19 @@
 
 #include "protocol/base/env.h"
 
-#ifdef __has_feature
-#if __has_feature(thread_sanitizer)
+/* gcc and clang announce ThreadSanitizer in different ways. */
+#if defined(__SANITIZE_THREAD__)
+#define HAS_THREAD_SANITIZER 1
+#elif defined(__has_feature)
+#define HAS_THREAD_SANITIZER __has_feature(thread_sanitizer)
+#else
+#define HAS_THREAD_SANITIZER 0
+#endif
+
+#if HAS_THREAD_SANITIZER
 #include <sanitizer/tsan_interface.h>
 #define TELL_SANITIZER(call) (void)call
-#endif
-#endif
-#ifndef TELL_SANITIZER
+#else
 #define TELL_SANITIZER(call) (void)0
 #endif
 
