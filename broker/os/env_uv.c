@@ -27,7 +27,6 @@ struct env_uv {
     struct env env;
     struct pools *pools;
     struct resolver *resolver;
-    pthread_key_t own_loop; /* the struct uv_env_loop of the calling thread, or NULL */
 };
 
 /* ---- clock and randomness ---- */
@@ -102,11 +101,6 @@ static void on_check(uv_check_t *h)
  * M2  A loop is not freed while `wakers` counts a poster, for it may take the mail unwoken and end.
  */
 
-static pthread_key_t own_loop_key(const struct uv_env_loop *l)
-{
-    return CONTAINER_OF(l->loop.env, struct env_uv, env)->own_loop;
-}
-
 /* uv_async_send() is not used. The thread that it wakes spins until the sender is back from its
  * write, and if they share a core, the sender cannot run meanwhile. */
 static void wake(struct uv_env_loop *l)
@@ -121,7 +115,7 @@ static void wake(struct uv_env_loop *l)
 static void uv_loop_post(struct loop *loop, struct message *m)
 {
     struct uv_env_loop *l = loop_of(loop);
-    bool needs_wake = pthread_getspecific(own_loop_key(l)) != l;
+    bool needs_wake = !pthread_equal(pthread_self(), l->self);
 
     if (needs_wake)
         atomic_fetch_add(&l->wakers, 1);
@@ -308,8 +302,8 @@ static void *loop_thread(void *arg)
 {
     struct uv_env_loop *l = arg;
 
-    CHECK(pthread_setspecific(own_loop_key(l), l) == 0);
-    pthread_setname_np(pthread_self(), l->name);
+    l->self = pthread_self();
+    pthread_setname_np(l->self, l->name);
     turn_enter(l);
     if (l->on_start != NULL)
         l->on_start(&l->loop, l->start_ctx);
@@ -457,7 +451,6 @@ enum err env_uv_new(int pool_threads, struct env **out, struct errmsg *why)
         free(e);
         return ERR_IO;
     }
-    CHECK(pthread_key_create(&e->own_loop, NULL) == 0);
     e->resolver = resolver_new(env_random_u64(&e->env));
     *out = &e->env;
     return ERR_NONE;
@@ -469,6 +462,5 @@ void env_uv_free(struct env *env)
 
     pools_free(e->pools);
     resolver_free(e->resolver);
-    pthread_key_delete(e->own_loop);
     free(e);
 }

@@ -19,8 +19,8 @@ struct uv_env_loop {
     uv_check_t check;
     uv_idle_t idle; /* is active while mail is left, so that polling does not wait */
     uv_timer_t timer;
-    uint64_t armed_ns; /* the deadline of `timer`; 0: it has none */
-    pthread_t thread;
+    uint64_t armed_ns;      /* the deadline of `timer`; 0: it has none */
+    pthread_t thread, self; /* the same; `self` is there before anything runs */
     struct mutex lock;
     struct list mailbox;   /* under lock */
     atomic_bool has_mail;  /* is written under lock */
