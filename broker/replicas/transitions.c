@@ -471,7 +471,7 @@ static void tell_partition(struct node *n, const struct image *i, const struct t
     (void)tell_if_present(n, i, t, partition);
 }
 
-/* Who lives is part of each partition's state. Returns true if every replica was told. */
+/* Each partition's state names the live brokers. Returns true if every replica was told. */
 static bool follow_brokers(struct node *n, const struct transition *x)
 {
     bool all_told = !x->everything;
