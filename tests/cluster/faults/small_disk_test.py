@@ -31,8 +31,11 @@ VOLUME_MIB = 128
 PARTITIONS = 12
 STORAGE_ERROR = 56
 TOPIC_RESOURCE = 2
+EARLIEST, LATEST = -2, -1
+DEBUGGING_REPLICA = -2  # ListOffsets then gives the log end offset instead of the high watermark
 PATIENCE_S = 40  # less than file.delete.delay.ms and log.retention.check.interval.ms
 BATCH = wire.encode_batch([(None, b"x" * 200000, ())])
+SMALL_BATCH = wire.encode_batch([(None, b"x", ())])
 
 
 @contextlib.contextmanager
@@ -99,7 +102,7 @@ class Scenario:
         free = []
 
         def is_full():
-            """every leader refuses appends, and the followers have copied what it took"""
+            """every leader refuses appends, and every volume is full"""
             refused = set(self.write_round(topic, batch)) == {STORAGE_ERROR}
             free[:] = [shutil.disk_usage(v).free / MIB for v in self.volumes]
             return refused and max(free) <= most
@@ -108,8 +111,24 @@ class Scenario:
         self.check(all(least <= f <= most for f in free),
                    f"appends are refused with {[round(f, 1) for f in free]} MiB free")
 
-    def resumes(self, how):
-        patiently(lambda: set(self.write_round("probe")) == {0}, PATIENCE_S, pause=0.1)
+    def is_empty(self, topic):
+        """Returns whether each leader's log starts at its end."""
+        emptied = 0
+        for node, partitions in self.by_leader(topic).items():
+            if node > 0:
+                with self.cluster.nodes[node].connect() as conn:
+                    starts, ends = (wire.list_offsets(conn, [(topic, [(p, at) for p in partitions])],
+                                                      replica_id=DEBUGGING_REPLICA) for at in (EARLIEST, LATEST))
+                emptied += sum(not error and start == ends[p][2] for p, (error, _, start) in starts.items())
+        return emptied == PARTITIONS
+
+    def resumes(self, how, is_deleted=lambda: True):
+        # The probe's records are never deleted. While only some nodes accept them, large ones would
+        # take the space that the followers need to catch up.
+        def accepts():
+            return is_deleted() and all(set(self.write_round("probe", b)) == {0} for b in (SMALL_BATCH, BATCH))
+
+        patiently(accepts, PATIENCE_S, pause=0.1, what=f"writing resumes after {how}")
         self.check(True, f"writing resumes after {how}")
 
     def coordinator(self, group):
@@ -170,10 +189,23 @@ class Scenario:
 
     def delete_records(self, topic):
         errors = set()
-        for node, partitions in self.by_leader(topic).items():
-            with self.cluster.nodes[node].connect() as conn:
-                answers = wire.delete_records(conn, [(topic, [(p, -1) for p in partitions])])
-            errors |= {error for error, _ in answers.values()}
+
+        def delete():
+            for node, partitions in self.by_leader(topic).items():
+                with self.cluster.nodes[node].connect() as conn:
+                    answers = wire.delete_records(conn, [(topic, [(p, LATEST) for p in partitions])])
+                errors.update(error for error, _ in answers.values())
+
+        # DeleteRecords stops at the high watermark, and a leader can hold later records that a full
+        # follower could not copy. The request is repeated only while such records are left.
+        def is_deleted():
+            is_empty = self.is_empty(topic)
+            if not is_empty and len(self.cluster.nodes) > 1:
+                delete()
+            return is_empty
+
+        delete()
+        self.resumes("DeleteRecords", is_deleted)
         self.check(errors == {0}, f"DeleteRecords: errors {errors}")
 
     def start_on_a_disk_without_reserve(self):
@@ -258,7 +290,6 @@ class Scenario:
 
         self.fill("third")
         self.delete_records("third")
-        self.resumes("DeleteRecords")
 
 
 @pytest.mark.light

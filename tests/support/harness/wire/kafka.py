@@ -440,10 +440,10 @@ def fetch(conn, topics, version=12, **options):
 LATEST, EARLIEST = -1, -2
 
 
-def list_offsets(conn, topics, version=7, read_committed=False):
+def list_offsets(conn, topics, version=7, read_committed=False, replica_id=-1):
     """topics: [(name, [(partition, timestamp)])] -> {(name, partition): (error, timestamp, offset)}"""
     response = schema.call(conn, "ListOffsets", version, {
-        "ReplicaId": -1, "IsolationLevel": int(read_committed), "TimeoutMs": 30000,
+        "ReplicaId": replica_id, "IsolationLevel": int(read_committed), "TimeoutMs": 30000,
         "Topics": [{"Name": name, "Partitions": [{"PartitionIndex": p, "Timestamp": at} for p, at in partitions]}
                    for name, partitions in topics]})
     return by_partition(response["Topics"], "ErrorCode", "Timestamp", "Offset")
