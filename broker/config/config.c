@@ -6,6 +6,7 @@
 #include "broker/config/config_authorizer.h"
 #include "broker/config/config_bitnami.h"
 #include "broker/config/config_console.h"
+#include "broker/config/config_listener_keys.h"
 #include "broker/config/config_policy.h"
 #include "broker/config/config_sources.h"
 
@@ -397,6 +398,9 @@ static void resolve_fetchers(struct config *c)
 
     if (c->workers < 2 * WORKERS_EACH || config_is_set(c, key))
         return;
+    /* The nodes' addresses are not known yet, so any override may apply to them. */
+    if (config_is_set(c, "max.connections.per.ip.overrides"))
+        return;
 
     int64_t response_bytes = config_static_number(c, "replica.fetch.response.max.bytes");
     int64_t buffer_bytes =
@@ -412,6 +416,12 @@ static void resolve_fetchers(struct config *c)
 
     for (size_t i = 0; i < ARRAY_COUNT(bounds); i++)
         count = MIN(count, bounds[i]);
+    for (int i = 0; i < c->listener_count; i++) {
+        int64_t limit = config_listener_limit(c, NULL, c->listeners[i].name, "max.connections");
+
+        if (c->listeners[i].inter_broker)
+            count = MIN(count, limit / CONNECTIONS_EACH);
+    }
     if (count > 1)
         c->store->values[config_key_index(str_from(key))].text = texts[count - 1];
 }
@@ -512,7 +522,6 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
     if (err != ERR_NONE)
         return err;
     resolve_numbers(c);
-    resolve_fetchers(c);
     resolve_words(c);
     if ((err = judge_together(c, why)) != ERR_NONE || (err = resolve_dirs(c, why)) != ERR_NONE ||
         (err = resolve_metrics(c, why)) != ERR_NONE ||
@@ -527,6 +536,7 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
         config_refuse_misspelt_protection(c, why) != ERR_NONE ||
         config_resolve_tls(c, why) != ERR_NONE)
         return ERR_CONFIG;
+    resolve_fetchers(c);
     if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||
         config_resolve_voters(c, why) != ERR_NONE)
         return ERR_CONFIG;

@@ -2000,6 +2000,8 @@ static void the_default_number_of_fetchers_follows_the_workers(void **state)
         {"workers=16\nmax.incremental.fetch.session.cache.slots=100", 1},
         {"workers=16\nmax.connections=500", 2},
         {"workers=16\nmax.connections.per.ip=10", 1},
+        {"workers=16\nmax.connections.per.ip.overrides=127.0.0.2:10", 1},
+        {"workers=16\nlistener.name.plaintext.max.connections=500", 2},
         {"workers=16\nreplica.fetch.response.max.bytes=100000000", 1},
         {"workers=16", 4},
     };
