@@ -31,7 +31,6 @@ VOLUME_MIB = 128
 PARTITIONS = 12
 STORAGE_ERROR = 56
 TOPIC_RESOURCE = 2
-EARLIEST, LATEST = -2, -1
 DEBUGGING_REPLICA = -2  # ListOffsets then gives the log end offset instead of the high watermark
 PATIENCE_S = 40  # less than file.delete.delay.ms and log.retention.check.interval.ms
 BATCH = wire.encode_batch([(None, b"x" * 200000, ())])
@@ -118,7 +117,8 @@ class Scenario:
             if node > 0:
                 with self.cluster.nodes[node].connect() as conn:
                     starts, ends = (wire.list_offsets(conn, [(topic, [(p, at) for p in partitions])],
-                                                      replica_id=DEBUGGING_REPLICA) for at in (EARLIEST, LATEST))
+                                                      replica_id=DEBUGGING_REPLICA)
+                                    for at in (wire.EARLIEST, wire.LATEST))
                 emptied += sum(not error and start == ends[p][2] for p, (error, _, start) in starts.items())
         return emptied == PARTITIONS
 
@@ -193,7 +193,7 @@ class Scenario:
         def delete():
             for node, partitions in self.by_leader(topic).items():
                 with self.cluster.nodes[node].connect() as conn:
-                    answers = wire.delete_records(conn, [(topic, [(p, LATEST) for p in partitions])])
+                    answers = wire.delete_records(conn, [(topic, [(p, wire.LATEST) for p in partitions])])
                 errors.update(error for error, _ in answers.values())
 
         # DeleteRecords stops at the high watermark, and a leader can hold later records that a full
