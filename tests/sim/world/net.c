@@ -341,7 +341,6 @@ static void push_segment(struct connection *c, int side)
     schedule_delivery(c, side);
 }
 
-/* After a change of the links: what was held is sent again. */
 /* A node sends a keepalive each second on a connection that it has dialed (env_uv_net.c). If the
  * peer gave the connection up during a cut, the first keepalive after the cut gets a reset. */
 static void send_keepalive(struct connection *c)
@@ -351,6 +350,7 @@ static void send_keepalive(struct connection *c)
         pipe_event(c, 0, sim_now(c->net->sim) + SIM_S(1), on_rst);
 }
 
+/* After a change of the links: what was held is sent again. */
 static void resume_stalled(struct net *n)
 {
     list_for_each (node, &n->connections) {
