@@ -6,6 +6,7 @@ It lives in the test's own network namespace. The test is a client in it, and us
 import contextlib
 import select
 import socket
+import subprocess
 import threading
 
 from tests.support.harness import netns
@@ -13,19 +14,34 @@ from tests.support.harness.name_server import NameServer
 
 HOST = netns.Network.address(netns.CLIENTS)
 SERVICE_RANGE = "10.77.0.224/27"  # above the containers' addresses
+CONTAINERS_MAX = 213
 
 
 def in_background(function, *arguments):
-    threading.Thread(target=function, args=arguments, daemon=True).start()
+    thread = threading.Thread(target=function, args=arguments, daemon=True)
+    thread.start()
+    return thread
 
 
 class Network(NameServer):
     def __init__(self, directory):
         self.bridge, self.made = netns.Network(0), 0
+        # Otherwise the bridge would take the address of one of its ports, which come and go.
+        subprocess.run(["ip", "link", "set", "br0", "address", "02:00:00:00:00:01"], check=True)
         super().__init__(directory, HOST)
+        self.resolv_conf.write_text(self.resolver("default"))
+
+    @staticmethod
+    def resolver(namespace):
+        """Returns the resolv.conf of a pod."""
+        return f"nameserver {HOST}\nsearch {namespace}.svc.cluster.local svc.cluster.local cluster.local\n"
+
+    def close(self):
+        subprocess.run(["umount", "--lazy", "/etc/resolv.conf"], check=True)
 
     def attach(self):
         """Makes a namespace with an address that was never used. Returns its number."""
+        assert self.made < CONTAINERS_MAX, "the test has used all addresses for containers"
         self.made += 1
         self.bridge.add(self.made)
         return self.made
