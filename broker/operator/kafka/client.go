@@ -1,0 +1,152 @@
+// Package kafka is the operator's admin client for a fluxmq cluster.
+package kafka
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+)
+
+const (
+	// TimeoutMillis is the timeout for requests that have such a field. It is below requestDeadline, so that a broker
+	// without a quorum can still say so.
+	TimeoutMillis = 10_000
+
+	requestDeadline = 15 * time.Second
+	dialTimeout     = 3 * time.Second
+)
+
+// Connection is all that a client needs to reach a cluster.
+type Connection struct {
+	Seeds []string
+	// Authority has the trusted certificates in PEM. If it is empty, the client does not use TLS.
+	Authority string
+	// If Username is empty, the client does not use SASL. The mechanism is SCRAM-SHA-512.
+	Username, Password string
+}
+
+func (c Connection) equal(other Connection) bool {
+	return slices.Equal(c.Seeds, other.Seeds) && c.Authority == other.Authority &&
+		c.Username == other.Username && c.Password == other.Password
+}
+
+func (c Connection) options() ([]kgo.Opt, error) {
+	if len(c.Seeds) == 0 { // franz-go would use localhost.
+		return nil, errors.New("the cluster has no brokers")
+	}
+	options := []kgo.Opt{
+		kgo.SeedBrokers(c.Seeds...),
+		kgo.ClientID("fluxmq-operator"),
+		kgo.DialTimeout(dialTimeout),
+		kgo.RequestRetries(3),
+		kgo.RetryTimeout(requestDeadline),
+		kgo.DisableClientMetrics(),
+	}
+	if c.Authority != "" {
+		roots := x509.NewCertPool()
+		if !roots.AppendCertsFromPEM([]byte(c.Authority)) {
+			return nil, errors.New("the cluster's certificate authority is not a PEM certificate")
+		}
+		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}))
+	}
+	if c.Username != "" {
+		options = append(options, kgo.SASL(scram.Auth{User: c.Username, Pass: c.Password}.AsSha512Mechanism()))
+	}
+	return options, nil
+}
+
+// Client sends requests to one cluster. It is safe for concurrent use.
+type Client struct {
+	// Admin answers its metadata calls from a cache. Use Metadata for anything that a safety check depends on.
+	Admin *kadm.Client
+
+	raw        *kgo.Client
+	connection Connection
+}
+
+// NewClient returns a client that connects with its first request. The caller must close it.
+func NewClient(connection Connection) (*Client, error) {
+	options, err := connection.options()
+	if err != nil {
+		return nil, err
+	}
+	raw, err := kgo.NewClient(options...)
+	if err != nil {
+		return nil, err
+	}
+	admin := kadm.NewClient(raw)
+	admin.SetTimeoutMillis(TimeoutMillis)
+	return &Client{Admin: admin, raw: raw, connection: connection}, nil
+}
+
+// Close ends the connections, and fails the requests that still run.
+func (c *Client) Close() { c.raw.Close() }
+
+// Authority returns the certificates that the client trusts, or "" without TLS.
+func (c *Client) Authority() string { return c.connection.Authority }
+
+// Request sends a request to a suitable broker, and retries it until its deadline.
+func (c *Client) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	return withDeadline{c.raw}.Request(ctx, request)
+}
+
+// Broker sends requests to one broker, with a deadline and without retries.
+func (c *Client) Broker(id int32) kmsg.Requestor { return withDeadline{c.raw.Broker(int(id))} }
+
+// Metadata asks any broker for all brokers and topics.
+func (c *Client) Metadata(ctx context.Context) (*kmsg.MetadataResponse, error) {
+	return kmsg.NewPtrMetadataRequest().RequestWith(ctx, c)
+}
+
+// Controller returns the broker that leads the quorum, or one fixed broker if the controllers are dedicated. A broker
+// applies a change before it responds, so a caller that keeps to this broker reads its own writes.
+func (c *Client) Controller(ctx context.Context) (kmsg.Requestor, error) {
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{}
+	response, err := request.RequestWith(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if response.ControllerID < 0 {
+		return nil, errors.New("the cluster has no live broker")
+	}
+	return c.Broker(response.ControllerID), nil
+}
+
+// AcceptsPassword logs in on a new connection. No API reveals a credential, so only a login can compare one.
+func (c *Client) AcceptsPassword(ctx context.Context, username, password string) (bool, error) {
+	connection := c.connection
+	connection.Username, connection.Password = username, password
+	user, err := NewClient(connection)
+	if err != nil {
+		return false, err
+	}
+	defer user.Close()
+	_, err = user.Controller(ctx)
+	if errors.Is(err, kerr.SaslAuthenticationFailed) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+type withDeadline struct{ kmsg.Requestor }
+
+func (w withDeadline) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestDeadline)
+	defer cancel()
+	response, err := w.Requestor.Request(ctx, request)
+	if err != nil {
+		err = fmt.Errorf("%s: %w", kmsg.NameForKey(request.Key()), err)
+	}
+	return response, err
+}
