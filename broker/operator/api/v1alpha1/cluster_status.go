@@ -1,9 +1,6 @@
 package v1alpha1
 
-import (
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
-)
+import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // FluxmqClusterStatus is what the operator has observed, and the step that it has begun.
 type FluxmqClusterStatus struct {
@@ -15,8 +12,11 @@ type FluxmqClusterStatus struct {
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 
-	// What the operator does or waits for.
-	Message string `json:"message,omitempty"`
+	// Risks that do not block a step, such as a partition with only one replica.
+	Warnings []string `json:"warnings,omitempty"`
+
+	// When the nodes' certificate expires.
+	CertificateNotAfter *metav1.Time `json:"certificateNotAfter,omitempty"`
 
 	// The id of the cluster.
 	ClusterID string `json:"clusterId,omitempty"`
@@ -58,11 +58,8 @@ type Step struct {
 	// The pool of the node.
 	Pool string `json:"pool,omitempty"`
 
-	// The pod that the step stops.
-	PodUID types.UID `json:"podUID,omitempty"`
-
-	// The claim that the step deletes.
-	ClaimUID types.UID `json:"claimUID,omitempty"`
+	// The UID of the pod that the step stops, or of the claim that it deletes.
+	UID string `json:"uid,omitempty"`
 
 	// When the step was recorded.
 	StartedAt metav1.Time `json:"startedAt,omitempty,omitzero"`

@@ -1,6 +1,9 @@
 package v1alpha1
 
-import corev1 "k8s.io/api/core/v1"
+import (
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
 
 // TLS configures encryption.
 type TLS struct {
@@ -12,6 +15,10 @@ type TLS struct {
 	// and renews the certificate. It cannot change.
 	// +kubebuilder:validation:MaxLength=253
 	ExistingSecret string `json:"existingSecret,omitempty"`
+
+	// How long a certificate that the operator issues is valid, such as `2160h`. The minimum is one minute.
+	// +kubebuilder:default="8760h"
+	CertificateLifetime metav1.Duration `json:"certificateLifetime,omitempty,omitzero"`
 }
 
 // On reports whether TLS is on.
