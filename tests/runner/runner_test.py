@@ -124,6 +124,7 @@ def test_schedule(new, running, allowed):
 
 
 def test_every_shortcut_names_tests_that_exist():
-    calls = [*SHORTCUTS, "sites stretched failover migration", "containers image", "arm --tree", "verify-mutate --list"]
+    calls = [*SHORTCUTS, "sites stretched failover migration", "containers image operator", "arm --tree",
+             "verify-mutate --list"]
     words = [word for call in calls for word in translate(call.split()[0], call.split()[1:])]
     assert subprocess.call(["./dev", "test", "--list", *words, *translate("kill9", ["3"])]) == 0

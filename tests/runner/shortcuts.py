@@ -1,5 +1,6 @@
 """The commands of ./dev that are other names for `./dev test NAME...`. Without arguments, this module lists them."""
 
+import glob
 import itertools
 import sys
 
@@ -28,7 +29,8 @@ SHORTCUTS = {
     "rolling": ("rolling restarts under load", "operations/rolling::test_stock_clients"),
     "production": ("busy disks, large metadata, many consumers and 24 nodes", "production --long"),
     "sites": ("a second site or a move; PART is stretched, move, failover or migration", "sites"),
-    "containers": ("the images, the Compose file and the Helm chart (root)", "containers/containers"),
+    "containers": ("the images, the Compose file and the Helm chart; the PART operator runs only by name (root)",
+                   "containers/containers"),
     "hostile": ("malformed and slow connections", "faults/hostile::test_latency"),
     "groups": ("invalid group requests and floods", "faults/groups::test_timed_floods faults/groups::test_settings"),
     "kill9": ("N kills under load (default 100)", "faults/crash::test_kills_by_time"),
@@ -41,13 +43,19 @@ SHORTCUTS = {
 OPERANDS = {"kill9": "[N]", "compaction": "[N]", "sites": "[PART]...", "containers": "[PART]..."}
 
 
+def tests_of_part(file, part):
+    if (file, part) == ("containers/containers", "operator"):  # The name `operator` also selects links/operator.
+        return [*sorted(glob.glob("tests/cluster/operator/*_test.py")), "--long"]
+    return [f"{file}::test_{part}"]
+
+
 def translate(command, words):
     names = SHORTCUTS[command][1].split()
     operands = list(itertools.takewhile(lambda word: not word.startswith("-"), words))
     if operands and OPERANDS.get(command) == "[N]":
         return [*names, "--kills", *words]
     if operands and OPERANDS.get(command) == "[PART]...":
-        return [*(f"{names[0]}::test_{part}" for part in operands), *words[len(operands):]]
+        return [*(word for part in operands for word in tests_of_part(names[0], part)), *words[len(operands):]]
     if command == "verify-mutate" and words:  # Its options change the small size.
         return ["faults/verify_mutate::test_small_directory", *words]
     if command == "arm" and "--tree" in words:

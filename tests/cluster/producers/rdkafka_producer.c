@@ -20,6 +20,7 @@
 #define VALUE_BYTES 100
 #define SLOTS       4
 #define DRAIN_MS    60000
+#define LIGHT_US    500000 /* With such an interval, the producer rarely wakes up. */
 
 struct load {
     rd_kafka_t *client;
@@ -151,7 +152,7 @@ int main(int argc, char **argv)
     l.start_us = now_us();
     while (!input_has_ended()) {
         send_due(&l, now_us());
-        rd_kafka_poll(l.client, 1);
+        rd_kafka_poll(l.client, l.interval_us >= LIGHT_US ? 50 : 1);
     }
     if (rd_kafka_flush(l.client, DRAIN_MS) != RD_KAFKA_RESP_ERR_NO_ERROR)
         fail("flush", "some records were never answered");
