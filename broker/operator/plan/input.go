@@ -7,7 +7,7 @@ import "time"
 type Input struct {
 	Now time.Time
 	// ReadyFor is how long the other pods must have been ready before a pod stops (O2). It is also
-	// the time that a pod has to join its cluster, and the pause before a failed Job runs again.
+	// the pause before a failed MoveJob runs again. A pod has ten times as long to start.
 	ReadyFor time.Duration
 
 	Spec   Spec
@@ -76,11 +76,10 @@ type Set struct {
 type Health int
 
 const (
-	Unknown    Health = iota // it was not asked, or did not respond
-	Recovering               // it is still opening its logs
-	Joining                  // /ready responded with 503
-	Behind                   // /ready responded with 200, and /in-sync with 503
-	InSync                   // /in-sync responded with 200
+	Unknown Health = iota // it was not asked, or did not respond
+	Joining               // /ready responded with 503: it recovers its logs or waits for the quorum
+	Behind                // /ready responded with 200, and /in-sync with 503
+	InSync                // /in-sync responded with 200
 )
 
 // Pod is a node's pod.
@@ -95,8 +94,6 @@ type Pod struct {
 	// ReadySince is when the condition Ready became true, or zero if it is not true.
 	ReadySince time.Time
 	Health     Health
-	// Detail is the response of /in-sync, or the error of the request.
-	Detail string
 	// Problem says why the pod cannot run, such as ImagePullBackOff, Unschedulable or the last
 	// output of a container that failed. It is empty during a normal start.
 	Problem string
