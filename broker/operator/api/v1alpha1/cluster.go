@@ -18,6 +18,9 @@ import (
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name=Status,type=string,JSONPath=`.status.conditions[?(@.type=="Progressing")].message`
 // +kubebuilder:printcolumn:name=Bootstrap,type=string,JSONPath=`.status.bootstrapServers`,priority=1
+// +kubebuilder:validation:XValidation:rule=`self.metadata.name.matches('^[a-z]([a-z0-9-]{0,30}[a-z0-9])?$')`,message="metadata.name must start with a letter and have at most 32 lower-case letters, digits and dashes."
+// +kubebuilder:validation:XValidation:rule=`!self.metadata.name.matches('-(nodes|external(-[0-9]+)?)$')`,message="metadata.name cannot end in -nodes, -external or -external-N, because another cluster's Services have such names."
+// +kubebuilder:validation:XValidation:rule=`!has(self.spec.featureLevel) || self.spec.?featureLevel == oldSelf.spec.?featureLevel || self.spec.featureLevel >= oldSelf.?status.?featureLevel.orValue(0)`,fieldPath=".spec.featureLevel",message="featureLevel cannot be lower than status.featureLevel, because raising the level cannot be undone."
 type FluxmqCluster struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -36,9 +39,16 @@ type FluxmqClusterList struct {
 }
 
 // FluxmqClusterSpec is the cluster that the user wants.
+// ---
+// The API server skips a rule with oldSelf if the field is absent before or after the edit. A field that cannot change
+// therefore has a default, as do its parents, or its rule is on the parent.
+// +kubebuilder:validation:XValidation:rule=`!self.external.enabled || self.sasl.enabled || self.external.?allowWithoutSasl.orValue(false)`,fieldPath=".external.enabled",message="external.enabled without SASL lets anyone who reaches the port read and delete all topics. To accept that, set external.allowWithoutSasl."
+// +kubebuilder:validation:XValidation:rule=`!self.external.enabled || !self.tls.enabled || has(self.tls.existingSecret) || has(self.external.host)`,fieldPath=".external.host",message="external.host is required, because the generated certificate cannot name the machines' addresses."
+// +kubebuilder:validation:XValidation:rule=`!self.external.enabled || self.external.type != 'NodePort' || self.pools.all(p, !('broker' in p.roles) || self.external.nodePort + p.firstId + p.replicas <= 65535)`,fieldPath=".external.nodePort",message="external.nodePort plus 1 plus the highest id of a broker must be at most 65535."
 type FluxmqClusterSpec struct {
 	// The image of the nodes. A change restarts the pods in turn.
 	// +kubebuilder:validation:MaxLength=512
+	// +kubebuilder:validation:XValidation:rule=`self.matches('^[A-Za-z0-9][A-Za-z0-9._:/@-]*$')`,message="image must be a reference such as registry.example.com/fluxmq:1.0."
 	Image string `json:"image"`
 
 	// When Kubernetes pulls the image.
@@ -50,8 +60,16 @@ type FluxmqClusterSpec struct {
 	// +kubebuilder:validation:MaxItems=16
 	ImagePullSecrets []corev1.LocalObjectReference `json:"imagePullSecrets,omitempty"`
 
-	// Keys of `server.properties`, with quoted values. A change restarts the pods in turn.
+	// Keys of `server.properties`, with quoted values. A change restarts the pods in turn. The value
+	// `${dir:/etc/fluxmq/mounts/SECRET:KEY}` reads a key of one of the `secretMounts`.
 	// +kubebuilder:default={}
+	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['node.id', 'broker.id', 'broker.rack', 'process.roles', 'controller.quorum.voters', 'controller.quorum.bootstrap.servers', 'controller.quorum.auto.join.enable'])`,messageExpression=`'config cannot set %s, because the operator derives it from pools.'.format([self.filter(k, k in ['node.id', 'broker.id', 'broker.rack', 'process.roles', 'controller.quorum.voters', 'controller.quorum.bootstrap.servers', 'controller.quorum.auto.join.enable'])[0]])`
+	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['log.dir', 'log.dirs', 'metadata.log.dir', 'adopt.log.dirs'])`,messageExpression=`'config cannot set %s, because the data must stay on the volume.'.format([self.filter(k, k in ['log.dir', 'log.dirs', 'metadata.log.dir', 'adopt.log.dirs'])[0]])`
+	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['listeners', 'advertised.listeners', 'host', 'port', 'controller.listener.names', 'inter.broker.listener.name', 'listener.security.protocol.map', 'security.inter.broker.protocol', 'metrics.listener', 'metrics.security.protocol', 'schema.registry.listener', 'schema.registry.security.protocol'])`,messageExpression=`'config cannot set %s, because the operator sets up the listeners.'.format([self.filter(k, k in ['listeners', 'advertised.listeners', 'host', 'port', 'controller.listener.names', 'inter.broker.listener.name', 'listener.security.protocol.map', 'security.inter.broker.protocol', 'metrics.listener', 'metrics.security.protocol', 'schema.registry.listener', 'schema.registry.security.protocol'])[0]])`
+	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['cluster.secret', 'allow.insecure.peers', 'controller.plaintext.mode', 'tls.enable', 'authorizer.class.name', 'super.users', 'sasl.mechanism.inter.broker.protocol', 'sasl.mechanism.controller.protocol'])`,messageExpression=`'config cannot set %s, because the operator derives it from tls and sasl.'.format([self.filter(k, k in ['cluster.secret', 'allow.insecure.peers', 'controller.plaintext.mode', 'tls.enable', 'authorizer.class.name', 'super.users', 'sasl.mechanism.inter.broker.protocol', 'sasl.mechanism.controller.protocol'])[0]])`
+	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k.matches('^(config[.]providers|listener[.]name[.](internal|controller)[.]|ssl[.](certificate|key|keystore|truststore)[.])'))`,messageExpression=`'config cannot set %s, because the nodes and the operator connect with it.'.format([self.filter(k, k.matches('^(config[.]providers|listener[.]name[.](internal|controller)[.]|ssl[.](certificate|key|keystore|truststore)[.])'))[0]])`
+	// +kubebuilder:validation:XValidation:rule=`!('sasl.enabled.mechanisms' in self) || self['sasl.enabled.mechanisms'].contains('SCRAM-SHA-512')`,message="sasl.enabled.mechanisms in config must include SCRAM-SHA-512, with which the nodes log in."
+	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, self[k].contains('${') && !self[k].matches(r'^[$][{]dir:/etc/fluxmq/mounts/\w[\w.-]*:\w[\w.-]*[}]$'))`,messageExpression=`'The value of %s in config can use a provider only as ${dir:/etc/fluxmq/mounts/SECRET:KEY}.'.format([self.filter(k, self[k].contains('${') && !self[k].matches(r'^[$][{]dir:/etc/fluxmq/mounts/\w[\w.-]*:\w[\w.-]*[}]$'))[0]])`
 	Config Config `json:"config,omitempty"`
 
 	// The keys of `config` that may change even if that can delete records, as a shorter retention does.
@@ -65,6 +83,12 @@ type FluxmqClusterSpec struct {
 	// +kubebuilder:validation:MaxItems=16
 	// +listType=map
 	// +listMapKey=name
+	// +kubebuilder:validation:XValidation:rule=`self.map(p, p.voters).sum() in [1, 3, 5, 7]`,message="The voters of all pools must add up to 1, 3, 5 or 7."
+	// +kubebuilder:validation:XValidation:rule=`self.exists(p, 'broker' in p.roles && p.replicas > 0)`,message="pools must have at least one node with the role broker."
+	// +kubebuilder:validation:XValidation:rule=`self.all(a, self.all(b, a.name == b.name || a.firstId != b.firstId && (a.firstId + a.replicas <= b.firstId || b.firstId + b.replicas <= a.firstId)))`,message="The node ids of two pools overlap. A pool has replicas ids, starting at firstId."
+	// +kubebuilder:validation:XValidation:rule=`self.all(a, oldSelf.all(b, a.name == b.name || a.firstId != b.firstId && (a.firstId + a.replicas <= b.firstId || b.firstId + b.replicas <= a.firstId)))`,message="A pool cannot be renamed or take over another pool's node ids. Add a pool with an unused firstId, and then remove the old one."
+	// +kubebuilder:validation:XValidation:rule=`oldSelf.all(a, a.voters == 0 || self.exists(b, b.name == a.name))`,message="A pool with voters cannot be removed or renamed, because the quorum cannot change."
+	// +kubebuilder:validation:XValidation:rule=`self.all(a, a.voters == 0 || oldSelf.exists(b, b.name == a.name))`,message="A new pool cannot have voters, because the quorum cannot change."
 	Pools []Pool `json:"pools"`
 
 	// TLS on the client and controller listeners.
@@ -88,6 +112,8 @@ type FluxmqClusterSpec struct {
 	// The DNS domain of the Kubernetes cluster. It cannot change.
 	// +kubebuilder:default=cluster.local
 	// +kubebuilder:validation:MaxLength=63
+	// +kubebuilder:validation:XValidation:rule=`!format.dns1123Subdomain().validate(self).hasValue()`,message="clusterDomain must be a DNS name."
+	// +kubebuilder:validation:XValidation:rule=`self == oldSelf`,message="clusterDomain cannot change, because the voters' addresses contain it."
 	ClusterDomain string `json:"clusterDomain,omitempty"`
 
 	// The level to which the feature `fluxmq.version` is raised once all pods are updated. That cannot be undone. If the
@@ -130,6 +156,7 @@ type Monitoring struct {
 
 	// The labels by which your Prometheus selects the PodMonitor.
 	// +kubebuilder:validation:MaxProperties=32
+	// +kubebuilder:validation:XValidation:rule=`self.all(k, !format.qualifiedName().validate(k).hasValue())`,message="labels has a key that is not a valid name in Kubernetes."
 	Labels map[string]string `json:"labels,omitempty"`
 }
 
@@ -140,5 +167,9 @@ type Replace struct {
 	Node int32 `json:"node"`
 
 	// The `metadata.uid` of the node's claim. The new claim gets another one, so the field acts only once.
+	// +kubebuilder:validation:Schemaless
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=36
+	// +kubebuilder:validation:XValidation:rule=`!format.uuid().validate(self).hasValue()`,message="claimUID must be the metadata.uid of the node's claim."
 	ClaimUID types.UID `json:"claimUID"`
 }
