@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -24,6 +25,7 @@ const (
 
 	requestDeadline = 15 * time.Second
 	dialTimeout     = 3 * time.Second
+	lookupMaxAge    = time.Second
 )
 
 // Connection is all that a client needs to reach a cluster.
@@ -72,6 +74,12 @@ type Client struct {
 
 	raw        *kgo.Client
 	connection Connection
+	lookup     struct { // the last result of Controller
+		sync.Mutex
+		broker  kmsg.Requestor
+		err     error
+		expires time.Time
+	}
 }
 
 // NewClient returns a client that connects with its first request. The caller must close it.
@@ -110,7 +118,20 @@ func (c *Client) Metadata(ctx context.Context) (*kmsg.MetadataResponse, error) {
 
 // Controller returns the broker that leads the quorum, or one fixed broker if the controllers are dedicated. A broker
 // applies a change before it responds, so a caller that keeps to this broker reads its own writes.
+//
+// Callers share a result for several times as long as it took. Otherwise each topic of an unreachable cluster would
+// wait for its own timeout, and hold up the topics of other clusters.
 func (c *Client) Controller(ctx context.Context) (kmsg.Requestor, error) {
+	c.lookup.Lock()
+	defer c.lookup.Unlock()
+	if began := time.Now(); began.After(c.lookup.expires) {
+		c.lookup.broker, c.lookup.err = c.findController(ctx)
+		c.lookup.expires = time.Now().Add(lookupMaxAge + 3*time.Since(began))
+	}
+	return c.lookup.broker, c.lookup.err
+}
+
+func (c *Client) findController(ctx context.Context) (kmsg.Requestor, error) {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{}
 	response, err := request.RequestWith(ctx, c)
@@ -132,7 +153,7 @@ func (c *Client) AcceptsPassword(ctx context.Context, username, password string)
 		return false, err
 	}
 	defer user.Close()
-	_, err = user.Controller(ctx)
+	_, err = user.findController(ctx)
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return false, nil
 	}
