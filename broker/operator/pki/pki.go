@@ -21,8 +21,6 @@ import (
 const (
 	// AuthorityLifetime is long because the operator cannot rotate an authority.
 	AuthorityLifetime = 20 * 365 * 24 * time.Hour
-	// DefaultLifetime is the lifetime of the nodes' certificate.
-	DefaultLifetime = 365 * 24 * time.Hour
 	// A node refuses a certificate that is not valid yet, and its clock may be behind ours.
 	clockSkew = time.Hour
 )

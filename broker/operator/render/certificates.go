@@ -42,7 +42,7 @@ func (r *Renderer) Certificate(
 			"does not hold the authority that clients trust, which is %s of %s; restore it from a backup",
 			KeyCA, current.Name)}
 	}
-	request := pki.Request{Name: r.names.Cluster, Hosts: r.hosts(brokers), Lifetime: pki.DefaultLifetime}
+	request := pki.Request{Name: r.names.Cluster, Hosts: r.hosts(brokers), Lifetime: r.spec.TLS.CertificateLifetime.Duration}
 	pair, renewAt, err := issuer.Ensure(pairOf(current), request, now)
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("issuing a certificate with the Secret %s: %w", authority.Name, err)

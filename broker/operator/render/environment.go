@@ -31,21 +31,15 @@ func nodeIDFromOrdinal() corev1.EnvVar {
 
 // environment is for a container that reads server.properties. nodeID sets nodeIDVariable.
 func (r *Renderer) environment(pool v1alpha1.Pool, nodeID corev1.EnvVar) []corev1.EnvVar {
-	var env []corev1.EnvVar
-	for _, variable := range pool.PodTemplate.Env {
-		env = append(env, corev1.EnvVar{
-			Name: variable.Name, Value: literal(variable.Value), ValueFrom: variable.ValueFrom.DeepCopy(),
-		})
-	}
-	env = append(env,
+	env := []corev1.EnvVar{
 		nodeID,
 		fromField(hostIPVariable, "status.hostIP"),
-		corev1.EnvVar{Name: "KAFKA_NODE_ID", Value: reference(nodeIDVariable)},
-		corev1.EnvVar{Name: "KAFKA_ADVERTISED_LISTENERS", Value: r.advertisedListeners(pool)},
+		{Name: "KAFKA_NODE_ID", Value: reference(nodeIDVariable)},
+		{Name: "KAFKA_ADVERTISED_LISTENERS", Value: r.advertisedListeners(pool)},
 		// O6: a container restarts without the init container. If its volume is empty by then, a single voter would form
 		// a cluster. With this variable it counts as formatted to join.
-		corev1.EnvVar{Name: "CLUSTER_ID", Value: r.clusterID},
-	)
+		{Name: "CLUSTER_ID", Value: r.clusterID},
+	}
 	if r.spec.SASL.On() && pool.Voters > 0 {
 		// The voter that forms the cluster creates these users. No password is in an argument or a variable.
 		env = append(env,

@@ -21,6 +21,7 @@ type restartInputs struct {
 	PullSecrets []corev1.LocalObjectReference `json:",omitempty"`
 	Config      v1alpha1.Config               `json:",omitempty"`
 	SuperUsers  []string                      `json:",omitempty"`
+	TLSSecret   string                        `json:",omitempty"`
 	RestartedAt string                        `json:",omitempty"`
 	Registry    bool                          `json:",omitempty"`
 	External    *externalInputs               `json:",omitempty"`
@@ -45,7 +46,8 @@ func (r *Renderer) Revision(pool v1alpha1.Pool) string {
 		SuperUsers:  slices.Sorted(slices.Values(r.spec.SASL.SuperUsers)),
 		RestartedAt: r.spec.RestartedAt,
 		Registry:    r.hasRegistry(pool),
-		Resources:   pool.Resources,
+		Resources:   pool.Resources.Requirements(),
+		TLSSecret:   r.spec.TLS.ExistingSecret,
 		PodTemplate: pool.PodTemplate,
 	}
 	if external := r.spec.External; r.hasExternal(pool) {

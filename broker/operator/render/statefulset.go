@@ -144,8 +144,8 @@ func probe(path string, periodSeconds, failures int32) *corev1.Probe {
 
 // Without a request, a node would be the first pod that a machine short of memory evicts.
 func nodeResources(pool v1alpha1.Pool) corev1.ResourceRequirements {
-	if len(pool.Resources.Requests)+len(pool.Resources.Limits) > 0 {
-		return *pool.Resources.DeepCopy()
+	if given := pool.Resources.Requirements(); len(given.Requests)+len(given.Limits) > 0 {
+		return given
 	}
 	return corev1.ResourceRequirements{Requests: cpuAndMemory("250m", "512Mi")}
 }

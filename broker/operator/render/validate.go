@@ -33,20 +33,17 @@ var reservedKeys = []string{
 	"host", "port", "listeners", "advertised.listeners", "listener.security.protocol.map", "controller.listener.names",
 	"inter.broker.listener.name", "security.inter.broker.protocol", "controller.plaintext.mode",
 	"metrics.listener", "metrics.security.protocol", "schema.registry.listener", "schema.registry.security.protocol",
-	"cluster.secret", "allow.insecure.peers", "authorizer.class.name", "super.users",
+	"cluster.secret", "allow.insecure.peers", "authorizer.class.name", "super.users", "sasl.mechanism.controller.protocol",
 	"sasl.mechanism.inter.broker.protocol", "listener.name.internal.*", "listener.name.controller.*",
 	"tls.enable", "ssl.client.auth", "ssl.certificate.location", "ssl.key.*", "ssl.keystore.*", "ssl.truststore.*",
 }
 
-// reservedVariables would set a node's keys.
-var reservedVariables = []string{
-	"KAFKA_*", "FLUXMQ_*", "CLUSTER_ID", nodeIDVariable, hostIPVariable, formatFlagVariable,
-}
-
 var (
-	keyPattern       = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
-	variablePattern  = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
-	principalPattern = regexp.MustCompile(`^User:[^;]+$`)
+	keyPattern   = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
+	mountPattern = regexp.MustCompile(`^\$\{dir:` + v1alpha1.MountsDirectory + `/\w[\w.-]*:\w[\w.-]*\}$`)
+	// A node never shows the values of these keys. For another key, a placeholder would also evade allowDataLoss.
+	passwordKeyPattern = regexp.MustCompile(`\.(password|secret|jaas\.config|keystore\.key)$`)
+	principalPattern   = regexp.MustCompile(`^User:[^;]+$`)
 )
 
 // Validate returns a *FieldError if text in the resource could be taken for more than text, or sets what the operator
@@ -65,17 +62,20 @@ func Validate(c *v1alpha1.FluxmqCluster) error {
 			"spec.sasl.superUsers", "must list principals such as User:alice, without a semicolon"))
 	}
 	for i, pool := range c.Spec.Pools {
-		errs = append(errs, checkPool(fmt.Sprintf("spec.pools[%d]", i), pool))
+		errs = append(errs, checkPool(fmt.Sprintf("spec.pools[%d]", i), pool, NamesOf(c)))
 	}
 	return cmp.Or(errs...)
 }
 
 func checkProperty(key, value string) error {
 	field, lower := fmt.Sprintf("spec.config[%q]", key), strings.ToLower(key)
+	if passwordKeyPattern.MatchString(key) {
+		value = mountPattern.ReplaceAllString(value, "") // This is the one placeholder that a resource may use.
+	}
 	mechanisms := strings.Fields(strings.ReplaceAll(strings.ToUpper(value), ",", " "))
 	return cmp.Or(
 		require(keyPattern.MatchString(key), field, "is not a key of server.properties"),
-		require(!matchesAny(reservedKeys, lower), field, "cannot be set, because the operator depends on it"),
+		require(!isReserved(lower), field, "cannot be set, because the operator depends on it"),
 		checkValue(field, value),
 		require(lower != mechanismsKey || slices.Contains(mechanisms, Mechanism),
 			field, "must include "+Mechanism+", with which the nodes and the operator log in"),
@@ -90,11 +90,12 @@ func checkValue(field, value string) error {
 		require(utf8.ValidString(value) && !strings.ContainsFunc(value, unicode.IsControl),
 			field, "must be one line without control characters"),
 		require(!strings.Contains(value, "${"),
-			field, "cannot contain ${, because a config provider could read the cluster's secrets"),
+			field, "cannot contain ${; only a password can be read from a file, as ${dir:"+
+				v1alpha1.MountsDirectory+"/SECRET:KEY}"),
 	)
 }
 
-func checkPool(field string, pool v1alpha1.Pool) error {
+func checkPool(field string, pool v1alpha1.Pool, names Names) error {
 	zone, hasZone := pool.PodTemplate.NodeSelector[corev1.LabelTopologyZone]
 	errs := []error{
 		require(len(validation.IsDNS1123Label(pool.Name)) == 0, field+".name", "must be a DNS label"),
@@ -102,13 +103,10 @@ func checkPool(field string, pool v1alpha1.Pool) error {
 		require(!hasZone || pool.Zone == "" || zone == pool.Zone,
 			field+".podTemplate.nodeSelector", "names another zone than the pool's"),
 	}
-	for _, variable := range pool.PodTemplate.Env {
-		errs = append(errs, require(
-			variablePattern.MatchString(variable.Name) && !matchesAny(reservedVariables, variable.Name),
-			field+".podTemplate.env", fmt.Sprintf("cannot set %q; put a node's keys into spec.config", variable.Name)))
-	}
 	for _, secret := range pool.PodTemplate.SecretMounts {
-		errs = append(errs, require(isHost(secret), field+".podTemplate.secretMounts", "must list names of Secrets"))
+		errs = append(errs, require(isHost(secret), field+".podTemplate.secretMounts", "must list names of Secrets"),
+			require(secret != names.AuthoritySecret() && secret != names.CredentialsSecret(),
+				field+".podTemplate.secretMounts", "cannot list the cluster's own Secret "+secret))
 	}
 	return cmp.Or(errs...)
 }
@@ -119,8 +117,8 @@ func checkHost(field, host string) error {
 
 func isHost(text string) bool { return len(validation.IsDNS1123Subdomain(text)) == 0 }
 
-func matchesAny(patterns []string, name string) bool {
-	return slices.ContainsFunc(patterns, func(pattern string) bool {
+func isReserved(name string) bool {
+	return slices.ContainsFunc(reservedKeys, func(pattern string) bool {
 		prefix, isPrefix := strings.CutSuffix(pattern, "*")
 		return name == pattern || (isPrefix && strings.HasPrefix(name, prefix))
 	})
