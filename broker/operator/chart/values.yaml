@@ -1,0 +1,29 @@
+# No image is published. Build one and push it to your registry.
+image:
+  repository: fluxmq-operator
+  tag: ""  # The default is the chart's appVersion.
+  pullPolicy: IfNotPresent
+  pullSecrets: []  # Names of Secrets.
+
+# The namespaces that the operator serves, which must exist. It can read all Secrets in them.
+# If the list is empty, it serves all namespaces. No two installations may serve the same namespace.
+watchNamespaces: []
+
+# One pod acts, and the others wait for its lease. The brokers keep running without any.
+replicas: 1
+logLevel: info  # Or debug, or error.
+
+resources:
+  requests:
+    cpu: 50m
+    memory: 100Mi
+  limits:
+    memory: 512Mi
+
+# These go into the pod as they are. It serves /metrics on port 8080, without authentication.
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""

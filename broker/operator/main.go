@@ -1,0 +1,116 @@
+// The fluxmq operator runs clusters, topics and users on Kubernetes. README.md describes its parts.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/go-logr/logr"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+	builtin "k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/klog/v2"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/healthz"
+	metrics "sigs.k8s.io/controller-runtime/pkg/metrics/server"
+
+	"fluxmq.io/operator/api/v1alpha1"
+	"fluxmq.io/operator/controller/cluster"
+	"fluxmq.io/operator/controller/topic"
+	"fluxmq.io/operator/controller/user"
+	"fluxmq.io/operator/kafka"
+)
+
+func main() {
+	given, err := parseOptions(flag.CommandLine, os.Args[1:])
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "fluxmq-operator:", err)
+		os.Exit(2)
+	}
+	log := logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: given.logLevel}))
+	ctrl.SetLogger(log)
+	klog.SetLogger(log)
+	if err := run(ctrl.SetupSignalHandler(), given); err != nil {
+		log.Error(err, "The operator stops")
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, given options) error {
+	mgr, err := newManager(given)
+	if err != nil {
+		return fmt.Errorf("cannot use the API server, which needs the chart's CustomResourceDefinitions: %w", err)
+	}
+	clients := kafka.NewClients(mgr.GetAPIReader())
+	defer clients.Close()
+	if err := errors.Join(
+		cluster.Setup(mgr, clients),
+		topic.Setup(mgr, clients),
+		user.Setup(mgr, clients),
+		mgr.AddHealthzCheck("process", healthz.Ping),
+		mgr.AddReadyzCheck("caches", cachesAreFilled(mgr.GetCache())),
+	); err != nil {
+		return err
+	}
+	return mgr.Start(ctx)
+}
+
+func newManager(given options) (ctrl.Manager, error) {
+	config, err := ctrl.GetConfig()
+	if err != nil {
+		return nil, err
+	}
+	scheme := runtime.NewScheme()
+	if err := errors.Join(builtin.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)); err != nil {
+		return nil, err
+	}
+	return ctrl.NewManager(config, ctrl.Options{
+		Scheme:                 scheme,
+		Cache:                  cacheOptions(given.namespaces),
+		Metrics:                metrics.Options{BindAddress: given.metricsAddress},
+		HealthProbeBindAddress: given.healthAddress,
+
+		// A lease cannot stop a leader that has stalled. O1 therefore rests on the step in the cluster's status.
+		LeaderElection:                given.leaderElect,
+		LeaderElectionID:              given.leaseName,
+		LeaderElectionNamespace:       given.leaseNamespace,
+		LeaderElectionReleaseOnCancel: true,
+	})
+}
+
+// cacheOptions keeps other applications' objects out of memory. Without namespaces, the cache covers all of them.
+func cacheOptions(namespaces []string) cache.Options {
+	all := cache.ByObject{Label: labels.Everything()}
+	limited := cache.Options{
+		DefaultLabelSelector: labels.SelectorFromSet(labels.Set{v1alpha1.ManagedByLabel: v1alpha1.ManagedBy}),
+		DefaultTransform:     cache.TransformStripManagedFields(),
+		DefaultNamespaces:    map[string]cache.Config{},
+		ByObject: map[client.Object]cache.ByObject{
+			&v1alpha1.FluxmqCluster{}: all, &v1alpha1.FluxmqTopic{}: all, &v1alpha1.FluxmqUser{}: all,
+		},
+	}
+	for _, namespace := range namespaces {
+		limited.DefaultNamespaces[namespace] = cache.Config{}
+	}
+	return limited
+}
+
+// cachesAreFilled fails while the operator cannot list what it watches, as when it lacks a right.
+func cachesAreFilled(caches cache.Cache) healthz.Checker {
+	return func(request *http.Request) error {
+		ctx, cancel := context.WithTimeout(request.Context(), time.Second)
+		defer cancel()
+		if !caches.WaitForCacheSync(ctx) {
+			return errors.New("the operator has not yet listed the objects that it watches")
+		}
+		return nil
+	}
+}
