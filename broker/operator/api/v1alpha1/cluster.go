@@ -19,7 +19,7 @@ import (
 // +kubebuilder:printcolumn:name=Status,type=string,JSONPath=`.status.conditions[?(@.type=="Progressing")].message`
 // +kubebuilder:printcolumn:name=Bootstrap,type=string,JSONPath=`.status.bootstrapServers`,priority=1
 // +kubebuilder:validation:XValidation:rule=`self.metadata.name.matches('^[a-z]([a-z0-9-]{0,30}[a-z0-9])?$')`,message="metadata.name must start with a letter and have at most 32 lower-case letters, digits and dashes."
-// +kubebuilder:validation:XValidation:rule=`!self.metadata.name.matches('-(nodes|external(-[0-9]+)?)$')`,message="metadata.name cannot end in -nodes, -external or -external-N, because another cluster's Services have such names."
+// +kubebuilder:validation:XValidation:rule=`!self.metadata.name.matches('-(nodes|brokers|external(-[0-9]+)?)$')`,message="metadata.name cannot end in -nodes, -brokers, -external or -external-N, because another cluster's Services have such names."
 // +kubebuilder:validation:XValidation:rule=`!has(self.spec.featureLevel) || self.spec.?featureLevel == oldSelf.spec.?featureLevel || self.spec.featureLevel >= oldSelf.?status.?featureLevel.orValue(0)`,fieldPath=".spec.featureLevel",message="featureLevel cannot be lower than status.featureLevel, because raising the level cannot be undone."
 type FluxmqCluster struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -60,16 +60,18 @@ type FluxmqClusterSpec struct {
 	// +kubebuilder:validation:MaxItems=16
 	ImagePullSecrets []corev1.LocalObjectReference `json:"imagePullSecrets,omitempty"`
 
-	// Keys of `server.properties`, with quoted values. A change restarts the pods in turn. The value
+	// Keys of `server.properties`, with quoted values. A change restarts the pods in turn. For a password, the value
 	// `${dir:/etc/fluxmq/mounts/SECRET:KEY}` reads a key of one of the `secretMounts`.
 	// +kubebuilder:default={}
 	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['node.id', 'broker.id', 'broker.rack', 'process.roles', 'controller.quorum.voters', 'controller.quorum.bootstrap.servers', 'controller.quorum.auto.join.enable'])`,messageExpression=`'config cannot set %s, because the operator derives it from pools.'.format([self.filter(k, k in ['node.id', 'broker.id', 'broker.rack', 'process.roles', 'controller.quorum.voters', 'controller.quorum.bootstrap.servers', 'controller.quorum.auto.join.enable'])[0]])`
 	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['log.dir', 'log.dirs', 'metadata.log.dir', 'adopt.log.dirs'])`,messageExpression=`'config cannot set %s, because the data must stay on the volume.'.format([self.filter(k, k in ['log.dir', 'log.dirs', 'metadata.log.dir', 'adopt.log.dirs'])[0]])`
 	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['listeners', 'advertised.listeners', 'host', 'port', 'controller.listener.names', 'inter.broker.listener.name', 'listener.security.protocol.map', 'security.inter.broker.protocol', 'metrics.listener', 'metrics.security.protocol', 'schema.registry.listener', 'schema.registry.security.protocol'])`,messageExpression=`'config cannot set %s, because the operator sets up the listeners.'.format([self.filter(k, k in ['listeners', 'advertised.listeners', 'host', 'port', 'controller.listener.names', 'inter.broker.listener.name', 'listener.security.protocol.map', 'security.inter.broker.protocol', 'metrics.listener', 'metrics.security.protocol', 'schema.registry.listener', 'schema.registry.security.protocol'])[0]])`
-	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['cluster.secret', 'allow.insecure.peers', 'controller.plaintext.mode', 'tls.enable', 'authorizer.class.name', 'super.users', 'sasl.mechanism.inter.broker.protocol', 'sasl.mechanism.controller.protocol'])`,messageExpression=`'config cannot set %s, because the operator derives it from tls and sasl.'.format([self.filter(k, k in ['cluster.secret', 'allow.insecure.peers', 'controller.plaintext.mode', 'tls.enable', 'authorizer.class.name', 'super.users', 'sasl.mechanism.inter.broker.protocol', 'sasl.mechanism.controller.protocol'])[0]])`
+	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['cluster.secret', 'allow.insecure.peers', 'controller.plaintext.mode', 'tls.enable', 'ssl.client.auth', 'authorizer.class.name', 'super.users', 'sasl.mechanism.inter.broker.protocol', 'sasl.mechanism.controller.protocol'])`,messageExpression=`'config cannot set %s, because the operator derives it from tls and sasl.'.format([self.filter(k, k in ['cluster.secret', 'allow.insecure.peers', 'controller.plaintext.mode', 'tls.enable', 'ssl.client.auth', 'authorizer.class.name', 'super.users', 'sasl.mechanism.inter.broker.protocol', 'sasl.mechanism.controller.protocol'])[0]])`
 	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k.matches('^(config[.]providers|listener[.]name[.](internal|controller)[.]|ssl[.](certificate|key|keystore|truststore)[.])'))`,messageExpression=`'config cannot set %s, because the nodes and the operator connect with it.'.format([self.filter(k, k.matches('^(config[.]providers|listener[.]name[.](internal|controller)[.]|ssl[.](certificate|key|keystore|truststore)[.])'))[0]])`
 	// +kubebuilder:validation:XValidation:rule=`!('sasl.enabled.mechanisms' in self) || self['sasl.enabled.mechanisms'].contains('SCRAM-SHA-512')`,message="sasl.enabled.mechanisms in config must include SCRAM-SHA-512, with which the nodes log in."
 	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, self[k].contains('${') && !self[k].matches(r'^[$][{]dir:/etc/fluxmq/mounts/\w[\w.-]*:\w[\w.-]*[}]$'))`,messageExpression=`'The value of %s in config can use a provider only as ${dir:/etc/fluxmq/mounts/SECRET:KEY}.'.format([self.filter(k, self[k].contains('${') && !self[k].matches(r'^[$][{]dir:/etc/fluxmq/mounts/\w[\w.-]*:\w[\w.-]*[}]$'))[0]])`
+	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, self[k].contains('${') && !k.matches('[.](password|secret|jaas[.]config|keystore[.]key)$'))`,messageExpression=`'The value of %s in config cannot use a provider, because it is not a password.'.format([self.filter(k, self[k].contains('${') && !k.matches('[.](password|secret|jaas[.]config|keystore[.]key)$'))[0]])`
+	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k.endsWith('sasl.enabled.mechanisms') && self[k].matches('(?i)plain'))`,message="sasl.enabled.mechanisms in config cannot include PLAIN, which would accept the first passwords of the super users for ever."
 	Config Config `json:"config,omitempty"`
 
 	// The keys of `config` that may change even if that can delete records, as a shorter retention does.
@@ -122,7 +124,7 @@ type FluxmqClusterSpec struct {
 	// +kubebuilder:validation:Maximum=32767
 	FeatureLevel int32 `json:"featureLevel,omitempty"`
 
-	// If it is true, the operator takes no further step.
+	// If it is true, the operator takes no further step, and changes no topic or user.
 	Paused bool `json:"paused,omitempty"`
 
 	// Any text, such as the time. A change restarts the pods in turn.
@@ -132,6 +134,11 @@ type FluxmqClusterSpec struct {
 	// Whether replicas are moved to new brokers.
 	// +kubebuilder:default=true
 	RebalanceOnScaleUp *bool `json:"rebalanceOnScaleUp,omitempty"`
+
+	// The bytes per second that each node may send and fetch while replicas are moved, or 0 for no limit. It must exceed
+	// what producers write. The default is 50 MiB.
+	// +kubebuilder:validation:Minimum=0
+	MoveBytesPerSecond *int64 `json:"moveBytesPerSecond,omitempty"`
 
 	// How long all other pods must have been ready before a serving pod is stopped. Clients reconnect meanwhile.
 	// +kubebuilder:default=30
