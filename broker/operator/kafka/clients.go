@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -115,7 +116,7 @@ func (c *Clients) connection(ctx context.Context, cluster *v1alpha1.FluxmqCluste
 func seeds(cluster *v1alpha1.FluxmqCluster) []string {
 	var addresses []string
 	if cluster.Status.BootstrapServers != "" {
-		addresses = append(addresses, render.NamesOf(cluster).BootstrapServers())
+		addresses = strings.Split(render.NamesOf(cluster).BootstrapServers(), ",")
 	}
 	for _, pool := range cluster.Spec.Pools {
 		if pool.HasRole(v1alpha1.RoleBroker) {

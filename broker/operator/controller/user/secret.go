@@ -3,19 +3,18 @@ package user
 import (
 	"fmt"
 	"regexp"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"fluxmq.io/operator/api/v1alpha1"
 	"fluxmq.io/operator/controller/entity"
+	"fluxmq.io/operator/render"
 )
 
 const (
 	secretSuffix = "-user"
 	passwordKey  = "password"
-	mechanism    = "SCRAM-SHA-512"
 
 	// The annotation marks the Secrets that the operator may write. An owner reference would delete the password
 	// although the user stays on kept volumes (O5), and would not survive a restore of the namespace.
@@ -74,20 +73,19 @@ func wantedSecret(u *v1alpha1.FluxmqUser, existing *corev1.Secret, to endpoint, 
 func clientFiles(username, password string, to endpoint) map[string]string {
 	jaas := fmt.Sprintf(`org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";`,
 		username, password)
+	protocol := render.SecurityProtocol(to.authority != "", true)
+	java := render.Client{BootstrapServers: to.bootstrap, CA: []byte(to.authority), User: username, Password: password}
 	files := map[string]string{
 		"username": username, passwordKey: password, "bootstrap.servers": to.bootstrap,
-		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": mechanism, "sasl.jaas.config": jaas,
+		"security.protocol": protocol, "sasl.mechanism": render.Mechanism, "sasl.jaas.config": jaas,
+		"client.properties": render.ClientProperties(java),
 	}
-	java := "sasl.jaas.config=" + jaas + "\n"
-	librdkafka := "sasl.username=" + username + "\nsasl.password=" + password + "\n"
+	librdkafka := fmt.Sprintf("bootstrap.servers=%s\nsecurity.protocol=%s\nsasl.mechanism=%s\n"+
+		"sasl.username=%s\nsasl.password=%s\n", to.bootstrap, protocol, render.Mechanism, username, password)
 	if to.authority != "" {
-		files["security.protocol"], files["ca.crt"] = "SASL_SSL", to.authority
-		oneLine := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", "").Replace(to.authority)
-		java += "ssl.truststore.type=PEM\nssl.truststore.certificates=" + oneLine + "\n"
-		librdkafka += "ssl.ca.location=" + mountPath + "/ca.crt\n"
+		files[render.KeyCA] = to.authority
+		librdkafka += "ssl.ca.location=" + mountPath + "/" + render.KeyCA + "\n"
 	}
-	common := fmt.Sprintf("bootstrap.servers=%s\nsecurity.protocol=%s\nsasl.mechanism=%s\n",
-		to.bootstrap, files["security.protocol"], mechanism)
-	files["client.properties"], files["librdkafka.properties"] = common+java, common+librdkafka
+	files["librdkafka.properties"] = librdkafka
 	return files
 }
