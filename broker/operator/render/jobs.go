@@ -46,6 +46,9 @@ func (r *Renderer) moveJob(args ...string) *batchv1.Job {
 		mounts = append(mounts, secretMount("tls", tlsDirectory, TLSSecret(r.cluster), KeyCA))
 	}
 	args = append(args, "--yes", "--command-config="+secretsDirectory+"/"+keyOperatorProperties)
+	if rate := r.spec.MoveBytesPerSecond; rate != nil {
+		args = append(args, fmt.Sprintf("--throttle=%d", *rate))
+	}
 	// A pool with voters is never emptied, so machines that fit its template exist.
 	pool := slices.MaxFunc(r.spec.Pools, func(a, b v1alpha1.Pool) int { return cmp.Compare(a.Voters, b.Voters) })
 	return r.job(r.names.MoveJob(), pool, mounts, r.container(mounts, args...))
