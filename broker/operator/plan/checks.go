@@ -81,7 +81,7 @@ func (v *view) checkStop(id int32) decision {
 	others := slices.DeleteFunc(slices.Clone(v.nodes), func(n node) bool {
 		return n.id == id || !v.wanted(n) && !v.member(n.id)
 	})
-	if d := v.checkNodes(others, v.ReadyFor); d.state != done {
+	if d := worse(v.checkNodes(others, v.ReadyFor), v.checkRemovedStopped()); d.state != done {
 		return d
 	}
 	for _, p := range v.hosted[id] {

@@ -50,7 +50,7 @@ func (v *view) superviseMove() decision {
 		}
 		return remove("has finished")
 	case j.State == JobFailed:
-		if v.Now.Sub(j.FinishedAt) >= v.ReadyFor {
+		if v.Now.Sub(j.FinishedAt) >= v.pause() {
 			return remove("has failed")
 		}
 		return decision{}

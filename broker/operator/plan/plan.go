@@ -49,7 +49,7 @@ func (v *view) next() decision {
 
 // disrupt continues the disruption that runs, or else chooses one, and records it (O1).
 func (v *view) disrupt() decision {
-	d := first(v.awaitStop, v.superviseMove, v.replace, v.chooseDisruption)
+	d := first(v.awaitStop, v.superviseMove, v.chooseDisruption)
 	d.step.StartedAt = v.Record.Step.StartedAt
 	switch {
 	case d.step.Kind == "":
@@ -63,8 +63,15 @@ func (v *view) disrupt() decision {
 
 // A shrink goes before a roll, so that no pod restarts only to be removed.
 func (v *view) chooseDisruption() decision {
-	if d := v.awaitTemplates(); d.state != done {
-		return d
+	switch replace, templates := v.replace(), v.awaitTemplates(); {
+	case replace.state == blocked && templates.state == done:
+		// A roll would fence a healthy node and so unblock its replacement. Only nodes that do not
+		// serve restart, because the replacement may be waiting for them.
+		return worse(replace, choose(v.rejoin, v.restartUnjoined))
+	case replace.state != done:
+		return replace
+	case templates.state != done:
+		return templates
 	}
 	return choose(v.rejoin, v.shrink, v.roll, v.rebalance, v.raiseFeatureLevel)
 }

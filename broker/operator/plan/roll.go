@@ -82,6 +82,15 @@ func (v *view) roll() (d decision) {
 	return d
 }
 
+func (v *view) restartUnjoined() (d decision) {
+	for _, p := range v.outdatedPods() {
+		if p.Health == Joining {
+			d = worse(d, v.restart(p))
+		}
+	}
+	return d
+}
+
 func (v *view) restart(p *Pod) decision {
 	kind, d := EvictPod, v.checkClaimStays(p.node())
 	switch {
@@ -118,7 +127,7 @@ func (v *view) rejoin() decision {
 	}
 	for _, n := range v.wantedNodes() {
 		p := v.pods[n]
-		if p == nil || p.Deleting || p.Health != Behind || !v.lasted(p.RunningSince, v.ReadyFor) ||
+		if p == nil || p.Deleting || p.Health != Behind || !v.lasted(p.RunningSince, v.pause()) ||
 			v.brokers[n.id] != nil || slices.Contains(v.allVoters(), n.id) {
 			continue
 		}

@@ -55,34 +55,42 @@ func (v *view) shrink() (d decision) {
 	return worse(d, v.decommission())
 }
 
-// shrinkSet removes the highest nodes of a pool if the cluster does not depend on them (O4).
+// shrinkSet removes the highest node of a pool if the cluster does not depend on it (O4).
 func (v *view) shrinkSet(s Set) decision {
-	end := s.end()
-	for end > s.FirstID && !v.wanted(node{s.Pool, end - 1}) && !v.member(end-1) {
-		end--
-	}
-	if end == s.end() && (s.Replicas > 0 || v.pool(s.Pool) != nil) {
-		return decision{}
-	}
-	d := v.checkCurrent()
-	for id := end; id < s.end(); id++ {
-		if v.podOf(id).inSync() { // It has registered again, and the metadata is late.
-			d = worse(d, decide(waiting, "Shrinking", "node %d still reports that it is a member", id))
-		}
-	}
-	switch {
-	case d.state != done:
-		return d.delays("The shrinking of pool %s", s.Pool)
-	case s.Replicas == 0:
+	if s.Replicas == 0 {
 		return v.deleteSet(s)
 	}
-	return act(Action{Kind: ScaleSet, Pool: s.Pool, Replicas: end - s.FirstID}, "Shrinking",
-		"Pool %s shrinks from %d to %d node(s). The claims are kept.", s.Pool, s.Replicas, end-s.FirstID).
-		during(Step{Kind: StepShrink})
+	id := s.end() - 1
+	if v.wanted(node{s.Pool, id}) || v.member(id) {
+		return decision{}
+	}
+	d := first(v.checkCurrent, v.checkRemovedStopped)
+	if v.podOf(id).inSync() { // It has registered again, and the metadata is late.
+		d = decide(waiting, "Shrinking", "it still reports that it is a member")
+	}
+	if d.state != done {
+		return d.delays("The removal of node %d", id)
+	}
+	return act(Action{Kind: ScaleSet, Pool: s.Pool, Replicas: s.Replicas - 1}, "Shrinking",
+		"Node %d is empty, and leaves pool %s. Its claim is kept.", id, s.Pool).during(Step{Kind: StepShrink})
+}
+
+// checkRemovedStopped is part of O1: a removed node can register again until its process has ended.
+func (v *view) checkRemovedStopped() decision {
+	if p := find(v.Pods, func(p Pod) bool { return p.running() && !v.inSet(p.Node) }); p != nil {
+		return decide(waiting, "Shrinking", "node %d has not stopped yet", p.Node)
+	}
+	return decision{}
 }
 
 // A removed pool keeps its StatefulSet for as long as one of its nodes may have to come back.
 func (v *view) deleteSet(s Set) decision {
+	if v.pool(s.Pool) != nil {
+		return decision{}
+	}
+	if d := v.checkCurrent(); d.state != done {
+		return d.delays("The removal of pool %s", s.Pool)
+	}
 	if p := find(v.Pods, func(p Pod) bool { return p.Pool == s.Pool }); p != nil {
 		return decide(waiting, "Shrinking", "Node %d is stopping.", p.Node)
 	}

@@ -8,8 +8,12 @@ import (
 	"time"
 )
 
-// startFactor times Input.ReadyFor is the time that a pod has to recover its logs and catch up.
-const startFactor = 10
+const (
+	// pauseMin keeps a failing Job from running in a tight loop if Input.ReadyFor is 0.
+	pauseMin = 3 * time.Second
+	// startFactor pauses are the time that a pod has to recover its logs and catch up.
+	startFactor = 10
+)
 
 // view is an Input in a fixed order, with indexes.
 type view struct {
@@ -168,7 +172,8 @@ func (v *view) lasted(since time.Time, d time.Duration) bool {
 	return !since.IsZero() && v.Now.Sub(since) >= d
 }
 
-func (v *view) overdue(since time.Time) bool { return v.lasted(since, startFactor*v.ReadyFor) }
+func (v *view) overdue(since time.Time) bool { return v.lasted(since, startFactor*v.pause()) }
+func (v *view) pause() time.Duration         { return max(v.ReadyFor, pauseMin) }
 
 // nameNodes returns "node 3" or "nodes 3, 4".
 func nameNodes(ids []int32) string {

@@ -22,7 +22,6 @@ func (v *view) claimToReplace() *Claim {
 }
 
 // replace deletes a claim and then its pod. The records go with the pod, so both are checked (O5).
-// While it is blocked, no roll runs, because a restart would fence a healthy node and so unblock it.
 func (v *view) replace() decision {
 	c := v.claimToReplace()
 	if c == nil {
