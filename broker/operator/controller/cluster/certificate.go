@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"fluxmq.io/operator/pki"
+	"fluxmq.io/operator/render"
+)
+
+const reasonCertificate = "CertificateUnusable"
+
+// keepCertificate issues and renews the nodes' certificate, unless the user supplies it. Nodes reload it by themselves.
+func (p *pass) keepCertificate(ctx context.Context) error {
+	if !p.cluster.Spec.TLS.On() {
+		return nil
+	}
+	name := render.TLSSecret(p.cluster)
+	secret, err := p.readSecret(ctx, name)
+	if err == nil && p.cluster.Spec.TLS.ExistingSecret == "" {
+		secret, err = p.issue(ctx, secret)
+	}
+	if err != nil {
+		return cannot(err, reasonCertificate, "keep the certificate current")
+	}
+	if secret == nil || len(secret.Data[render.KeyCA]) == 0 || len(secret.Data[corev1.TLSPrivateKeyKey]) == 0 {
+		return blockedBy(reasonCertificate, "The Secret %s must exist, and have tls.crt, tls.key and ca.crt.", name)
+	}
+	notAfter, err := pki.NotAfter(secret.Data[corev1.TLSCertKey])
+	if err != nil {
+		return cannot(err, reasonCertificate, "read tls.crt of the Secret %s", name)
+	}
+	p.status.CertificateNotAfter = &metav1.Time{Time: notAfter}
+	if p.input.Now.After(notAfter) {
+		return blockedBy(reasonCertificate, "The certificate in the Secret %s has expired. Renew it.", name)
+	}
+	return nil
+}
+
+// issue returns the Secret as it is stored afterwards.
+func (p *pass) issue(ctx context.Context, current *corev1.Secret) (*corev1.Secret, error) {
+	if current != nil {
+		if err := p.checkOwn("Secret", current); err != nil {
+			return nil, err
+		}
+	}
+	authority, err := p.authority(ctx, current != nil || len(p.input.Sets) > 0)
+	if err != nil {
+		return nil, err
+	}
+	var issued *corev1.Secret
+	switch issued, p.renewAt, err = p.render.Certificate(authority, current, p.brokerNodes(), time.Now()); {
+	case err != nil || issued == nil:
+		return current, err
+	case current == nil:
+		err = p.create(ctx, issued)
+	default:
+		err = p.change(ctx, current, func() { current.Data = issued.Data })
+	}
+	if err == nil {
+		p.announce(ctx, corev1.EventTypeNormal, "IssueCertificate", "The Secret "+issued.Name+" has a new certificate.")
+	}
+	return issued, err
+}
+
+// authority never replaces an authority that is in use, because nodes and clients would not trust the new one.
+func (p *pass) authority(ctx context.Context, inUse bool) (*corev1.Secret, error) {
+	name := p.names.AuthoritySecret()
+	secret, err := p.readSecret(ctx, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case secret != nil:
+		return secret, p.checkOwn("Secret", secret)
+	case inUse:
+		return nil, blockedBy("AuthorityMissing", "The Secret %s is gone, so the certificate cannot be renewed. Restore it. "+
+			"To get a new authority instead, delete this resource and the Secret %s, and apply the resource again. "+
+			"That stops all nodes, and keeps their volumes.", name, render.TLSSecret(p.cluster))
+	}
+	if secret, err = p.render.NewAuthority(time.Now()); err != nil {
+		return nil, err
+	}
+	return secret, p.create(ctx, secret)
+}

@@ -1,0 +1,102 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"fluxmq.io/operator/kafka"
+	"fluxmq.io/operator/plan"
+)
+
+// These annotations are on the credentials, so they also hold for a resource that is deleted and applied again.
+const (
+	// annotationGuardedConfig has the keys that can delete records, as the newest pod template has them (O7).
+	annotationGuardedConfig = "fluxmq.io/guarded-config"
+	// annotationSetsMinISR says that the cluster's min ISR may have come from spec.config.
+	annotationSetsMinISR = "fluxmq.io/sets-min-isr"
+)
+
+// checkDataLoss is O7. Before the cluster has formed, it has no records.
+func (p *pass) checkDataLoss() error {
+	if !p.identity.Formed {
+		return nil
+	}
+	var applied map[string]string
+	if text, ok := p.credentials.Annotations[annotationGuardedConfig]; ok && json.Unmarshal([]byte(text), &applied) != nil {
+		return blockedBy("Refused", "The annotation %s of the Secret %s is damaged. Check the retention in spec.config, "+
+			"and then remove the annotation.", annotationGuardedConfig, p.credentials.Name)
+	}
+	if keys := kafka.DataLossKeys(applied, p.cluster.Spec.Config.Strings(), p.cluster.Spec.AllowDataLoss); len(keys) > 0 {
+		return blockedBy("Refused", "The change of %s in spec.config can delete records. "+
+			"Revert it, or name the key in spec.allowDataLoss.", strings.Join(keys, " and "))
+	}
+	return nil
+}
+
+// recordConfig must succeed before the spec's config can take effect.
+func (p *pass) recordConfig(ctx context.Context) error {
+	guarded, err := json.Marshal(kafka.GuardedConfig(p.cluster.Spec.Config.Strings()))
+	if err != nil {
+		return err
+	}
+	_, setsMinISR := p.cluster.Spec.Config[kafka.MinISRKey]
+	if p.credentials.Annotations[annotationGuardedConfig] == string(guarded) && (!setsMinISR || p.ownsMinISR()) {
+		return nil
+	}
+	return p.changeCredentials(ctx, func(secret *corev1.Secret) {
+		metav1.SetMetaDataAnnotation(&secret.ObjectMeta, annotationGuardedConfig, string(guarded))
+		if setsMinISR {
+			metav1.SetMetaDataAnnotation(&secret.ObjectMeta, annotationSetsMinISR, "true")
+		}
+	})
+}
+
+func (p *pass) ownsMinISR() bool {
+	return metav1.HasAnnotation(p.credentials.ObjectMeta, annotationSetsMinISR)
+}
+
+// isApplied says that the spec has passed its checks, and that each pool's template has it.
+func (p *pass) isApplied() bool {
+	lacksTemplate := func(pool plan.Pool) bool {
+		return !slices.ContainsFunc(p.input.Sets, func(set plan.Set) bool {
+			return set.Pool == pool.Name && set.FirstID == pool.FirstID && set.Revision == pool.Revision && !set.Deleting
+		})
+	}
+	return p.input.Spec.Refusal == "" && !slices.ContainsFunc(p.input.Spec.Pools, lacksTemplate)
+}
+
+// keepConfig corrects the record of a change that was reverted before any template got it.
+func (p *pass) keepConfig(ctx context.Context) error {
+	if !p.isApplied() {
+		return nil
+	}
+	if err := p.recordConfig(ctx); err != nil || !p.ownsMinISR() || p.input.Cluster == nil {
+		return err
+	}
+	return cannot(p.keepMinISR(ctx), reasonWriteFailed, "set the cluster's %s", kafka.MinISRKey)
+}
+
+// keepMinISR sets the one key that a restart does not apply. If the key is removed, it restores the default once.
+func (p *pass) keepMinISR(ctx context.Context) error {
+	value, wanted := p.cluster.Spec.Config.Strings()[kafka.MinISRKey]
+	if !wanted {
+		value = kafka.DefaultMinISR
+	}
+	brokers, err := p.clients.For(ctx, p.cluster)
+	if err != nil {
+		return err
+	}
+	changed, err := kafka.SetClusterMinISR(ctx, brokers.Broker(p.source), value)
+	if changed {
+		p.announce(ctx, corev1.EventTypeNormal, "SetMinISR", "The cluster's "+kafka.MinISRKey+" is now "+value+".")
+	}
+	if err != nil || wanted {
+		return err
+	}
+	return p.changeCredentials(ctx, func(secret *corev1.Secret) { delete(secret.Annotations, annotationSetsMinISR) })
+}

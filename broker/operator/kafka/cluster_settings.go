@@ -1,0 +1,82 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A node's file decides the min ISR only while the cluster forms. After that, it is a dynamic config of the cluster.
+const (
+	MinISRKey     = "min.insync.replicas"
+	DefaultMinISR = "2"
+)
+
+// SetClusterMinISR sets the min ISR of the topics that have none of their own, and reports whether it was different.
+func SetClusterMinISR(ctx context.Context, broker kmsg.Requestor, value string) (changed bool, err error) {
+	current, err := clusterMinISR(ctx, broker)
+	if err != nil || SameValue(current, value) {
+		return false, err
+	}
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: MinISRKey, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value},
+		},
+	}}
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return false, err
+	}
+	result, err := Only(response.Resources)
+	if err == nil {
+		err = ErrorOf(result.ErrorCode, result.ErrorMessage)
+	}
+	return err == nil, err
+}
+
+func clusterMinISR(ctx context.Context, broker kmsg.Requestor) (string, error) {
+	response, err := minISRRequest(kmsg.ConfigResourceTypeBroker, "").RequestWith(ctx, reader{broker})
+	if err != nil {
+		return "", err
+	}
+	resource, err := Only(response.Resources)
+	if err != nil {
+		return "", err
+	}
+	return configuredMinISR(resource), ErrorOf(resource.ErrorCode, resource.ErrorMessage)
+}
+
+// RaiseFeatureLevel raises fluxmq.version. The cluster refuses a level that one of its nodes does not support.
+func RaiseFeatureLevel(ctx context.Context, broker kmsg.Requestor, level int16) error {
+	const upgradeOnly = 1
+	request := kmsg.NewPtrUpdateFeaturesRequest()
+	request.TimeoutMillis = TimeoutMillis
+	request.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{
+		{Feature: versionFeature, MaxVersionLevel: level, UpgradeType: upgradeOnly},
+	}
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return err
+	}
+	for _, result := range response.Results {
+		if err := ErrorOf(result.ErrorCode, result.ErrorMessage); err != nil {
+			return err
+		}
+	}
+	return ErrorOf(response.ErrorCode, response.ErrorMessage)
+}
+
+// GuardedConfig returns the part of a broker configuration that DataLossKeys needs as `before`. It has no password.
+func GuardedConfig(config map[string]string) map[string]string {
+	guarded := map[string]string{}
+	for key, value := range config {
+		for setting := range brokerDefaults {
+			if _, decides := inEffect(map[string]string{key: value}, setting); decides != nil {
+				guarded[key] = value
+			}
+		}
+	}
+	return guarded
+}
