@@ -8,7 +8,8 @@ import (
 	"fluxmq.io/operator/plan"
 )
 
-const probeTimeout = 3 * time.Second
+// probeTimeout is that of the readiness probe, so a slow node that is ready also counts as in sync.
+const probeTimeout = 5 * time.Second
 
 // newProbeClient uses no proxy and follows no redirect. It keeps no connection, because pods reuse addresses.
 func newProbeClient() *http.Client {
