@@ -1,6 +1,7 @@
 """Runs clang-tidy, ruff, mypy and shellcheck on every source file that exempt.txt does not list.
 
 mypy runs only on Python outside tests/. tsc and ESLint check the web console's scripts.
+gofmt, go vet and staticcheck check the operator's whole module.
 clang-tidy skips a file that has passed, unless that file, any header or a setting has changed since.
 Exits 1 if a tool has a finding.
 """
@@ -16,13 +17,14 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from tests.support.harness import go
 from tests.support.harness.provision import CACHE, ROOT, install, venv
 
 HERE = Path(__file__).resolve().parent
 WEB = "broker/console/web/"
 # The static analyzer explores each function until it has used its budget of nodes, which .clang-tidy sets.
 QUICK_ANALYSIS = [f"--extra-arg={word}" for word in ("-Xclang", "-analyzer-config", "-Xclang", "max-nodes=5000")]
-PACKAGES = ("clang-tidy-14", "shellcheck", "python3-venv", "nodejs", "npm")
+PACKAGES = ("clang-tidy-14", "shellcheck", "python3-venv", "nodejs", "npm", *go.PACKAGES)
 
 
 def exempt_files():
@@ -43,6 +45,8 @@ def language(name):
         return "header"
     if name.startswith(WEB) and name.endswith((".js", ".ts")):
         return "web"
+    if name.endswith(".go") and (ROOT / name).is_relative_to(go.OPERATOR):
+        return "go"
     with open(ROOT / name, "rb") as f:
         first = f.readline(100).strip()
     if name.endswith(".py") or (first.startswith(b"#!") and b"python" in first):
@@ -64,6 +68,14 @@ def web_commands():
     yield [folder / "node_modules/.bin/eslint", "--config", folder / "eslint.config.mjs", WEB]
 
 
+def go_commands():
+    go.build_operator()  # Both linters read the compiled libraries, and would each compile them.
+    yield go.command("gofmt", "-d", ".")
+    yield go.command("go", "vet", "./...")
+    # With the flags of the Go clients, it is optimized and shares their build of the standard library.
+    yield go.command(go.tool(go.STATICCHECK, flags=("GOFLAGS=-buildvcs=false",)), "./...")
+
+
 def commands(files, build, quick):
     tidy = ["clang-tidy-14", "--quiet", "-p", build, *(QUICK_ANALYSIS if quick else [])]
     of = {kind: [n for n in files if language(n) == kind] for kind in ("c", "header", "python", "shell")}
@@ -83,6 +95,8 @@ def commands(files, build, quick):
     for name in of["header"]:  # Source files cover their own headers and C++ headers. Others may hold inline code.
         if name[:-1] + "c" not in of["c"] and "\nnamespace " not in (ROOT / name).read_text():
             yield [*tidy, "--extra-arg-before=-xc-header", "--extra-arg=-Wno-unused-function", name]
+    if any(language(n) == "go" for n in files):
+        yield from go_commands()
 
 
 def passes(command):

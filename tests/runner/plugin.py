@@ -17,7 +17,7 @@ from tests.runner import namespaces, options, schedule
 from tests.runner.job import FAILED, PASSED, SKIPPED, Job, Result
 from tests.runner.report import Report
 from tests.runner.selection import has_mark, name_of, select
-from tests.support.harness import checks, provision, toolchains
+from tests.support.harness import checks, go, provision, toolchains
 
 TIMEOUT_S, SLOW_TIMEOUT_S = 900, 7200
 UNLISTED_MARKS = {"parametrize", "options", "timeout", "usefixtures"}
@@ -103,6 +103,7 @@ class Runner:
             provision.install("--preset", preset)
         if "release" in presets:
             provision.install_clients()
+            os.environ["PATH"] = go.search_path()  # Debian 12's Go is too old for the Go clients.
         provision.install(*arguments_of(items, "packages"))
         for path in arguments_of(items, "requirements"):
             provision.venv("tests", path)

@@ -68,10 +68,13 @@ def toolchain() -> Path:
     return folder
 
 
+def search_path() -> str:
+    return f"{toolchain()}/bin:{os.environ['PATH']}"
+
+
 def command(*words: str | Path, flags: tuple[str, ...] = FLAGS) -> list[str | Path]:
     """Returns a command that runs `words` in the operator's folder, with the right Go and its flags."""
-    path = f"PATH={toolchain()}/bin:{os.environ['PATH']}"
-    return ["env", "-C", OPERATOR, "-u", "GOROOT", path, *TOOL_SETTINGS, *flags, *words]
+    return ["env", "-C", OPERATOR, "-u", "GOROOT", f"PATH={search_path()}", *TOOL_SETTINGS, *flags, *words]
 
 
 def tool(package: str, flags: tuple[str, ...] = FLAGS) -> Path:
