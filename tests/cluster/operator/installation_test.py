@@ -1,4 +1,4 @@
-"""Tests the operator's chart and process: rights, namespaces, the lease, probes, metrics and uninstalling. Needs root."""
+"""Tests the operator's chart and process: rights, namespaces, the lease, probes, metrics and uninstalling."""
 
 import contextlib
 import urllib.request
@@ -12,7 +12,7 @@ from tests.support.harness.cluster import PATIENCE
 pytestmark = SCENARIO
 
 LEASES = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases"
-NEVER = [("create", "pods"), ("create", "pods/exec"), ("create", "serviceaccounts/token"), ("delete", "secrets"),
+NEVER = [("create", "pods"), ("create", "pods/exec"), ("create", "serviceaccounts/token"), ("delete", "namespaces"),
          ("delete", "persistentvolumes"), ("patch", "nodes"), ("patch", "fluxmqclusters", "fluxmq.io"),
          ("delete", "fluxmqtopics", "fluxmq.io"), ("create", "rolebindings", "rbac.authorization.k8s.io")]
 

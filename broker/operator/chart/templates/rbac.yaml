@@ -26,10 +26,10 @@ kind: {{ $kind }}
 {{ include "fluxmq-operator.metadata" (list $ $name $namespace) }}
 rules:
 - {apiGroups: [fluxmq.io], resources: [fluxmqclusters], verbs: [get, list, watch]}
-- {apiGroups: [fluxmq.io], resources: [fluxmqtopics, fluxmqusers], verbs: [get, list, watch, update, patch]}
+- {apiGroups: [fluxmq.io], resources: [fluxmqtopics, fluxmqusers], verbs: [get, list, watch, patch]}
 - apiGroups: [fluxmq.io]
   resources: [fluxmqclusters/status, fluxmqtopics/status, fluxmqusers/status]
-  verbs: [update, patch]
+  verbs: [update]
 # Some distributions demand this right for an owner reference.
 - {apiGroups: [fluxmq.io], resources: [fluxmqclusters/finalizers, fluxmqusers/finalizers], verbs: [update]}
 - {apiGroups: [""], resources: [pods], verbs: [get, list, watch, delete]}
@@ -40,7 +40,7 @@ rules:
 - {apiGroups: [apps], resources: [statefulsets], verbs: [get, list, watch, create, patch, delete]}
 - {apiGroups: [batch], resources: [jobs], verbs: [get, list, watch, create, patch, delete]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, list, watch, create, patch, delete]}
-- {apiGroups: [monitoring.coreos.com], resources: [podmonitors], verbs: [get, list, create, patch, delete]}
+- {apiGroups: [monitoring.coreos.com], resources: [podmonitors], verbs: [get, create, patch, delete]}
 - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
