@@ -75,13 +75,8 @@ func Setup(mgr ctrl.Manager, clients *kafka.Clients) error {
 	})
 }
 
-// clusterOf ignores the Secrets of users, which have the cluster's label too.
+// clusterOf goes by the label, because the resource owns no pod, claim or Secret.
 func clusterOf(_ context.Context, object client.Object) []ctrl.Request {
-	for _, owner := range object.GetOwnerReferences() {
-		if owner.Kind == "FluxmqUser" {
-			return nil
-		}
-	}
 	name := object.GetLabels()[render.LabelCluster]
 	if name == "" {
 		return nil

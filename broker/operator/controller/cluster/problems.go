@@ -83,7 +83,10 @@ func describeExit(container string, exit *corev1.ContainerStateTerminated) strin
 func jobProblem(job *batchv1.Job, pods []corev1.Pod, now time.Time) string {
 	i := slices.IndexFunc(pods, func(pod corev1.Pod) bool { return metav1.IsControlledBy(&pod, job) })
 	failure := oneLine(jobCondition(job, batchv1.JobFailed).Message, outputBytes)
+	hasExited := func(container corev1.ContainerStatus) bool { return container.State.Terminated != nil }
 	switch {
+	case i >= 0 && failure == "" && slices.ContainsFunc(pods[i].Status.ContainerStatuses, hasExited):
+		return "" // The pod has run, and the Job is about to say how it ended.
 	case i >= 0:
 		return cmp.Or(podProblem(&pods[i], now), failure)
 	case failure == "" && now.Sub(job.CreationTimestamp.Time) > creationTime:
