@@ -31,6 +31,8 @@ const (
 // Connection is all that a client needs to reach a cluster.
 type Connection struct {
 	Seeds []string
+	// If ClusterID is set, Controller refuses a cluster with another id.
+	ClusterID string
 	// Authority has the trusted certificates in PEM. If it is empty, the client does not use TLS.
 	Authority string
 	// If Username is empty, the client does not use SASL. The mechanism is SCRAM-SHA-512.
@@ -38,7 +40,7 @@ type Connection struct {
 }
 
 func (c Connection) equal(other Connection) bool {
-	return slices.Equal(c.Seeds, other.Seeds) && c.Authority == other.Authority &&
+	return slices.Equal(c.Seeds, other.Seeds) && c.ClusterID == other.ClusterID && c.Authority == other.Authority &&
 		c.Username == other.Username && c.Password == other.Password
 }
 
@@ -137,6 +139,9 @@ func (c *Client) findController(ctx context.Context) (kmsg.Requestor, error) {
 	response, err := request.RequestWith(ctx, c)
 	if err != nil {
 		return nil, err
+	}
+	if want := c.connection.ClusterID; want != "" && (response.ClusterID == nil || *response.ClusterID != want) {
+		return nil, fmt.Errorf("the brokers do not belong to the cluster with the id %s", want)
 	}
 	if response.ControllerID < 0 {
 		return nil, errors.New("the cluster has no live broker")

@@ -98,7 +98,7 @@ func (c *Clients) Close() {
 }
 
 func (c *Clients) connection(ctx context.Context, cluster *v1alpha1.FluxmqCluster) (to Connection, err error) {
-	to.Seeds = seeds(cluster)
+	to.Seeds, to.ClusterID = seeds(cluster), cluster.Status.ClusterID
 	if cluster.Spec.TLS.On() {
 		if to.Authority, err = c.read(ctx, cluster.Namespace, render.TLSSecret(cluster), render.KeyCA); err != nil {
 			return to, err

@@ -168,6 +168,11 @@ func (r *run[R]) begin(ctx context.Context, reader client.Reader) (Pass, error) 
 	case pass.Cluster.Status.BootstrapServers == "": // O6: until then, empty volumes could still form another cluster.
 		return pass, Problemf(ReasonClusterForming, "The cluster %s has not formed yet.", key.Name)
 	}
+	// Without a quorum, each change would hold a worker until its timeout.
+	available := meta.FindStatusCondition(pass.Cluster.Status.Conditions, v1alpha1.ConditionAvailable)
+	if available != nil && available.Reason == "NoQuorum" {
+		return pass, errors.New("the cluster has no quorum")
+	}
 	if pass.Rivals, err = r.list(ctx, key.Namespace, byKafkaName, kafkaNameKey(r.resource)); err != nil {
 		return pass, err
 	}

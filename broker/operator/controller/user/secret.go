@@ -71,8 +71,7 @@ func wantedSecret(u *v1alpha1.FluxmqUser, existing *corev1.Secret, to endpoint, 
 }
 
 func clientFiles(username, password string, to endpoint) map[string]string {
-	jaas := fmt.Sprintf(`org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";`,
-		username, password)
+	jaas := render.JAASConfig(username, password)
 	protocol := render.SecurityProtocol(to.authority != "", true)
 	java := render.Client{BootstrapServers: to.bootstrap, CA: []byte(to.authority), User: username, Password: password}
 	files := map[string]string{
