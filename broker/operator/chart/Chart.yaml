@@ -4,5 +4,5 @@ description: The Kubernetes operator of fluxmq
 type: application
 version: 0.3.0
 appVersion: 0.3.0
-# A pool gets its node ids from a StatefulSet's ordinals.start, which is stable since 1.31.
-kubeVersion: ">=1.31.0-0"
+# The rules of the resources use CEL's format library, which the API server accepts since 1.32.
+kubeVersion: ">=1.32.0-0"

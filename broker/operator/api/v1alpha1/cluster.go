@@ -94,15 +94,15 @@ type FluxmqClusterSpec struct {
 	Pools []Pool `json:"pools"`
 
 	// TLS on the client and controller listeners.
-	// +kubebuilder:default={}
+	// +kubebuilder:default={enabled:true}
 	TLS TLS `json:"tls,omitempty"`
 
 	// SCRAM-SHA-512 and ACLs, with the super user `admin`.
-	// +kubebuilder:default={}
+	// +kubebuilder:default={enabled:true}
 	SASL SASL `json:"sasl,omitempty"`
 
 	// A listener for clients outside Kubernetes, with one Service for each broker and one for bootstrapping.
-	// +kubebuilder:default={}
+	// +kubebuilder:default={enabled:false,type:LoadBalancer}
 	External External `json:"external,omitempty"`
 
 	// The REST API of the schema registry.
@@ -171,6 +171,7 @@ type Monitoring struct {
 type Replace struct {
 	// The id of the node.
 	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=99999
 	Node int32 `json:"node"`
 
 	// The `metadata.uid` of the node's claim. The new claim gets another one, so the field acts only once.

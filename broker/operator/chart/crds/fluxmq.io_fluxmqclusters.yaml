@@ -162,7 +162,9 @@ spec:
                     !k.matches(''^[a-z0-9][a-z0-9._-]{0,248}$''))[0]])'
                   rule: '!self.exists(k, !k.matches(''^[a-z0-9][a-z0-9._-]{0,248}$''))'
               external:
-                default: {}
+                default:
+                  enabled: false
+                  type: LoadBalancer
                 description: A listener for clients outside Kubernetes, with one Service
                   for each broker and one for bootstrapping.
                 properties:
@@ -1092,6 +1094,7 @@ spec:
                   node:
                     description: The id of the node.
                     format: int32
+                    maximum: 99999
                     minimum: 0
                     type: integer
                 required:
@@ -1104,7 +1107,8 @@ spec:
                 maxLength: 64
                 type: string
               sasl:
-                default: {}
+                default:
+                  enabled: true
                 description: SCRAM-SHA-512 and ACLs, with the super user `admin`.
                 properties:
                   enabled:
@@ -1142,7 +1146,8 @@ spec:
                     type: boolean
                 type: object
               tls:
-                default: {}
+                default:
+                  enabled: true
                 description: TLS on the client and controller listeners.
                 properties:
                   certificateLifetime:
