@@ -11,11 +11,14 @@ import (
 	"fluxmq.io/operator/api/v1alpha1"
 )
 
-// restartInputs has the fields of a resource that can change, and that reach a node only with a new pod.
+// restartInputs has the fields of a resource that reach a node only with a new pod, except those of CheckFixed.
+// A zone and the roles can change if a pool is removed and added again.
 //
 // Running pods carry its hash. So never rename or reorder a field here or in PodTemplate, and let the JSON omit a new
 // field unless the user sets it.
 type restartInputs struct {
+	Zone        string
+	Roles       []v1alpha1.Role
 	Image       string
 	PullPolicy  corev1.PullPolicy
 	PullSecrets []corev1.LocalObjectReference `json:",omitempty"`
@@ -39,6 +42,8 @@ type externalInputs struct {
 // neither scaling nor a new version of the operator restarts a pod.
 func (r *Renderer) Revision(pool v1alpha1.Pool) string {
 	inputs := restartInputs{
+		Zone:        pool.Zone,
+		Roles:       slices.Sorted(slices.Values(pool.Roles)),
 		Image:       r.spec.Image,
 		PullPolicy:  r.spec.ImagePullPolicy,
 		PullSecrets: r.spec.ImagePullSecrets,
