@@ -79,7 +79,7 @@ func (v *view) checkNodes(nodes []node, readyFor time.Duration) (d decision) {
 // checkStop is O2. A node that has been decommissioned does not count, because it is never in sync.
 func (v *view) checkStop(id int32) decision {
 	others := slices.DeleteFunc(slices.Clone(v.nodes), func(n node) bool {
-		return n.id == id || !v.wanted(n) && !v.member(n.id)
+		return n.id == id || v.decommissioned(n)
 	})
 	if d := worse(v.checkNodes(others, v.ReadyFor), v.checkRemovedStopped()); d.state != done {
 		return d
@@ -135,19 +135,22 @@ func (v *view) checkOtherVoters(without int32, need int) decision {
 	case len(others) < need:
 		return decide(blocked, "QuorumAtRisk", "the other voters are too few for a majority")
 	case len(others)-len(behind) < need:
-		return decide(blocked, "QuorumAtRisk", "the quorum needs the vote of node %d, which has not caught up", behind[0])
+		return decide(blocked, "QuorumAtRisk", "the quorum needs node %d, which is not known to have caught up", behind[0])
 	}
 	return decision{}
 }
 
-// A voter's /in-sync shows that it votes and that the leader has just confirmed its view. A lag that
-// another node has relayed is old, so it is no evidence.
+// A voter's /in-sync shows that it votes and that the leader has just confirmed its view. That must do
+// if the leader is a dedicated controller, because a lag that another node has relayed is old.
 func (v *view) caughtUp(id int32) bool {
 	m := v.voters[id]
 	if m == nil || !v.podOf(id).inSync() {
 		return false
 	}
-	return !v.Cluster.Quorum.FromLeader || m.Lag >= 0 && m.Lag <= voterLagMax
+	if q := v.Cluster.Quorum; !q.FromLeader {
+		return v.brokers[q.Leader] == nil
+	}
+	return m.Lag >= 0 && m.Lag <= voterLagMax
 }
 
 func majority(voters []int32) int { return len(voters)/2 + 1 }

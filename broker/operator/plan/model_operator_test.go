@@ -74,7 +74,7 @@ func (w *world) askBrokers() *plan.Cluster {
 // Whatever does not come from a leader looks better than it is.
 func (w *world) describe() *plan.Cluster {
 	c := &plan.Cluster{ID: w.id, FeatureLevel: w.level, MaxFeatureLevel: modelMaxLevel,
-		Quorum: plan.Quorum{Leader: w.leader, FromLeader: !w.dedicated}}
+		Quorum: plan.Quorum{Leader: w.leader, FromLeader: !w.dedicated && !w.unlucky(6)}}
 	for _, m := range w.machines {
 		late := w.probe(m) == plan.InSync && !w.wants(m) && w.setOf(m.id) != nil &&
 			w.now.Sub(m.started) < modelReadyFor && w.unlucky(2)
@@ -82,7 +82,7 @@ func (w *world) describe() *plan.Cluster {
 			c.Brokers = append(c.Brokers, plan.Broker{ID: m.id, Fenced: m.fenced})
 		}
 		if voter := (plan.Voter{ID: m.id}); m.id < w.voters {
-			if w.voterLags(m) {
+			if w.voterLags(m) && c.Quorum.FromLeader {
 				voter.Lag = []time.Duration{-1, time.Minute}[w.IntN(2)]
 			}
 			c.Quorum.Voters = append(c.Quorum.Voters, voter)

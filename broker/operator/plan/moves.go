@@ -54,7 +54,7 @@ func (v *view) superviseMove() decision {
 			return remove("has failed")
 		}
 		return decision{}
-	case v.Record.Step.Kind != m.step.Kind || v.claimToReplace() != nil:
+	case v.Record.Step.Kind != m.step.Kind || v.replacementIsUrgent():
 		return remove("is cancelled").during(v.Record.Step)
 	case j.Problem != "":
 		d := decide(blocked, "MoveFailed", "The Job that %s cannot start%s.", m.purpose, detail(j.Problem))

@@ -2,7 +2,10 @@
 // remembers only what it returns in a Record. docs/internals/operator.md has the invariants O1-O8.
 package plan
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Next returns the next step and the conditions. It does not change its input.
 func Next(in Input) Plan {
@@ -68,6 +71,9 @@ func (v *view) chooseDisruption() decision {
 		// A roll would fence a healthy node and so unblock its replacement. Only nodes that do not
 		// serve restart, because the replacement may be waiting for them.
 		return worse(replace, choose(v.rejoin, v.restartUnjoined))
+	case replace.action.Kind == EvictPod && slices.ContainsFunc(v.nodes, v.decommissioned):
+		// The pod of a decommissioned node is never ready, so it uses up the disruption budget.
+		return worse(v.shrink(), replace)
 	case replace.state != done:
 		return replace
 	case templates.state != done:

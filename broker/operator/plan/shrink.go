@@ -65,7 +65,7 @@ func (v *view) shrinkSet(s Set) decision {
 		return decision{}
 	}
 	d := first(v.checkCurrent, v.checkRemovedStopped)
-	if v.podOf(id).inSync() { // It has registered again, and the metadata is late.
+	if !v.decommissioned(node{s.Pool, id}) {
 		d = decide(waiting, "Shrinking", "it still reports that it is a member")
 	}
 	if d.state != done {

@@ -163,6 +163,11 @@ func (v *view) member(id int32) bool {
 	return v.Cluster == nil || v.brokers[id] != nil || v.voters[id] != nil || len(v.hosted[id]) > 0
 }
 
+// If a node says that it is in sync, it has registered again and the metadata is late.
+func (v *view) decommissioned(n node) bool {
+	return !v.wanted(n) && !v.member(n.id) && (v.pods[n] == nil || v.pods[n].Health != InSync)
+}
+
 func (v *view) inSet(id int32) bool {
 	return slices.ContainsFunc(v.nodes, func(n node) bool { return n.id == id })
 }

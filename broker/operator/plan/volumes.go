@@ -21,6 +21,11 @@ func (v *view) claimToReplace() *Claim {
 	return find(v.Claims, func(c Claim) bool { return r != nil && c.Node == r.Node && c.UID == r.ClaimUID })
 }
 
+func (v *view) replacementIsUrgent() bool {
+	c := v.claimToReplace()
+	return c != nil && !v.pods[c.node()].inSync()
+}
+
 // replace deletes a claim and then its pod. The records go with the pod, so both are checked (O5).
 func (v *view) replace() decision {
 	c := v.claimToReplace()
