@@ -79,9 +79,9 @@ class Container:
         """Raises OSError or ValueError if it has ended."""
         return int(Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text())
 
-    def execute(self, *words):
+    def execute(self, *words, stdin=""):
         return subprocess.run(["nsenter", f"--target={self.pid()}", "--mount", "--net", "--uts", "--pid", *self.enter,
-                               *words], capture_output=True, text=True, timeout=PATIENCE, check=False)
+                               *words], input=stdin, capture_output=True, text=True, timeout=PATIENCE, check=False)
 
     def output(self):
         return self.log.read_bytes()[self.log_start:]

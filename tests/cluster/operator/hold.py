@@ -16,9 +16,10 @@ from pathlib import Path
 
 from tests.cluster.operator import process
 from tests.cluster.operator.rig import POLL_SECONDS, open_rig
+from tests.support.harness import go
 from tests.support.harness.provision import ROOT
 
-SCRIPT = process.BINARY.with_name("rig")
+SCRIPT = go.BUILD / "rig"
 MINUTES_MAX = 240
 TEMPLATE = """#!/bin/sh -e
 [ "$(readlink /proc/{pid}/ns/net)" = {net} ] || {{ echo "The rig has ended." >&2; exit 1; }}
@@ -44,8 +45,8 @@ def write_script(rig):
 
 def serve_restart(rig):
     if (request := rig.directory / "restart").exists():
-        if (process.CHART / "crds").exists():  # Helm never upgrades these.
-            print(rig.kubectl("apply", "--server-side", "--force-conflicts", "-f", process.CHART / "crds").stderr)
+        # Helm never upgrades the CustomResourceDefinitions.
+        print(rig.kubectl("apply", "--server-side", "--force-conflicts", "-f", process.CHART / "crds").stderr)
         rig.operator.install()
         request.unlink()
 

@@ -12,11 +12,9 @@ from tests.cluster.containers.control_plane import PORT
 from tests.cluster.containers.pod_inputs import expand
 from tests.cluster.operator.api_proxy import ApiProxy
 from tests.cluster.operator.disruptions import Disruptions
-from tests.support.harness import provision
+from tests.support.harness import go
 
-SOURCE = provision.ROOT / "broker/operator"
-CHART = SOURCE / "chart"
-BINARY = provision.ROOT / "build/operator/fluxmq-operator"
+CHART = go.OPERATOR / "chart"
 RELEASE = NAMESPACE = "fluxmq-operator"
 TOKEN_SECONDS = 24 * 3600
 
@@ -25,8 +23,7 @@ def build():
     """Returns the binary. Go may download modules, so call it before the test leaves the machine's network."""
     if given := os.environ.get("FLUXMQ_OPERATOR"):
         return Path(given).resolve()
-    provision.run("go", "build", "-ldflags=-s -w", "-o", BINARY, ".", cwd=SOURCE)
-    return BINARY
+    return go.build_operator()
 
 
 class Operator:
