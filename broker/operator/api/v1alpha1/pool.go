@@ -80,7 +80,7 @@ type Pool struct {
 func (p Pool) HasRole(role Role) bool { return slices.Contains(p.Roles, role) }
 
 // Storage describes a node's volume claim.
-// +kubebuilder:validation:XValidation:rule=`self.?storageClass == oldSelf.?storageClass`,fieldPath=".storageClass",message="storageClass cannot change. Add another pool, and then remove this one."
+// +kubebuilder:validation:XValidation:rule=`has(self.storageClass) == has(oldSelf.storageClass) && (!has(self.storageClass) || self.storageClass == oldSelf.storageClass)`,fieldPath=".storageClass",message="storageClass cannot change. Add another pool, and then remove this one."
 type Storage struct {
 	// The size, such as `100Gi`. It can grow if the storage class allows that, and it cannot shrink.
 	// +kubebuilder:validation:Schemaless

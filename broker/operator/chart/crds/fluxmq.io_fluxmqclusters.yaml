@@ -1005,7 +1005,8 @@ spec:
                       - fieldPath: .storageClass
                         message: storageClass cannot change. Add another pool, and
                           then remove this one.
-                        rule: self.?storageClass == oldSelf.?storageClass
+                        rule: has(self.storageClass) == has(oldSelf.storageClass)
+                          && (!has(self.storageClass) || self.storageClass == oldSelf.storageClass)
                     voters:
                       default: 0
                       description: How many of the first nodes vote in the metadata
