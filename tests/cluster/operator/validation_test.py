@@ -91,6 +91,9 @@ CREATIONS = [
     ({f"{POD}/secretMounts": ["../secrets"]}, "secretMounts must"),
     ({f"{POD}/topologySpreadConstraints": [{"maxSkew": 2**31, "topologyKey": "a", "whenUnsatisfiable": "a"}]},
      "maxSkew"),
+    ({f"{POD}/topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "a", "whenUnsatisfiable": "DoNotSchedule"}]},
+     ACCEPTED),
+    ({f"{POD}/securityContext/runAsUser": 2**63}, "runAsUser"),
 
     ({"tls": {"enabled": False, "existingSecret": "mine"}}, "TLS is off"),
     ({"tls/existingSecret": ""}, "existingSecret must"),

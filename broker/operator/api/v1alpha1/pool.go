@@ -129,6 +129,7 @@ type PodTemplate struct {
 
 	// How the pods are spread over the machines.
 	// +kubebuilder:validation:MaxItems=8
+	// +kubebuilder:validation:items:XValidation:rule=`[self.maxSkew, self.?minDomains.orValue(1)].all(n, n >= 1 && n <= 100000)`,message="maxSkew and minDomains must be from 1 to 100000."
 	TopologySpreadConstraints []corev1.TopologySpreadConstraint `json:"topologySpreadConstraints,omitempty"`
 
 	// The priority class of the pods.

@@ -901,6 +901,10 @@ spec:
                             - topologyKey
                             - whenUnsatisfiable
                             type: object
+                            x-kubernetes-validations:
+                            - message: maxSkew and minDomains must be from 1 to 100000.
+                              rule: '[self.maxSkew, self.?minDomains.orValue(1)].all(n,
+                                n >= 1 && n <= 100000)'
                           maxItems: 8
                           type: array
                       type: object
