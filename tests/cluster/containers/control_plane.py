@@ -9,7 +9,6 @@ import json
 import secrets
 import shutil
 import subprocess
-import threading
 import time
 
 from tests.cluster.containers.network import HOST, SERVICE_RANGE
@@ -48,7 +47,7 @@ class ControlPlane:
         self.environment = {"HOME": str(directory), **LEAN_GO}
         self.token, self.authority = secrets.token_hex(16), Authority(directory)
         self.identity = server = self.authority.issue("/CN=apiserver", ["127.0.0.1"])
-        self.tls, self.kept = self.authority.client(), threading.local()
+        self.tls, self.idle = self.authority.client(), []  # connections, with the time of their last use
         (directory / "tokens.csv").write_text(f"{self.token},test,test,system:masters\n")
         self.kubeconfig = self.write_kubeconfig("kubeconfig", self.token)
         self.start("etcd", f"--data-dir={directory}/etcd", f"--listen-client-urls={ETCD}", "--unsafe-no-fsync",
@@ -103,14 +102,17 @@ class ControlPlane:
         return http.client.HTTPSConnection("127.0.0.1", PORT, timeout=timeout, context=self.tls)
 
     def exchange(self, method, path, data, headers):
-        """Returns the response and its body. Each thread keeps its connection."""
-        conn, used_at = vars(self.kept).pop("idle", None) or (self.connect(), 0)
+        """Returns the response and its body. The connection is kept for the next request of any thread."""
+        try:
+            conn, used_at = self.idle.pop()
+        except IndexError:
+            conn, used_at = self.connect(), 0
         if time.monotonic() - used_at > IDLE_SECONDS_MAX:
             conn.close()  # The request opens it again.
         conn.request(method, path, data, headers)
         response = conn.getresponse()
         body = response.read()
-        self.kept.idle = conn, time.monotonic()
+        self.idle.append((conn, time.monotonic()))
         return response, body
 
     def request(self, method, path, body=None, patch=MERGE):
