@@ -8,7 +8,7 @@ import subprocess
 import threading
 from pathlib import Path
 
-from tests.cluster.containers.control_plane import PORT
+from tests.cluster.containers.control_plane import LEAN_GO, PORT
 from tests.cluster.containers.pod_inputs import expand
 from tests.cluster.operator.api_proxy import ApiProxy
 from tests.cluster.operator.disruptions import Disruptions
@@ -71,7 +71,8 @@ class Operator:
             self.process = subprocess.Popen(
                 [self.binary, *(expand(word, variables) for word in self.container.get("args", [])),
                  f"--kubeconfig={kubeconfig}", *self.arguments],
-                env=variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                env=variables | (LEAN_GO if self.kills_after_writes else {}),  # Its many starts are expensive.
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def stop(self):
         with self.lock:
