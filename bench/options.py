@@ -47,6 +47,7 @@ COUNTS = {
     "ids": "idle transactional ids",
     "keys": "keys to compact",
     "acls": "ACLs",
+    "topics": "topic resources of the line operator",
     "schemas": "schemas that are looked up",
     "versions": "versions of schemas-start",
 }

@@ -1,7 +1,7 @@
 """All lines, and the names that select several of them."""
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
-from bench.lines import flush, links, ordinary, schemas, security, transactions
+from bench.lines import flush, links, operator, ordinary, schemas, security, transactions
 
 SETS = {
     "ordinary": ordinary.LINES,
@@ -21,6 +21,7 @@ SETS = {
     "quotas": quotas.LINES,
     "scale": scale.LINES,
     "partitions": partitions.LINES,
+    "operator": operator.LINES,
 }
 LINES = {name: line for lines in SETS.values() for name, line in lines.items()}
 SHAPES = ["flush-one", "idle", "consumer", "spread", "many"]

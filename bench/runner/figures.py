@@ -77,6 +77,8 @@ FIGURES = {
     "snapshots": "snapshots of one node",
     "partition_kb": "KB per partition afterwards",
     "peak_partition_kb": "peak KB per partition beyond the buffer",
+    "ready_s": "s until all are ready",
+    "writes": "writes when settled",
 }
 FIGURES |= {f"max_{name}": f"{text}, worst" for name, text in FIGURES.items()}
 
