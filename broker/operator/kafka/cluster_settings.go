@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -12,10 +13,11 @@ const (
 	DefaultMinISR = "2"
 )
 
-// SetClusterMinISR sets the min ISR of the topics that have none of their own, and reports whether it was different.
-func SetClusterMinISR(ctx context.Context, broker kmsg.Requestor, value string) (changed bool, err error) {
+// SetClusterMinISR sets the min ISR of the topics that have none of their own, and reports whether it has changed.
+// Without mayRaise, it only lowers the value.
+func SetClusterMinISR(ctx context.Context, broker kmsg.Requestor, value string, mayRaise bool) (changed bool, err error) {
 	current, err := clusterMinISR(ctx, broker)
-	if err != nil || SameValue(current, value) {
+	if err != nil || SameValue(current, value) || !mayRaise && !isLower(value, current) {
 		return false, err
 	}
 	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -34,6 +36,12 @@ func SetClusterMinISR(ctx context.Context, broker kmsg.Requestor, value string) 
 		err = ErrorOf(result.ErrorCode, result.ErrorMessage)
 	}
 	return err == nil, err
+}
+
+func isLower(a, b string) bool {
+	x, errA := strconv.Atoi(canonical(a))
+	y, errB := strconv.Atoi(canonical(b))
+	return errA == nil && errB == nil && x < y
 }
 
 func clusterMinISR(ctx context.Context, broker kmsg.Requestor) (string, error) {

@@ -61,6 +61,8 @@ func (b *cannedBroker) Request(_ context.Context, request kmsg.Request) (kmsg.Re
 			{Topic: new("t"), ErrorCode: b.topicError, Partitions: []kmsg.MetadataResponseTopicPartition{b.partition}}}
 	case *kmsg.DescribeConfigsResponse:
 		r.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceName: "t", Configs: b.minISR}}
+	case *kmsg.IncrementalAlterConfigsResponse:
+		r.Resources = make([]kmsg.IncrementalAlterConfigsResponseResource, 1)
 	case *kmsg.ListPartitionReassignmentsResponse:
 		if b.adding != nil {
 			r.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{{Topic: "t",
@@ -130,6 +132,18 @@ func TestIncompleteDescriptionIsAnError(t *testing.T) {
 		arrange(brokers[0])
 		if cluster, err := DescribeCluster(t.Context(), brokers, Survey{}); err == nil || cluster != nil {
 			t.Errorf("%s: got %+v", name, cluster)
+		}
+	}
+}
+
+func TestMinISROfTwoRisesOnlyIfAllowed(t *testing.T) {
+	for _, c := range []struct {
+		value             string
+		mayRaise, changes bool
+	}{{"1", false, true}, {"2", true, false}, {"10", false, false}, {"3", true, true}} {
+		changed, err := SetClusterMinISR(t.Context(), newCannedBrokers()[0], c.value, c.mayRaise)
+		if changed != c.changes || err != nil {
+			t.Errorf("%+v: got %v, %v", c, changed, err)
 		}
 	}
 }

@@ -82,6 +82,8 @@ func (p *pass) keepConfig(ctx context.Context) error {
 }
 
 // keepMinISR sets the one key that a restart does not apply. If the key is removed, it restores the default once.
+//
+// A lower value may be needed at once, while a node is down. A higher one waits, or the roll could stop the writes.
 func (p *pass) keepMinISR(ctx context.Context) error {
 	value, wanted := p.cluster.Spec.Config.Strings()[kafka.MinISRKey]
 	if !wanted {
@@ -91,11 +93,11 @@ func (p *pass) keepMinISR(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed, err := kafka.SetClusterMinISR(ctx, brokers.Broker(p.source), value)
+	changed, err := kafka.SetClusterMinISR(ctx, brokers.Broker(p.source), value, p.settled())
 	if changed {
 		p.announce(ctx, corev1.EventTypeNormal, "SetMinISR", "The cluster's "+kafka.MinISRKey+" is now "+value+".")
 	}
-	if err != nil || wanted {
+	if err != nil || wanted || !p.settled() {
 		return err
 	}
 	return p.changeCredentials(ctx, func(secret *corev1.Secret) { delete(secret.Annotations, annotationSetsMinISR) })

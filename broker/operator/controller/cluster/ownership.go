@@ -26,7 +26,7 @@ func (p *pass) checkOwn(kind string, object metav1.Object) error {
 	switch {
 	case !labelled || owner != nil && (owner.Kind != clusterKind || owner.Name != p.cluster.Name):
 		return blockedBy(reasonNameTaken, "The %s %s belongs to something else, and is left alone. Give the cluster "+
-			"another name. If the object has been restored for this cluster, give it the labels %s.",
+			"another name. If the object has been restored for this cluster, give it the labels %s and no owner.",
 			kind, object.GetName(), labels.Set(p.names.Selector()))
 	case p.isLeaving(object):
 		return waitingFor("Terminating", "The previous %s %s is being deleted.", kind, object.GetName())

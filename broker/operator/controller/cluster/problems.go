@@ -18,7 +18,8 @@ const (
 	// A pod is unschedulable for a moment in a normal start, until its volume is bound.
 	schedulingTime = 15 * time.Second
 	// Only events say why a pod is not created or its volumes are not mounted, so time is the only sign of that.
-	creationTime = 5 * time.Minute
+	creationTime = time.Minute
+	pendingTime  = 5 * time.Minute
 	outputLines  = 2
 	// An event's message may have 1024 bytes, and other programs' text must leave room for ours.
 	messageBytes = 1000
@@ -38,7 +39,7 @@ func podProblem(pod *corev1.Pod, now time.Time) string {
 		return oneLine(scheduled.Reason+": "+scheduled.Message, outputBytes)
 	case pod.Status.Phase == corev1.PodFailed:
 		return oneLine(cmp.Or(pod.Status.Message, pod.Status.Reason, "the pod has failed"), outputBytes)
-	case pod.Status.Phase == corev1.PodPending && age > creationTime:
+	case pod.Status.Phase == corev1.PodPending && age > pendingTime:
 		return "it is still pending; run `kubectl describe pod " + pod.Name + "`"
 	}
 	return ""
