@@ -125,7 +125,7 @@ func (a brokerAdmin) config(ctx context.Context) (map[string]setting, error) {
 	return config, cmp.Or(err, kafka.ErrorOf(result.ErrorCode, result.ErrorMessage))
 }
 
-func (a brokerAdmin) create(ctx context.Context) (*observed, error) {
+func (a brokerAdmin) create(ctx context.Context, validateOnly bool) (*observed, error) {
 	spec := a.topic.Spec
 	t := kmsg.CreateTopicsRequestTopic{
 		Topic:             a.topic.KafkaName(),
@@ -135,7 +135,8 @@ func (a brokerAdmin) create(ctx context.Context) (*observed, error) {
 	for _, key := range wantedKeys(a.topic) { // With a fixed order, a refusal always names the same key.
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(string(spec.Config[key]))})
 	}
-	request := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: kafka.TimeoutMillis}
+	request := &kmsg.CreateTopicsRequest{TimeoutMillis: kafka.TimeoutMillis, ValidateOnly: validateOnly}
+	request.Topics = []kmsg.CreateTopicsRequestTopic{t}
 	response, err := request.RequestWith(ctx, a.broker)
 	if err != nil {
 		return nil, err

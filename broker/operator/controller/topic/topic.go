@@ -24,7 +24,7 @@ func Setup(mgr ctrl.Manager, clients *kafka.Clients) error {
 type admin interface {
 	// observe returns nil if the topic does not exist.
 	observe(ctx context.Context) (*observed, error)
-	create(ctx context.Context) (*observed, error)
+	create(ctx context.Context, validateOnly bool) (*observed, error)
 	alter(ctx context.Context, c change, validateOnly bool) error
 	delete(ctx context.Context, id string) error
 }
@@ -82,11 +82,15 @@ func sync(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, cluste
 
 // If the operator is killed before it has stored the id, the next pass adopts the topic.
 func create(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, cluster admin) error {
+	// Without a validation, a refused topic would add an entry to the metadata log in every pass.
+	if _, err := cluster.create(ctx, true); err != nil {
+		return err
+	}
 	t.Status.ManagedKeys = wantedKeys(t)
 	if err := pass.Commit(ctx); err != nil {
 		return err
 	}
-	created, err := cluster.create(ctx)
+	created, err := cluster.create(ctx, false)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,10 @@ func (w *world) wrote() error {
 
 func (w *world) observe(context.Context) (*observed, error) { return w.topic, nil }
 
-func (w *world) create(ctx context.Context) (*observed, error) {
+func (w *world) create(ctx context.Context, validateOnly bool) (*observed, error) {
+	if validateOnly {
+		return nil, w.refusal
+	}
 	w.topic = &observed{id: "id", factors: []int32{3}, config: map[string]setting{"foreign": {"1", true}}}
 	return w.topic, w.alter(ctx, change{set: w.stored.Spec.Config.Strings()}, false)
 }
@@ -89,6 +92,13 @@ func TestRefusedChangeAdoptsNothing(t *testing.T) {
 	w := &world{topic: existing(), refusal: errors.New("refused")}
 	if w.apply(config{"segment.ms": "x"}) == nil || w.stored.HasAdopted() || len(w.stored.Status.ManagedKeys) > 0 {
 		t.Errorf("the status is %+v", w.stored.Status)
+	}
+}
+
+func TestRefusedTopicWritesNothing(t *testing.T) {
+	w := &world{refusal: errors.New("refused")}
+	if w.apply(config{"a": "1"}) == nil || w.writes > 0 || w.topic != nil {
+		t.Errorf("%d writes gave %+v", w.writes, w.topic)
 	}
 }
 
