@@ -75,10 +75,16 @@ func (a brokerAdmin) setPassword(ctx context.Context, password string) error {
 	return a.alterCredential(ctx, request)
 }
 
+// `fluxmq user` stores a password for both mechanisms. One request can name a user only once.
 func (a brokerAdmin) deletePassword(ctx context.Context) error {
-	request := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-	request.Deletions = []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: a.name, Mechanism: int8(kadm.ScramSha512)}}
-	return ignoreMissing(a.alterCredential(ctx, request))
+	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha512, kadm.ScramSha256} {
+		request := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+		request.Deletions = []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: a.name, Mechanism: int8(mechanism)}}
+		if err := ignoreMissing(a.alterCredential(ctx, request)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (a brokerAdmin) alterCredential(ctx context.Context, request *kmsg.AlterUserSCRAMCredentialsRequest) error {
