@@ -36,6 +36,7 @@ type FluxmqTopicSpec struct {
 	// The number of partitions. A topic can only gain partitions. Without this field, a new topic gets the cluster's
 	// default.
 	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=1000000
 	Partitions int32 `json:"partitions,omitempty"`
 
 	// The number of replicas of a new topic. For an existing topic, the operator only reports a difference. Without

@@ -52,18 +52,22 @@ type ACLRule struct {
 type Quotas struct {
 	// The bytes of Produce requests per second.
 	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=1000000000000
 	ProducerByteRate int64 `json:"producerByteRate,omitempty"`
 
 	// The bytes of fetched records per second.
 	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=1000000000000
 	ConsumerByteRate int64 `json:"consumerByteRate,omitempty"`
 
 	// The time in which threads handle the user's requests. 100 is one thread.
 	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=1000000000000
 	RequestPercentage int64 `json:"requestPercentage,omitempty"`
 
 	// The partitions that are created or deleted per second.
 	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=1000000000000
 	ControllerMutationRate int64 `json:"controllerMutationRate,omitempty"`
 }
 

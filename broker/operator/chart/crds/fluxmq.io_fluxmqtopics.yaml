@@ -124,6 +124,7 @@ spec:
                   The number of partitions. A topic can only gain partitions. Without this field, a new topic gets the cluster's
                   default.
                 format: int32
+                maximum: 1000000
                 minimum: 1
                 type: integer
               replicationFactor:

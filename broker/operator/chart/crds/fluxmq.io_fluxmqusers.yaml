@@ -164,22 +164,26 @@ spec:
                   consumerByteRate:
                     description: The bytes of fetched records per second.
                     format: int64
+                    maximum: 1000000000000
                     minimum: 1
                     type: integer
                   controllerMutationRate:
                     description: The partitions that are created or deleted per second.
                     format: int64
+                    maximum: 1000000000000
                     minimum: 1
                     type: integer
                   producerByteRate:
                     description: The bytes of Produce requests per second.
                     format: int64
+                    maximum: 1000000000000
                     minimum: 1
                     type: integer
                   requestPercentage:
                     description: The time in which threads handle the user's requests.
                       100 is one thread.
                     format: int64
+                    maximum: 1000000000000
                     minimum: 1
                     type: integer
                 type: object
