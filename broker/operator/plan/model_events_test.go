@@ -44,6 +44,44 @@ func (w *world) inject(f fault) {
 	w.log("node %d has fault %d until %s", m.id, f, m.until[f].Format("04:05"))
 }
 
+// interfere aims at the moment between the recording of a step and its action.
+func (w *world) interfere() {
+	switch m := w.anyMachine(); w.IntN(4) {
+	case 0:
+		m.kill()
+	case 1:
+		if m.pod != nil {
+			m.pod.Deleting = true
+		}
+	case 2:
+		w.injectHiddenFault()
+		w.tick()
+	case 3:
+		w.revertReplicas()
+	}
+}
+
+func (w *world) revertReplicas() {
+	for _, s := range w.sets {
+		if p := w.pool(s.Pool); p != nil {
+			p.Replicas = max(p.Replicas, s.Replicas)
+		}
+	}
+}
+
+// registerAgain restarts a decommissioned node just before its pod is removed.
+func (w *world) registerAgain(m *machine) {
+	if !m.joined {
+		return
+	}
+	w.log("node %d registers again", m.id)
+	m.registered, m.fenced = true, false
+	if only := []int32{m.id}; w.one(2) {
+		w.partitions = append(w.partitions,
+			&plan.Partition{Topic: w.unique("topic"), Leader: m.id, Replicas: only, ISR: only, MinISR: 1})
+	}
+}
+
 func (w *world) drain() {
 	if m := w.anyMachine(); m.pod != nil && (w.budgetAllows(m) || w.one(3)) {
 		w.log("the pod of node %d is evicted or deleted", m.id)
@@ -110,7 +148,7 @@ func (w *world) editOptions() {
 	case 1:
 		w.spec.RebalanceOnScaleUp, w.unbalanced = !w.spec.RebalanceOnScaleUp, false
 	case 2:
-		w.spec.FeatureLevel = w.level - 1 + w.Int32N(4)
+		w.spec.FeatureLevel = w.level - 1 + w.Int32N(8)
 	case 3:
 		w.anyPool().StorageBytes++
 	}
@@ -127,6 +165,9 @@ func (w *world) loseVolume() {
 	m.lost = !w.one(3)
 	m.claim.Deleting, w.spec.Replace = !m.lost, nil
 	w.log("node %d loses its volume or its claim", m.id)
+	if w.one(2) {
+		w.editReplace()
+	}
 }
 
 // If no volume is lost, the user names a healthy one.

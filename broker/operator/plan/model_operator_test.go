@@ -149,6 +149,9 @@ func (w *world) writeSet(a plan.Action) {
 	case plan.ScaleSet:
 		isNew := a.Replicas > s.Replicas && w.isBroker(s.FirstID) && w.machines[s.FirstID+a.Replicas-1].claim == nil
 		w.unbalanced = w.unbalanced || isNew && w.spec.RebalanceOnScaleUp && w.secret.Formed
+		if a.Replicas < s.Replicas && w.unlucky(3) {
+			w.registerAgain(w.machines[s.FirstID+a.Replicas])
+		}
 		s.Replicas, s.Stale = a.Replicas, true
 	case plan.DeleteSet:
 		w.sets = slices.DeleteFunc(w.sets, func(other *modelSet) bool { return other == s })
@@ -173,6 +176,9 @@ func (w *world) reconcile() (plan.Plan, error) {
 	}
 	if w.unlucky(10) {
 		return p, nil
+	}
+	if p.Record.Step != w.record.Step && w.unlucky(4) || p.Record.Step.Kind == plan.StepReplace && w.unlucky(2) {
+		defer w.interfere()
 	}
 	w.record = p.Record
 	if p.Serve {

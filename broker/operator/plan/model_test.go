@@ -175,7 +175,7 @@ func (w *world) health(m *machine) plan.Health {
 		return plan.Unknown
 	case !m.joined:
 		return plan.Joining
-	case !m.registered || m.fenced || w.leader < 0:
+	case !m.registered || m.fenced || w.leader < 0 || !w.isBroker(m.id) && w.has(m, lagging):
 		return plan.Behind
 	}
 	for _, p := range w.partitionsOf(m.id) {
@@ -349,6 +349,10 @@ func (w *world) decommission(j *plan.MoveJob) {
 		}
 	}
 	for _, id := range j.Nodes {
+		// fluxmq unregisters a node that is in no ISR, even if a new partition names it.
+		if len(w.partitions) > 0 && len(w.partitions[0].Replicas) < 3 && w.unlucky(3) {
+			w.partitions[0].Replicas = append(slices.Clone(w.partitions[0].Replicas), id)
+		}
 		w.machines[id].registered = false
 		if w.unlucky(2) { // It will register again, perhaps just before its pod is removed.
 			w.machines[id].kill()

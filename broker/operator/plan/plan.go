@@ -68,9 +68,7 @@ func (v *view) disrupt() decision {
 func (v *view) chooseDisruption() decision {
 	switch replace, templates := v.replace(), v.awaitTemplates(); {
 	case replace.state == blocked && templates.state == done:
-		// A roll would fence a healthy node and so unblock its replacement. Only nodes that do not
-		// serve restart, because the replacement may be waiting for them.
-		return worse(replace, choose(v.rejoin, v.restartUnjoined))
+		return worse(replace, v.unblockReplacement())
 	case replace.action.Kind == EvictPod && slices.ContainsFunc(v.nodes, v.decommissioned):
 		// The pod of a decommissioned node is never ready, so it uses up the disruption budget.
 		return worse(v.shrink(), replace)

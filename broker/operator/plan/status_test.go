@@ -24,6 +24,9 @@ func TestAvailable(t *testing.T) {
 		if c := p.Available; c.Reason != r.want || c.Status != (r.want == "Serving") || !strings.Contains(c.Message, r.words) {
 			t.Errorf("%s: got %+v", r.name, c)
 		}
+		if p.Serve == (r.want == "Forming") {
+			t.Errorf("%s: Serve is %t", r.name, p.Serve)
+		}
 		if !p.Available.Status && p.Progressing.Reason == "Settled" {
 			t.Errorf("%s: the cluster is called settled", r.name)
 		}

@@ -26,6 +26,16 @@ func (v *view) replacementIsUrgent() bool {
 	return c != nil && !v.pods[c.node()].inSync()
 }
 
+// unblockReplacement repairs or removes the nodes that a replacement may be waiting for. It rolls no
+// serving node, because that would fence a healthy node that spec.replace names by mistake.
+func (v *view) unblockReplacement() decision {
+	d := choose(v.rejoin, v.restartUnjoined)
+	if v.replacementIsUrgent() { // A Job would be cancelled at once.
+		return d
+	}
+	return worse(d, v.shrink())
+}
+
 // replace deletes a claim and then its pod. The records go with the pod, so both are checked (O5).
 func (v *view) replace() decision {
 	c := v.claimToReplace()
