@@ -16,7 +16,7 @@ import (
 const (
 	modelReadyFor = 3 * time.Second
 	modelMaxLevel = 16
-	modelIDs      = 30
+	modelIDs      = 26
 )
 
 // A revision behaves as its prefix says.

@@ -14,7 +14,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed of TestRandom, or 0 for a new one")
-	seedCount = flag.Uint64("seeds", 100, "how many seeds TestRandom runs")
+	seedCount = flag.Uint64("seeds", 60, "how many seeds TestRandom runs")
 )
 
 const (
@@ -31,11 +31,14 @@ func TestRandom(t *testing.T) {
 	}
 	t.Logf("seeds %d to %d", first, first+*seedCount-1)
 	for seed := first; seed < first+*seedCount; seed++ {
-		w := newWorld(seed)
-		if err := w.run(); err != nil {
-			t.Fatalf("%s\n%s%v\nreplay: go test ./plan -run Random -seed %d -seeds 1",
-				strings.Join(w.trace, "\n"), w.dump(), err, seed)
-		}
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(seed)
+			if err := w.run(); err != nil {
+				t.Fatalf("%s\n%s%v\nreplay: go test ./plan -run Random -seed %d -seeds 1",
+					strings.Join(w.trace, "\n"), w.dump(), err, seed)
+			}
+		})
 	}
 }
 

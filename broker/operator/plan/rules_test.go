@@ -239,6 +239,7 @@ func TestReplace(t *testing.T) {
 		{"a healthy node is not even rolled", given(asked, rolling), "blocked NodeNotFenced", "node 2"},
 		{"the node is not fenced yet", given(asked, crashed(2)), "blocked NodeNotFenced", ""},
 		{"the node has just come back", given(asked, fenced(2)), "blocked NodeNotFenced", ""},
+		{"it serves while it stops", given(asked, fenced(2), terminating(2)), "blocked NodeNotFenced", ""},
 		{"an only replica", given(lost, asked, placed(2), offline), "blocked OnlyReplica", "orders-0"},
 		{"a partition is offline", given(lost, asked, offline), "blocked PartitionOffline", "orders-0"},
 		{"another replica lags", given(lost, asked, minISR(1), isr(1)), "blocked PartitionAtRisk", "orders-0"},

@@ -72,7 +72,7 @@ func (v *view) releaseClaim(c *Claim) decision {
 // and it must not lead the quorum.
 func (v *view) checkFenced(id int32) decision {
 	b, p := v.brokers[id], v.podOf(id)
-	serves := p.inSync() || v.Cluster != nil && v.Cluster.Quorum.Leader == id
+	serves := p != nil && p.Health == InSync || v.Cluster != nil && v.Cluster.Quorum.Leader == id
 	if serves || b != nil && !b.Fenced || b == nil && p != nil && !p.ReadySince.IsZero() {
 		return decide(blocked, "NodeNotFenced", "node %d is not fenced; if its volume works, remove spec.replace", id)
 	}
