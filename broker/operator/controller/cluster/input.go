@@ -3,10 +3,12 @@ package cluster
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"fluxmq.io/operator/api/v1alpha1"
 	"fluxmq.io/operator/plan"
@@ -121,11 +123,34 @@ func (p *pass) jobInput(job *batchv1.Job, now time.Time) plan.Job {
 		in.State, in.FinishedAt = plan.JobSucceeded, complete.LastTransitionTime.Time
 		return in
 	}
+	in.Problem = jobProblem(job, p.pods.Items, now)
 	if failed := jobCondition(job, batchv1.JobFailed); failed.Status == corev1.ConditionTrue {
 		in.State, in.FinishedAt = plan.JobFailed, failed.LastTransitionTime.Time
+	} else if exit := exitBesideSidecar(job, p.pods.Items); exit != nil {
+		in.State, in.FinishedAt = plan.JobSucceeded, exit.FinishedAt.Time
+		if exit.ExitCode != 0 {
+			in.State, in.Problem = plan.JobFailed, oneLine(describeExit(render.ContainerName, exit), outputBytes)
+		}
 	}
-	in.Problem = jobProblem(job, p.pods.Items, now)
 	return in
+}
+
+// exitBesideSidecar returns how a Job's command has ended, if another container of its pod has not. Kubernetes never
+// ends a Job while an injected container, such as a service mesh's proxy, runs.
+func exitBesideSidecar(job *batchv1.Job, pods []corev1.Pod) *corev1.ContainerStateTerminated {
+	hasNotEnded := func(container corev1.ContainerStatus) bool { return container.State.Terminated == nil }
+	for _, pod := range pods {
+		containers := pod.Status.ContainerStatuses
+		if !metav1.IsControlledBy(&pod, job) || isDeleting(&pod) || !slices.ContainsFunc(containers, hasNotEnded) {
+			continue
+		}
+		for _, container := range containers {
+			if container.Name == render.ContainerName {
+				return container.State.Terminated
+			}
+		}
+	}
+	return nil
 }
 
 func recordOf(status v1alpha1.FluxmqClusterStatus) plan.Record {
