@@ -2,6 +2,9 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -37,7 +40,31 @@ func (p *pass) keepCertificate(ctx context.Context) error {
 	if p.input.Now.After(notAfter) {
 		return blockedBy(reasonCertificate, "The certificate in the Secret %s has expired. Renew it.", name)
 	}
+	leaf, err := verifyCertificate(secret, p.input.Now)
+	if err != nil {
+		return cannot(err, reasonCertificate, "use the certificate in the Secret %s", name)
+	}
+	if p.cluster.Spec.TLS.ExistingSecret != "" && notAfter.Sub(p.input.Now) < notAfter.Sub(leaf.NotBefore)/10 {
+		p.warnings = append(p.warnings, "The certificate in the Secret "+name+" is in the last tenth of its lifetime. Renew it.")
+	}
 	return nil
+}
+
+// verifyCertificate finds a bad renewal, which running nodes and open connections can hide until a pod restarts.
+func verifyCertificate(secret *corev1.Secret, now time.Time) (*x509.Certificate, error) {
+	pair, err := tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
+	if err != nil {
+		return nil, err
+	}
+	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: now}
+	options.Roots.AppendCertsFromPEM(secret.Data[render.KeyCA])
+	options.Intermediates.AppendCertsFromPEM(secret.Data[corev1.TLSCertKey])
+	_, err = pair.Leaf.Verify(options)
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		// The library's text has the current time, so each pass would write the status.
+		err = errors.New("it or its authority has expired or is not valid yet")
+	}
+	return pair.Leaf, err
 }
 
 // issue returns the Secret as it is stored afterwards.

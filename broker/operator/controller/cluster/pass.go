@@ -50,6 +50,8 @@ type pass struct {
 	plan    plan.Plan
 	source  int32     // the broker that described input.Cluster
 	renewAt time.Time // of the certificate, or zero
+
+	warnings []string // They block nothing, and are shown after those of the planner.
 }
 
 // outcome has the failures of a pass's writes.

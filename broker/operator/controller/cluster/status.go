@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -40,7 +41,7 @@ func (p *pass) describe(result outcome) {
 		p.setCondition(v1alpha1.ConditionProgressing, p.plan.Progressing)
 		p.setCondition(v1alpha1.ConditionBlocked, p.plan.Blocked)
 	}
-	s.Warnings = p.plan.Warnings
+	s.Warnings = slices.Concat(p.plan.Warnings, p.warnings)
 	for _, err := range others {
 		s.Warnings = append(s.Warnings, oneLine(obstacleOf(err).message, messageBytes))
 	}
