@@ -58,7 +58,8 @@ func (v *view) settled() decision {
 	}
 	for _, n := range nodes {
 		if c, want := v.claims[n], v.pool(n.pool).StorageBytes; c != nil && !c.Deleting && c.CapacityBytes < want {
-			return decide(waiting, "GrowingVolumes", "The volume of node %d has %d of %d bytes.", n.id, c.CapacityBytes, want)
+			return decide(waiting, "GrowingVolumes", "The volume of node %d has %d of %d bytes. "+
+				"If its claim stays at FileSystemResizePending, change spec.restartedAt.", n.id, c.CapacityBytes, want)
 		}
 	}
 	if c := v.available(); !c.Status {
