@@ -13,10 +13,20 @@ replicas: 3
 voters: 3
 # To lower `replicas`, list the ids of the nodes that you have decommissioned.
 decommissioned: []
+# An admission policy that also refuses `kubectl scale` and Argo CD if they would remove other nodes than those.
+# It needs Kubernetes 1.30, and the right to create ValidatingAdmissionPolicies and their bindings.
+scaleGuard:
+  enabled: false
+
+# Each node's broker.rack. Set at most one of these.
+racks:
+  fromZone: false  # The zone of the pod's machine. It needs Kubernetes 1.35.
+  byNode: []  # The racks of nodes 0, 1 and so on. It does not place the pods. A change restarts them in turn.
 
 # Keys of server.properties (docs/reference/configuration.md), such as `num.partitions: 6`. A change restarts the pods in turn.
 config: {}
 
+# An upgrade cannot change these. The guide describes how to grow the volumes.
 persistence:
   size: 20Gi
   storageClass: ""  # The default is the cluster's default class.
@@ -35,6 +45,9 @@ tls:
 sasl:
   enabled: false
   superUsers: []  # Further ones, such as User:alice.
+  # How a new cluster gets its first passwords: from files, or from arguments, which a machine's process list shows.
+  # With auto, the chart takes files if it can see that they work. With `helm template` or Argo CD, set files.
+  passwordsFrom: auto
 
 # The REST API of the schema registry, on port 8081 of the Service. It has the TLS and the users of the client listener.
 schemaRegistry:
@@ -53,7 +66,16 @@ external:
   nodePort: 30090  # The bootstrap port with NodePort. Node N gets this port plus 1 plus N.
   annotations: {}  # For each of the Services. In a value, {id} stands for the node's id, or for "bootstrap".
   sourceRanges: []  # The networks that the load balancers accept.
+  # The Services' externalTrafficPolicy. With Local, Kubernetes keeps a client's address. The default is Cluster.
+  trafficPolicy: ""
   allowWithoutSasl: false
+
+# Closes the controller port to all other pods. Each list holds the `from` entries of a NetworkPolicy.
+# An empty list admits the pods of the release's namespace.
+networkPolicy:
+  enabled: false
+  clients: []  # For port 9092 and the schema registry.
+  monitoring: []  # For port 9644, which has the metrics and the console.
 
 # With OnDelete, a pod is updated only when you delete it.
 updateStrategy: RollingUpdate
@@ -88,6 +110,7 @@ nodeSelector: {}
 tolerations: []
 topologySpreadConstraints: []
 priorityClassName: ""
+serviceAccountName: ""  # It must exist. Its API token is not mounted.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

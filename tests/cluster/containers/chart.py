@@ -12,6 +12,7 @@ from tests.support.harness.checks import check
 
 HELD_SECONDS = 8  # four periods of the readiness probe
 TOO_MANY_REQUESTS = 429
+INVALID_REPLICATION_FACTOR = 38
 
 
 def check_refused(release, words, what, **changes):
@@ -174,4 +175,30 @@ def check_single(kubelet, tools):
     release.wait_rolled_out()
     clients = release.clients(release.internal_addresses()[:1], authority.certificate, password)
     clients.check_load(clients.start_load(tools, "single", replication_factor=1))
+    release.uninstall()
+
+
+def check_one_voter(kubelet, _tools):
+    release = Release(kubelet, "voter", {"voters": 1, "replicas": 2})
+    kubelet.kept_down = {f"{release.name}-1"}
+    release.upgrade()
+    release.wait(lambda: release.pod(0) and release.pod(0).get("/ready")[0] == 200)
+    clients, topics = release.clients(), [wire.Topic("early", 1, None, -1)]
+    result = clients.ask(lambda conn: wire.create_topics(conn, topics, check=False))["early"]
+    check(result[0] == INVALID_REPLICATION_FACTOR, "while a broker is missing, no topic gets a single replica", result)
+
+    old = release.pod(0)
+    release.kubectl("delete", f"pvc/data-{old.name}", f"pod/{old.name}", "--wait=false").check_returncode()
+    release.wait(lambda: release.pod(0) is not old and release.pod(0).get("/live")[0] == 200)
+    time.sleep(HELD_SECONDS)  # By default, it would form a cluster after 2.5 seconds.
+    check(release.pod(0).get("/ready")[0] == 503, "with an empty volume, the only voter forms no second cluster")
+
+    kubelet.kept_down = set()
+    release.uninstall()
+    release.kubectl("delete", "pvc", "--all").check_returncode()
+    release.upgrade()
+    release.wait_rolled_out()
+    clients.ask(lambda conn: wire.create_topics(conn, topics))
+    check(release.has_formed() and len(release.wait(clients.partitions)["early", 0].replicas) == 2,
+          "without the claims, a new installation forms a cluster, and a topic gets both replicas")
     release.uninstall()

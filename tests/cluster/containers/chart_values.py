@@ -3,6 +3,7 @@
 import json
 
 from tests.cluster.containers.release import CHART
+from tests.cluster.containers.storage import ZONE
 from tests.support.harness.checks import check
 
 EXTERNAL = "external.enabled=true,sasl.enabled=true"
@@ -23,6 +24,13 @@ MISTAKES = {
     "config.broker.rack=a\nb": "one line",
     "tls.existingSecret=mine": "tls.enabled=true",
     "sasl.enabled=true,sasl.superUsers={alice}": "User:",
+    "racks.byNode={a,b}": "no rack for node 2",
+    "racks.byNode={a,b,c d}": "byNode",
+    "racks.byNode={a,b,c},racks.fromZone=true": "only one of",
+    "racks.byNode={a,b,c},config.broker.rack=a": "together with racks",
+    "networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8": "networkPolicy.enabled=true",
+    "networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.app=mine": "podSelector",
+    "external.trafficPolicy=local": "Local",
     "external.enabled=true": "sasl.enabled=true",
     EXTERNAL: "must contain {id}",
     EXTERNAL + ",external.type=NodePort,tls.enabled=true": "external.host or tls.existingSecret",
@@ -37,6 +45,8 @@ EVERY_OPTION = {
                  "annotations": {"example.com/name": "kafka-{id}"}},
     "resources": {"limits": {"cpu": 2, "memory": "4Gi"}}, "podSecurityContext": {"runAsUser": None},
     "podAnnotations": {"a": "1"}, "podLabels": {"b": "2"}, "nodeSelector": {"c": "3"}, "priorityClassName": "high",
+    "racks": {"byNode": list("abcabca")}, "scaleGuard": {"enabled": True}, "serviceAccountName": "mine",
+    "networkPolicy": {"enabled": True, "monitoring": [{"namespaceSelector": {}}]},
     "tolerations": [{"operator": "Exists"}],
     "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
                                    "labelSelector": {"matchLabels": {"b": "2"}}}],
@@ -61,3 +71,77 @@ def check_values(plane):
     lines = {line.strip() for line in rendered.stdout.splitlines()}
     check({"log.retention.bytes=1000000000000", "log.cleanup.policy=compact,delete"} <= lines,
           "large numbers, lists and nested keys become properties")
+
+
+def render(plane, settings, *flags):
+    """Returns the objects by "kind/name"."""
+    done = plane.run("helm", "template", "fluxmq", CHART, "--set", settings, *flags)
+    if done.returncode:
+        raise RuntimeError(done.stderr)
+    done = plane.run("kubectl", "apply", "--dry-run=server", "-o", "json", "-f", "-", stdin=done.stdout)
+    done.check_returncode()
+    return {f"{model['kind']}/{model['metadata']['name']}": model for model in json.loads(done.stdout)["items"]}
+
+
+def pod_of(objects):
+    return objects["StatefulSet/fluxmq"]["spec"]["template"]["spec"]
+
+
+def check_zones(plane):
+    pod = pod_of(render(plane, "racks.fromZone=true", "--kube-version=1.35.0"))
+    rack = [entry["valueFrom"]["fieldRef"]["fieldPath"] for entry in pod["containers"][0]["env"]
+            if entry["name"] == "KAFKA_BROKER_RACK"]
+    check(rack == [f"metadata.labels['{ZONE}']"] and pod["topologySpreadConstraints"][0]["topologyKey"] == ZONE,
+          "the pods are spread over the zones, and take them as racks", pod)
+    for setting, version, words in (("racks.fromZone", "1.34.3", "1.35"), ("scaleGuard.enabled", "1.29.0", "1.30")):
+        done = plane.run("helm", "template", "x", CHART, "--set", f"{setting}=true", "--kube-version", version)
+        check(f"needs Kubernetes {words}" in done.stderr, f"{setting} is refused on {version}", done.stderr)
+
+
+def check_passwords(plane):
+    for settings, in_arguments in (("replicas=3", False), ("existingSecret=own,sasl.passwordsFrom=files", False),
+                                   ("existingSecret=own", True), ("extraEnv[0].name=KAFKA_CLIENT_USERS", True),
+                                   ("config.sasl.enabled.mechanisms={PLAIN,SCRAM-SHA-512}", True)):
+        pod = str(pod_of(render(plane, f"sasl.enabled=true,{settings}")))
+        check(("--add-scram" in pod) == ("secretKeyRef" in pod) == ("PASSWORDS_FILE" not in pod) == in_arguments,
+              f"with {settings}, the passwords are in {'arguments' if in_arguments else 'files'}", pod)
+
+
+def check_external_services(plane):
+    for setting, policy in (("", "Cluster"), (",external.trafficPolicy=Local", "Local")):
+        found = [(model["spec"]["externalTrafficPolicy"], model["spec"].get("publishNotReadyAddresses"))
+                 for name, model in render(plane, f"{EXTERNAL},external.type=NodePort{setting}").items()
+                 if name.startswith("Service/fluxmq-external")]
+        check(found == [(policy, True)] * 4, f"the external Services have {policy}, and lead to unready pods", found)
+
+
+def check_access(plane):
+    objects = render(plane, f"{EXTERNAL},external.type=NodePort,schemaRegistry.enabled=true,serviceAccountName=mine,"
+                            "networkPolicy.enabled=true,networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8")
+    check(pod_of(objects)["serviceAccountName"] == "mine", "the pods have the service account")
+    rules = {tuple(port["port"] for port in rule.get("ports", [])): rule.get("from")
+             for rule in objects["NetworkPolicy/fluxmq"]["spec"]["ingress"]}
+    job = {"matchLabels": {"app.kubernetes.io/name": "fluxmq-job", "app.kubernetes.io/instance": "fluxmq"}}
+    check(rules == {(): [{"podSelector": objects["StatefulSet/fluxmq"]["spec"]["selector"]}],
+                    (9092, 8081): [{"ipBlock": {"cidr": "10.0.0.0/8"}}],
+                    (9644,): [{"podSelector": {}}, {"podSelector": job}], (9094,): None},
+          "only the nodes reach the controller port, and only the external port is open to all", rules)
+
+
+def check_min_ready(plane):
+    for version, seconds, expected in (("1.28.5-eks-1", 10, 10), ("1.31.0", 5, 6), ("1.31.0", 0, 0), ("1.34.3", 10, 0)):
+        pod = pod_of(render(plane, f"minReadySeconds={seconds}", "--kube-version", version))
+        probe = pod["containers"][0]["readinessProbe"]
+        check((probe["successThreshold"] - 1) * probe["periodSeconds"] == expected,
+              f"on {version} with minReadySeconds={seconds}, the probe waits for {expected} s", probe)
+
+
+def check_no_hooks(plane):
+    objects = render(plane, "voters=1,config.default.replication.factor=2")
+    check("helm.sh/hook" not in str(objects), "`helm template` prints no hook that kubectl would create too early")
+    check("default.replication.factor=2" in objects["ConfigMap/fluxmq"]["data"]["server.properties"],
+          "config overrides the replication factor of a single voter")
+
+
+RENDERINGS = (check_values, check_zones, check_passwords, check_external_services, check_access, check_min_ready,
+              check_no_hooks)

@@ -4,14 +4,14 @@ Each test installs its programs, and then runs in new network and mount namespac
 """
 
 import contextlib
-import shutil
 
 import pytest
 
-from tests.cluster.containers import chart
-from tests.cluster.containers.chart_values import check_values
+from tests.cluster.containers import chart, chart_upgrades
+from tests.cluster.containers.chart_guards import GUARDS
+from tests.cluster.containers.chart_values import RENDERINGS
 from tests.cluster.containers.compose import KAFKA_FILES, check_compose
-from tests.cluster.containers.control_plane import ControlPlane
+from tests.cluster.containers.control_plane import ControlPlane, find_programs
 from tests.cluster.containers.engine import KAFKA, PACKAGES, PLAIN, Engine
 from tests.cluster.containers.image import Image
 from tests.cluster.containers.kafka_setups import check_setups
@@ -26,15 +26,8 @@ from tests.support.harness.load.noted import Tools
 pytestmark = [pytest.mark.slow, pytest.mark.root, pytest.mark.packages("kcat", "librdkafka-dev", "iproute2", "openssl")]
 needs_engine = pytest.mark.packages(*PACKAGES)
 
-KUBERNETES = ("helm", "kubectl", "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
-KUBERNETES_PACKAGES = ("kubernetes-helm", "kubernetes-server=1.34", "kubernetes-client=1.34", "etcd")
 COMPOSE = "docker-compose=5.5.1"
 LOG_LINES = 100
-
-
-def find_programs(names):
-    path = None if all(map(shutil.which, names)) else provision.conda("kubernetes", *KUBERNETES_PACKAGES)
-    return {name: shutil.which(name, path=path) for name in names}
 
 
 @contextlib.contextmanager
@@ -74,10 +67,20 @@ def producer_tools(directory):
     return Tools(directory, None, clients=["librdkafka"])
 
 
-def check_release(scenario, binary, directory):
-    programs = find_programs(KUBERNETES)
+def check_without_pods(scenarios, directory):
+    programs = find_programs()
+    with private_network(directory):
+        plane = ControlPlane(programs, directory)
+        for scenario in scenarios:
+            scenario(plane)
+
+
+def check_release(scenario, binary, directory, old_binary=None):
+    programs = find_programs()
     with private_network(directory) as network:
         kubelet = Kubelet(ControlPlane(programs, directory), Image(binary, directory), network, directory)
+        if old_binary:
+            kubelet.images[f"fluxmq:{chart_upgrades.OLD_TAG}"] = Image(old_binary, directory, "old-rootfs")
         scenario(kubelet, producer_tools(directory))
         checks.check(not kubelet.failures, "no container has crashed or failed a liveness probe", kubelet.failures)
 
@@ -122,9 +125,11 @@ def test_compose_files(style, fluxmq, tmp_path):
 
 
 def test_values(tmp_path):
-    programs = find_programs(KUBERNETES)
-    with private_network(tmp_path):
-        check_values(ControlPlane(programs, tmp_path))
+    check_without_pods(RENDERINGS, tmp_path)
+
+
+def test_guards(tmp_path):
+    check_without_pods(GUARDS, tmp_path)
 
 
 def test_plain(fluxmq, tmp_path):
@@ -137,3 +142,17 @@ def test_secured(fluxmq, tmp_path):
 
 def test_single(fluxmq, tmp_path):
     check_release(chart.check_single, fluxmq, tmp_path)
+
+
+def test_one_voter(fluxmq, tmp_path):
+    check_release(chart.check_one_voter, fluxmq, tmp_path)
+
+
+@pytest.mark.old_release
+def test_reused(fluxmq, options, tmp_path):
+    check_release(chart_upgrades.check_reused_values, fluxmq, tmp_path, options.old)
+
+
+@pytest.mark.old_release
+def test_rendered(fluxmq, options, tmp_path):
+    check_release(chart_upgrades.check_rendered, fluxmq, tmp_path, options.old)

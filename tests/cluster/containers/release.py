@@ -5,26 +5,46 @@ import json
 
 from tests.cluster.containers.clients import Clients
 from tests.cluster.containers.image import PACKAGING
+from tests.support.harness import provision
 from tests.support.harness.cluster import PATIENCE
 from tests.support.harness.wait import patiently
 
 CHART = PACKAGING / "helm"
 
 
+def released_chart(directory):
+    """Returns an archive of the last release's chart."""
+    archive = directory / "released-chart.tgz"
+    provision.run("git", "archive", "--prefix=fluxmq/", "-o", archive,
+                  f"{provision.release_commit()}:{CHART.relative_to(provision.ROOT)}")
+    return archive
+
+
 class Release:
     """The release and its namespace have the same name."""
 
-    def __init__(self, kubelet, name, values):
+    def __init__(self, kubelet, name, values, chart=CHART):
         self.kubelet, self.plane, self.namespace = kubelet, kubelet.plane, name
         self.name, self.path = f"{name}-fluxmq", f"/api/v1/namespaces/{name}"
         self.values = {"minReadySeconds": 0, **values}
+        self.chart, self.flags = chart, []  # for `helm upgrade`
         self.plane.call("POST", "/api/v1/namespaces",
                         {"metadata": {"name": name, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
 
+    def helm(self, verb, *arguments, stdin=""):
+        return self.plane.run("helm", "-n", self.namespace, verb, self.namespace, *arguments, stdin=stdin)
+
+    def kubectl(self, *arguments, stdin=""):
+        return self.plane.run("kubectl", "-n", self.namespace, *arguments, stdin=stdin)
+
+    def apply(self, **changes):
+        """Deploys with `helm template` and kubectl. The changes are not kept."""
+        rendered = self.helm("template", self.chart, "-f", "-", stdin=json.dumps({**self.values, **changes}))
+        return rendered if rendered.returncode else self.kubectl("apply", "-f", "-", stdin=rendered.stdout)
+
     def try_upgrade(self, **changes):
-        file = self.plane.directory / "values.json"
-        file.write_text(json.dumps({**self.values, **changes}))
-        done = self.plane.run("helm", "upgrade", "--install", self.namespace, CHART, "-n", self.namespace, "-f", file)
+        done = self.helm("upgrade", self.chart, "--install", *self.flags, "-f", "-",
+                         stdin=json.dumps({**self.values, **changes}))
         if done.returncode == 0:
             self.values.update(changes)
         return done
@@ -37,7 +57,7 @@ class Release:
         return done.stdout
 
     def uninstall(self):
-        self.plane.run("helm", "uninstall", self.namespace, "-n", self.namespace).check_returncode()
+        self.helm("uninstall").check_returncode()
         self.wait(lambda: not self.pods())
 
     def wait(self, condition):
@@ -49,7 +69,7 @@ class Release:
 
     def wait_rolled_out(self):
         def rolled_out():
-            model = self.plane.call("GET", f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/{self.name}")
+            model = self.stateful_set()
             status, pods = model["status"], self.pods()
             return (status.get("observedGeneration") == model["metadata"]["generation"]
                     and len(pods) == model["spec"]["replicas"] and all(self.is_ready(pod) for pod in pods.values())
@@ -62,10 +82,17 @@ class Release:
         return "deletionTimestamp" not in pod["metadata"] and any(
             (c["type"], c["status"]) == ("Ready", "True") for c in pod["status"].get("conditions", []))
 
+    def stateful_set(self):
+        return self.plane.call("GET", f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/{self.name}")
+
+    def has_formed(self):
+        """Whether the chart has recorded that its single voter must form no further cluster."""
+        return "data" in (self.plane.find(f"{self.path}/configmaps/{self.name}-formed") or {})
+
     def pods(self):
         """Node id -> the pod's object."""
-        return {int(pod["metadata"]["labels"]["apps.kubernetes.io/pod-index"]): pod
-                for pod in self.plane.call("GET", f"{self.path}/pods")["items"]}
+        listing = self.plane.call("GET", f"{self.path}/pods?labelSelector=app.kubernetes.io/name=fluxmq")
+        return {int(pod["metadata"]["labels"]["apps.kubernetes.io/pod-index"]): pod for pod in listing["items"]}
 
     def uids(self):
         return {i: pod["metadata"]["uid"] for i, pod in self.pods().items()}

@@ -14,6 +14,15 @@
 {{- if and .Values.sasl.superUsers (not .Values.sasl.enabled) }}
 {{- fail "sasl.superUsers is set, but SASL is off. Set sasl.enabled=true." }}
 {{- end }}
+{{- include "fluxmq.checkRacks" . }}
+{{- if and (.Values.scaleGuard).enabled (semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version) }}
+{{- fail "scaleGuard.enabled needs Kubernetes 1.30 or later." }}
+{{- end }}
+{{- with .Values.networkPolicy }}
+{{- if and (or .clients .monitoring) (not .enabled) }}
+{{- fail "networkPolicy lists clients or monitoring, but it is off. Set networkPolicy.enabled=true." }}
+{{- end }}
+{{- end }}
 {{- if $external.enabled }}
 {{- if not (or .Values.sasl.enabled $external.allowWithoutSasl) }}
 {{- fail "external.enabled would let anyone who reaches the port read and delete all topics. Set sasl.enabled=true, or external.allowWithoutSasl=true." }}
@@ -30,46 +39,27 @@
 {{- end }}
 {{- end }}
 
-{{/* What all nodes must agree on. The StatefulSet records it in its annotations. */}}
+{{- define "fluxmq.checkRacks" -}}
+{{- $racks := .Values.racks | default dict }}
+{{- if and $racks.fromZone $racks.byNode }}
+{{- fail "Set only one of racks.fromZone and racks.byNode." }}
+{{- end }}
+{{- if and $racks.fromZone (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
+{{- fail "racks.fromZone needs Kubernetes 1.35 or later, which labels each pod with its zone. Set racks.byNode instead." }}
+{{- end }}
+{{- if and $racks.byNode (lt (len $racks.byNode) (int .Values.replicas)) }}
+{{- fail (printf "racks.byNode has no rack for node %d. List one for each node." (len $racks.byNode)) }}
+{{- end }}
+{{- if and (or $racks.fromZone $racks.byNode) (contains "\nbroker.rack=" (include "fluxmq.properties" .)) }}
+{{- fail "config: broker.rack cannot be set together with racks. Remove the key." }}
+{{- end }}
+{{- end }}
+
+{{/* What all nodes must agree on. The StatefulSet's annotations and installed.yaml record it. */}}
 {{- define "fluxmq.fixedValues" -}}
 fluxmq/voters: {{ int .Values.voters | quote }}
 fluxmq/tls.enabled: {{ .Values.tls.enabled | quote }}
 fluxmq/sasl.enabled: {{ .Values.sasl.enabled | quote }}
 fluxmq/clusterId: {{ include "fluxmq.clusterId" . | quote }}
 fluxmq/clusterDomain: {{ .Values.clusterDomain | quote }}
-{{- end }}
-
-{{/* Upgrades that would harm the running cluster. `helm template` looks nothing up, so it skips these checks. */}}
-{{- define "fluxmq.checkUpgrade" -}}
-{{- $name := include "fluxmq.name" . }}
-{{- with $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- $recorded := $running.metadata.annotations | default dict }}
-{{- range $key, $value := include "fluxmq.fixedValues" $ | fromYaml }}
-{{- if and (hasKey $recorded $key) (ne (get $recorded $key) $value) }}
-{{- fail (printf "%s cannot change from %s to %s, because the updated pods could not join the others. Keep the installed value." (base $key) (get $recorded $key) $value) }}
-{{- end }}
-{{- end }}
-
-{{- range $id := untilStep (int $.Values.replicas) (int $running.spec.replicas) 1 }}
-{{- if not (has (toString $id) (toStrings $.Values.decommissioned)) }}
-{{- fail (printf "Lowering replicas would remove node %d with its partitions. Decommission the node first, and then list its id in decommissioned." $id) }}
-{{- end }}
-{{- end }}
-
-{{- /* Kubernetes updates the pods from the highest ordinal down, and does not wait for lower ones. */}}
-{{- if and (eq $.Values.updateStrategy "RollingUpdate") (ne (get $recorded "fluxmq/pod-checksum") (include "fluxmq.pod" $ | sha256sum)) }}
-{{- $unready := "" }}
-{{- range $id := until (int (min $.Values.replicas $running.spec.replicas)) }}
-{{- $pod := printf "%s-%d" $name $id }}
-{{- $ready := false }}
-{{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace $pod) }}
-{{- if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end }}
-{{- end }}
-{{- if not $ready }}{{ $unready = $pod }}
-{{- else if $unready }}
-{{- fail (printf "Pod %s is not ready, and this upgrade would stop %s too. Wait until it is ready. If the upgrade repairs it, set updateStrategy=OnDelete and delete that pod first." $unready $pod) }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- end }}
 {{- end }}

@@ -10,6 +10,12 @@ app.kubernetes.io/name: fluxmq
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{/* The Services and the disruption budget must not select the pod of a Job. */}}
+{{- define "fluxmq.jobSelector" -}}
+app.kubernetes.io/name: fluxmq-job
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
 {{/* The namespace and the labels of every object. */}}
 {{- define "fluxmq.metadata" -}}
 namespace: {{ .Release.Namespace | quote }}

@@ -6,9 +6,8 @@
 {{- end }}
 {{- end }}
 
-{{/* What both containers have. It ends with the list `env`, so that a container can add to it. */}}
-{{- define "fluxmq.container" -}}
-{{- $host := printf "%s-$(NODE_ID).%s" (include "fluxmq.name" .) (include "fluxmq.domain" .) -}}
+{{/* The image and its restrictions, for every container. */}}
+{{- define "fluxmq.image" -}}
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
@@ -16,6 +15,32 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* What the pods of the nodes and of the Job have. */}}
+{{- define "fluxmq.podSettings" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- range $field, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
+{{- if $value }}
+{{ $field }}: {{ toYaml $value | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- with .Values.podSecurityContext }}
+securityContext: {{ toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+{{- range . }}
+- name: {{ quote . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* What both containers of a node have. It ends with the list `env`, so that a container can add to it. */}}
+{{- define "fluxmq.container" -}}
+{{- $host := printf "%s-$(NODE_ID).%s" (include "fluxmq.name" .) (include "fluxmq.domain" .) -}}
+{{ include "fluxmq.image" . }}
 {{- with .Values.resources }}
 resources: {{ toYaml . | nindent 2 }}
 {{- end }}
@@ -37,34 +62,41 @@ env:
 - name: KAFKA_ADVERTISED_LISTENERS
   value: INTERNAL://{{ $host }}:9092,CONTROLLER://{{ $host }}:9093
     {{- if .Values.external.enabled }},EXTERNAL://{{ include "fluxmq.externalAddress" . }}{{ end }}
+{{- if (.Values.racks).fromZone }}
+- name: KAFKA_BROKER_RACK
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- else if (.Values.racks).byNode }}
+- name: KAFKA_BROKER_RACK
+  value: ${dir:/etc/fluxmq/config:rack-$(NODE_ID)}
+{{- end }}
 {{- with .Values.extraEnv }}{{ toYaml . | nindent 0 }}{{ end }}
 {{- end }}
 
 {{- define "fluxmq.pod" -}}
+{{- $passwordsFrom := include "fluxmq.passwordsFrom" . -}}
 metadata:
   labels: {{ merge (include "fluxmq.selector" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 4 }}
   annotations:
     kubectl.kubernetes.io/default-container: fluxmq
     # A node reads its configuration only at its start, so a change must replace the pods.
     fluxmq/config-checksum: {{ print (include "fluxmq.properties" .) (int .Values.external.nodePort) | sha256sum | quote }}
+    {{- with (.Values.racks).byNode }}
+    fluxmq/racks-checksum: {{ toJson . | sha256sum | quote }}
+    {{- end }}
     {{- with .Values.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
-  automountServiceAccountToken: false
-  enableServiceLinks: false
+  {{- include "fluxmq.podSettings" . | nindent 2 }}
   terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
-  {{- range $field, $value := pick .Values "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
-  {{- if $value }}
-  {{ $field }}: {{ toYaml $value | nindent 4 }}
-  {{- end }}
-  {{- end }}
-  {{- with .Values.podSecurityContext }}
-  securityContext: {{ toYaml . | nindent 4 }}
-  {{- end }}
-  {{- with .Values.image.pullSecrets }}
-  imagePullSecrets:
-  {{- range . }}
-  - name: {{ quote . }}
-  {{- end }}
+  {{- if .Values.topologySpreadConstraints }}
+  topologySpreadConstraints: {{ toYaml .Values.topologySpreadConstraints | nindent 2 }}
+  {{- else if (.Values.racks).fromZone }}
+  # A strict rule could leave a pod Pending, because its volume cannot move to another zone.
+  topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels: {{ include "fluxmq.selector" . | nindent 8 }}
   {{- end }}
   {{- if ne .Values.antiAffinity "none" }}
   {{- $labels := include "fluxmq.selector" . | fromYaml }}
@@ -83,12 +115,12 @@ spec:
     - --config=/etc/fluxmq/config/server.properties
     - --cluster-id={{ include "fluxmq.clusterId" . }}
     - --ignore-formatted
-    {{- if .Values.sasl.enabled }}
+    {{- if eq $passwordsFrom "arguments" }}
     - --add-scram=SCRAM-SHA-512=[name=node,password=$(NODE_PASSWORD)]
     - --add-scram=SCRAM-SHA-512=[name=admin,password=$(ADMIN_PASSWORD)]
     {{- end }}
     {{- include "fluxmq.container" . | nindent 4 }}
-    {{- if .Values.sasl.enabled }}
+    {{- if eq $passwordsFrom "arguments" }}
     - name: NODE_PASSWORD
       valueFrom: {secretKeyRef: {name: {{ include "fluxmq.secretName" . | quote }}, key: node-password}}
     - name: ADMIN_PASSWORD
@@ -124,7 +156,22 @@ spec:
       periodSeconds: 2
       timeoutSeconds: 5
       failureThreshold: 3
+      {{- if semverCompare "<1.34.3-0" .Capabilities.KubeVersion.Version }}
+      # This version may ignore minReadySeconds for parallel pods (Kubernetes #119234), so the probe waits instead.
+      successThreshold: {{ div (add .Values.minReadySeconds 3) 2 }}
+      {{- end }}
     {{- include "fluxmq.container" . | nindent 4 }}
+    {{- if eq $passwordsFrom "files" }}
+    - {name: KAFKA_INTER_BROKER_USER, value: node}
+    - {name: KAFKA_INTER_BROKER_PASSWORD_FILE, value: /etc/fluxmq/secrets/node-password}
+    - {name: KAFKA_CLIENT_USERS, value: admin}
+    - {name: KAFKA_CLIENT_PASSWORDS_FILE, value: /etc/fluxmq/secrets/admin-password}
+    {{- end }}
+    {{- if and (eq (int .Values.voters) 1) (not (contains "KAFKA_RAFT_FOUNDING_WAIT_MS" (toJson .Values.extraEnv))) }}
+    - name: KAFKA_RAFT_FOUNDING_WAIT_MS  # See formed.yaml.
+      valueFrom:
+        configMapKeyRef: {name: {{ include "fluxmq.name" . }}-formed, key: raft.founding.wait.ms, optional: true}
+    {{- end }}
   volumes:
   - name: config
     configMap: {name: {{ include "fluxmq.name" . }}}

@@ -56,6 +56,10 @@ super.users={{ concat (list "User:node" "User:admin") .Values.sasl.superUsers | 
 {{- $reserved := list "node.id" "broker.id" "advertised.listeners" "log.dir" "metadata.log.dir" "metrics.security.protocol"
     "controller.quorum.bootstrap.servers" "security.inter.broker.protocol" }}
 {{- $config := ternary (dict "sasl.enabled.mechanisms" "SCRAM-SHA-512") (dict) .Values.sasl.enabled }}
+{{- /* A node counts only the voters and the brokers that have registered, so an early topic would get one replica. */}}
+{{- if and (eq (int .Values.voters) 1) (gt (int .Values.replicas) 1) }}
+{{- $_ := set $config "default.replication.factor" (min 3 .Values.replicas | toString) }}
+{{- end }}
 {{- include "fluxmq.flatten" (dict "from" .Values.config "into" $config "prefix" "") }}
 {{- $own }}
 {{- range $key, $value := $config }}

@@ -16,6 +16,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ $external.type }}
+  {{- with $external.trafficPolicy }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
   {{- with $external.sourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
@@ -23,9 +26,9 @@ spec:
     {{- include "fluxmq.selector" $ | nindent 4 }}
     {{- if $position }}
     statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $id }}
-  # A node that is still catching up on some partitions may already lead others.
-  publishNotReadyAddresses: true
     {{- end }}
+  # A node that is still catching up on some partitions may already lead others, and can bootstrap a client.
+  publishNotReadyAddresses: true
   ports:
   - name: external
     port: {{ int $external.port }}

@@ -8,6 +8,7 @@ metadata:
   annotations:
     {{- include "fluxmq.fixedValues" . | nindent 4 }}
     fluxmq/pod-checksum: {{ include "fluxmq.pod" . | sha256sum | quote }}
+    fluxmq/may-shrink: {{ include "fluxmq.mayShrink" . | quote }}
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ include "fluxmq.name" . }}-nodes
