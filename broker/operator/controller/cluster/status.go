@@ -34,7 +34,7 @@ func (p *pass) describe(result outcome) {
 		available = plan.Condition{Reason: "NoService", Message: "The clients have no Service yet."}
 	}
 	p.setCondition(v1alpha1.ConditionAvailable, available)
-	headline, others := p.rank(result)
+	others, headline := p.rank(result)
 	if headline != nil {
 		p.setObstacle(obstacleOf(headline))
 	} else {
@@ -49,12 +49,12 @@ func (p *pass) describe(result outcome) {
 
 // rank chooses the failure that the conditions show. While a step runs, they describe the step, and other failures are
 // warnings. A cluster with a failure is never reported as settled.
-func (p *pass) rank(result outcome) (headline error, others []error) {
+func (p *pass) rank(result outcome) (others []error, headline error) {
 	busy := p.plan.Blocked.Status || p.plan.Progressing.Status && p.plan.Progressing.Reason != reasonGrowingVolumes
 	if result.action != nil || busy || len(result.upkeep) == 0 {
-		return result.action, result.upkeep
+		return result.upkeep, result.action
 	}
-	return result.upkeep[0], result.upkeep[1:]
+	return result.upkeep[1:], result.upkeep[0]
 }
 
 func (p *pass) countNodes() {
