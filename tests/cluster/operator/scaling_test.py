@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from tests.cluster.containers.clients import kcat
 from tests.cluster.operator.cluster import pool
 from tests.cluster.operator.marks import SCENARIO, also_killed
-from tests.cluster.operator.rig import WAIT_SECONDS
 from tests.support.harness.checks import check
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import schema
@@ -68,23 +67,14 @@ def creating_topics(clients):
     check_records(clients, names)
 
 
-@contextlib.contextmanager
-def shrink_held(rig, cluster, replicas):
-    """Lowers the replicas. The body runs after the operator's last check, while its write is on the way."""
-    arrived, released = threading.Event(), threading.Event()
+def pause_at_next_job(rig, cluster):
+    """The Job runs to its end, but the operator does not take the step after it."""
+    def pause(write):
+        if (write.method, write.resource) == ("POST", "jobs"):
+            rig.operator.after_write = lambda write: None
+            cluster.patch(paused=True)
 
-    def hold(write):
-        if write.resource == "statefulsets":
-            arrived.set()
-            released.wait(WAIT_SECONDS)
-
-    rig.operator.before_write = hold
-    try:
-        cluster.patch_pool(replicas=replicas)
-        rig.wait(arrived.is_set, "the operator is about to shrink the StatefulSet")
-        yield
-    finally:
-        released.set()
+    rig.operator.after_write = pause
 
 
 @also_killed
@@ -114,13 +104,18 @@ def test_grow_and_shrink(rig):
 def test_node_registers_again(rig):
     cluster = rig.cluster(pools=[pool(replicas=4)]).wait_settled()
     load, clients = cluster.start_load(), cluster.clients()
-    with shrink_held(rig, cluster, 3):
-        check_brokers(clients, {0, 1, 2})
-        cluster.pod(3).kill()
-        rig.wait(lambda: 3 in clients.nodes, "node 3 has registered again")
-        create_with_record(clients, wire.Topic("late", replicas=[[3]]))
+    pause_at_next_job(rig, cluster)
+    cluster.patch_pool(replicas=3)
+    rig.wait(lambda: 3 not in registered(clients), "the Job has decommissioned node 3")
+    cluster.pod(3).kill()
+    rig.wait(lambda: 3 in clients.nodes, "node 3 has registered again")
+    create_with_record(clients, wire.Topic("late", replicas=[[3]]))
+    # This stands for the operator's own write, if its last check came just before the restart.
+    rig.patch("statefulsets", "main-a", {"spec": {"replicas": 3}})
+    rig.wait(lambda: 3 not in cluster.pods(), "the pod with the only replica is gone")
+    cluster.patch(paused=False)
     cluster.wait_settled()
-    check(cluster.disrupted() == [3, 3], "node 3 was removed, brought back and removed again", cluster.disrupted())
+    check(cluster.disrupted() == [3], "node 3 was brought back and removed again", cluster.disrupted())
     check_brokers(clients, {0, 1, 2})
     check_records(clients, ["late"])
     cluster.check_load(load)
@@ -135,12 +130,7 @@ def test_blocked_and_reverted_shrink(rig):
     cluster.wait_condition("Blocked", words="wide-0")
     check(not cluster.disrupted(), "a topic with four replicas keeps the fourth node")
 
-    def pause_at_job(write):
-        if (write.method, write.resource) == ("POST", "jobs"):
-            rig.operator.after_write = lambda write: None
-            cluster.patch(paused=True)
-
-    rig.operator.after_write = pause_at_job
+    pause_at_next_job(rig, cluster)
     clients.ask(lambda conn: wire.delete_topics(conn, ["wide"]))
     rig.wait(lambda: 3 not in registered(clients), "the Job has decommissioned node 3")
     rig.check_stays(lambda: not cluster.disrupted(), "a paused operator leaves the pod")
