@@ -38,7 +38,9 @@ func (p *pass) inputAt(now time.Time) plan.Input {
 	}
 	for _, pod := range p.pods.Items {
 		if node, ok := nodeOf(&pod, p.names.Pod); ok {
-			in.Pods = append(in.Pods, podInput(&pod, node, now))
+			observed := podInput(&pod, node, now)
+			observed.Problem = withUnboundClaim(observed.Problem, p.claim(node.Pool, node.ID))
+			in.Pods = append(in.Pods, observed)
 		}
 	}
 	for _, claim := range p.claims.Items {

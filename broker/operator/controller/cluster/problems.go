@@ -45,6 +45,18 @@ func podProblem(pod *corev1.Pod, now time.Time) string {
 	return ""
 }
 
+// withUnboundClaim adds what the scheduler leaves out. A kept claim can have another class than its pool.
+func withUnboundClaim(problem string, claim *corev1.PersistentVolumeClaim) string {
+	if problem == "" || claim == nil || claim.Status.Phase != corev1.ClaimPending {
+		return problem
+	}
+	class := "no storage class"
+	if name := claim.Spec.StorageClassName; name != nil && *name != "" {
+		class = "the storage class " + *name
+	}
+	return fmt.Sprintf("its claim %s has %s, and no volume yet; %s", claim.Name, class, problem)
+}
+
 // The kubelet alternates between a failure and its back-off. Both give the same text, so the status stays the same.
 func containerProblem(container corev1.ContainerStatus) string {
 	exit := container.State.Terminated

@@ -49,6 +49,25 @@ func TestPodProblem(t *testing.T) {
 	}
 }
 
+func TestUnboundClaimIsNamed(t *testing.T) {
+	for _, c := range []struct {
+		phase         corev1.PersistentVolumeClaimPhase
+		class         *string
+		problem, want string
+	}{
+		{corev1.ClaimPending, new("typo"), "why", "its claim c has the storage class typo, and no volume yet; why"},
+		{corev1.ClaimPending, nil, "why", "its claim c has no storage class, and no volume yet; why"},
+		{corev1.ClaimPending, nil, "", ""},
+		{corev1.ClaimBound, nil, "why", "why"},
+	} {
+		claim := &corev1.PersistentVolumeClaim{}
+		claim.Name, claim.Status.Phase, claim.Spec.StorageClassName = "c", c.phase, c.class
+		if got := withUnboundClaim(c.problem, claim); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}
+
 func TestSteadyRemovesTheLocalPort(t *testing.T) {
 	if got := steady("read tcp 192.0.2.1:53124->192.0.2.2:9092: reset"); got != "read tcp 192.0.2.2:9092: reset" {
 		t.Errorf("got %q", got)
