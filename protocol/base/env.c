@@ -220,6 +220,12 @@ enum err file_ready(struct file *f, uint64_t end, struct errmsg *why)
     return f->ops->ready(f, end, why);
 }
 
+void file_populate(struct file *f)
+{
+    if (f->ops->populate != NULL)
+        f->ops->populate(f);
+}
+
 uint64_t file_ready_end(const struct file *f)
 {
     return f->ops->ready_end(f);

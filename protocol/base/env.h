@@ -278,8 +278,12 @@ void file_unref(struct file *f); /* the last one closes it */
  * preallocated beyond it. */
 uint64_t file_size(const struct file *f);
 /* Makes room, so that writes below `end` neither wait for allocation nor fail for lack of space:
- * fallocate, and population of the mapped step. [pool] ERR_NO_SPACE, ERR_IO. */
+ * fallocate, and mapping of the step. The kernel locks the inode meanwhile, so a concurrent
+ * file_write() may wait for the disk too. [pool] ERR_NO_SPACE, ERR_IO. */
 MUST_USE enum err file_ready(struct file *f, uint64_t end, struct errmsg *why);
+/* Creates the pages of the step that file_ready() has just added, if that saves the writer page
+ * faults. file_write() may run beside it. [pool] */
+void file_populate(struct file *f);
 /* The end up to which file_ready() has made room. */
 uint64_t file_ready_end(const struct file *f);
 /* Writes whole or not at all. Below file_ready_end() it does not wait; beyond it, it is [pool]. */
@@ -477,6 +481,7 @@ struct file_ops {
     void (*unref)(struct file *f);
     uint64_t (*size)(const struct file *f);
     enum err (*ready)(struct file *f, uint64_t end, struct errmsg *why);
+    void (*populate)(struct file *f); /* may be NULL */
     uint64_t (*ready_end)(const struct file *f);
     enum err (*write)(struct file *f, uint64_t offset, const void *p, size_t size,
                       struct errmsg *why);

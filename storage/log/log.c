@@ -375,7 +375,7 @@ static bool has_room(struct log *l, const struct record_batch *b, int64_t now_un
 {
     struct segment *s = log_active(l);
 
-    if (l->room_closed || l->roll_wanted || s == NULL || s->file == NULL ||
+    if (l->room_closed || l->allocating || l->roll_wanted || s == NULL || s->file == NULL ||
         log_cleaned_is_wanted(l) || log_write_back_blocks(l) ||
         !log_link_is_stored(&l->link)) /* N6 */
         return false;
@@ -618,9 +618,13 @@ void log_wait_for_room(struct log *l, size_t size, struct log_room_waiter *w)
 {
     mutex_lock(&l->lock);
     list_push_back(&l->waiters, &w->node);
-    l->room_wanted = MAX(l->room_wanted, (uint64_t)size);
-    if (!log_write_back_blocks(l))
-        log_want(l, LOG_WORK_ROOM);
+    /* An allocation in progress wakes the waiter. If the waiter asked for another one, a series of
+     * failing allocations could starve an append that already has room. */
+    if (!l->allocating) {
+        l->room_wanted = MAX(l->room_wanted, (uint64_t)size);
+        if (!log_write_back_blocks(l))
+            log_want(l, LOG_WORK_ROOM);
+    }
     mutex_unlock(&l->lock);
     log_kick(l);
 }

@@ -185,6 +185,7 @@ struct log {
     bool upkeep_working;
     bool room_closed; /* a structural change is under way: appends wait */
     bool roll_wanted;
+    bool allocating;      /* the active segment is being extended: appends wait (U4) */
     bool recovering;      /* log_recover() runs */
     bool truncating;      /* the recovery point stays where the truncation put it */
     _Atomic bool closed;  /* deleted, or the manager closes; jobs look without `lock` */

@@ -8,6 +8,8 @@
  *  U2  Upkeep holds `upkeep` throughout. While it has paused, the log can only grow, roll and store
  *      indexes. No segment is removed, replaced or closed, and the directory keeps its name.
  *  U3  The job that makes space for appends never waits for `upkeep`.
+ *  U4  While the pool extends the active segment, an append returns ERR_AGAIN. The kernel locks the
+ *      inode until the disk has answered, so a write would block the whole worker.
  *
  * Thread: pool threads.
  */

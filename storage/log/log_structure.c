@@ -554,6 +554,13 @@ void log_forget_producers(struct log *l, int64_t offset)
     l->remembered->segment_bytes = 0;
 }
 
+static void set_allocating(struct log *l, bool allocating)
+{
+    mutex_lock(&l->lock);
+    l->allocating = allocating;
+    mutex_unlock(&l->lock);
+}
+
 static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t wanted,
                        struct errmsg *why)
 {
@@ -563,14 +570,21 @@ static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t 
 
     if (e != ERR_NONE)
         return e;
+    set_allocating(l, claim.end > there); /* U4 */
     e = ready(f, &claim, needed, why);
+    set_allocating(l, false);
     log_space_end_claim(l, &claim);
     if (claim.end < wanted) { /* the next step is asked for when half of this smaller one is left */
         mutex_lock(&l->lock);
         l->step_bytes = claim.end - MIN(claim.end, MAX(there, needed));
         mutex_unlock(&l->lock);
     }
-    return e;
+    if (e != ERR_NONE)
+        return e;
+    if (needed <= there) /* the appends still use the previous step */
+        log_wake_waiters(l);
+    file_populate(f);
+    return ERR_NONE;
 }
 
 static enum err grow(struct log *l, struct segment *s, uint64_t want, struct errmsg *why)

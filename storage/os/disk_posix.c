@@ -67,6 +67,7 @@ struct window {
     uint8_t *base;
     uint64_t begin, end;   /* file offsets; begin is a page boundary */
     uint64_t prepared_end; /* the pages below it were created; only the appender uses this */
+    bool is_unpopulated;   /* it waits for file_populate() */
 };
 
 struct posix_file {
@@ -285,14 +286,13 @@ static struct window *window_new(struct posix_file *f, uint64_t begin, uint64_t 
 
     if (is_small)
         (void)madvise(p, (size_t)(end - from), MADV_RANDOM);
-    else
-        populate(p, (size_t)(end - from));
 
     struct window *w = xmalloc(sizeof *w);
 
     env->mappings++;
     *w = (struct window){.refs = 1, .env = env, .base = p, .begin = from, .end = end};
     w->prepared_end = is_small ? begin : end;
+    w->is_unpopulated = !is_small;
     return w;
 }
 
@@ -571,6 +571,19 @@ static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
     }
     atomic_store_explicit(&f->ready_end, end, memory_order_release);
     return ERR_NONE;
+}
+
+static void posix_populate(struct file *file)
+{
+    uint64_t end = posix_ready_end(file);
+    struct window *w = end > 0 ? window_of(posix(file), end - 1, 1) : NULL;
+
+    if (w == NULL)
+        return;
+    if (w->is_unpopulated)
+        populate(w->base, (size_t)(w->end - w->begin));
+    w->is_unpopulated = false;
+    window_unref(w);
 }
 
 /* ---- cells ---- */
@@ -1065,6 +1078,7 @@ static const struct file_ops posix_file_ops = {
     .unref = posix_unref,
     .size = posix_size,
     .ready = posix_ready,
+    .populate = posix_populate,
     .ready_end = posix_ready_end,
     .write = posix_write,
     .view = posix_view,

@@ -55,7 +55,7 @@ struct handle {
     struct inode *inode;   /* NULL: the process that held it is dead */
     int refs;
     char *path;
-    bool read_only, is_reserving, holds_lock;
+    bool read_only, is_reserving, holds_lock, is_allocating;
     uint64_t size, ready_end;
     struct {
         uint64_t begin, end;
@@ -316,7 +316,9 @@ static enum err sim_ready(struct file *file, uint64_t end, struct errmsg *why)
 
     if (end <= begin)
         return ERR_NONE;
+    h->is_allocating = true;
     wait_for_disk(file->env, "fallocate", METADATA_NS);
+    h->is_allocating = false;
     if (!allocate(h, end))
         return no_space(file->env, h->path, why);
     if (end - begin > STEP_UNMAPPED && !h->is_reserving) {
@@ -341,6 +343,8 @@ static enum err sim_write(struct file *file, uint64_t offset, const void *p, siz
 
     if (offset + size > h->ready_end)
         wait_for_disk(file->env, "a write where no room was made", METADATA_NS);
+    else if (h->is_allocating)
+        wait_for_disk(file->env, "a write while fallocate locks the inode (U4)", METADATA_NS);
     else
         switch_point(file->env);
     if (h->read_only || hit(d, DISK_FAULT_WRITE_EIO, h->path))

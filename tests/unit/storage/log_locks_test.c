@@ -1,4 +1,4 @@
-/* Appends go on while background work syncs (U1 to U3).
+/* Appends go on while background work syncs (U1 to U3), and never block on an allocation (U4).
  *
  * Each sync is held until two appends have completed, of which one needs a roll and one needs
  * preallocation. They run on the thread of the sync, so a lock that they would wait for is found at
@@ -215,6 +215,70 @@ static void a_deferred_snapshot_does_not_outlive_a_truncation(void **state)
     end(c, 0, 2);
 }
 
+static struct log_fixture *extended;
+static struct log_room_waiter held_append = {.ready = on_room};
+static int allocations, populations;
+
+static enum err try_small_append(struct log_fixture *f)
+{
+    struct iobuf *buf = log_fixture_batch(&(struct batch_spec){.value_bytes = 1000});
+    struct log_append_result result;
+    struct record_batch b;
+
+    assert_int_equal(record_batch_parse(buf->ptr, buf->len, &b), ERR_NONE);
+
+    enum err e = log_append(f->log, &b, iobuf_bytes(buf), 0, f->t.unix_ms, &result);
+
+    iobuf_unref(buf);
+    return e;
+}
+
+static enum err append_during_allocation(struct file *f, uint64_t end, struct errmsg *why)
+{
+    assert_true(file_ready_end(f) - file_size(f) > 2000);
+    assert_int_equal(try_small_append(extended), ERR_AGAIN);
+    log_wait_for_room(extended->log, 2000, &held_append);
+    assert_int_equal(extended->log->work & LOG_WORK_ROOM, 0);
+    allocations++;
+    return real_file_ops->ready(f, end, why);
+}
+
+static void append_during_population(struct file *f)
+{
+    assert_true(list_empty(&extended->log->waiters));
+    assert_int_equal(try_small_append(extended), ERR_NONE);
+    populations++;
+    real_file_ops->populate(f);
+}
+
+static void an_append_waits_for_an_allocation_but_not_for_its_pages(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    extended = &c->f;
+    c->f.config.segment_bytes = 1 << 30;
+    log_configure(c->f.log, &c->f.config);
+    for (int i = 0; i < 100; i++)
+        assert_int_equal(log_fixture_append(&c->f, .value_bytes = 1000), ERR_NONE);
+    (void)test_env_run(&c->f.t);
+    c->f.t.pool_at_once = false;
+
+    struct file *file = log_active(c->f.log)->file;
+
+    real_file_ops = file->ops;
+    file_ops = *real_file_ops;
+    file_ops.ready = append_during_allocation;
+    file_ops.populate = append_during_population;
+    file->ops = &file_ops;
+    while (allocations == 0) {
+        assert_int_equal(try_small_append(&c->f), ERR_NONE);
+        (void)test_env_run_job(&c->f.t, JOB_SHORT);
+    }
+    file->ops = real_file_ops;
+    c->f.t.pool_at_once = true;
+    assert_int_equal(populations, 1);
+}
+
 int main(void)
 {
 #define TEST(fn)                                                                                   \
@@ -227,6 +291,7 @@ int main(void)
         TEST(a_deletion_during_a_sync_does_not_void_the_earlier_one),
         TEST(appends_pass_the_sync_of_aborted_transactions),
         TEST(a_deferred_snapshot_does_not_outlive_a_truncation),
+        TEST(an_append_waits_for_an_allocation_but_not_for_its_pages),
     };
 
     cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
