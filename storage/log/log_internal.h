@@ -194,6 +194,7 @@ struct log {
     bool metadata_dirty;  /* partition.metadata is not synced */
     bool epochs_saved;    /* there is a leader-epoch-checkpoint, which must be kept true */
     bool was_cut;
+    bool has_begun_sync;    /* since the log was opened */
     bool sync_lacked_space; /* the last one did; see log_sync_again_later() */
     bool cut_kept;          /* LOG_CUT_SUFFIX files lie beside it; see log_set_in_sync() */
     bool in_sync, alone;

@@ -7,6 +7,10 @@
 
 /* ---- syncing ---- */
 
+/* See sync_together(). */
+#define FILES_SYNCED_EACH_MAX      32
+#define TOGETHER_BACKLOG_BYTES_MAX (4 * WRITE_BACK_PIECE_BYTES)
+
 struct sync_file {
     struct file *file;
     uint64_t size;           /* when the sync began */
@@ -20,6 +24,7 @@ struct sync_set {
     int64_t start_offset, end_offset;
     uint32_t truncations;
     bool directory, metadata;
+    bool follows_recovery;    /* it is the log's first sync after an unclean stop */
     bool in_sync, cut_is_due; /* when it began */
     bool is_trimmed;          /* when it began, no segment lay wholly below start_offset */
     struct text epochs;
@@ -80,6 +85,8 @@ static bool pick_up(struct log *l, struct sync_set *set)
         return false;
     }
     l->syncing = true;
+    set->follows_recovery = !l->has_begun_sync && !l->dir->clean && l->reached >= 0;
+    l->has_begun_sync = true;
     set->files = xmalloc(((size_t)l->segment_count * 3 + 1) * sizeof *set->files);
     set->start_offset = l->start_offset;
     set->is_trimmed = is_trimmed_to(l, set->start_offset);
@@ -181,8 +188,33 @@ static enum err sync_names(struct log *l, struct sync_set *set, struct errmsg *w
     return e;
 }
 
+/* Recovery leaves three unsynced files for each segment above the recovery point. With slow syncs,
+ * these can keep a follower out of the ISR for minutes (R5), so one syncfs covers them if it has
+ * little to write (WB1). If it fails, the sync of each file tells whether this log is affected. */
+static bool sync_together(struct log *l, const struct sync_set *set)
+{
+    struct errmsg ignored;
+
+    if (!set->follows_recovery || set->count <= FILES_SYNCED_EACH_MAX ||
+        atomic_load(&l->dir->shared->spans_file_systems) ||
+        log_write_back_backlog(l->dir) > TOGETHER_BACKLOG_BYTES_MAX)
+        return false;
+    for (int i = 0; i < set->count; i++) {
+        if (set->files[i].segment != NULL)
+            return false;
+    }
+
+    int slot = log_dir_io_begin(l->dir);
+    enum err e = file_sync_all(set->files[0].file, &ignored);
+
+    log_dir_io_end(l->dir, slot);
+    log_dir_note_progress(l->dir);
+    return e == ERR_NONE;
+}
+
 static enum err sync_set(struct log *l, struct sync_set *set, struct errmsg *why)
 {
+    bool is_synced = sync_together(l, set);
     enum err e = ERR_NONE;
 
     for (int i = 0; i < set->count && (e == ERR_NONE || MUTANT(20)); i++) {
@@ -190,8 +222,10 @@ static enum err sync_set(struct log *l, struct sync_set *set, struct errmsg *why
 
         if (f->segment != NULL)
             e = log_write_back_segment(l, f->segment, f->file, f->size, why);
+        /* S3: syncfs misses a write that failed before its descriptor was opened. */
         if (e == ERR_NONE)
-            e = log_write_back_sync(l, f->file, f->size, why);
+            e = is_synced ? file_ask_errors(f->file, why)
+                          : log_write_back_sync(l, f->file, f->size, why);
     }
     e = MUTANT(20) ? ERR_NONE : e;
     if (e == ERR_NONE && (set->epochs.size > 0 || set->directory || set->metadata)) {

@@ -1,0 +1,129 @@
+/* The first sync of a log whose recovery has left many small unsynced files. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "storage/log/log_internal.h"
+#include "storage/os/disk_posix.h"
+#include "tests/support/c/log_fixture.h"
+
+#define SEGMENTS 40
+
+static struct file_ops file_ops;
+static int single_syncs, joint_syncs;
+static enum err joint_result, earlier_error;
+
+static enum err sync_one(struct file *f, struct errmsg *why)
+{
+    (void)f;
+    (void)why;
+    single_syncs++;
+    return ERR_NONE;
+}
+
+static enum err sync_all(struct file *f, struct errmsg *why)
+{
+    (void)f;
+    (void)why;
+    joint_syncs++;
+    return joint_result;
+}
+
+/* Recovery asks too, so the error appears only later. */
+static enum err ask_errors(struct file *f, struct errmsg *why)
+{
+    (void)f;
+    errmsg_set(why, "an earlier write did not reach the disk");
+    return joint_syncs > 0 ? earlier_error : ERR_NONE;
+}
+
+static enum err open_file(struct env *env, const char *path, unsigned flags, struct file **out,
+                          struct errmsg *why)
+{
+    enum err e = disk_posix_ops.open(env, path, flags, out, why);
+
+    if (e == ERR_NONE && strcmp(path + strlen(path) - 4, ".log") == 0) {
+        file_ops = *(*out)->ops;
+        file_ops.sync = sync_one;
+        file_ops.sync_all = sync_all;
+        file_ops.ask_errors = ask_errors;
+        (*out)->ops = &file_ops;
+    }
+    return e;
+}
+
+static void write_segments(struct log_fixture *f)
+{
+    for (int i = 0; i < SEGMENTS; i++) {
+        f->log->roll_wanted = true;
+        assert_int_equal(log_fixture_append(f, .records = 1), ERR_NONE);
+    }
+}
+
+static void recover_and_sync(struct log_fixture *f, enum err joint, enum err earlier)
+{
+    single_syncs = joint_syncs = 0;
+    joint_result = joint;
+    earlier_error = earlier;
+    log_fixture_init(f);
+    log_fixture_open(f);
+    write_segments(f);
+    log_fixture_crash(f);
+    f->t.disk.open = open_file;
+    log_fixture_open(f);
+    log_sync(f->log);
+    assert_int_equal(joint_syncs, 1);
+}
+
+static void only_the_first_sync_covers_all_files_at_once(void **state)
+{
+    struct log_fixture f;
+
+    (void)state;
+    recover_and_sync(&f, ERR_NONE, ERR_NONE);
+    assert_int_equal(single_syncs, 0);
+    assert_int_equal(log_durable_end_offset(f.log), SEGMENTS);
+    write_segments(&f);
+    log_sync(f.log);
+    assert_int_equal(joint_syncs, 1);
+    assert_true(single_syncs >= SEGMENTS);
+    log_fixture_deinit(&f);
+}
+
+static void after_a_failed_syncfs_each_file_is_synced(void **state)
+{
+    struct log_fixture f;
+
+    (void)state;
+    recover_and_sync(&f, ERR_IO, ERR_NONE);
+    assert_int_equal(single_syncs, SEGMENTS);
+    assert_int_equal(log_durable_end_offset(f.log), SEGMENTS);
+    log_fixture_deinit(&f);
+}
+
+/* S3 */
+static void an_error_that_syncfs_missed_takes_the_log_offline(void **state)
+{
+    struct log_fixture f;
+
+    (void)state;
+    recover_and_sync(&f, ERR_NONE, ERR_IO);
+    assert_non_null(log_offline_reason(f.log));
+    assert_int_equal(log_durable_end_offset(f.log), 0);
+    log_fixture_deinit(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_the_first_sync_covers_all_files_at_once),
+        cmocka_unit_test(after_a_failed_syncfs_each_file_is_synced),
+        cmocka_unit_test(an_error_that_syncfs_missed_takes_the_log_offline),
+    };
+
+    cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
