@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 
@@ -54,6 +55,26 @@ func clusterMinISR(ctx context.Context, broker kmsg.Requestor) (string, error) {
 		return "", err
 	}
 	return configuredMinISR(resource), ErrorOf(resource.ErrorCode, resource.ErrorMessage)
+}
+
+// UnknownKeys returns those of the keys that a broker has found in its file and does not know. It describes them
+// without a type.
+func UnknownKeys(ctx context.Context, brokers Brokers, id int32, keys []string) (unknown []string, err error) {
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: keys},
+	}
+	response, err := request.RequestWith(ctx, reader{brokers.Broker(id)})
+	if err != nil {
+		return nil, err
+	}
+	resource, err := Only(response.Resources)
+	for _, config := range resource.Configs {
+		if config.ConfigType == kmsg.ConfigTypeUnknown {
+			unknown = append(unknown, config.Name)
+		}
+	}
+	return unknown, cmp.Or(err, ErrorOf(resource.ErrorCode, resource.ErrorMessage))
 }
 
 // RaiseFeatureLevel raises fluxmq.version. The cluster refuses a level that one of its nodes does not support.

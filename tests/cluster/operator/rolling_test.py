@@ -110,7 +110,9 @@ def test_consent_beside_a_hung_cluster(rig):
     """The baseline of allowDataLoss outlives the resource. Meanwhile the only node of another cluster hangs."""
     pools = [pool(replicas=1, voters=1)]
     hung = rig.cluster("hung", pools=pools)
-    cluster = rig.cluster(pools=pools, config={RETENTION: "8760", "min.insync.replicas": "1"}).wait_settled()
+    cluster = rig.cluster(pools=pools, config={RETENTION: "8760", "min.insync.replicas": "1", "log.retension.ms": "1"})
+    warnings = cluster.wait_settled().status()["warnings"]
+    check(warnings[-1].endswith("ignore them: log.retension.ms."), "a warning names only the misspelt key", warnings)
     cluster.check_load(cluster.start_load(replication_factor=1))
     frozen = hung.wait_settled().pod(0)
     rig.kubelet.allows_crashes = True  # Its liveness probe fails.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -79,6 +80,23 @@ func (p *pass) keepConfig(ctx context.Context) error {
 		return err
 	}
 	return cannot(p.keepMinISR(ctx), reasonWriteFailed, "set the cluster's %s", kafka.MinISRKey)
+}
+
+// warnOfUnknownKeys shows a misspelt key, which passes the check Job. Only a node that runs with it can report it.
+func (p *pass) warnOfUnknownKeys(ctx context.Context) error {
+	if !p.settled() || p.input.Cluster == nil || len(p.cluster.Spec.Config) == 0 {
+		return nil
+	}
+	brokers, err := p.clients.For(ctx, p.cluster)
+	if err != nil {
+		return err
+	}
+	unknown, err := kafka.UnknownKeys(ctx, brokers, p.source, slices.Sorted(maps.Keys(p.cluster.Spec.Config)))
+	if len(unknown) > 0 {
+		p.warnings = append(p.warnings, oneLine("The nodes do not know these keys of spec.config, and ignore them: "+
+			strings.Join(unknown, ", ")+".", messageBytes))
+	}
+	return err
 }
 
 // keepMinISR sets the one key that a restart does not apply. If the key is removed, it restores the default once.

@@ -101,7 +101,7 @@ func (p *pass) write(ctx context.Context) (result outcome) {
 		result.action = p.act(ctx)
 	}
 	result.upkeep = append(result.upkeep, failures(p.growClaims(ctx), p.keepClientServices(ctx),
-		p.keepConfigMaps(ctx), p.keepPodMonitor(ctx), p.keepConfig(ctx))...)
+		p.keepConfigMaps(ctx), p.keepPodMonitor(ctx), p.keepConfig(ctx), p.warnOfUnknownKeys(ctx))...)
 	return result
 }
 
