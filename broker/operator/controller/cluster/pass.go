@@ -29,6 +29,8 @@ const (
 // The reasons of the planner that a pass depends on.
 const (
 	reasonSettled        = "Settled"
+	reasonSecretMissing  = "SecretMissing"
+	reasonClusterUnknown = "ClusterUnknown"
 	reasonWrongCluster   = "WrongCluster"
 	reasonGrowingVolumes = "GrowingVolumes"
 )
@@ -87,6 +89,10 @@ func (p *pass) run(ctx context.Context) (time.Duration, error) {
 func (p *pass) write(ctx context.Context) (result outcome) {
 	ctx, cancel := context.WithTimeout(ctx, upkeepDeadline)
 	defer cancel()
+	if p.plan.Blocked.Reason == reasonSecretMissing && len(p.input.Pods) > 0 {
+		return outcome{action: blockedBy(reasonSecretMissing, "The Secret %s is gone. Running nodes go on, "+
+			"but no new pod can start. Restore it.", p.names.CredentialsSecret())}
+	}
 	if !p.ownsCluster() {
 		return outcome{action: p.act(ctx)}
 	}

@@ -156,6 +156,21 @@ func TestNoFailureIsHidden(t *testing.T) {
 	}
 }
 
+func TestLostCredentialsAreNamedAndAreNoOutage(t *testing.T) {
+	for health, want := range map[plan.Health]metav1.ConditionStatus{plan.InSync: "Unknown", plan.Unknown: "False"} {
+		p := examplePass()
+		p.pods.Items = []corev1.Pod{
+			{ObjectMeta: metav1.ObjectMeta{Name: "main-a-0", Labels: map[string]string{render.LabelBroker: "true"}}}}
+		p.input.ClusterID, p.input.Pods = "id", []plan.Pod{{Pool: "a", Health: health}}
+		p.plan = plan.Next(p.input)
+		p.describe(p.write(t.Context()))
+		if p.condition(v1alpha1.ConditionAvailable).Status != want ||
+			!strings.Contains(p.condition(v1alpha1.ConditionBlocked).Message, "main-credentials") {
+			t.Errorf("got %+v", p.status)
+		}
+	}
+}
+
 func TestCovers(t *testing.T) {
 	type fields = map[string]any
 	wanted := fields{"ports": []any{fields{"port": int64(1)}}}

@@ -33,7 +33,11 @@ func (p *pass) describe(result outcome) {
 	if available.Status && s.BootstrapServers == "" {
 		available = plan.Condition{Reason: "NoService", Message: "The clients have no Service yet."}
 	}
-	p.setCondition(v1alpha1.ConditionAvailable, available)
+	if available.Reason == reasonClusterUnknown && len(p.brokersThatAre(plan.InSync)) > 0 { // Clients may be served.
+		p.setStatus(v1alpha1.ConditionAvailable, metav1.ConditionUnknown, available)
+	} else {
+		p.setCondition(v1alpha1.ConditionAvailable, available)
+	}
 	others, headline := p.rank(result)
 	if headline != nil {
 		p.setObstacle(obstacleOf(headline))
@@ -95,6 +99,10 @@ func (p *pass) setCondition(kind string, c plan.Condition) {
 	if c.Status {
 		status = metav1.ConditionTrue
 	}
+	p.setStatus(kind, status, c)
+}
+
+func (p *pass) setStatus(kind string, status metav1.ConditionStatus, c plan.Condition) {
 	meta.SetStatusCondition(&p.status.Conditions, metav1.Condition{Type: kind, Status: status, Reason: c.Reason,
 		Message: oneLine(c.Message, messageBytes), ObservedGeneration: p.cluster.Generation})
 }
@@ -109,8 +117,7 @@ func conditionOf(status *v1alpha1.FluxmqClusterStatus, kind string) metav1.Condi
 func (p *pass) reportUnobserved(ctx context.Context, err error) error {
 	o := obstacleOf(cannot(err, "ReadFailed", "read the cluster's objects"))
 	p.setObstacle(o)
-	meta.SetStatusCondition(&p.status.Conditions, metav1.Condition{Type: v1alpha1.ConditionAvailable,
-		Status: metav1.ConditionUnknown, Reason: o.reason, ObservedGeneration: p.cluster.Generation})
+	p.setStatus(v1alpha1.ConditionAvailable, metav1.ConditionUnknown, plan.Condition{Reason: o.reason})
 	return errors.Join(err, p.writeStatus(ctx))
 }
 
