@@ -36,7 +36,7 @@ class Kubelet:
         self.images = {}  # name -> Image; other names get `image`, except the faulty ones of pod.py
         self.can_pull = lambda pod, image: True
         self.kept_down = set()  # the names of pods that neither start nor restart
-        self.allows_crashes, self.refreshes_volumes = False, True
+        self.allows_crashes = False
         self.publishes_names = threading.Event()
         self.publishes_names.set()
         self.aliases = {}  # a name in an outside DNS -> the name of a Service

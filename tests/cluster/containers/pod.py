@@ -13,7 +13,6 @@ from tests.cluster.containers.pod_status import Status
 from tests.cluster.containers.probes import Probes
 
 MISSING_IMAGE = "fluxmq:missing"  # cannot be pulled
-BROKEN_IMAGE = "fluxmq:broken"  # Every command fails.
 CRASHING_IMAGE = "fluxmq:crashing"  # Jobs and init containers work, but a node exits at its start.
 TICK_SECONDS = 0.25
 BACK_OFF_SECONDS = 10  # A real kubelet begins with this, and doubles it.
@@ -104,7 +103,7 @@ class Pod:
 
     def refresh_files(self):
         """If a Secret or ConfigMap is gone, its volume keeps the old files."""
-        if self.has_old_files and self.kubelet.refreshes_volumes:
+        if self.has_old_files:
             self.has_old_files = False
             for volume in self.spec.get("volumes", []):
                 if volume["name"] in self.inputs.written:
@@ -128,8 +127,7 @@ class Pod:
             self.pause(2)
 
     def must_crash(self, spec):
-        is_node = self.is_server and spec in self.spec["containers"]
-        return spec["image"] == BROKEN_IMAGE or (spec["image"] == CRASHING_IMAGE and is_node)
+        return spec["image"] == CRASHING_IMAGE and self.is_server and spec in self.spec["containers"]
 
     def start(self, spec):
         image, variables = self.pull(spec), self.variables(spec)

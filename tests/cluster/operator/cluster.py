@@ -113,7 +113,7 @@ class Cluster:
                        lambda node: self.pod(node).volumes["data"] / "data", authority, password)
 
     def start_load(self, topic="load", replication_factor=3, clients=None):
-        """Creates the topic, and produces to it with acks=all until check_load() or abandon_load()."""
+        """Creates the topic, and produces to it with acks=all until check_load()."""
         clients = clients or self.clients()
         clients.ask(lambda conn: wire.create_topics(conn, [wire.Topic(topic, PARTITIONS, None, replication_factor)]))
         load = NotedLoad(self.rig.tools, "librdkafka", clients, topic, PARTITIONS, LOAD_INTERVAL_MS,
@@ -125,11 +125,6 @@ class Cluster:
     def check_load(self, load):
         """Ends the load, and finds each acknowledged record on each replica. All replicas must be able to catch up."""
         self.clients().check_load(load)
-        self.rig.loads.remove(load)
-
-    def abandon_load(self, load):
-        """For a scenario that destroys the records on purpose."""
-        load.kill()
         self.rig.loads.remove(load)
 
     # ---- faults ----
