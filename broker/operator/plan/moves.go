@@ -77,7 +77,7 @@ func (v *view) reverted(j *MoveJob) bool {
 // A rebalance waits for a shrink, because it would give replicas to the leaving nodes. It also waits
 // for a roll, which it could hold up for hours.
 func (v *view) rebalance() decision {
-	if !v.record.RebalancePending || len(v.leavingMembers()) > 0 || len(v.outdatedPods()) > 0 {
+	if !v.record.RebalancePending || len(v.leavingMembers()) > 0 || len(v.outdatedPods()) > 0 || v.quorumIsDown() {
 		return decision{}
 	}
 	if d := v.checkNodes(v.wantedNodes(), v.ReadyFor); d.state != done {

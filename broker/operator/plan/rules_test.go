@@ -150,6 +150,8 @@ func TestGrow(t *testing.T) {
 			"waiting PartitionUnknown unbalanced", ""},
 		{"the rebalance waits for a shrink", given(unbalanced, replicas(3), offline),
 			"blocked PartitionOffline unbalanced", ""},
+		{"it does not hide lost volumes", given(unbalanced, health(Joining, 0, 1, 2, 3), unreachable),
+			"blocked NodeNotReady unbalanced", "never form a new cluster"},
 		{"the rebalance starts", given(unbalanced), "StartRebalance [0 1 2 3] in Rebalance unbalanced", ""},
 		{"it holds a roll", given(job(Job{}), rolling), "waiting Rebalancing in Rebalance unbalanced", ""},
 		{"it ends", given(job(Job{State: JobSucceeded})), "DeleteMoveJob move", ""},
