@@ -217,7 +217,10 @@ static void a_deferred_snapshot_does_not_outlive_a_truncation(void **state)
 
 static struct log_fixture *extended;
 static struct log_room_waiter held_append = {.ready = on_room};
-static int allocations, populations;
+/* A failed assertion inside a file's call would leave the log locked, so they only take notes. */
+static struct {
+    bool allocated, had_room, waited, wanted_more, was_woken, appended;
+} seen;
 
 static enum err try_small_append(struct log_fixture *f)
 {
@@ -235,19 +238,18 @@ static enum err try_small_append(struct log_fixture *f)
 
 static enum err append_during_allocation(struct file *f, uint64_t end, struct errmsg *why)
 {
-    assert_true(file_ready_end(f) - file_size(f) > 2000);
-    assert_int_equal(try_small_append(extended), ERR_AGAIN);
+    seen.had_room = file_ready_end(f) - file_size(f) > 2000;
+    seen.waited = try_small_append(extended) == ERR_AGAIN;
     log_wait_for_room(extended->log, 2000, &held_append);
-    assert_int_equal(extended->log->work & LOG_WORK_ROOM, 0);
-    allocations++;
+    seen.wanted_more = (extended->log->work & LOG_WORK_ROOM) != 0;
+    seen.allocated = true;
     return real_file_ops->ready(f, end, why);
 }
 
 static void append_during_population(struct file *f)
 {
-    assert_true(list_empty(&extended->log->waiters));
-    assert_int_equal(try_small_append(extended), ERR_NONE);
-    populations++;
+    seen.was_woken = list_empty(&extended->log->waiters);
+    seen.appended = try_small_append(extended) == ERR_NONE;
     real_file_ops->populate(f);
 }
 
@@ -270,13 +272,14 @@ static void an_append_waits_for_an_allocation_but_not_for_its_pages(void **state
     file_ops.ready = append_during_allocation;
     file_ops.populate = append_during_population;
     file->ops = &file_ops;
-    while (allocations == 0) {
+    while (!seen.allocated) {
         assert_int_equal(try_small_append(&c->f), ERR_NONE);
         (void)test_env_run_job(&c->f.t, JOB_SHORT);
     }
     file->ops = real_file_ops;
     c->f.t.pool_at_once = true;
-    assert_int_equal(populations, 1);
+    assert_true(seen.had_room && seen.waited && !seen.wanted_more);
+    assert_true(seen.was_woken && seen.appended);
 }
 
 int main(void)
