@@ -97,7 +97,7 @@ func TestAdmitName(t *testing.T) {
 
 // A password is refused, or it stays one value for Java and for librdkafka.
 func FuzzPassword(f *testing.F) {
-	for _, password := range []string{"s3cret=#;", "", "a\n", "a\nb=c", `a" b="c`, `a\`, "ä"} {
+	for _, password := range []string{"s3cret=#;", "", "a\n", "a\nb=c", `a" b="c`, `a"b`, `a\`, "ä"} {
 		f.Add(password)
 	}
 	f.Fuzz(func(t *testing.T, password string) {
