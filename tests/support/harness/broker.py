@@ -238,6 +238,13 @@ class Broker:
     def pause(self):
         """SIGSTOP: its connections stay, and nobody answers."""
         self.process.send_signal(signal.SIGSTOP)
+        # All threads keep serving until the main thread has been scheduled to take the signal.
+        deadline = time.monotonic() + 5
+        while self.process.poll() is None and time.monotonic() < deadline:
+            with open(f"/proc/{self.process.pid}/stat") as stat:
+                if stat.read().rpartition(")")[2].split()[0] in "Tt":
+                    break
+            time.sleep(0.001)
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
