@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.operator.generate import generated_files
+from tests.go.generate import generated_files
 from tests.support.harness import go
 from tests.support.harness.checks import check
 

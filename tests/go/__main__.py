@@ -7,7 +7,7 @@
 import os
 import sys
 
-from tests.operator.generate import generate
+from tests.go.generate import generate
 from tests.support.harness import go
 
 match sys.argv[1:]:
