@@ -18,6 +18,8 @@ enum group_record_kind {
     GROUP_RECORD_CONSUMER_MEMBER = 'M',
     GROUP_RECORD_PATTERN = 'R', /* read after the members: records come by their keys */
     GROUP_RECORD_TOPIC_LIST = 'S',
+    GROUP_RECORD_SHARE = 'H', /* without id */
+    GROUP_RECORD_SHARE_MEMBER = 'h',
 };
 
 struct group_changes {
