@@ -24,6 +24,7 @@ struct authorizer_cache;
 struct node;
 struct conn;
 struct coordinator;
+struct dead_letters;
 struct decompressor;
 struct request_metrics;
 struct topic_searcher;
@@ -70,7 +71,7 @@ struct worker_service {
     void (*destroy)(struct worker *w);        /* after the loop has ended, or has failed to start */
 };
 
-#define WORKER_SERVICES_MAX 4
+#define WORKER_SERVICES_MAX 8
 
 struct worker_options {
     const struct api_table *apis;
@@ -128,6 +129,7 @@ struct worker {
     struct coordinator *coordinator; /* of the groups that are this worker's */
     struct topic_searcher *searcher;
     struct txn_coordinator *txns;
+    struct dead_letters *dead_letters;
     struct authorizer_cache *authorizer_cache; /* NULL until the first decision */
     struct worker_metrics metrics;
 };
