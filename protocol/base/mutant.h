@@ -117,7 +117,13 @@
     X(226, "d=3,n=1,o=504", "no recovery follows a repair")                                        \
     X(227, "d=4,n=3,o=1", "a returning log's epoch stays ahead")                                   \
     X(228, "d=3,n=1,o=81", "an added partition begins at epoch 0")                                 \
-    X(230, "d=2,n=3,o=4008", "a node forgets the addresses of a name")
+    X(230, "d=2,n=3,o=4008", "a node forgets the addresses of a name")                             \
+    X(301, "n=3,w=1,f=80001,s=5000,q=401", "a share acknowledgement is not replicated first")      \
+    X(302, "n=3,w=1,f=180010,q=401", "a store takes a former leader's write")                      \
+    X(303, "n=3,w=1,f=100001,s=5000,q=401", "a new store reads only to its high watermark")        \
+    X(304, "n=1,w=1,f=4,s=5000,q=2101", "missing share state resumes at the log's end")            \
+    X(305, "n=1,w=1,f=1,s=5000,q=81", "a held record is acquired again")                           \
+    X(306, "n=3,w=1,f=1,s=3000,q=801", "share state is kept after a truncation")
 
 #ifdef FLUXMQ_MUTANTS
 /* 0: none. Set once, before the first thread; the one mutable datum that all nodes of a process
