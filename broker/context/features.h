@@ -23,7 +23,7 @@ struct supported_feature {
  * raft-meta/fsm/feature_levels.h says what each level turns on.
  */
 static const struct supported_feature supported_features[] = {
-    {"fluxmq.version", 1, 16},
+    {"fluxmq.version", 1, 17},
 };
 #define SUPPORTED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(supported_features))
 
@@ -43,6 +43,7 @@ struct implied_feature {
 static const struct implied_feature implied_features[] = {
     {"eligible.leader.replicas.version", FIRST_LEVEL, 1},
     {"group.version", GROUPS_LEVEL, 1},
+    {"share.version", SHARE_GROUPS_LEVEL, 2},
     {TRANSACTION_VERSION, TRANSACTIONS_LEVEL, TRANSACTION_VERSION_MAX},
 };
 #define IMPLIED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(implied_features))

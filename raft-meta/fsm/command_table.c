@@ -1,6 +1,7 @@
 #include "raft-meta/fsm/command_table.h"
 
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/image.h"
 #include "raft-meta/fsm/schema_space.h"
@@ -88,6 +89,12 @@ static int16_t elect_leaders_level(const MetaCommand *c)
     return level;
 }
 
+static bool is_of_share_group(const MetaGroupBatch__Item *item)
+{
+    return item->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE &&
+           (item->change->only_if_unused || fsm_change_is_of_share_group(item->change));
+}
+
 static int16_t group_batch_level(const MetaCommand *c)
 {
     int16_t level = 0;
@@ -99,6 +106,8 @@ static int16_t group_batch_level(const MetaCommand *c)
             need(&level, ADOPTION_LEVEL);
         if (item->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE && item->change->part != 0)
             need(&level, WIDE_GROUPS_LEVEL);
+        if (is_of_share_group(item))
+            need(&level, SHARE_GROUPS_LEVEL);
     }
     return level;
 }
@@ -112,6 +121,8 @@ static int16_t txn_batch_level(const MetaCommand *c)
 
         if (item->body_case == META_GROUP_BATCH__ITEM__BODY_TXN_EXPIRE && item->txn_expire->evicts)
             need(&level, TXN_FAIRNESS_LEVEL);
+        if (is_of_share_group(item))
+            need(&level, SHARE_GROUPS_LEVEL);
     }
     return level;
 }
@@ -209,6 +220,9 @@ static const struct command_kind kinds[] = {
         NULL),
     ROW(DELETE_ACLS, "DeleteAcls", SECURITY_LEVEL, COMMAND_LINK_MAY_SEND, delete_acls_level),
     ROW(GROUP_BATCH, "GroupBatch", GROUPS_LEVEL, 0, group_batch_level),
+    ROW(CREATE_SHARES, "CreateShares", SHARE_GROUPS_LEVEL, 0, NULL),
+    ROW(ADVANCE_SHARES, "AdvanceShares", SHARE_GROUPS_LEVEL, 0, NULL),
+    ROW(ALTER_SHARES, "AlterShares", SHARE_GROUPS_LEVEL, 0, NULL),
     ROW(TXN_BATCH, "TxnBatch", TRANSACTIONS_LEVEL, 0, txn_batch_level),
     ROW(RETIRE_MARKERS, "RetireMarkers", TRANSACTIONS_LEVEL, COMMAND_MAKES_ROOM,
         retire_markers_level),

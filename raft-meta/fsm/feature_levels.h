@@ -146,4 +146,9 @@
 /* The schema registry's size can be set, and each user has a share of it (SR8). */
 #define SCHEMA_SHARES_LEVEL 16
 
+/* ---- level 17 ---- */
+
+/* The image holds share groups and their share partitions (raft-meta/image/share_table.h). */
+#define SHARE_GROUPS_LEVEL 17
+
 #endif

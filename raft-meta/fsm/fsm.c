@@ -12,6 +12,7 @@
 #include "raft-meta/fsm/fsm_link_findings.h"
 #include "raft-meta/fsm/fsm_reverse.h"
 #include "raft-meta/fsm/fsm_schema.h"
+#include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
 static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
@@ -105,6 +106,12 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
         return fsm_mirror_reports(s, c->node, c->mirror_reports);
     case META_COMMAND__BODY_REVERSE_MIRRORS:
         return fsm_reverse_mirrors(s, c->reverse_mirrors);
+    case META_COMMAND__BODY_CREATE_SHARES:
+        return fsm_create_shares(s, c->node, c->create_shares);
+    case META_COMMAND__BODY_ADVANCE_SHARES:
+        return fsm_advance_shares(s, c->node, c->advance_shares);
+    case META_COMMAND__BODY_ALTER_SHARES:
+        return fsm_alter_shares(s, c->alter_shares);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
     case META_COMMAND__BODY__NOT_SET:

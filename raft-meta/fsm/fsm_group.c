@@ -10,6 +10,8 @@
 
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_group_parts.h"
+#include "raft-meta/fsm/fsm_share.h"
+#include "raft-meta/image/share_table.h"
 
 #define GROUPS_BYTES_MAX (512ll << 20) /* of group_table.bytes */
 /* More than one item of a command can add to the image's usage. */
@@ -101,10 +103,16 @@ static enum err change_group(struct fsm_step *s, int32_t node, const MetaGroupCh
 
     if (e != ERR_NONE)
         return e;
+    if (fsm_change_mixes_kinds(s->after, c))
+        return ERR_GROUP_ID_NOT_FOUND;
+    if (c->only_if_unused && share_table_next(image_shares(s->after), id, NULL) != NULL)
+        return ERR_NONE;
     if (c->part != 0)
         return group_parts_apply(t, id, c);
-    if (c->forget)
+    if (c->forget) {
         group_table_remove(t, id);
+        share_table_remove_group(image_edit_shares(s->after), id);
+    }
     for (size_t i = 0; i < c->n_removed; i++)
         group_table_remove_record(t, id, view(&c->removed[i]));
     if (c->anew)
@@ -199,6 +207,8 @@ static enum err commit_offsets(struct fsm_step *s, int32_t node, const MetaCommi
         if (!topic_is_whole(c->topics[i]))
             return ERR_INVALID_REQUEST;
     }
+    if (fsm_is_share_group(s->after, id))
+        return ERR_GROUP_ID_NOT_FOUND;
     for (size_t i = 0; i < c->n_removed; i++) {
         const MetaCommitOffsets__Removed *r = c->removed[i];
         struct topic_partition place = {.partition = -1};
@@ -246,6 +256,8 @@ enum err fsm_check_pending(const struct fsm_step *s, int32_t node, const MetaCom
         if (!topic_is_whole(c->topics[i]))
             return ERR_INVALID_REQUEST;
     }
+    if (fsm_is_share_group(s->after, id))
+        return ERR_GROUP_ID_NOT_FOUND;
     if (c->adopted || c->retention_ms >= 0)
         return ERR_INVALID_REQUEST;
     return fsm_group_may_grow(s, id) ? ERR_NONE : ERR_GROUP_MAX_SIZE_REACHED;

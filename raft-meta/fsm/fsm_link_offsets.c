@@ -5,6 +5,7 @@
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_link.h"
+#include "raft-meta/fsm/fsm_share.h"
 
 /* Returns whether the offset was stored. */
 static bool copy_offset(struct fsm_step *s, struct str group, const struct topic_partition *place,
@@ -76,6 +77,8 @@ MetaOutcome *fsm_link_offsets(struct fsm_step *s, const MetaLinkOffsets *c)
     for (size_t g = 0; g < c->n_groups; g++) {
         struct str id = proto_view(c->groups[g]->id);
 
+        if (fsm_is_share_group(s->after, id))
+            continue;
         for (size_t t = 0; id.len <= GROUP_ID_MAX && t < c->groups[g]->n_topics; t++)
             o->count += copy_topic(s, id, c->groups[g]->topics[t]);
     }

@@ -13,6 +13,7 @@
 #include "raft-meta/fsm/fsm_link_deletions.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/fsm/topic_policy.h"
+#include "raft-meta/image/share_table.h"
 #include "raft-meta/image/txn_table.h"
 
 #define TOPIC_NAME_MAX        249
@@ -424,6 +425,7 @@ static void delete_topic(struct fsm_step *s, const MetaDeleteTopics__Topic *in,
         txn_table_remove_topic(image_edit_txns(s->after), &id);
     fsm_link_on_topic_deletion(s, t);
     link_table_remove_mirror(image_edit_links(s->after), &id);
+    share_table_remove_topic(image_edit_shares(s->after), id);
     image_remove_topic(s->after, &id);
     if (image_feature(s->after, "fluxmq.version") >= DELETED_TOPICS_LEVEL)
         image_add_deleted_topic(s->after, &id);

@@ -9,6 +9,7 @@
 #include "raft-meta/fsm/unclean_hold.h"
 #include "raft-meta/groups/group_reset.h"
 #include "raft-meta/image/schema_table.h"
+#include "raft-meta/image/share_table.h"
 #include "raft-meta/image/txn_table.h"
 
 #define CLOCK_START_MS     INT64_C(1767225600000) /* 2026-01-01 */
@@ -209,6 +210,15 @@ static void reset_groups(struct recovering *r)
         s.state_ms = image_time_ms(r->base);
         group_reset(image_edit_groups(r->image), g, s);
     }
+}
+
+/* Share partitions keep their state epochs, so the state topic's newer progress stays valid. That
+ * topic may also hold state epochs that only the lost voters knew (share_table_standing()). */
+static void note_lost_state_epochs(struct recovering *r, uint64_t index)
+{
+    if (image_feature(r->base, "fluxmq.version") >= SHARE_GROUPS_LEVEL)
+        share_table_add_lost(image_edit_shares(r->image),
+                             (struct share_lost_epochs){image_index(r->base), index});
 }
 
 /* ---- rule 2 ---- */
@@ -441,6 +451,7 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
     fence_brokers(&r);
     reset_coordinators(&r);
     reset_groups(&r);
+    note_lost_state_epochs(&r, index);
     reset_partitions(&r);
     unclean_hold_begin(base, r.image);
     replace_producers(&r, s);

@@ -10,6 +10,7 @@
 #include "raft-meta/fsm/snapshot_links.h"
 #include "raft-meta/fsm/snapshot_schemas.h"
 #include "raft-meta/fsm/snapshot_security.h"
+#include "raft-meta/fsm/snapshot_shares.h"
 #include "raft-meta/fsm/snapshot_txn.h"
 #include "raft-meta/image/deleted_topics.h"
 #include "raft-meta/image/image_edit.h"
@@ -514,6 +515,7 @@ static void put_before_groups(struct encoder *e, const struct image *i)
     snapshot_security_put(i, put_for_module, e);
     snapshot_schemas_put(i, put_for_module, e);
     snapshot_links_put(i, put_for_module, e);
+    snapshot_shares_put(i, put_for_module, e);
     put_lanes(e, i);
     put_coordinators(e, i);
 }
@@ -873,6 +875,11 @@ static bool take_record(struct snapshot_records *d, const uint8_t *bytes, size_t
     case META_SNAPSHOT_RECORD__BODY_DELETED_MIRROR:
     case META_SNAPSHOT_RECORD__BODY_MIRROR_PARTITIONS:
         d->problem = snapshot_links_take(d->image, r);
+        ok = d->problem == NULL;
+        break;
+    case META_SNAPSHOT_RECORD__BODY_SHARES:
+    case META_SNAPSHOT_RECORD__BODY_LOST_EPOCHS:
+        d->problem = snapshot_shares_take(d->image, r);
         ok = d->problem == NULL;
         break;
     case META_SNAPSHOT_RECORD__BODY_LANE:

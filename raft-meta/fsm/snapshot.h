@@ -7,9 +7,9 @@
  * Numbers of the framing are big endian; a hash is XXH3-64 under a fixed seed. The finalized level
  * of `fluxmq.version` chooses the format: what a registered node cannot read is not written.
  * Records come in the order: cluster, features, brokers, voters, topics each with its partitions,
- * configs, users, ACLs, schemas, links, lanes, coordinators, groups each with its offsets; each
- * kind sorted by its key. So equal images give equal bytes, on every node, and snapshot_digest()
- * tells them apart [H24].
+ * configs, users, ACLs, schemas, links, share partitions, lanes, coordinators, groups each with its
+ * offsets; each kind sorted by its key. So equal images give equal bytes, on every node, and
+ * snapshot_digest() tells them apart [H24].
  *
  * A snapshot is one file of libraft's (raft_snapshot_file.h): 10,000
  * partitions take about 1 MiB, a million committed offsets of 100,000 groups some 20.

@@ -17,6 +17,7 @@
 #include "raft-meta/image/txn_table.h"
 #include "raft-meta/image/link_table.h"
 #include "raft-meta/image/schema_table.h"
+#include "raft-meta/image/share_table.h"
 #include "raft-meta/image/user_table.h"
 
 #define PARTITIONS_PER_CHUNK 64
@@ -48,6 +49,7 @@ struct image {
     struct user_table users;
     struct schema_table schemas;
     struct link_table links;
+    struct share_table shares;
     struct acl_table acls;
     struct txn_table txns;
     struct pmap features; /* name; flattened for image_features() */
@@ -1103,6 +1105,7 @@ struct image *image_edit(const struct image *base)
         .users = user_table_share(&base->users),
         .schemas = schema_table_share(&base->schemas),
         .links = link_table_share(&base->links),
+        .shares = share_table_share(&base->shares),
         .acls = acl_table_share(&base->acls),
         .txns = txn_table_share(&base->txns),
         .features = pmap_share(&base->features),
@@ -1120,7 +1123,7 @@ struct image_usage image_usage(const struct image *i)
 
     u.client_bytes += i->groups.bytes + i->groups.framing_bytes + i->txns.bytes + i->users.bytes +
                       i->acls.text_bytes + (int64_t)ACL_BYTES * acl_table_count(&i->acls);
-    u.client_bytes += i->schemas.bytes;
+    u.client_bytes += i->schemas.bytes + i->shares.bytes;
     u.topic_bytes += i->links.bytes + link_deletions_bytes(&i->links.deletions);
     u.node_bytes += FIXED_BYTES + (int64_t)sizeof(struct uuid) * deleted_topics_count(&i->deleted);
     return u;
@@ -1148,6 +1151,7 @@ void image_unref(struct image *i)
     user_table_drop(&i->users);
     schema_table_drop(&i->schemas);
     link_table_drop(&i->links);
+    share_table_drop(&i->shares);
     acl_table_drop(&i->acls);
     txn_table_drop(&i->txns);
     pmap_drop(&i->features);
@@ -1169,6 +1173,16 @@ const struct deleted_topics *image_deleted_topics(const struct image *i)
 void image_add_deleted_topic(struct image *i, const struct uuid *id)
 {
     deleted_topics_add(&i->deleted, id);
+}
+
+const struct share_table *image_shares(const struct image *i)
+{
+    return &i->shares;
+}
+
+struct share_table *image_edit_shares(struct image *i)
+{
+    return &i->shares;
 }
 
 const struct link_table *image_links(const struct image *i)

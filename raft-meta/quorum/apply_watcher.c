@@ -25,6 +25,8 @@ bool command_is_watched(const MetaCommand *c)
     case META_COMMAND__BODY_LINK_ROUND:
     case META_COMMAND__BODY_LINK_OFFSETS:
     case META_COMMAND__BODY_LINK_FINDINGS:
+    case META_COMMAND__BODY_CREATE_SHARES:
+    case META_COMMAND__BODY_ADVANCE_SHARES:
         return false;
     default:
         return true;
