@@ -54,6 +54,9 @@ enum own_tag {
     /* A partition of the response to that ListOffsets: replica_link_proof_encode(). */
     OWN_TAG_LINK_PROOF = 28040,
     OWN_TAG_VIEW = 28060, /* DescribeCluster: broker/handlers/cluster/node_view.h */
+    /* DescribeShareGroupOffsets, without a value. Each partition of the response that has a start
+     * offset then has a PeerShareProgress. */
+    OWN_TAG_SHARE_PROGRESS = 28065,
 };
 #define OWN_TAG_NODE_BYTES 28
 
