@@ -20,15 +20,16 @@
 
 /* Lanes of this node's proposals [H13]: one command outstanding in each. */
 enum node_lane {
-    NODE_LANE_SELF = 1,         /* registration, leaving */
-    NODE_LANE_REPLICAS = 2,     /* ISR proposals, replicas gone offline; unfencing, behind them */
-    NODE_LANE_MARKERS = 4,      /* markers that are written or can be retired */
-    NODE_LANE_REMOVAL = 8,      /* removal offsets of compacted partitions */
-    NODE_LANE_EXPORT = 9,       /* creation of offsets.export.topic */
-    NODE_LANE_SCHEMAS = 10,     /* changes of the schema registry */
-    NODE_LANE_LINK_ROUNDS = 11, /* the commands of the links that this node coordinates */
-    NODE_LANE_LINK_EPOCHS = 12, /* source epochs and stops of the mirrors that this node leads */
-    NODE_LANE_LINK_CUTS = 13,   /* their cuts and aborts */
+    NODE_LANE_SELF = 1,           /* registration, leaving */
+    NODE_LANE_REPLICAS = 2,       /* ISR proposals, replicas gone offline; unfencing, behind them */
+    NODE_LANE_MARKERS = 4,        /* markers that are written or can be retired */
+    NODE_LANE_REMOVAL = 8,        /* removal offsets of compacted partitions */
+    NODE_LANE_EXPORT = 9,         /* creation of offsets.export.topic */
+    NODE_LANE_SCHEMAS = 10,       /* changes of the schema registry */
+    NODE_LANE_LINK_ROUNDS = 11,   /* the commands of the links that this node coordinates */
+    NODE_LANE_LINK_EPOCHS = 12,   /* source epochs and stops of the mirrors that this node leads */
+    NODE_LANE_LINK_CUTS = 13,     /* their cuts and aborts */
+    NODE_LANE_SHARE_OFFSETS = 15, /* base offsets of the share partitions that this node leads */
     NODE_LANE_WORKER_0 = 16,
 };
 #define NODE_LANE_WORKER(i) ((uint32_t)(NODE_LANE_WORKER_0 + (i)))
@@ -45,6 +46,7 @@ struct sasl_listener;
 struct sasl_login;
 struct schema_cache;
 struct scrubber;
+struct share_leader;
 struct stream_layer;
 struct supported_feature;
 struct tls_listeners;
@@ -72,6 +74,7 @@ struct node {
     struct registry *registry;
     struct schema_cache *schemas;
     struct links *links;
+    _Atomic(struct share_leader *) share_leader; /* NULL until a share group is used */
     struct connection_limits connections;
     struct quota_buckets *quota_buckets;
     struct tls_listeners *tls; /* NULL: no listener uses TLS */
