@@ -44,6 +44,7 @@ struct share_acquisition {
     int32_t batch_count;
     int32_t records_max;
     bool is_record_limit; /* KIP-1206: `records_max` is not rounded up to the end of a batch */
+    bool has_records;     /* the response has records already, so a late delivery cannot join it */
     /* The caller's array. Adjacent ranges with one delivery count are merged. If the array is
      * full, no more is acquired. */
     struct share_acquired *ranges;
