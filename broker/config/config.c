@@ -537,6 +537,7 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
         config_resolve_tls(c, why) != ERR_NONE)
         return ERR_CONFIG;
     resolve_fetchers(c);
+    config_warn_of_share_pairs(c);
     if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||
         config_resolve_voters(c, why) != ERR_NONE)
         return ERR_CONFIG;

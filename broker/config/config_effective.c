@@ -141,6 +141,16 @@ int32_t config_group_number(const struct config *c, const struct image *i, struc
     return (int32_t)v;
 }
 
+struct str config_own_value(const struct image *i, enum config_resource type, struct str name,
+                            const char *key)
+{
+    const struct config_key *k = config_resource_key_find(type, str_from(key));
+    struct str own;
+
+    CHECK(k != NULL);
+    return dynamic_value(i, type, name, k, &own) ? own : str_from(k->default_value);
+}
+
 /* ---- topics ---- */
 
 static struct str topic_value(const struct config *c, const struct image *i, struct str topic,

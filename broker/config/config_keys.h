@@ -92,6 +92,13 @@ bool config_admits_nobody(struct str per_ip, struct str overrides);
 /* The broker key that a group's value may not be below, or above; NULL: none. */
 const struct config_key *config_group_bound(const struct config_key *k, bool lower);
 
+/* The value that a topic or a group itself has for the key, or else the default in its table. */
+struct str config_own_value(const struct image *i, enum config_resource type, struct str name,
+                            const char *key);
+/* Warns of share settings that contradict each other. They cannot be refused, as Kafka refuses
+ * them, because releases without share groups have accepted them. */
+void config_warn_of_share_pairs(struct config *c);
+
 /* What a topic's or group's key has without a value of its own. */
 struct str config_inherited(const struct config *c, const struct image *i,
                             enum config_resource type, const struct config_key *k, char number[24]);

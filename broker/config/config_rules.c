@@ -300,6 +300,30 @@ static int64_t group_number(const struct config *c, const struct image *i,
     return v;
 }
 
+static enum err check_share_group(const struct config *c, const struct image *i,
+                                  const struct config_entry *entries, int32_t count,
+                                  struct errmsg *why)
+{
+    const char *session = "share.session.timeout.ms", *heartbeat = "share.heartbeat.interval.ms";
+    const struct config_entry *topic =
+        find_entry(entries, count, "errors.deadletterqueue.topic.name");
+    struct str name = topic != NULL ? config_trim(topic->value) : STR_EMPTY;
+
+    if ((find_entry(entries, count, session) != NULL ||
+         find_entry(entries, count, heartbeat) != NULL) &&
+        group_number(c, i, entries, count, session) <=
+            group_number(c, i, entries, count, heartbeat)) {
+        errmsg_set(why, "%s must be greater than %s", session, heartbeat);
+        return ERR_INVALID_CONFIG;
+    }
+    if (name.len >= 2 && memcmp(name.ptr, "__", 2) == 0) {
+        errmsg_set(why,
+                   "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'");
+        return ERR_INVALID_CONFIG;
+    }
+    return ERR_NONE;
+}
+
 enum err config_check_group(const struct config *c, const struct image *i,
                             const struct config_entry *entries, int32_t count, struct errmsg *why)
 {
@@ -318,7 +342,7 @@ enum err config_check_group(const struct config *c, const struct image *i,
                         "consumer.heartbeat.interval.ms");
         return ERR_INVALID_CONFIG;
     }
-    return err;
+    return err != ERR_NONE ? err : check_share_group(c, i, entries, count, why);
 }
 
 /* Each of `match` is selector=pattern with one of KIP-714's selectors. */

@@ -112,8 +112,10 @@ static const struct subject ignored_subjects[] = {
      "Kerberos, delegation tokens, OAuth assertions and Java's TLS providers are not supported.\n"
      "Only `sasl.login.refresh.window.factor` decides when a node refreshes its OAuth token.",
      "sasl.*,ssl.*,delegation.*"},
-    {"Share groups and streams groups", "These kinds of group are not supported.",
-     "group.share.*,group.streams.*,share.*,errors.*"},
+    {"Share groups",
+     "There is one assignor, and the other keys tune parts of Kafka that fluxmq does not have.",
+     "group.share.*,share.*"},
+    {"Streams groups", "This kind of group is not supported.", "group.streams.*"},
     {"The Kafka version", "See [Compatibility](compatibility.md#features).", "inter.broker.*"},
     {"Tiered storage", "Tiered storage is not supported.",
      "remote.*,log.local.*,log.remote.*,follower.fetch.last.*"},
@@ -299,11 +301,10 @@ void config_docs_write_ignored(FILE *out)
                 fprintf(out, "- `%s`\n", k->name);
         }
     }
-    write_ignored(out, "Topic keys",
-                  "These keys concern tiered storage, share groups and preallocation.",
+    write_ignored(out, "Topic keys", "These keys concern tiered storage and preallocation.",
                   config_topic_keys, config_topic_key_count);
-    write_ignored(out, "Group keys", "These keys concern share groups and streams groups.",
-                  config_group_keys, config_group_key_count);
+    write_ignored(out, "Group keys", "These keys concern streams groups.", config_group_keys,
+                  config_group_key_count);
     write_ignored(out, "Client metrics keys",
                   "A subscription is validated and stored, but clients are not asked for metrics.",
                   config_metrics_keys, config_metrics_key_count);
