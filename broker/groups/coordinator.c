@@ -224,6 +224,12 @@ void group_overflow(struct group_call *call)
     group_reply(call, false);
 }
 
+void group_refuse(struct group_call *call, enum err e)
+{
+    call->refuse(call->request, e);
+    group_reply(call, false);
+}
+
 static size_t listing_bytes(const struct live_group *g)
 {
     return group_said_bytes(&g->core) +
@@ -332,6 +338,24 @@ void group_follow_settings(struct live_group *g)
                                          group_setting(g, "consumer.assignment.interval.ms"));
 }
 
+static struct group_share_options share_options_of(const struct live_group *g)
+{
+    const struct worker *w = g->owner->worker;
+
+    return (struct group_share_options){
+        .size_max = (int32_t)config_number(w->node->config, NULL, "group.share.max.size"),
+        .session_timeout_ms = group_setting(g, "share.session.timeout.ms"),
+        .heartbeat_interval_ms = group_setting(g, "share.heartbeat.interval.ms"),
+        .assignment_interval_ms = group_setting(g, "share.assignment.interval.ms"),
+        .seed = w->seed,
+    };
+}
+
+void group_follow_share_settings(struct live_group *g)
+{
+    g->core.o.share = share_options_of(g);
+}
+
 /* The first of the node's list. */
 static enum assignor default_assignor(const struct config *config)
 {
@@ -386,6 +410,8 @@ static struct live_group *bring_to_life(struct coordinator *c, const struct imag
     if (size > 0)
         memcpy(g->id, id.ptr, size);
     o = options_of(g);
+    if (group_stored_kind(stored) == GROUP_SHARE)
+        o.share = share_options_of(g);
     if (group_init(&g->core, &o, stored, group_now_ns(g) + TRUST_NS) != ERR_NONE) {
         log_error(c->worker->node->logger, "group",
                   "%.*s: this version of fluxmq cannot read the stored state of the group; check "
@@ -886,6 +912,7 @@ static void expire(struct coordinator *c, const struct image *i, const struct gr
         f->forget.group = f->group;
         f->forget.coordinator_epoch = image_groups(i)->shards[group_shard_of(id)].epoch;
         f->forget.forget = true;
+        f->forget.only_if_unused = group_stored_kind(g) == GROUP_SHARE;
         group_ticket_change(&f->ticket, &f->forget);
     } else {
         meta_commit_offsets__init(&f->body);

@@ -113,6 +113,8 @@ int32_t group_setting(const struct live_group *g, const char *key);
 
 /* Tells the core of settings that may have changed since the group came to life. */
 void group_follow_settings(struct live_group *g);
+/* The same before a share heartbeat, which may turn an unused id into a share group. */
+void group_follow_share_settings(struct live_group *g);
 
 /* What a call of the core is to leave its answers in; then group_carry_out() stores what must be
  * stored (output->store) and gives each answer to the fill_answer() of its call. */
@@ -130,6 +132,8 @@ MUST_USE bool group_allow_description(struct group_call *call, struct live_group
  * check from before the request does not do. */
 void group_reply(struct group_call *call, bool confirm);
 void group_overflow(struct group_call *call);
+/* Fills the response with the call's refuse(), and replies. */
+void group_refuse(struct group_call *call, enum err e);
 
 /* The group goes, with its offsets; nobody belongs to it. Then done(call, e), as below. */
 void group_forget(struct group_call *call, struct live_group *g,

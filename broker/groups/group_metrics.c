@@ -231,14 +231,16 @@ static bool is_ours(const struct writing *w, const struct group_image *g)
 static void write_membership(struct writing *w, const struct group_image *g)
 {
     static const struct group_options any = {.classic = {.size_max = INT32_MAX, .seed = 1},
-                                             .consumer = {.seed = 1}};
+                                             .consumer = {.seed = 1},
+                                             .share = {.seed = 1}};
+    struct str kind = group_kind_name(group_stored_kind(g));
     struct group_summary s;
     struct group live;
 
     metric_line(w->out[MEMBERS], group_stored_member_count(g), "consumergroup=\"%s\"", w->group);
     if (group_stored_summary(g, &s))
-        metric_line(w->out[GENERATION], s.generation, "consumergroup=\"%s\",type=\"%s\"", w->group,
-                    group_stored_is_consumer(g) ? "consumer" : "classic");
+        metric_line(w->out[GENERATION], s.generation, "consumergroup=\"%s\",type=\"%.*s\"",
+                    w->group, STR_ARG(kind));
     if (group_init(&live, &any, g, 0) != ERR_NONE)
         return;
     metric_line(w->out[STATE], 1, "consumergroup=\"%s\",state=\"%.*s\"", w->group,

@@ -3,24 +3,19 @@
 #include "meta_group.pb-c.h"
 #include "raft-meta/groups/consumer_protocol.h"
 
-static bool has_record(const struct group_image *stored, enum group_record_kind kind)
-{
-    uint8_t key = (uint8_t)kind;
-
-    return stored != NULL && group_image_record(stored, (struct bytes){&key, 1}).len >= 0;
-}
-
-bool group_stored_is_consumer(const struct group_image *stored)
-{
-    return has_record(stored, GROUP_RECORD_CONSUMER);
-}
-
 bool group_stored_protocol_type(const struct group_image *stored, struct arena *a, struct str *out)
 {
-    if (!group_stored_is_consumer(stored))
+    switch (group_stored_kind(stored)) {
+    case GROUP_CLASSIC:
         return classic_stored_protocol_type(stored, a, out);
-    *out = STR_LIT(CONSUMER_PROTOCOL);
-    return true;
+    case GROUP_CONSUMER:
+        *out = STR_LIT(CONSUMER_PROTOCOL);
+        return true;
+    case GROUP_SHARE:
+        *out = STR_LIT(SHARE_PROTOCOL_TYPE);
+        return true;
+    }
+    CHECK(false);
 }
 
 static bool read_classic(struct bytes value, struct group_summary *out)
@@ -45,15 +40,35 @@ static bool read_consumer(struct bytes value, struct group_summary *out)
     return true;
 }
 
+static bool read_share(struct bytes value, struct group_summary *out)
+{
+    MetaShareGroup *r = meta_share_group__unpack(NULL, (size_t)value.len, value.ptr);
+
+    if (r == NULL)
+        return false;
+    *out = (struct group_summary){r->epoch, r->state_ms};
+    meta_share_group__free_unpacked(r, NULL);
+    return true;
+}
+
+static struct bytes own_record(const struct group_image *stored, uint8_t key)
+{
+    return group_image_record(stored, (struct bytes){&key, 1});
+}
+
 bool group_stored_summary(const struct group_image *stored, struct group_summary *out)
 {
-    uint8_t classic = GROUP_RECORD_CLASSIC, consumer = GROUP_RECORD_CONSUMER;
-    struct bytes value = group_image_record(stored, (struct bytes){&consumer, 1});
+    struct bytes classic = own_record(stored, GROUP_RECORD_CLASSIC);
 
-    if (value.len >= 0)
-        return read_consumer(value, out);
-    value = group_image_record(stored, (struct bytes){&classic, 1});
-    return value.len >= 0 && read_classic(value, out);
+    switch (group_stored_kind(stored)) {
+    case GROUP_CLASSIC:
+        return classic.len >= 0 && read_classic(classic, out);
+    case GROUP_CONSUMER:
+        return read_consumer(own_record(stored, GROUP_RECORD_CONSUMER), out);
+    case GROUP_SHARE:
+        return read_share(own_record(stored, GROUP_RECORD_SHARE), out);
+    }
+    CHECK(false);
 }
 
 enum err group_stored_check_member(const struct group_image *stored, struct str member_id,
@@ -64,8 +79,13 @@ enum err group_stored_check_member(const struct group_image *stored, struct str 
     MetaConsumerMember *r;
     enum err e = ERR_NONE;
 
-    if (!group_stored_is_consumer(stored))
+    switch (group_stored_kind(stored)) {
+    case GROUP_CLASSIC:
+    case GROUP_SHARE: /* as in Kafka, OffsetFetch finds no offsets, and that is no error */
         return ERR_NONE;
+    case GROUP_CONSUMER:
+        break;
+    }
     group_changes_init(&key);
     group_changes_remove(&key, GROUP_RECORD_CONSUMER_MEMBER, member_id);
     value = group_image_record(
@@ -87,20 +107,28 @@ int32_t group_stored_member_count(const struct group_image *stored)
 
     while (group_image_record_next(stored, key, &key, &value))
         n += key.len > 0 && (key.ptr[0] == GROUP_RECORD_CLASSIC_MEMBER ||
-                             key.ptr[0] == GROUP_RECORD_CONSUMER_MEMBER);
+                             key.ptr[0] == GROUP_RECORD_CONSUMER_MEMBER ||
+                             key.ptr[0] == GROUP_RECORD_SHARE_MEMBER);
     return n;
 }
 
 enum err group_init(struct group *g, const struct group_options *o,
                     const struct group_image *stored, uint64_t now_ns)
 {
-    *g = (struct group){.o = *o, .is_new = true};
-    if (group_stored_is_consumer(stored))
-        return consumer_load(&o->consumer, stored, now_ns, &g->consumer);
-    if (stored != NULL)
+    *g = (struct group){.o = *o, .kind = group_stored_kind(stored), .is_new = true};
+    if (stored == NULL) {
+        g->classic = classic_new(&o->classic);
+        return ERR_NONE;
+    }
+    switch (g->kind) {
+    case GROUP_CLASSIC:
         return classic_load(&o->classic, stored, now_ns, &g->classic);
-    g->classic = classic_new(&o->classic);
-    return ERR_NONE;
+    case GROUP_CONSUMER:
+        return consumer_load(&o->consumer, stored, now_ns, &g->consumer);
+    case GROUP_SHARE:
+        return group_share_load(&o->share, stored, now_ns, &g->share);
+    }
+    CHECK(false);
 }
 
 void group_deinit(struct group *g)
@@ -109,13 +137,24 @@ void group_deinit(struct group *g)
         classic_free(g->classic);
     if (g->consumer != NULL)
         consumer_free(g->consumer);
+    if (g->share != NULL)
+        group_share_free(g->share);
     g->classic = NULL;
     g->consumer = NULL;
+    g->share = NULL;
 }
 
 static struct group_texts *texts_of(const struct group *g)
 {
-    return g->consumer != NULL ? consumer_texts(g->consumer) : classic_texts(g->classic);
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        return classic_texts(g->classic);
+    case GROUP_CONSUMER:
+        return consumer_texts(g->consumer);
+    case GROUP_SHARE:
+        return group_share_texts(g->share);
+    }
+    CHECK(false);
 }
 
 void group_widen(struct group *g)
@@ -128,23 +167,25 @@ size_t group_said_bytes(const struct group *g)
     return texts_of(g)->said_bytes;
 }
 
-static void replace(struct group *g, struct group_classic *classic, struct group_consumer *consumer)
+/* `with` has a kind and its core. */
+static void replace(struct group *g, struct group with)
 {
     group_deinit(g);
-    g->classic = classic;
-    g->consumer = consumer;
-    g->is_new = true;
+    with.o = g->o;
+    with.is_new = true;
+    *g = with;
 }
 
 void group_for_classic(struct group *g)
 {
-    if (g->classic == NULL && consumer_member_count(g->consumer) == 0)
-        replace(g, classic_new(&g->o.classic), NULL);
+    if (g->kind == GROUP_CONSUMER && consumer_member_count(g->consumer) == 0)
+        replace(g, (struct group){.kind = GROUP_CLASSIC, .classic = classic_new(&g->o.classic)});
 }
 
 static bool may_become_consumer(const struct group *g)
 {
-    return g->o.may_upgrade && str_eq_lit(classic_protocol_type(g->classic), CONSUMER_PROTOCOL) &&
+    return g->kind == GROUP_CLASSIC && g->o.may_upgrade &&
+           str_eq_lit(classic_protocol_type(g->classic), CONSUMER_PROTOCOL) &&
            classic_member_count(g->classic) <= g->o.consumer.size_max;
 }
 
@@ -169,7 +210,7 @@ enum err group_on_consumer_heartbeat(struct group *g, const struct consumer_hear
     struct group_consumer *c = g->consumer;
     enum err e;
 
-    if (c == NULL && h->epoch == CONSUMER_EPOCH_JOIN)
+    if (g->kind == GROUP_CLASSIC && h->epoch == CONSUMER_EPOCH_JOIN)
         c = as_consumer(g, i, now_ns);
     if (c == NULL) {
         *answer = (struct consumer_answer){.member = NULL};
@@ -188,8 +229,31 @@ enum err group_on_consumer_heartbeat(struct group *g, const struct consumer_hear
         return e;
     }
     classic_dismiss(g->classic, out);
-    replace(g, NULL, c);
+    replace(g, (struct group){.kind = GROUP_CONSUMER, .consumer = c});
     return ERR_NONE;
+}
+
+enum err group_on_share_heartbeat(struct group *g, bool exists,
+                                  const struct group_share_heartbeat *h, const struct image *i,
+                                  uint64_t now_ns, struct group_share_result *out)
+{
+    if (g->kind == GROUP_SHARE) {
+        group_share_configure(g->share, &g->o.share);
+        return group_share_on_heartbeat(g->share, h, i, now_ns, out);
+    }
+    if (exists || h->epoch != SHARE_GROUP_EPOCH_JOIN) {
+        *out = (struct group_share_result){.member = NULL};
+        return ERR_GROUP_ID_NOT_FOUND;
+    }
+
+    struct group_share *share = group_share_new(&g->o.share);
+    enum err e = group_share_on_heartbeat(share, h, i, now_ns, out);
+
+    if (e == ERR_NONE)
+        replace(g, (struct group){.kind = GROUP_SHARE, .share = share});
+    else
+        group_share_free(share);
+    return e;
 }
 
 bool group_settle(struct group *g, const struct image *i, uint64_t now_ns,
@@ -198,80 +262,151 @@ bool group_settle(struct group *g, const struct image *i, uint64_t now_ns,
     if (g->consumer == NULL || !g->o.may_downgrade || !consumer_is_left_to_classic(g->consumer) ||
         consumer_member_count(g->consumer) > g->o.classic.size_max)
         return false;
-    replace(g, consumer_to_classic(g->consumer, &g->o.classic, i, now_ns, out), NULL);
+
+    struct group_classic *classic = consumer_to_classic(g->consumer, &g->o.classic, i, now_ns, out);
+
+    replace(g, (struct group){.kind = GROUP_CLASSIC, .classic = classic});
     return true;
 }
 
 bool group_on_time(struct group *g, uint64_t now_ns, struct classic_output *out)
 {
-    if (g->consumer != NULL)
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        classic_on_time(g->classic, now_ns, out);
+        return out->store;
+    case GROUP_CONSUMER:
         return consumer_on_time(g->consumer, now_ns);
-    classic_on_time(g->classic, now_ns, out);
-    return out->store;
+    case GROUP_SHARE:
+        return group_share_on_time(g->share, now_ns);
+    }
+    CHECK(false);
 }
 
 uint64_t group_next_ns(const struct group *g)
 {
-    return g->consumer != NULL ? consumer_next_ns(g->consumer) : classic_next_ns(g->classic);
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        return classic_next_ns(g->classic);
+    case GROUP_CONSUMER:
+        return consumer_next_ns(g->consumer);
+    case GROUP_SHARE:
+        return group_share_next_ns(g->share);
+    }
+    CHECK(false);
 }
 
 void group_store(struct group *g, int64_t now_ms, struct group_changes *c)
 {
-    if (g->consumer != NULL)
-        consumer_store(g->consumer, now_ms, c);
-    else
+    switch (g->kind) {
+    case GROUP_CLASSIC:
         classic_store(g->classic, now_ms, c);
+        break;
+    case GROUP_CONSUMER:
+        consumer_store(g->consumer, now_ms, c);
+        break;
+    case GROUP_SHARE:
+        group_share_store(g->share, now_ms, c);
+        break;
+    }
     c->change.anew = g->is_new;
     g->is_new = false;
 }
 
 struct str group_type_name(const struct group *g)
 {
-    return g->consumer != NULL ? STR_LIT("consumer") : STR_LIT("classic");
+    return group_kind_name(g->kind);
 }
 
 struct str group_state_name(const struct group *g)
 {
-    return g->consumer != NULL ? consumer_state_name(consumer_group_state(g->consumer))
-                               : classic_state_name(classic_group_state(g->classic));
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        return classic_state_name(classic_group_state(g->classic));
+    case GROUP_CONSUMER:
+        return consumer_state_name(consumer_group_state(g->consumer));
+    case GROUP_SHARE:
+        return group_share_member_count(g->share) > 0 ? STR_LIT("Stable") : STR_LIT("Empty");
+    }
+    CHECK(false);
 }
 
 bool group_is_settled(const struct group *g)
 {
-    if (g->consumer != NULL)
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        return classic_group_state(g->classic) == CLASSIC_STABLE ||
+               classic_group_state(g->classic) == CLASSIC_EMPTY;
+    case GROUP_CONSUMER:
         return consumer_group_state(g->consumer) == CONSUMER_STABLE ||
                consumer_group_state(g->consumer) == CONSUMER_EMPTY;
-    return classic_group_state(g->classic) == CLASSIC_STABLE ||
-           classic_group_state(g->classic) == CLASSIC_EMPTY;
+    case GROUP_SHARE:
+        return true;
+    }
+    CHECK(false);
 }
 
 struct str group_protocol_type(const struct group *g)
 {
-    return g->consumer != NULL ? STR_LIT("consumer") : classic_protocol_type(g->classic);
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        return classic_protocol_type(g->classic);
+    case GROUP_CONSUMER:
+        return STR_LIT(CONSUMER_PROTOCOL);
+    case GROUP_SHARE:
+        return STR_LIT(SHARE_PROTOCOL_TYPE);
+    }
+    CHECK(false);
 }
 
 int32_t group_member_count(const struct group *g)
 {
-    return g->consumer != NULL ? consumer_member_count(g->consumer)
-                               : classic_member_count(g->classic);
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        return classic_member_count(g->classic);
+    case GROUP_CONSUMER:
+        return consumer_member_count(g->consumer);
+    case GROUP_SHARE:
+        return group_share_member_count(g->share);
+    }
+    CHECK(false);
 }
 
 bool group_is_idle(const struct group *g)
 {
-    return g->consumer != NULL ? consumer_member_count(g->consumer) == 0
-                               : classic_is_idle(g->classic);
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        return classic_is_idle(g->classic);
+    case GROUP_CONSUMER:
+    case GROUP_SHARE:
+        return group_member_count(g) == 0;
+    }
+    CHECK(false);
 }
 
 bool group_may_subscribe(const struct group *g, struct str topic)
 {
-    return g->consumer != NULL ? consumer_subscribes(g->consumer, topic)
-                               : classic_may_subscribe(g->classic, topic);
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        return classic_may_subscribe(g->classic, topic);
+    case GROUP_CONSUMER:
+        return consumer_subscribes(g->consumer, topic);
+    case GROUP_SHARE:
+        return group_texts_have_name(texts_of(g), topic);
+    }
+    CHECK(false);
 }
 
 enum err group_on_commit(struct group *g, struct str member_id, struct str instance_id,
                          int32_t generation, uint64_t now_ns)
 {
-    if (g->consumer != NULL)
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+        return classic_on_commit(g->classic, member_id, instance_id, generation, now_ns);
+    case GROUP_CONSUMER:
         return consumer_check_member(g->consumer, member_id, instance_id, generation);
-    return classic_on_commit(g->classic, member_id, instance_id, generation, now_ns);
+    case GROUP_SHARE:
+        return ERR_GROUP_ID_NOT_FOUND;
+    }
+    CHECK(false);
 }

@@ -5,6 +5,9 @@
  * who speaks that, and goes back when the last of those has left: nobody stops for it (KIP-848).
  * Offsets do not depend on the type (group_table.h).
  *
+ * A share group is different: it can only be made under an unused id, and it keeps its kind until
+ * it is deleted, also without members.
+ *
  * Thread, ownership, units: as in group_classic.h.
  */
 #ifndef FLUXMQ_RAFT_META_GROUP_H
@@ -12,17 +15,22 @@
 
 #include "raft-meta/groups/group_classic.h"
 #include "raft-meta/groups/group_consumer.h"
+#include "raft-meta/groups/group_kind.h"
+#include "raft-meta/groups/group_share.h"
 
 struct group_options {
     bool may_upgrade, may_downgrade; /* group.consumer.migration.policy */
     struct classic_options classic;
     struct consumer_options consumer;
+    struct group_share_options share;
 };
 
 struct group {
     struct group_options o;
-    struct group_classic *classic; /* one of the two is NULL */
+    enum group_kind kind; /* only the core of this kind is not NULL */
+    struct group_classic *classic;
     struct group_consumer *consumer;
+    struct group_share *share;
     bool
         is_new; /* nothing is stored by this one: the first time all is, and what was before goes */
 };
@@ -41,11 +49,18 @@ size_t group_said_bytes(const struct group *g);
 void group_for_classic(struct group *g);
 /* As consumer_on_heartbeat(), also of a group that becomes one of the consumer protocol with this
  * member: `out` says whom of the others to answer. One who is refused changes nothing.
- * ERR_GROUP_ID_NOT_FOUND: the group is classic, and cannot change. */
+ * ERR_GROUP_ID_NOT_FOUND: the group is of another kind, and cannot change. */
 MUST_USE enum err group_on_consumer_heartbeat(struct group *g, const struct consumer_heartbeat *h,
                                               const struct image *i, uint64_t now_ns,
                                               struct classic_output *out,
                                               struct consumer_answer *answer);
+/* As group_share_on_heartbeat(). If the group does not exist, a member that joins creates it.
+ * ERR_GROUP_ID_NOT_FOUND: it is of another kind, or it does not exist and the member does not join.
+ */
+MUST_USE enum err group_on_share_heartbeat(struct group *g, bool exists,
+                                           const struct group_share_heartbeat *h,
+                                           const struct image *i, uint64_t now_ns,
+                                           struct group_share_result *out);
 /* After whatever may have taken the last member of the consumer protocol. True: it has gone back.
  */
 bool group_settle(struct group *g, const struct image *i, uint64_t now_ns,
@@ -57,7 +72,7 @@ uint64_t group_next_ns(const struct group *g);
 /* Fills records, removals and `anew`. */
 void group_store(struct group *g, int64_t now_ms, struct group_changes *c);
 
-struct str group_type_name(const struct group *g);     /* Kafka's: "classic", "consumer" */
+struct str group_type_name(const struct group *g);     /* see group_kind_name() */
 struct str group_state_name(const struct group *g);    /* Kafka's */
 struct str group_protocol_type(const struct group *g); /* null: none yet */
 bool group_is_settled(const struct group *g);          /* no rebalance is under way */
@@ -67,7 +82,7 @@ bool group_is_idle(const struct group *g); /* see classic_is_idle() */
 bool group_may_subscribe(const struct group *g, struct str topic);
 
 /* Whether who says so may commit; `generation` is a member epoch for consumer groups. Errors as
- * classic_on_commit() and consumer_check_member(). */
+ * classic_on_commit() and consumer_check_member(); ERR_GROUP_ID_NOT_FOUND for a share group. */
 MUST_USE enum err group_on_commit(struct group *g, struct str member_id, struct str instance_id,
                                   int32_t generation, uint64_t now_ns);
 
@@ -75,7 +90,6 @@ MUST_USE enum err group_on_commit(struct group *g, struct str member_id, struct 
  * memory. */
 MUST_USE bool group_stored_protocol_type(const struct group_image *stored, struct arena *a,
                                          struct str *out);
-bool group_stored_is_consumer(const struct group_image *stored);
 
 /* What a group's own record says. */
 struct group_summary {

@@ -6,6 +6,7 @@
 
 #include "meta_group.pb-c.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/groups/partition_records.h"
 
 static ProtobufCBinaryData view(struct str s)
 {
@@ -17,38 +18,21 @@ static struct str text_of(const ProtobufCBinaryData *b)
     return b->len > 0 ? (struct str){(const char *)b->data, (int32_t)b->len} : STR_NULL;
 }
 
-/* Topic by topic; with `g`, since when they are held. Freed by free_partitions(). */
+/* Topic by topic; with `g`, since when they are held. Freed by partition_records_free(). */
 static MetaPartitions **pack_set(const struct group_consumer *g, const struct partition_set *s,
                                  size_t *count)
 {
-    MetaPartitions **list = xcalloc((size_t)s->n + 1, sizeof *list);
+    MetaPartitions **list = partition_records_new(s, count);
+    const struct topic_partition *next = s->v;
 
-    *count = 0;
-    for (int32_t i = 0, end; i < s->n; i = end) {
-        MetaPartitions *p = list[(*count)++] = xmalloc(sizeof *p);
+    for (size_t i = 0; g != NULL && i < *count; i++) {
+        MetaPartitions *p = list[i];
 
-        end = partition_set_topic_end(s, i);
-        meta_partitions__init(p);
-        p->topic_id = (ProtobufCBinaryData){.len = 16, .data = s->v[i].topic.b};
-        p->partitions = xcalloc((size_t)(end - i), sizeof *p->partitions);
-        p->since = xcalloc((size_t)(end - i), sizeof *p->since);
-        for (int32_t k = i; k < end; k++) {
-            p->partitions[p->n_partitions++] = s->v[k].partition;
-            if (g != NULL)
-                p->since[p->n_since++] = consumer_find_holding(g, &s->v[k])->since;
-        }
+        p->since = xcalloc(p->n_partitions, sizeof *p->since);
+        while (p->n_since < p->n_partitions)
+            p->since[p->n_since++] = consumer_find_holding(g, next++)->since;
     }
     return list;
-}
-
-static void free_partitions(MetaPartitions **list, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        free(list[i]->partitions);
-        free(list[i]->since);
-        free(list[i]);
-    }
-    free(list);
 }
 
 static void store_member(struct group_consumer *g, struct member *m, struct group_changes *c)
@@ -80,9 +64,9 @@ static void store_member(struct group_consumer *g, struct member *m, struct grou
     group_changes_put(c, GROUP_RECORD_CONSUMER_MEMBER, pub->id, &r.base, &m->stored);
     free(r.topics);
     free(r.protocols);
-    free_partitions(r.assigned, r.n_assigned);
-    free_partitions(r.revoking, r.n_revoking);
-    free_partitions(r.target, r.n_target);
+    partition_records_free(r.assigned, r.n_assigned);
+    partition_records_free(r.revoking, r.n_revoking);
+    partition_records_free(r.target, r.n_target);
 }
 
 /* What nobody uses any more goes. */
@@ -123,29 +107,12 @@ void consumer_store(struct group_consumer *g, int64_t now_ms, struct group_chang
     group_changes_move_removed(c, &g->texts.gone);
 }
 
-static bool unpack_set(MetaPartitions *const *list, size_t count, struct partition_set *out)
-{
-    struct topic_partition p;
-
-    for (size_t i = 0; i < count; i++) {
-        if (list[i]->topic_id.len != sizeof p.topic.b)
-            return false;
-        memcpy(p.topic.b, list[i]->topic_id.data, sizeof p.topic.b);
-        for (size_t k = 0; k < list[i]->n_partitions; k++) {
-            p.partition = list[i]->partitions[k];
-            partition_set_add(out, &p);
-        }
-    }
-    partition_set_end(out);
-    return true;
-}
-
 static bool load_held(struct group_consumer *g, struct member *m, MetaPartitions *const *list,
                       size_t count, struct partition_set *out)
 {
     struct topic_partition p;
 
-    if (!unpack_set(list, count, out) || !consumer_hold(g, m, out))
+    if (!partition_records_read(list, count, out) || !consumer_hold(g, m, out))
         return false;
     for (size_t i = 0; i < count; i++) {
         memcpy(p.topic.b, list[i]->topic_id.data, sizeof p.topic.b);
@@ -217,7 +184,7 @@ static bool load_member(struct group_consumer *g, const struct group_image *stor
     if (r->state < MEMBER_STABLE || r->state > MEMBER_WAITING ||
         !load_held(g, m, r->assigned, r->n_assigned, &m->pub.assigned) ||
         (!MUTANT(36) && !load_held(g, m, r->revoking, r->n_revoking, &m->pub.revoking)) ||
-        !unpack_set(r->target, r->n_target, &m->pub.target))
+        !partition_records_read(r->target, r->n_target, &m->pub.target))
         return false;
     m->pub.state = (enum consumer_member_state)r->state;
     consumer_extend(g, m, now_ns);

@@ -36,13 +36,22 @@ static void reset_classic(struct group_table *t, const struct group_image *store
 
 void group_reset(struct group_table *t, const struct group_image *stored, struct group_summary to)
 {
-    MetaConsumerGroup empty = META_CONSUMER_GROUP__INIT;
+    MetaConsumerGroup consumer = META_CONSUMER_GROUP__INIT;
+    MetaShareGroup share = META_SHARE_GROUP__INIT;
 
-    if (!group_stored_is_consumer(stored)) {
+    switch (group_stored_kind(stored)) {
+    case GROUP_CLASSIC:
         reset_classic(t, stored, to);
-        return;
+        break;
+    case GROUP_CONSUMER:
+        consumer.epoch = consumer.target_epoch = to.generation;
+        consumer.state_ms = to.state_ms;
+        store_alone(t, group_image_id(stored), GROUP_RECORD_CONSUMER, &consumer.base);
+        break;
+    case GROUP_SHARE:
+        share.epoch = share.assignment_epoch = to.generation;
+        share.state_ms = to.state_ms;
+        store_alone(t, group_image_id(stored), GROUP_RECORD_SHARE, &share.base);
+        break;
     }
-    empty.epoch = empty.target_epoch = to.generation;
-    empty.state_ms = to.state_ms;
-    store_alone(t, group_image_id(stored), GROUP_RECORD_CONSUMER, &empty.base);
 }

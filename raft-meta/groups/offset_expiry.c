@@ -1,6 +1,7 @@
 #include "raft-meta/groups/offset_expiry.h"
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/image/share_table.h"
 
 static bool is_due(const struct committed_offset *o, int64_t since_ms, int64_t now_ms,
                    int64_t retention_ms)
@@ -10,6 +11,21 @@ static bool is_due(const struct committed_offset *o, int64_t since_ms, int64_t n
     if (o->expire_ms != 0)
         return o->expire_ms <= now_ms;
     return now_ms - MAX(since_ms, o->commit_ms) >= retention_ms;
+}
+
+/* A share group's progress never expires, as in Kafka. Otherwise its next member would start at
+ * `latest`, and skip the records that wait (SH4). */
+static bool may_end(const struct image *i, const struct group_image *stored, bool is_long_empty)
+{
+    switch (group_stored_kind(stored)) {
+    case GROUP_CLASSIC:
+    case GROUP_CONSUMER:
+        return true;
+    case GROUP_SHARE:
+        return is_long_empty &&
+               share_table_next(image_shares(i), group_image_id(stored), NULL) == NULL;
+    }
+    CHECK(false);
 }
 
 void offsets_expire(const struct image *i, const struct group_image *stored,
@@ -30,6 +46,8 @@ void offsets_expire(const struct image *i, const struct group_image *stored,
         out->group_is_over = false;
     if (!has_members) /* since when it has none */
         (void)group_stored_summary(stored, &s);
+    if (!may_end(i, stored, now_ms - s.state_ms >= retention_ms))
+        out->group_is_over = false;
     while (group_image_offset_next(stored, &at, &o)) {
         const struct topic_image *t = image_topic_by_id(i, &at.topic);
         bool due = t == NULL || (is_due(&o, s.state_ms, now_ms, retention_ms) &&

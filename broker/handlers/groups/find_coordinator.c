@@ -1,5 +1,6 @@
 /* broker/handlers/groups/find_coordinator.c -- FindCoordinator: which node coordinates a group or a
- * transactional id. Both hash onto the same shards. Share groups have no coordinators.
+ * transactional id. Both hash onto the same shards. A share group is found like any other group.
+ * Only Kafka's brokers use the key type SHARE, to find the state of a share partition.
  *
  * Below TRANSACTIONS_LEVEL a producer would ask again and again until it times out. An
  * authorization error stops it at once, in every client. */
@@ -12,7 +13,7 @@
 
 enum key_type { KEY_GROUP = 0, KEY_TRANSACTION = 1, KEY_SHARE = 2 }; /* Kafka's numbers */
 
-#define NOT_BUILT "fluxmq does not support share groups"
+#define OTHER_TYPE "Only groups and transactional ids have coordinators."
 #define TOO_OLD                                                                                    \
     "Transactions need the feature fluxmq.version at level 9 or higher. Raise it with "            \
     "`fluxmq feature upgrade`."
@@ -51,7 +52,7 @@ static enum err find(struct request *r, int8_t type, struct str key,
         return ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     }
     if (type != KEY_GROUP && type != KEY_TRANSACTION) {
-        out->error_message = STR_LIT(NOT_BUILT);
+        out->error_message = STR_LIT(OTHER_TYPE);
         return type == KEY_SHARE ? ERR_COORDINATOR_NOT_AVAILABLE : ERR_INVALID_REQUEST;
     }
     if (type == KEY_GROUP && !group_id_is_sound(key))

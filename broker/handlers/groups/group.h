@@ -13,6 +13,17 @@ static inline bool group_id_is_valid(struct str id)
 
 MUST_USE bool group_copy_bytes(struct arena *a, struct bytes b, struct bytes *out);
 
+/* The names that were copied for the member before, who is likely to have the same. */
+struct copied_names {
+    const struct str *from;
+    struct str_array copy;
+    size_t bytes;
+};
+
+/* Makes `last->copy` a copy of a member's topic names. False: the arena is used up. */
+MUST_USE bool group_copy_names(struct arena *a, const struct str *names, int32_t count,
+                               struct copied_names *last);
+
 /* A random UUID in the usual form. */
 struct str group_draw_uuid(struct request *r);
 

@@ -29,6 +29,30 @@ bool group_copy_bytes(struct arena *a, struct bytes b, struct bytes *out)
     return true;
 }
 
+bool group_copy_names(struct arena *a, const struct str *names, int32_t count,
+                      struct copied_names *last)
+{
+    size_t used = a->bytes_used;
+
+    /* The encoded answer repeats them, so they count against the request's budget each time. */
+    if (names == last->from) {
+        if (a->bytes_max - used < last->bytes)
+            return false;
+        a->bytes_max -= last->bytes;
+        return true;
+    }
+    if (!CODEC_ARRAY_PLAIN(a, last->copy, count))
+        return false;
+    last->from = names;
+    last->bytes = 0;
+    for (int32_t i = 0; i < count; i++) {
+        if (!arena_str(a, names[i], &last->copy.v[i]))
+            return false;
+        last->bytes += 1 + (size_t)names[i].len;
+    }
+    return true;
+}
+
 struct str group_draw_uuid(struct request *r)
 {
     uint8_t b[16];

@@ -190,15 +190,22 @@ static void run_join(struct group_call *call, struct live_group *g)
 
     group_follow_settings(g);
     group_for_classic(group_of(g));
-    if (group_of(g)->consumer != NULL) {
+    switch (group_of(g)->kind) {
+    case GROUP_CLASSIC:
+        classic_on_join(group_of(g)->classic, &join, group_now_ns(g), group_output(g));
+        group_carry_out(g);
+        break;
+    case GROUP_CONSUMER: {
         const struct image *image = group_image_now(g);
 
         e = consumer_on_join(group_of(g)->consumer, &join, image, group_now_ns(g), &a);
         answer_migrant(call, g, e, &a, fill_joined_migrant);
-        return;
+        break;
     }
-    classic_on_join(group_of(g)->classic, &join, group_now_ns(g), group_output(g));
-    group_carry_out(g);
+    case GROUP_SHARE:
+        group_refuse(call, ERR_INCONSISTENT_GROUP_PROTOCOL);
+        break;
+    }
 }
 
 /* As Kafka's: the instance's or the client's name, and a random UUID. The name is truncated so that
@@ -326,13 +333,19 @@ static void run_sync(struct group_call *call, struct live_group *g)
     for (int32_t i = 0; i < in->assignments.n; i++)
         assignments[i] = (struct classic_assignment){in->assignments.v[i].member_id,
                                                      in->assignments.v[i].assignment};
-    if (group_of(g)->consumer != NULL) {
+    switch (group_of(g)->kind) {
+    case GROUP_CLASSIC:
+        classic_on_sync(group_of(g)->classic, &sync, group_now_ns(g), group_output(g));
+        group_carry_out(g);
+        break;
+    case GROUP_CONSUMER:
         e = consumer_on_sync(group_of(g)->consumer, &sync, group_now_ns(g), &a);
         answer_migrant(call, g, e, &a, fill_synced_migrant);
-        return;
+        break;
+    case GROUP_SHARE:
+        group_refuse(call, ERR_UNKNOWN_MEMBER_ID);
+        break;
     }
-    classic_on_sync(group_of(g)->classic, &sync, group_now_ns(g), group_output(g));
-    group_carry_out(g);
 }
 
 void handle_sync_group(struct request *r)
@@ -389,15 +402,22 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
 {
     const struct heartbeat_request *in = call->request->body;
     const struct group *core = group_of(g);
+    enum err e = ERR_UNKNOWN_MEMBER_ID;
 
     group_follow_settings(g);
-    refuse_heartbeat(call->request,
-                     core->consumer != NULL
-                         ? consumer_on_classic_heartbeat(core->consumer, in->member_id,
-                                                         in->group_instance_id, in->generation_id,
-                                                         group_now_ns(g))
-                         : classic_on_heartbeat(core->classic, in->member_id, in->group_instance_id,
-                                                in->generation_id, group_now_ns(g)));
+    switch (core->kind) {
+    case GROUP_CLASSIC:
+        e = classic_on_heartbeat(core->classic, in->member_id, in->group_instance_id,
+                                 in->generation_id, group_now_ns(g));
+        break;
+    case GROUP_CONSUMER:
+        e = consumer_on_classic_heartbeat(core->consumer, in->member_id, in->group_instance_id,
+                                          in->generation_id, group_now_ns(g));
+        break;
+    case GROUP_SHARE:
+        break;
+    }
+    refuse_heartbeat(call->request, e);
     group_reply(call, false);
 }
 
@@ -437,6 +457,14 @@ static void run_leave(struct group_call *call, struct live_group *g)
     struct leave_group_response *out = r->response;
     struct classic_output *o = group_output(g);
 
+    switch (group_of(g)->kind) {
+    case GROUP_CLASSIC:
+    case GROUP_CONSUMER:
+        break;
+    case GROUP_SHARE:
+        group_refuse(call, ERR_UNKNOWN_MEMBER_ID);
+        return;
+    }
     if (r->version < 3) {
         out->error_code = leave(group_of(g), in->member_id, STR_NULL, o);
     } else if (!CODEC_ARRAY(&r->arena, out->members, in->members.n,

@@ -97,7 +97,7 @@ static bool add_empty(struct listing *l, const struct group_table *groups)
         if (!group_stored_protocol_type(g, &l->tour.request->arena, &type))
             return false;
         add_listed(l, id, type, classic_state_name(CLASSIC_EMPTY),
-                   group_stored_is_consumer(g) ? STR_LIT("consumer") : STR_LIT("classic"));
+                   group_kind_name(group_stored_kind(g)));
     }
     return !l->overflow;
 }
@@ -291,7 +291,7 @@ static void run_describe(struct group_call *call, struct live_group *live)
     const struct describe_groups_request *in = r->body;
     const struct series *s = series_of(r);
     const struct group_classic *g = group_of(live)->classic;
-    bool found = g != NULL && group_exists(live); /* ConsumerGroupDescribe knows the others */
+    bool found = g != NULL && group_exists(live); /* the other kinds have their own APIs */
     struct describe_groups_response *all = r->response;
     struct describe_groups_response_described_group *out = &all->groups.v[s->at];
     struct str type;
@@ -308,8 +308,10 @@ static void run_describe(struct group_call *call, struct live_group *live)
     if (!found) {
         out->group_state = STR_LIT("Dead");
         if (out->error_code != 0)
-            out->error_message =
-                arena_printf(&r->arena, "Group %.*s not found.", STR_ARG(call->group));
+            out->error_message = arena_printf(
+                &r->arena,
+                group_exists(live) ? "Group %.*s is not a classic group." : "Group %.*s not found.",
+                STR_ARG(call->group));
         group_reply(call, false);
         return;
     }

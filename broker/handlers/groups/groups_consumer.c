@@ -326,36 +326,6 @@ static bool describe_partitions(struct request *r, const struct image *image,
     return true;
 }
 
-/* The names that were copied for the member before, who is likely to have the same. */
-struct copied_names {
-    const struct str *from;
-    struct str_array copy;
-    size_t bytes;
-};
-
-static bool copy_names(struct arena *a, const struct consumer_member *m, struct copied_names *last)
-{
-    size_t used = a->bytes_used;
-
-    /* The encoded answer repeats them, so they count against the request's budget each time. */
-    if (m->topics == last->from) {
-        if (a->bytes_max - used < last->bytes)
-            return false;
-        a->bytes_max -= last->bytes;
-        return true;
-    }
-    if (!CODEC_ARRAY_PLAIN(a, last->copy, m->topic_count))
-        return false;
-    last->from = m->topics;
-    last->bytes = 0;
-    for (int32_t i = 0; i < m->topic_count; i++) {
-        if (!arena_str(a, m->topics[i], &last->copy.v[i]))
-            return false;
-        last->bytes += 1 + (size_t)m->topics[i].len;
-    }
-    return true;
-}
-
 static bool describe_member(struct request *r, const struct image *image,
                             const struct consumer_member *m, struct copied_names *names,
                             struct consumer_group_describe_response_member *out)
@@ -364,7 +334,7 @@ static bool describe_member(struct request *r, const struct image *image,
 
     out->member_epoch = m->epoch;
     out->member_type = m->classic_session_ms > 0 ? 0 : 1;
-    if (!copy_names(a, m, names))
+    if (!group_copy_names(a, m->topics, m->topic_count, names))
         return false;
     out->subscribed_topic_names = names->copy;
     return arena_str(a, m->id, &out->member_id) &&

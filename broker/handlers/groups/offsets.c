@@ -632,7 +632,7 @@ static void run_offset_delete(struct group_call *call, struct live_group *g)
     MetaCommitOffsets *body = arena_alloc(&r->arena, sizeof *body);
     enum err e = ERR_NONE;
 
-    if (!group_exists(g))
+    if (!group_exists(g) || !group_kind_commits_offsets(group_of(g)->kind))
         e = ERR_GROUP_ID_NOT_FOUND;
     else if (group_member_count(group_of(g)) > 0 &&
              !str_eq_lit(group_protocol_type(group_of(g)), "consumer"))

@@ -61,6 +61,8 @@ static enum err check_member(const struct commit *c, struct live_group *g)
     int32_t generation = in->generation_id_or_member_epoch;
     bool knows_kip_1319 = r->version >= 6;
 
+    if (!group_kind_commits_offsets(group_of(g)->kind))
+        return ERR_GROUP_ID_NOT_FOUND;
     /* A producer that names no member is fenced by its transactional id alone. */
     if (generation < 0 && in->member_id.len <= 0 && str_is_null(in->group_instance_id))
         return ERR_NONE;

@@ -1,0 +1,336 @@
+/* broker/handlers/groups/groups_share.c -- ShareGroupHeartbeat and ShareGroupDescribe (KIP-932). */
+#include "broker/handlers/cluster/admin.h"
+#include "broker/handlers/groups/group.h"
+#include "broker/handlers/handlers.h"
+#include "broker/network/authorize.h"
+#include "broker/network/request_audit.h"
+#include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/groups/share_assignor.h"
+
+#define LEVEL_TOO_LOW                                                                              \
+    "Share groups need the feature fluxmq.version at level 17 or higher. Raise it with `fluxmq "   \
+    "feature upgrade`."
+
+static bool is_enabled(const struct image *i)
+{
+    return image_feature(i, "fluxmq.version") >= SHARE_GROUPS_LEVEL;
+}
+
+static int32_t count_topics(const struct partition_set *s)
+{
+    int32_t count = 0;
+
+    for (int32_t k = 0; k < s->n; k = partition_set_topic_end(s, k))
+        count++;
+    return count;
+}
+
+/* Copies the partition numbers of the topic that begins at index `first`. */
+static bool copy_partitions(struct arena *a, const struct partition_set *s, int32_t first,
+                            struct int32_array *out)
+{
+    int32_t count = partition_set_topic_end(s, first) - first;
+
+    if (!CODEC_ARRAY_PLAIN(a, *out, count))
+        return false;
+    for (int32_t k = 0; k < count; k++)
+        out->v[k] = s->v[first + k].partition;
+    return true;
+}
+
+static struct str why_not_found(const struct group_call *call, const struct live_group *g)
+{
+    return request_text(call->request,
+                        group_exists(g) ? "Group %.*s is not a share group."
+                                        : "Group %.*s not found.",
+                        STR_ARG(call->group));
+}
+
+/* ---- ShareGroupHeartbeat ---- */
+
+struct heartbeat {
+    struct group_call call; /* first: the request's handler state */
+    struct group_share_heartbeat body;
+};
+
+static void refuse_heartbeat(struct request *r, enum err e)
+{
+    struct share_group_heartbeat_response *out = r->response;
+
+    codec_init(&share_group_heartbeat_response_desc, out);
+    out->error_code = err_to_wire(e);
+}
+
+static bool fill_assignment(struct arena *a, const struct partition_set *s,
+                            struct share_group_heartbeat_response_assignment *out)
+{
+    int32_t count = count_topics(s);
+
+    if (!CODEC_ARRAY(a, out->topic_partitions, count,
+                     share_group_heartbeat_response_topic_partitions))
+        return false;
+    for (int32_t k = 0, t = 0; k < s->n; k = partition_set_topic_end(s, k), t++) {
+        out->topic_partitions.v[t].topic_id = s->v[k].topic;
+        if (!copy_partitions(a, s, k, &out->topic_partitions.v[t].partitions))
+            return false;
+    }
+    return true;
+}
+
+/* If the principal has lost the right to describe a topic, the response leaves that topic out. */
+static bool send_assignment(struct request *r, struct live_group *g, const struct partition_set *s)
+{
+    struct share_group_heartbeat_response *out = r->response;
+    struct partition_set visible = group_visible_partitions(r, g, s);
+
+    if (visible.n < s->n)
+        group_note_withheld(g);
+    out->assignment = arena_alloc(&r->arena, sizeof *out->assignment);
+
+    bool ok = out->assignment != NULL && fill_assignment(&r->arena, &visible, out->assignment);
+
+    partition_set_clear(&visible);
+    return ok;
+}
+
+static void run_heartbeat(struct group_call *call, struct live_group *g)
+{
+    const struct group_share_heartbeat *h = &CONTAINER_OF(call, struct heartbeat, call)->body;
+    struct request *r = call->request;
+    struct share_group_heartbeat_response *out = r->response;
+    struct classic_output *output = group_output(g);
+    struct group_share_result result;
+
+    group_follow_share_settings(g);
+
+    bool exists = group_exists(g);
+    const struct image *image = group_image_now(g);
+    enum err e = group_on_share_heartbeat(group_of(g), exists, h, image, group_now_ns(g), &result);
+
+    if (e != ERR_NONE) {
+        refuse_heartbeat(r, e);
+        out->error_message = e == ERR_GROUP_ID_NOT_FOUND ? why_not_found(call, g)
+                                                         : request_text(r, "%s", result.why.text);
+        output->refusal = e == ERR_GROUP_MAX_SIZE_REACHED ? result.why.text : NULL;
+    } else {
+        out->member_id = h->member_id;
+        out->member_epoch = result.member != NULL ? result.member->epoch : h->epoch;
+        out->heartbeat_interval_ms = result.heartbeat_interval_ms;
+        if (result.member != NULL && (result.sends_assignment || group_has_withheld(g)))
+            call->overflow = !send_assignment(r, g, &result.member->assigned);
+    }
+    output->store = result.must_store;
+    group_carry_out(g);
+    /* An outdated assignment does no harm, but GROUP_ID_NOT_FOUND ends a consumer. */
+    group_reply(call, e == ERR_GROUP_ID_NOT_FOUND);
+}
+
+static const char *problem_of(const struct share_group_heartbeat_request *in)
+{
+    if (in->member_id.len <= 0)
+        return "MemberId can't be empty.";
+    if (in->group_id.len <= 0)
+        return "GroupId can't be empty.";
+    if (!group_id_is_sound(in->group_id))
+        return "GroupId is invalid.";
+    if (in->rack_id.len == 0)
+        return "RackId can't be empty.";
+    if (in->member_epoch < SHARE_GROUP_EPOCH_LEAVE)
+        return "MemberEpoch is invalid.";
+    if (in->member_epoch == SHARE_GROUP_EPOCH_JOIN && in->subscribed_topic_names.n <= 0)
+        return "SubscribedTopicNames must be set in first request.";
+    return NULL;
+}
+
+static enum err check_heartbeat(struct request *r, struct str *why)
+{
+    const struct share_group_heartbeat_request *in = r->body;
+    const char *problem = problem_of(in);
+
+    if (!is_enabled(request_image(r))) {
+        *why = STR_LIT(LEVEL_TOO_LOW);
+        return ERR_UNSUPPORTED_VERSION;
+    }
+    for (int32_t t = 0; t < in->subscribed_topic_names.n; t++) {
+        enum err e = authorize(r, ACL_DESCRIBE, ACL_TOPIC, in->subscribed_topic_names.v[t]);
+
+        if (e != ERR_NONE) {
+            *why = authorize_message(e);
+            return e;
+        }
+    }
+    if (problem == NULL)
+        return ERR_NONE;
+    *why = str_from(problem);
+    return ERR_INVALID_REQUEST;
+}
+
+void handle_share_group_heartbeat(struct request *r)
+{
+    const struct share_group_heartbeat_request *in = r->body;
+    struct share_group_heartbeat_response *out = request_response(r);
+    struct heartbeat *h = arena_alloc(&r->arena, sizeof *h);
+    struct str host = arena_printf(&r->arena, "/%s", request_peer_host(r));
+
+    if (h == NULL || str_is_null(host)) {
+        request_overflow(r);
+        return;
+    }
+    out->error_code = err_to_wire(check_heartbeat(r, &out->error_message));
+    if (out->error_code != 0) {
+        request_send(r);
+        return;
+    }
+    h->body = (struct group_share_heartbeat){
+        .member_id = in->member_id,
+        .client_id = r->client_id,
+        .client_host = host,
+        .epoch = in->member_epoch,
+        .rack = in->rack_id,
+        .topics = in->subscribed_topic_names.v,
+        .topic_count = in->subscribed_topic_names.n,
+    };
+    h->call = (struct group_call){
+        .request = r, .group = in->group_id, .run = run_heartbeat, .refuse = refuse_heartbeat};
+    coordinator_ask(&h->call);
+}
+
+/* ---- ShareGroupDescribe ---- */
+
+static struct share_group_describe_response_described_group *described(const struct request *r)
+{
+    struct share_group_describe_response *all = r->response;
+
+    return &all->groups.v[group_asked_at(r)];
+}
+
+static void refuse_description(struct request *r, enum err e)
+{
+    const struct share_group_describe_request *in = r->body;
+    struct share_group_describe_response_described_group *out = described(r);
+
+    codec_init(&share_group_describe_response_described_group_desc, out);
+    out->group_id = in->group_ids.v[group_asked_at(r)];
+    out->error_code = err_to_wire(e);
+}
+
+/* It leaves out topics that were deleted after the assignment was made. */
+static bool describe_assignment(struct arena *a, const struct image *i,
+                                const struct partition_set *s,
+                                struct share_group_describe_response_assignment *out)
+{
+    int32_t count = count_topics(s);
+
+    if (!CODEC_ARRAY(a, out->topic_partitions, count,
+                     share_group_describe_response_topic_partitions))
+        return false;
+    out->topic_partitions.n = 0;
+    for (int32_t k = 0; k < s->n; k = partition_set_topic_end(s, k)) {
+        const struct topic_image *topic = image_topic_by_id(i, &s->v[k].topic);
+        struct share_group_describe_response_topic_partitions *to =
+            &out->topic_partitions.v[out->topic_partitions.n];
+
+        if (topic == NULL)
+            continue;
+        out->topic_partitions.n++;
+        to->topic_id = topic->id;
+        if (!arena_str(a, topic->name, &to->topic_name) ||
+            !copy_partitions(a, s, k, &to->partitions))
+            return false;
+    }
+    return true;
+}
+
+static bool describe_members(struct arena *a, const struct image *i, const struct group_share *g,
+                             struct share_group_describe_response_described_group *out)
+{
+    const struct group_share_member *m = NULL;
+    struct copied_names names = {.from = NULL};
+
+    if (!CODEC_ARRAY(a, out->members, group_share_member_count(g),
+                     share_group_describe_response_member))
+        return false;
+    for (int32_t k = 0; (m = group_share_member_next(g, m)) != NULL; k++) {
+        struct share_group_describe_response_member *to = &out->members.v[k];
+
+        if (!arena_str(a, m->id, &to->member_id) || !arena_str(a, m->rack, &to->rack_id) ||
+            !arena_str(a, m->client_id, &to->client_id) ||
+            !arena_str(a, m->client_host, &to->client_host) ||
+            !group_copy_names(a, m->topics, m->topic_count, &names) ||
+            !describe_assignment(a, i, &m->assigned, &to->assignment))
+            return false;
+        to->member_epoch = m->epoch;
+        to->subscribed_topic_names = names.copy;
+    }
+    return true;
+}
+
+/* A member is assigned only topics to which it subscribes, so the subscriptions are enough. */
+static bool has_hidden_topic(const struct request *r, struct live_group *live)
+{
+    const struct group_share *g = group_of(live)->share;
+    const struct group_share_member *m = NULL;
+    const struct str *checked = NULL;
+
+    while (authorize_is_enabled(r) && (m = group_share_member_next(g, m)) != NULL) {
+        for (int32_t t = 0; m->topics != checked && t < m->topic_count; t++) {
+            if (group_hides_topic(r, live, m->topics[t]))
+                return true;
+        }
+        checked = m->topics;
+    }
+    return false;
+}
+
+static enum err check_description(struct group_call *call, struct live_group *g, struct str *why)
+{
+    if (!is_enabled(group_image_now(g))) {
+        *why = STR_LIT(LEVEL_TOO_LOW);
+        return ERR_UNSUPPORTED_VERSION;
+    }
+    if (call->group.len == 0)
+        return ERR_INVALID_GROUP_ID;
+    if (group_of(g)->kind != GROUP_SHARE || !group_exists(g)) {
+        *why = why_not_found(call, g);
+        return ERR_GROUP_ID_NOT_FOUND;
+    }
+    if (!group_allow_description(call, g))
+        return ERR_COORDINATOR_LOAD_IN_PROGRESS;
+    if (has_hidden_topic(call->request, g)) {
+        *why = STR_LIT("The group subscribes to a topic that the client may not describe.");
+        request_audit_denial(call->request, ACL_DESCRIBE, ACL_GROUP, call->group);
+        return ERR_TOPIC_AUTHORIZATION_FAILED;
+    }
+    return ERR_NONE;
+}
+
+static void run_describe(struct group_call *call, struct live_group *live)
+{
+    struct request *r = call->request;
+    const struct share_group_describe_request *in = r->body;
+    struct share_group_describe_response_described_group *out = described(r);
+    const struct group_share *g = group_of(live)->share;
+
+    out->group_id = call->group;
+    out->error_code = err_to_wire(check_description(call, live, &out->error_message));
+    if (out->error_code == 0) {
+        if (in->include_authorized_operations)
+            out->authorized_operations =
+                authorize_operations(r, group_image_now(live), ACL_GROUP, call->group);
+        out->group_state = group_state_name(group_of(live));
+        out->group_epoch = group_share_epoch(g);
+        out->assignment_epoch = group_share_assignment_epoch(g);
+        out->assignor_name = STR_LIT(SHARE_ASSIGNOR_NAME);
+        call->overflow = !describe_members(&r->arena, group_image_now(live), g, out);
+    }
+    group_reply(call, false);
+}
+
+void handle_share_group_describe(struct request *r)
+{
+    const struct share_group_describe_request *in = r->body;
+    struct share_group_describe_response *out = request_response(r);
+
+    REQUEST_ARRAY(r, out->groups, in->group_ids.n, share_group_describe_response_described_group);
+    group_ask_each(r, &in->group_ids, run_describe, refuse_description);
+}
