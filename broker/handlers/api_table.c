@@ -74,6 +74,9 @@ static const struct api_row rows[] = {
         WHOLE(READ, GROUP, consumer_group_heartbeat_request, group_id)),
     API(CONSUMER_GROUP_DESCRIBE, handle_consumer_group_describe, EACH(DESCRIBE, GROUP)),
     API(DESCRIBE_TOPIC_PARTITIONS, handle_describe_topic_partitions, EACH(DESCRIBE, TOPIC)),
+    API(SHARE_GROUP_HEARTBEAT, handle_share_group_heartbeat,
+        WHOLE(READ, GROUP, share_group_heartbeat_request, group_id)),
+    API(SHARE_GROUP_DESCRIBE, handle_share_group_describe, EACH(DESCRIBE, GROUP)),
     API(ADD_RAFT_VOTER, handle_add_raft_voter, WHOLE_CLUSTER(ALTER)),
     API(REMOVE_RAFT_VOTER, handle_remove_raft_voter, WHOLE_CLUSTER(ALTER)),
 };
