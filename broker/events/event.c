@@ -13,6 +13,8 @@ static const struct {
     [EVENT_ACL_CREATED] = {"acl_created", false},
     [EVENT_ACL_DELETED] = {"acl_deleted", false},
     [EVENT_USER_CHANGED] = {"user_changed", false},
+    [EVENT_SHARE_OFFSETS_RESET] = {"share_offsets_reset", false},
+    [EVENT_SHARE_OFFSETS_DELETED] = {"share_offsets_deleted", false},
     [EVENT_FEATURE_CHANGED] = {"feature_changed", false},
     [EVENT_PARTITION_OFFLINE] = {"partition_offline", true},
     [EVENT_PARTITION_ONLINE] = {"partition_online", false},
@@ -53,6 +55,8 @@ static const struct {
     [EVENT_CONNECTIONS_REFUSED] = {"connections_refused", true},
     [EVENT_METADATA_RECOVERED] = {"metadata_recovered", true},
     [EVENT_SALVAGE_CHANGED] = {"salvage_changed", false},
+    [EVENT_SHARE_RECORDS_LOST] = {"share_records_lost", true},
+    [EVENT_SHARE_STATE_TRUNCATED] = {"share_state_truncated", true},
     [EVENT_HISTORY_GAP] = {"history_gap", false},
 };
 

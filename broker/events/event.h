@@ -27,6 +27,8 @@ enum event_kind {
     EVENT_ACL_CREATED,
     EVENT_ACL_DELETED,
     EVENT_USER_CHANGED,
+    EVENT_SHARE_OFFSETS_RESET,
+    EVENT_SHARE_OFFSETS_DELETED,
     EVENT_FEATURE_CHANGED,
 
     EVENT_PARTITION_OFFLINE,
@@ -70,6 +72,8 @@ enum event_kind {
     EVENT_CONNECTIONS_REFUSED,
     EVENT_METADATA_RECOVERED,
     EVENT_SALVAGE_CHANGED,
+    EVENT_SHARE_RECORDS_LOST,
+    EVENT_SHARE_STATE_TRUNCATED,
     EVENT_HISTORY_GAP, /* this node has missed events, which other nodes may have */
 
     EVENT_KIND_COUNT
@@ -85,6 +89,7 @@ enum event_scope {
     /* A summary of many topics, which names none of them. It needs Describe on the cluster, or on
      * the topic that the caller asked for. */
     EVENT_SCOPE_MANY_TOPICS = 5,
+    EVENT_SCOPE_GROUP = 6, /* Describe on the group `name` */
     EVENT_SCOPE_COUNT
 };
 

@@ -20,6 +20,8 @@ static bool is_visible(const struct event *e, struct str topic, const struct eve
         return r->allows(r->ctx, ACL_DESCRIBE, ACL_TOPIC, e->name);
     case EVENT_SCOPE_TOPIC_CONFIG:
         return may_describe_configs(r, ACL_TOPIC, e->name);
+    case EVENT_SCOPE_GROUP:
+        return r->allows(r->ctx, ACL_DESCRIBE, ACL_GROUP, e->name);
     case EVENT_SCOPE_GROUP_CONFIG:
         return may_describe_configs(r, ACL_GROUP, e->name);
     case EVENT_SCOPE_MANY_TOPICS:

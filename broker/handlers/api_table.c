@@ -79,6 +79,10 @@ static const struct api_row rows[] = {
     API(SHARE_GROUP_DESCRIBE, handle_share_group_describe, EACH(DESCRIBE, GROUP)),
     API(ADD_RAFT_VOTER, handle_add_raft_voter, WHOLE_CLUSTER(ALTER)),
     API(REMOVE_RAFT_VOTER, handle_remove_raft_voter, WHOLE_CLUSTER(ALTER)),
+    API(ALTER_SHARE_GROUP_OFFSETS, handle_alter_share_group_offsets,
+        WHOLE(READ, GROUP, alter_share_group_offsets_request, group_id)),
+    API(DELETE_SHARE_GROUP_OFFSETS, handle_delete_share_group_offsets,
+        WHOLE(DELETE, GROUP, delete_share_group_offsets_request, group_id)),
 };
 
 const struct api_table api_table = {

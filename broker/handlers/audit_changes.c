@@ -206,6 +206,39 @@ static void audit_offset_delete(const struct request *r)
     }
 }
 
+static void audit_alter_share_offsets(const struct request *r)
+{
+    const struct alter_share_group_offsets_request *in = r->body;
+    const struct alter_share_group_offsets_response *out = r->response;
+
+    if (out->error_code != 0)
+        request_audit_change(r, ACL_READ, ACL_GROUP, in->group_id, out->error_code,
+                             "reset start offsets");
+    for (int32_t i = 0; i < out->responses.n; i++) {
+        for (int32_t p = 0; p < out->responses.v[i].partitions.n; p++)
+            request_audit_change(r, ACL_READ, ACL_GROUP, in->group_id,
+                                 out->responses.v[i].partitions.v[p].error_code,
+                                 "reset the start offset of %.*s-%d to %lld",
+                                 STR_ARG(in->topics.v[i].topic_name),
+                                 in->topics.v[i].partitions.v[p].partition_index,
+                                 (long long)in->topics.v[i].partitions.v[p].start_offset);
+    }
+}
+
+static void audit_delete_share_offsets(const struct request *r)
+{
+    const struct delete_share_group_offsets_request *in = r->body;
+    const struct delete_share_group_offsets_response *out = r->response;
+
+    if (out->error_code != 0)
+        request_audit_change(r, ACL_DELETE, ACL_GROUP, in->group_id, out->error_code,
+                             "delete start offsets");
+    for (int32_t i = 0; i < out->responses.n; i++)
+        request_audit_change(r, ACL_DELETE, ACL_GROUP, in->group_id, out->responses.v[i].error_code,
+                             "delete the start offsets of %.*s",
+                             STR_ARG(out->responses.v[i].topic_name));
+}
+
 /* ---- ACLs ---- */
 
 static struct str or_any(struct str s)
@@ -372,6 +405,8 @@ void audit_changes(const struct request *r)
         [API_UNREGISTER_BROKER] = audit_unregister_broker,
         [API_ADD_RAFT_VOTER] = audit_add_voter,
         [API_REMOVE_RAFT_VOTER] = audit_remove_voter,
+        [API_ALTER_SHARE_GROUP_OFFSETS] = audit_alter_share_offsets,
+        [API_DELETE_SHARE_GROUP_OFFSETS] = audit_delete_share_offsets,
     };
     size_t key = (size_t)r->api->key;
 

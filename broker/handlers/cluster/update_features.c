@@ -32,6 +32,8 @@ static struct str implied_refusal(struct request *r, const struct implied_featur
 
     if (level < 0 || level > f->max)
         why = request_text(r, "The supported versions are 0-%d.", f->max);
+    else if (level > 0 && level < f->max && implied_level(request_image(r), f) > 0)
+        why = STR_LIT("fluxmq cannot lower this feature.");
     else if (level > 0)
         why = request_text(r, "Upgrade fluxmq.version to %d, which enables it.", f->since_level);
     return request_text(r, "Invalid update version %d for feature %s. %.*s", level, f->name,

@@ -1,0 +1,43 @@
+/* broker/events/derive_shares.c -- the events of an operator's changes to a share group.
+ *
+ * AlterShares applies as a whole, so the command says what has changed. An event names no topic,
+ * because it is shown to every principal that may describe the group.
+ */
+#include "broker/events/derive_internal.h"
+
+static void emit(struct derivation *d, enum event_kind kind, const struct sentence *s)
+{
+    derive_emit(d,
+                (struct event){.kind = kind,
+                               .scope = EVENT_SCOPE_GROUP,
+                               .node = -1,
+                               .name = str_from(d->command->alter_shares->group)},
+                s);
+}
+
+void derive_shares(struct derivation *d)
+{
+    if (d->command->body_case != META_COMMAND__BODY_ALTER_SHARES)
+        return;
+
+    const MetaAlterShares *c = d->command->alter_shares;
+    const int topic_count = (int)c->n_deleted_topics;
+    int partition_count = 0;
+
+    for (size_t k = 0; k < c->n_resets; k++)
+        partition_count += (int)c->resets[k]->n_partitions;
+    if (topic_count > 0) {
+        struct sentence s = {0};
+
+        sentence_add(&s, "the offsets of %d topic%s were deleted from share group %s", topic_count,
+                     words_plural(topic_count), c->group);
+        emit(d, EVENT_SHARE_OFFSETS_DELETED, &s);
+    }
+    if (partition_count > 0) {
+        struct sentence s = {0};
+
+        sentence_add(&s, "the start offset of %d partition%s was reset in share group %s",
+                     partition_count, words_plural(partition_count), c->group);
+        emit(d, EVENT_SHARE_OFFSETS_RESET, &s);
+    }
+}
