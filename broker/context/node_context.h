@@ -29,6 +29,7 @@ enum node_lane {
     NODE_LANE_LINK_ROUNDS = 11,   /* the commands of the links that this node coordinates */
     NODE_LANE_LINK_EPOCHS = 12,   /* source epochs and stops of the mirrors that this node leads */
     NODE_LANE_LINK_CUTS = 13,     /* their cuts and aborts */
+    NODE_LANE_SHARE_TOPIC = 14,   /* creation of __share_group_state */
     NODE_LANE_SHARE_OFFSETS = 15, /* base offsets of the share partitions that this node leads */
     NODE_LANE_WORKER_0 = 16,
 };
@@ -47,6 +48,7 @@ struct sasl_login;
 struct schema_cache;
 struct scrubber;
 struct share_leader;
+struct share_stores;
 struct stream_layer;
 struct supported_feature;
 struct tls_listeners;
@@ -74,6 +76,8 @@ struct node {
     struct registry *registry;
     struct schema_cache *schemas;
     struct links *links;
+    _Atomic(struct share_stores *) share_stores; /* NULL until its first use */
+    _Atomic int64_t share_sequence;              /* the last one of share_client_send() */
     _Atomic(struct share_leader *) share_leader; /* NULL until a share group is used */
     struct connection_limits connections;
     struct quota_buckets *quota_buckets;

@@ -27,6 +27,8 @@ struct coordinator;
 struct dead_letters;
 struct decompressor;
 struct request_metrics;
+struct share_client;
+struct share_server;
 struct topic_searcher;
 struct topic_settings_cache;
 struct txn_coordinator;
@@ -129,6 +131,8 @@ struct worker {
     struct coordinator *coordinator; /* of the groups that are this worker's */
     struct topic_searcher *searcher;
     struct txn_coordinator *txns;
+    struct share_client *share_client; /* NULL until its first use, as is the next */
+    struct share_server *share_server;
     struct dead_letters *dead_letters;
     struct authorizer_cache *authorizer_cache; /* NULL until the first decision */
     struct worker_metrics metrics;
