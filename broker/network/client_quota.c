@@ -157,6 +157,18 @@ static bool begin_fetch(struct request *r, struct quota_cache *cache)
     return false;
 }
 
+/* The same rules, but the request is always served, because it may carry acknowledgements. */
+static void begin_share_fetch(struct request *r, struct quota_cache *cache)
+{
+    struct share_fetch_request *in = r->body;
+    double sample_bytes = MAX(r->quotas->rates[QUOTA_FETCH].initial, 1.0);
+
+    if (!cache->has_fetched && charge(r->quotas, QUOTA_FETCH, 0, request_now_ns(r)) > 0)
+        in->max_records = 0;
+    in->max_bytes = (int32_t)MIN((double)in->max_bytes, sample_bytes);
+    cache->has_fetched = true;
+}
+
 /* ---- the first requests of a connection ---- */
 
 static void close_unserved(struct request *r)
@@ -269,6 +281,8 @@ bool client_quota_begin(struct request *r, struct quota_cache *cache)
     r->quotas = q;
     if (r->api->key == API_FETCH && q->buckets[QUOTA_FETCH] != NULL && !begin_fetch(r, cache))
         return false;
+    if (r->api->key == API_SHARE_FETCH && q->buckets[QUOTA_FETCH] != NULL)
+        begin_share_fetch(r, cache);
     if (r->api->key == API_PRODUCE && q->buckets[QUOTA_PRODUCE] != NULL &&
         !begin_produce(r, cache, &hold_ns))
         return false;
@@ -369,6 +383,21 @@ static double fetched_bytes(const struct fetch_response *out)
     return bytes;
 }
 
+/* A batch counts in full, even if only one of its records was acquired. */
+static double share_fetched_bytes(const struct share_fetch_response *out)
+{
+    double bytes = 0;
+
+    for (int32_t t = 0; t < out->responses.n; t++) {
+        for (int32_t p = 0; p < out->responses.v[t].partitions.n; p++) {
+            const struct ioqueue *batches = out->responses.v[t].partitions.v[p].records.queue;
+
+            bytes += batches != NULL ? (double)batches->bytes_total : 0;
+        }
+    }
+    return bytes;
+}
+
 void client_quota_settle(struct request *r)
 {
     const struct client_quotas *q = r->quotas;
@@ -376,6 +405,8 @@ void client_quota_settle(struct request *r)
 
     if (r->api->key == API_FETCH && q->buckets[QUOTA_FETCH] != NULL)
         throttle(r, charge(q, QUOTA_FETCH, fetched_bytes(r->response), now_ns), now_ns);
+    else if (r->api->key == API_SHARE_FETCH && q->buckets[QUOTA_FETCH] != NULL)
+        throttle(r, charge(q, QUOTA_FETCH, share_fetched_bytes(r->response), now_ns), now_ns);
     throttle(r, request_time_debt_ns(q, now_ns), now_ns);
     if (r->throttled_until_ns > now_ns)
         r->throttle_ms = (int32_t)MIN((r->throttled_until_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS,

@@ -143,6 +143,8 @@ void conn_close(struct conn *c)
 
     list_for_each_safe (n, &c->requests)
         drop_request(c, list_entry(n, struct request, node));
+    if (c->attachment != NULL)
+        c->attachment->on_close(c->attachment);
     account(c, -(int64_t)c->frame_have);
     DCHECK(c->inflight_bytes == 0);
     if (c->frame != NULL)
@@ -374,7 +376,8 @@ static bool end_long_poll(struct conn *c)
     if (!(c->hung_up || c->peer_ended) || before == 0)
         return false;
     first = list_entry(list_first(&c->requests), struct request, node);
-    if (first->api->key == API_FETCH && first->state == REQUEST_STARTED)
+    if ((first->api->key == API_FETCH || first->api->key == API_SHARE_FETCH) &&
+        first->state == REQUEST_STARTED)
         request_expire(first);
     return c->request_count < before;
 }

@@ -7,6 +7,16 @@
 
 #define ENDED_WAIT_NS (4ull * 1000000000u)
 
+struct conn_attachment **conn_attachment_slot(struct conn *c)
+{
+    return &c->attachment;
+}
+
+bool conn_is_ending(const struct conn *c)
+{
+    return c->hung_up || c->peer_ended;
+}
+
 bool conn_has_unserved_request(const struct conn *c)
 {
     list_for_each (n, &c->requests) {

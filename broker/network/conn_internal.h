@@ -5,6 +5,7 @@
 #include "broker/network/conn.h"
 
 #include "broker/network/client_quota.h"
+#include "broker/network/conn_attachment.h"
 #include "protocol/wire/frame.h"
 
 struct conn {
@@ -49,6 +50,7 @@ struct conn {
     bool peer_ended;   /* a read has found the end of the stream (C9) */
     bool hung_up;      /* nothing can be sent any more; conn_pump() reads what has arrived (C6) */
     bool pumping;
+    struct conn_attachment *attachment; /* or NULL */
 };
 
 /* The peer sent something that cannot be answered (C4). */
