@@ -18,6 +18,7 @@
 #include "broker/network/load_metrics.h"
 #include "broker/network/request_metrics.h"
 #include "broker/groups/coordinator.h"
+#include "broker/share/share_sessions.h"
 #include "broker/txn/txn_service.h"
 #include "broker/config/config_tls.h"
 #include "broker/config/config_authorizer.h"
@@ -706,6 +707,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     log_manager_register_metrics(n->logs, n->metrics);
     replica_manager_register_metrics(n->replicas, n->metrics);
     fetch_session_cache_register_metrics(n->fetch_sessions, n->metrics);
+    n->share_sessions = share_sessions_new(n);
     p->partition_metrics = partition_metrics_new(n);
     p->load_metrics = load_metrics_new(n);
     request_metrics_register(n);
@@ -875,6 +877,7 @@ void node_free(struct node *n)
     tls_listeners_free(n->tls);
     links_free(n->links);
     transitions_free(n->transitions);
+    share_sessions_free(n->share_sessions);
     fetch_session_cache_free(n->fetch_sessions);
     replica_manager_free(n->replicas);
     if (n->fetchers != NULL)

@@ -48,6 +48,7 @@ struct sasl_login;
 struct schema_cache;
 struct scrubber;
 struct share_leader;
+struct share_sessions;
 struct share_stores;
 struct stream_layer;
 struct supported_feature;
@@ -70,6 +71,7 @@ struct node {
     struct fetchers *fetchers; /* NULL: this node follows nobody */
     struct scrubber *scrubber; /* likewise */
     struct fetch_session_cache *fetch_sessions;
+    struct share_sessions *share_sessions;
     struct image_slot images;
     struct commit_history *commit_history;
     struct backup_slot *backup_slot;
