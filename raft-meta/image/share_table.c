@@ -169,14 +169,6 @@ static bool is_lost_epoch(const struct share_table *t, uint64_t state_epoch)
     return false;
 }
 
-/* Whether an operator has reset the share partition after the lost state epoch had begun. */
-static bool overrides(const struct image *i, const struct share_image *share, uint64_t lost_epoch)
-{
-    /* An epoch that is ahead of the image cannot be compared, so the operator's choice wins. */
-    return share != NULL && share->was_reset &&
-           (share->state_epoch > lost_epoch || lost_epoch > image_index(i));
-}
-
 enum share_standing share_table_standing(const struct image *i, struct str group,
                                          const struct topic_partition *place, uint64_t state_epoch)
 {
@@ -186,7 +178,8 @@ enum share_standing share_table_standing(const struct image *i, struct str group
 
     if (share != NULL && share->state_epoch == state_epoch)
         return SHARE_STANDING_CURRENT;
-    if (overrides(i, share, state_epoch))
+    /* An operator's later reset wins over lost metadata. */
+    if (share != NULL && share->was_reset && share->state_epoch > state_epoch)
         return SHARE_STANDING_OBSOLETE;
     if (state_epoch > image_index(i))
         return SHARE_STANDING_ORPHANED;
