@@ -633,6 +633,13 @@ bool connection_has(const struct connection *c, int16_t api_key)
            c->version_min[api_key] <= api->version_max_stable;
 }
 
+int connection_version(const struct connection *c, int16_t api_key)
+{
+    return connection_has(c, api_key)
+               ? MIN(c->version_max[api_key], api_find(api_key)->version_max_stable)
+               : -1;
+}
+
 void connection_limit(struct connection *c, int16_t api_key, int16_t version)
 {
     if (c->version_max[api_key] > version)

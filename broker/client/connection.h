@@ -62,6 +62,8 @@ void connections_open(const struct client_security *security, struct connection_
 void connection_set_timeout(struct connection *c, int answer_ms);
 void connection_close(struct connection *c); /* NULL is allowed */
 bool connection_has(const struct connection *c, int16_t api_key);
+/* The version that a request would be sent in, or -1. */
+int connection_version(const struct connection *c, int16_t api_key);
 /* Newer versions than this one are of no use to the caller. */
 void connection_limit(struct connection *c, int16_t api_key, int16_t version);
 /* Sends a request in the newest version that both know, and returns the answer, which lives in the

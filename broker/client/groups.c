@@ -1,8 +1,10 @@
 #include "broker/client/groups.h"
 
 #include <stdlib.h>
+#include <strings.h>
 
 #include "broker/client/member.h"
+#include "broker/client/share_offsets.h"
 #include "broker/text/words.h"
 
 static int by_group_id(const void *left, const void *right)
@@ -43,6 +45,12 @@ bool groups_list(struct admin *a, struct group_listing *out)
         if (out->n == 0 || by_group_id(&out->v[out->n - 1], &out->v[i]) != 0)
             out->v[out->n++] = out->v[i];
     return is_whole;
+}
+
+bool groups_has_type(const struct list_groups_response_listed_group *g, const char *type)
+{
+    return g->group_type.len == (int32_t)strlen(type) &&
+           strncasecmp(g->group_type.ptr, type, strlen(type)) == 0;
 }
 
 /* Returns false if the response has an error other than that the group is not of this type. */
@@ -131,6 +139,44 @@ static bool describe_consumer(struct admin *a, struct group_view *g)
     return true;
 }
 
+/* KIP-932. */
+static bool describe_share(struct admin *a, struct group_view *g)
+{
+    const struct share_group_describe_request q = {.group_ids = {&g->id, 1}};
+    const struct share_group_describe_response *r =
+        admin_ask(a, TO_GROUP(g->id), API_SHARE_GROUP_DESCRIBE, &q);
+
+    if (!is_usable(a, g, API_SHARE_GROUP_DESCRIBE, r))
+        return false;
+
+    const struct share_group_describe_response_described_group *found = r->groups.v;
+
+    if (r->groups.n != 1 || found->error_code != 0)
+        return true;
+    g->exists = g->is_share = true;
+    g->type = STR_LIT("share");
+    g->state = found->group_state;
+    g->assignor = found->assignor_name;
+    g->member_count = found->members.n;
+    g->members = admin_alloc(a, (size_t)g->member_count, sizeof *g->members);
+    for (int32_t i = 0; i < g->member_count; i++) {
+        const struct share_group_describe_response_member *m = &found->members.v[i];
+
+        g->members[i] =
+            (struct group_member){m->member_id, STR_NULL, m->client_id, .host = m->client_host};
+        for (int32_t t = 0; t < m->assignment.topic_partitions.n; t++) {
+            const struct share_group_describe_response_topic_partitions *topic =
+                &m->assignment.topic_partitions.v[t];
+
+            for (int32_t p = 0; p < topic->partitions.n; p++)
+                (void)partitions_add(a, &g->members[i].assigned, topic->topic_name,
+                                     topic->partitions.v[p]);
+        }
+        partitions_sort(&g->members[i].assigned);
+    }
+    return true;
+}
+
 bool groups_describe(struct admin *a, struct str id, struct group_view *out)
 {
     *out = (struct group_view){.id = id};
@@ -138,7 +184,14 @@ bool groups_describe(struct admin *a, struct str id, struct group_view *out)
         (!out->exists && admin_supports(a, API_CONSUMER_GROUP_DESCRIBE) &&
          !describe_consumer(a, out)))
         return false;
-    return !out->exists || partitions_fetch_committed(a, id, &out->committed);
+    if (out->exists)
+        return partitions_fetch_committed(a, id, &out->committed);
+    return !admin_coordinator_supports(a, API_SHARE_GROUP_DESCRIBE) || describe_share(a, out);
+}
+
+bool groups_add_start_offsets(struct admin *a, struct group_view *g)
+{
+    return !g->is_share || share_offsets_fetch(a, g->id, &g->committed);
 }
 
 const char *groups_hint(struct admin *a, struct str id)
@@ -167,6 +220,19 @@ bool groups_describe_existing(struct admin *a, struct str id, struct group_view 
         admin_fail(a, EXIT_FINDING, "group %.*s does not exist%s", MIN(id.len, 200), id.ptr,
                    groups_hint(a, id));
     return out->exists;
+}
+
+bool groups_check_not_share(struct admin *a, struct str id, const char *advice)
+{
+    struct group_view g = {.id = id};
+
+    if (!describe_classic(a, &g) ||
+        (!g.exists && admin_coordinator_supports(a, API_SHARE_GROUP_DESCRIBE) &&
+         !describe_share(a, &g)))
+        return false;
+    if (g.is_share)
+        admin_fail(a, EXIT_FINDING, "group %.*s is a share group, %s", STR_ARG(id), advice);
+    return !g.is_share;
 }
 
 bool groups_check_empty(struct admin *a, const struct group_view *g)

@@ -1,4 +1,4 @@
-/* broker/client/groups.h -- finds and describes consumer groups of both protocols.
+/* broker/client/groups.h -- finds and describes consumer groups and share groups.
  *
  * Thread: one.
  */
@@ -14,6 +14,8 @@ struct group_listing {
 
 /* Asks every broker. If one does not respond, it returns false and `out` has the others' groups. */
 MUST_USE bool groups_list(struct admin *a, struct group_listing *out);
+/* It ignores case, in which the releases of Kafka differ. */
+bool groups_has_type(const struct list_groups_response_listed_group *g, const char *type);
 
 struct group_member {
     struct str id, instance_id, client_id, host;
@@ -22,10 +24,10 @@ struct group_member {
 
 struct group_view {
     struct str id, state, type, assignor;
-    bool exists;
+    bool exists, is_share;
     struct group_member *members;
     int32_t member_count;
-    struct partition_list committed;
+    struct partition_list committed; /* empty for a share group, which commits no offsets */
 };
 
 /* A group that does not exist is no failure. */
@@ -34,6 +36,10 @@ MUST_USE bool groups_describe(struct admin *a, struct str id, struct group_view 
 const char *groups_hint(struct admin *a, struct str id);
 /* As groups_describe(), but it fails if the group does not exist. */
 MUST_USE bool groups_describe_existing(struct admin *a, struct str id, struct group_view *out);
+/* For a plan that shows both kinds alike: puts a share group's start offsets into `committed`. */
+MUST_USE bool groups_add_start_offsets(struct admin *a, struct group_view *g);
+/* Fails with "group ID is a share group, ADVICE" if it is one. */
+MUST_USE bool groups_check_not_share(struct admin *a, struct str id, const char *advice);
 /* Fails if the group has members. */
 MUST_USE bool groups_check_empty(struct admin *a, const struct group_view *g);
 

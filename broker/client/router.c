@@ -288,7 +288,8 @@ static bool needs_quorum(struct admin_route to, int16_t api_key)
 {
     if (to.kind == ROUTE_GROUP)
         return api_key == API_OFFSET_FETCH || api_key == API_DESCRIBE_GROUPS ||
-               api_key == API_CONSUMER_GROUP_DESCRIBE;
+               api_key == API_CONSUMER_GROUP_DESCRIBE || api_key == API_SHARE_GROUP_DESCRIBE ||
+               api_key == API_DESCRIBE_SHARE_GROUP_OFFSETS;
     return api_key == API_LIST_TRANSACTIONS || api_key == API_DESCRIBE_TRANSACTIONS;
 }
 
@@ -499,6 +500,23 @@ static bool is_worth_retrying(struct admin_route to, int16_t error_code)
            (to.kind == ROUTE_LEADER && admin_is_leader_error(error_code));
 }
 
+/* The error code that decides whether to retry. A request of a share session has used up its epoch,
+ * and the errors of a share partition concern its state and not the node that was asked. */
+static int16_t deciding_error(int16_t api_key, const void *response)
+{
+    struct str message;
+
+    if (api_key == API_SHARE_FETCH || api_key == API_SHARE_ACKNOWLEDGE)
+        return 0;
+    if (api_key == API_DESCRIBE_SHARE_GROUP_OFFSETS) {
+        const struct describe_share_group_offsets_response *r = response;
+
+        if (r->groups.n == 1)
+            return r->groups.v[0].error_code;
+    }
+    return admin_first_error(api_key, response, &message);
+}
+
 static enum outcome send_once(struct admin *a, struct node *n, int16_t api_key, const void *request,
                               void **response)
 {
@@ -558,7 +576,6 @@ void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const v
     do {
         struct router *c = a->router;
         struct node *n = NULL;
-        struct str message;
         enum outcome outcome = route(a, to, &n);
 
         response = NULL;
@@ -576,7 +593,7 @@ void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const v
              (to.kind == ROUTE_NODE || c->failure == CLIENT_NEEDS_SASL)))
             return NULL;
         if (response != NULL) {
-            int16_t error_code = admin_first_error(api_key, response, &message);
+            int16_t error_code = deciding_error(api_key, response);
 
             if (!is_worth_retrying(to, error_code))
                 break;
@@ -653,6 +670,20 @@ bool admin_supports(const struct admin *a, int16_t api_key)
         if (a->router->nodes[i].connection != NULL)
             return connection_has(a->router->nodes[i].connection, api_key);
     return false;
+}
+
+bool admin_coordinator_supports(const struct admin *a, int16_t api_key)
+{
+    const struct node *n = a->router != NULL ? a->router->coordinator : NULL;
+
+    return n != NULL && n->connection != NULL && connection_has(n->connection, api_key);
+}
+
+int admin_version(const struct admin *a, int32_t node, int16_t api_key)
+{
+    const struct node *n = a->router != NULL ? find_node(a->router, node) : NULL;
+
+    return n != NULL && n->connection != NULL ? connection_version(n->connection, api_key) : -1;
 }
 
 /* ---- metadata ---- */

@@ -58,6 +58,10 @@ bool admin_cannot_reach(const struct admin *a, int32_t node);
 void admin_warn_unknown(struct admin *a, int32_t node, const char *what);
 /* Whether the cluster has this API. Call it after a request has succeeded. */
 bool admin_supports(const struct admin *a, int16_t api_key);
+/* The same of the coordinator that responded last. During an upgrade, the nodes differ. */
+bool admin_coordinator_supports(const struct admin *a, int16_t api_key);
+/* The version of this API on the open connection with a node, or -1. */
+int admin_version(const struct admin *a, int32_t node, int16_t api_key);
 
 /* The live brokers and the named topics, or all topics if `count` is -1. Brokers, topics and
  * partitions are sorted. It never creates a topic. Each topic has its own error code. */

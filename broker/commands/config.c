@@ -193,7 +193,7 @@ static const struct cli_flag flags[] = {
     {"--all", NULL, "also show the keys that have their default value", .aliases = "-a"},
     {"--topic", "TOPIC", "the configuration of this topic", .aliases = "-t"},
     {"--broker", "ID", "that of one broker", .aliases = "--node"},
-    {"--group", "GROUP", "that of a consumer group", .aliases = "-g"},
+    {"--group", "GROUP", "that of a consumer group or a share group", .aliases = "-g"},
     {"--cluster", NULL, "that of all brokers (the default)",
      .aliases = "--broker-defaults --entity-default"},
     {"--entity-type", "TYPE", "as for kafka-configs.sh", .choices = "topics brokers groups"},
@@ -217,7 +217,8 @@ static const struct cli_action actions[] = {
                     "records, such as a shorter retention, needs --yes or a confirmation on a "
                     "terminal.",
      .examples = "fluxmq config set --topic orders max.message.bytes=5000000\n"
-                 "fluxmq config set --cluster min.insync.replicas=2\n",
+                 "fluxmq config set --cluster min.insync.replicas=2\n"
+                 "fluxmq config set --group workers share.retry.backoff.ms=1000\n",
      .flags = flags + 1, .confirms = true, .run = run_set},
     {"delete", "unset", "KEY...", 1, -1, "--delete-config",
      .summary = "return keys to their defaults",

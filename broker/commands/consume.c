@@ -4,6 +4,8 @@
 #include <strings.h>
 
 #include "broker/cli/terminal.h"
+#include "broker/client/groups.h"
+#include "broker/client/share_consumer.h"
 #include "broker/commands/commands.h"
 #include "broker/commands/record_decoder.h"
 #include "broker/commands/record_queue.h"
@@ -178,6 +180,32 @@ static bool read_subscription(struct cli *cli, struct subscription *out)
     return cli->admin->failure == EXIT_OK;
 }
 
+/* A share group decides for all its members where they start and what they see. */
+static bool check_share_options(struct cli *cli)
+{
+    static const char start[] =
+        "`fluxmq group reset GROUP --type share --topic TOPIC` sets where the group starts";
+    static const char end[] = "stop with --timeout-ms or --max-messages";
+    static const char *const refused[][2] = {
+        {"--from-beginning", start},
+        {"--offset", start},
+        {"--from-time", start},
+        {"--seek-only", start},
+        {"--until-end", end},
+        {"--until-time", end},
+        {"--partition", "the group assigns the partitions"},
+        {"--isolation-level", "set share.isolation.level with `fluxmq config set --group GROUP`"}};
+
+    for (size_t i = 0; i < ARRAY_COUNT(refused); i++) {
+        if (!cli_has(cli, refused[i][0]))
+            continue;
+        admin_fail(cli->admin, EXIT_USAGE, "%s does not work with --share-group; %s", refused[i][0],
+                   refused[i][1]);
+        return false;
+    }
+    return cli_at_most_one(cli, "--group --share-group");
+}
+
 static void note_unused(struct cli *cli, const char *key, const char *option)
 {
     admin_warn(cli->admin, "note: %s in the properties file has no effect; use %s", key, option);
@@ -227,12 +255,28 @@ static struct record_decoder *new_decoder(struct cli *cli, const char *format,
         form != NULL && strcmp(form, "raw") == 0);
 }
 
+/* A share group refuses a classic member with an error that does not name the cause. */
+static bool run_consumer(struct admin *a, const struct consumer_options *o)
+{
+    if (consumer_run(a, o))
+        return true;
+    if (a->error_code == ERR_INCONSISTENT_GROUP_PROTOCOL ||
+        a->error_code == ERR_GROUP_ID_NOT_FOUND) {
+        bool is_other = groups_check_not_share(a, o->group, "so join it with --share-group");
+
+        (void)is_other; /* the first failure then stays recorded */
+    }
+    return false;
+}
+
 static int run(struct cli *cli)
 {
+    bool shares = cli_has(cli, "--share-group");
+    const char *group_flag = shares ? "--share-group" : "--group";
     const char *isolation = cli_flag(cli, "--isolation-level");
     struct printer printer = {0};
     struct topic_contexts contexts;
-    struct consumer_options o = {.group = str_from(cli_flag(cli, "--group")),
+    struct consumer_options o = {.group = str_from(cli_flag(cli, group_flag)),
                                  .records_max = cli_number(cli, "--max-messages", INT64_MAX),
                                  .idle_ms = cli_number(cli, "--timeout-ms", 0),
                                  .seeks_only = cli_has(cli, "--seek-only"),
@@ -240,11 +284,14 @@ static int run(struct cli *cli)
                                                       strcmp(isolation, "read_uncommitted") == 0};
 
     if (o.group.len == 0)
-        return admin_fail(cli->admin, EXIT_USAGE, "--group: the group id is empty");
+        return admin_fail(cli->admin, EXIT_USAGE, "%s: the group id is empty", group_flag);
+    if (shares && !check_share_options(cli))
+        return cli->admin->failure;
     if (!read_printer(cli, &printer) || !read_range(cli, &o.range) ||
         !topic_contexts_init(&contexts, cli) || !read_subscription(cli, &o.subscription))
         return cli->admin->failure;
-    note_unused_settings(cli, &o);
+    if (!shares)
+        note_unused_settings(cli, &o);
     if (o.group.len > 0) /* it must commit and leave; otherwise a signal may end it at once */
         interrupt_catch_briefly();
     terminal_ignore_closed_pipes();
@@ -255,7 +302,7 @@ static int run(struct cli *cli)
 
     o.sink = record_queue_sink(queue);
 
-    bool ok = consumer_run(cli->admin, &o);
+    bool ok = shares ? share_consumer_run(cli->admin, &o) : run_consumer(cli->admin, &o);
     int error = record_queue_error(queue);
 
     record_queue_free(queue);
@@ -288,6 +335,7 @@ static const struct cli_flag flags[] = {
     {"--partition", "LIST", "read only these partitions, such as 0,2",
      .aliases = "-p --partitions"},
     {"--group", "GROUP", "join this group, and commit what was printed", .aliases = "-g"},
+    {"--share-group", "GROUP", .help = "join this share group, and accept what was printed"},
     {"--isolation-level", "LEVEL", "the default hides aborted and open transactions",
      .choices = "read_committed read_uncommitted"},
     {"--print-key", NULL, .help = "print the key before the value"},
@@ -319,6 +367,9 @@ static const struct cli_action actions[] = {
      "Prints the value of each record on a line. It starts with new records and runs until Ctrl-C. "
      "With --until-end or --until-time, it starts at the oldest record. In a group, it starts at "
      "the committed offsets, and the options apply to partitions that have none.\n"
+     "In a share group, it accepts each record after it has written it, and releases the rest when "
+     "it stops. If an acceptance is not confirmed, it warns and finally exits with 1. A new share "
+     "group starts with new records, unless its share.auto.offset.reset says otherwise.\n"
      "On a terminal, control characters and bytes that are not UTF-8 are printed as \\xNN. A pipe "
      "or a file gets the bytes unchanged. With --json, each record is one object on a line, and "
      "binary data is base64.\n"
@@ -330,7 +381,8 @@ static const struct cli_action actions[] = {
      "fluxmq consume --pattern 'orders-.*' --format '%t %v\\n'\n"
      "fluxmq consume orders --from-time 2h --until-time 1h --json\n"
      "fluxmq consume orders --until-end --decode --print-key\n"
-     "fluxmq consume orders --group billing --max-messages 100\n",
+     "fluxmq consume orders --group billing --max-messages 100\n"
+     "fluxmq consume jobs --share-group workers --timeout-ms 5000\n",
      flags, .run = run},
     {0},
 };

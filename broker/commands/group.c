@@ -1,16 +1,20 @@
-/* broker/commands/group.c -- `fluxmq group`: consumer groups, their lag and their offsets. */
+/* broker/commands/group.c -- `fluxmq group`: consumer groups and share groups, their lag and their
+ * offsets. */
 #include <ctype.h>
 
 #include "broker/cli/output.h"
 #include "broker/client/groups.h"
+#include "broker/client/share_offsets.h"
+#include "broker/client/subscription.h"
 #include "broker/commands/commands.h"
 #include "broker/commands/group_history.h"
 #include "broker/commands/group_reset.h"
+#include "broker/commands/group_share.h"
 #include "broker/text/rows.h"
 
 static int run_list(struct cli *cli)
 {
-    const char *state = cli_flag(cli, "--state");
+    const char *state = cli_flag(cli, "--state"), *only_type = cli_flag(cli, "--type");
     struct group_listing all;
     bool is_whole = groups_list(cli->admin, &all);
 
@@ -23,7 +27,8 @@ static int run_list(struct cli *cli)
 
         (void)snprintf(type, sizeof type, "%.*s", STR_ARG(g->group_type));
         type[0] = (char)tolower((unsigned char)type[0]);
-        if (state == NULL || str_eq_lit(g->group_state, state))
+        if ((state == NULL || str_eq_lit(g->group_state, state)) &&
+            (only_type == NULL || groups_has_type(g, only_type)))
             rows_add(cli->result, "{so so so so}", "group", json_of_text(g->group_id), "state",
                      json_of_text(g->group_state), "type", json_of_text(str_from(type)),
                      "protocol_type", json_of_text(g->protocol_type));
@@ -70,7 +75,7 @@ static struct partition_list partitions_of(struct admin *a, const struct group_v
     return l;
 }
 
-static bool add_description(struct cli *cli, const struct group_view *g)
+static bool add_consumer_group(struct cli *cli, const struct group_view *g)
 {
     const struct group_member **owners;
     struct partition_list l = partitions_of(cli->admin, g, &owners);
@@ -115,6 +120,22 @@ static bool add_description(struct cli *cli, const struct group_view *g)
     return true;
 }
 
+static bool add_description(struct cli *cli, const struct group_view *g)
+{
+    if (!g->is_share)
+        return add_consumer_group(cli, g);
+
+    json_t *group = group_share_describe(cli->admin, g);
+
+    if (group == NULL)
+        return false;
+    if (cli->result == NULL)
+        cli->result = json_array();
+    json_object_set_new(group, "members", members_of(g));
+    json_array_append_new(cli->result, group);
+    return true;
+}
+
 /* The lag is defined as in Kafka's tools, and so misleads if an offset is outside the log. */
 static void explain_lag(struct cli *cli, const json_t *group)
 {
@@ -153,6 +174,10 @@ static void print_description(struct cli *cli, const json_t *group)
 {
     const json_t *members = json_object_get(group, "members");
 
+    if (str_eq_lit(row_text(group, "type"), "share")) {
+        group_share_print(cli, group);
+        return;
+    }
     cli_print_fields(cli, group, "group state type assignor MEMBERS=member_count lag");
     if (json_is_null(json_object_get(group, "lag")))
         cli_say(cli,
@@ -224,11 +249,13 @@ static bool delete_group(struct cli *cli, struct str id)
     return true;
 }
 
-static bool delete_offsets(struct cli *cli, struct str id, const struct partition_list *l)
+static bool delete_offsets(struct cli *cli, const struct group_view *g,
+                           const struct partition_list *l)
 {
-    if (!partitions_delete_committed(cli->admin, id, l))
+    if (g->is_share ? !share_offsets_delete(cli->admin, g->id, subscription_topics(cli->admin, l))
+                    : !partitions_delete_committed(cli->admin, g->id, l))
         return false;
-    cli_say(cli, "Deleted these offsets of group %.*s.", STR_ARG(id));
+    cli_say(cli, "Deleted these offsets of group %.*s.", STR_ARG(g->id));
     return true;
 }
 
@@ -240,13 +267,31 @@ static void plan_deletion(const struct group_view *g, const struct partition_lis
         const struct listed_partition *p = &g->committed.v[i];
 
         if (only->n == 0 || partitions_find(only, p->topic, p->index) >= 0)
-            rows_add(rows, "{so so si sI}", "group", json_of_text(g->id), "topic",
+            rows_add(rows, "{so so si so}", "group", json_of_text(g->id), "topic",
                      json_of_text(p->topic), "partition", p->index, "offset",
-                     (json_int_t)p->offset);
+                     json_of_count(p->offset));
     }
     if (g->committed.n == 0 && only->n == 0)
         rows_add(rows, "{so sn sn sn}", "group", json_of_text(g->id), "topic", "partition",
                  "offset");
+}
+
+static bool check_deletion(struct cli *cli, const struct group_view *g)
+{
+    const char *text;
+
+    if (!g->is_share)
+        return cli_has(cli, "--topic") || groups_check_empty(cli->admin, g);
+    for (int at = 0; (text = cli_options_next(&cli->options, "--topic", &at)) != NULL;) {
+        if (strchr(text, ':') == NULL)
+            continue;
+        admin_fail(
+            cli->admin, EXIT_USAGE,
+            "--topic: %.*s is a share group, whose offsets can be deleted only for whole topics",
+            STR_ARG(g->id));
+        return false;
+    }
+    return groups_check_empty(cli->admin, g);
 }
 
 static int run_delete(struct cli *cli)
@@ -259,7 +304,7 @@ static int run_delete(struct cli *cli)
         return cli->admin->failure;
     for (int i = 0; i < count; i++)
         if (!groups_describe_existing(cli->admin, cli_operand(cli, i), &groups[i]) ||
-            (only.n == 0 && !groups_check_empty(cli->admin, &groups[i])))
+            !check_deletion(cli, &groups[i]) || !groups_add_start_offsets(cli->admin, &groups[i]))
             return cli->admin->failure;
 
     json_t *rows = json_array();
@@ -273,8 +318,7 @@ static int run_delete(struct cli *cli)
                                        : "delete these groups and their offsets"))
         return cli->admin->failure;
     for (int i = 0; i < count; i++)
-        if (only.n > 0 ? !delete_offsets(cli, groups[i].id, &only)
-                       : !delete_group(cli, groups[i].id))
+        if (only.n > 0 ? !delete_offsets(cli, &groups[i], &only) : !delete_group(cli, groups[i].id))
             return cli->admin->failure;
     json_object_set_new(cli->result, "applied", json_true());
     return EXIT_OK;
@@ -285,6 +329,7 @@ static int run_delete(struct cli *cli)
 static const struct cli_flag list_flags[] = {
     {"--state", "STATE", "only groups in this state",
      .choices = "Stable Empty PreparingRebalance CompletingRebalance Assigning Reconciling Dead"},
+    {"--type", "TYPE", "only groups of this type", .choices = "classic consumer share streams"},
     {0},
 };
 
@@ -306,6 +351,8 @@ static const struct cli_flag reset_flags[] = {
     {"--shift-by", "N", "by N records; a negative number goes back", .min = -INT64_MAX,
      .max = INT64_MAX},
     {"--to", "WHERE", .help = "earliest, latest, a time or an age"},
+    {"--type", "TYPE", "the type of a group that does not exist yet (default: consumer)",
+     .choices = "consumer share"},
     {0},
 };
 
@@ -329,17 +376,22 @@ static const struct cli_action actions[] = {
      "Lists the groups that the principal may describe, with their states.",
      "fluxmq group list\nfluxmq group list --state Empty --json\n", list_flags, .run = run_list},
     {"describe", "show", "[GROUP]...", 0, -1, "--group", "show members, offsets and lag",
-     "Describes the named consumer groups, or all. The lag of a partition is its end offset minus "
+     "Describes the named groups, or all. The lag of a partition is its end offset minus "
      "the committed offset. If a member holds a partition with records and has committed no offset "
-     "for it, the total is not known.",
+     "for it, the total is not known.\n"
+     "For a share group, the lag is the number of unfinished records. It also shows the start "
+     "offsets, the member that holds the oldest lock of each partition, and the group's own "
+     "settings. `fluxmq config set --group` changes these.",
      "fluxmq group describe billing\n", describe_flags, .run = run_describe},
     {"reset", "reset-offsets seek", "GROUP", 1, 1, "--group",
      "move the offsets to the start, the end, a time or an offset",
      "Prints the present and the new offsets, and commits them with --yes or after a confirmation "
      "on a terminal. The group must have no members. An offset outside a partition becomes its "
-     "start or its end. With --topic, the group need not exist yet.",
+     "start or its end. With --topic, the group need not exist yet.\n"
+     "A share group delivers every record from the new offset on, even if it was accepted before.",
      "fluxmq group reset billing --to-earliest --yes\n"
-     "fluxmq group reset billing --topic orders:0,1 --to-datetime 2h --dry-run\n",
+     "fluxmq group reset billing --topic orders:0,1 --to-datetime 2h --dry-run\n"
+     "fluxmq group reset workers --type share --topic jobs --to-earliest --yes\n",
      reset_flags, true, groups_run_reset},
     {"delete", "rm", "GROUP...", 1, -1, "--group", "delete groups, or some of their offsets",
      "Prints the groups' offsets, and deletes the groups with --yes or after a confirmation on a "
@@ -362,5 +414,4 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command group_command = {
-    "group", "show consumer groups and their lag, and reset or rewind their offsets",
-    .actions = actions};
+    "group", "show groups and their lag, and reset or rewind their offsets", .actions = actions};

@@ -7,7 +7,7 @@
 #include "broker/cli/output.h"
 #include "broker/cli/target.h"
 #include "broker/cli/times.h"
-#include "broker/client/partitions.h"
+#include "broker/client/groups.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
 #include "protocol/wire/own_tags.h"
@@ -136,7 +136,11 @@ static const struct history *gather(struct cli *cli)
 
     const struct metadata_response *m = admin_metadata(a, NULL, 0);
 
-    if (m == NULL || !ask(a, TO_GROUP(h->group), h->group, -1, &h->present))
+    if (m == NULL ||
+        !groups_check_not_share(a, h->group,
+                                "which has no history of offsets; `fluxmq group reset "
+                                "--to-datetime` delivers records again") ||
+        !ask(a, TO_GROUP(h->group), h->group, -1, &h->present))
         return NULL;
     for (int32_t i = 0; i < m->brokers.n; i++)
         ask_earlier(a, m->brokers.v[i].node_id, h);

@@ -5,6 +5,7 @@
 #include "broker/cli/output.h"
 #include "broker/cli/times.h"
 #include "broker/client/groups.h"
+#include "broker/client/share_offsets.h"
 #include "broker/os/clock.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
@@ -64,12 +65,32 @@ static bool read_destination(struct cli *cli, struct destination *out)
     return out->kind != TO_NOWHERE;
 }
 
+static bool find_group(struct cli *cli, struct group_view *g)
+{
+    struct admin *a = cli->admin;
+    const char *type = cli_flag(cli, "--type");
+    bool wants_share = type != NULL && strcmp(type, "share") == 0;
+
+    if (cli_has(cli, "--topic") ? !groups_describe(a, cli_operand(cli, 0), g)
+                                : !groups_describe_existing(a, cli_operand(cli, 0), g))
+        return false;
+    if (!g->exists) {
+        g->is_share = wants_share;
+        return !wants_share || share_offsets_check_support(a);
+    }
+    if (type == NULL || g->is_share == wants_share)
+        return groups_add_start_offsets(a, g);
+    admin_fail(a, EXIT_FINDING, "group %.*s is a %s group, and a reset cannot change its type",
+               STR_ARG(g->id), g->is_share ? "share" : "consumer");
+    return false;
+}
+
 static bool select_partitions(struct cli *cli, struct group_view *g, struct partition_list *out)
 {
-    if (cli_has(cli, "--topic"))
-        return groups_describe(cli->admin, cli_operand(cli, 0), g) && groups_read_topics(cli, out);
-    if (!groups_describe_existing(cli->admin, cli_operand(cli, 0), g))
+    if (!find_group(cli, g))
         return false;
+    if (cli_has(cli, "--topic"))
+        return groups_read_topics(cli, out);
     for (int32_t i = 0; i < g->committed.n; i++)
         (void)partitions_add(cli->admin, out, g->committed.v[i].topic, g->committed.v[i].index);
     if (out->n == 0)
@@ -132,8 +153,8 @@ int groups_run_reset(struct cli *cli)
     cli->result =
         json_pack("{so so sb}", "group", json_of_text(g.id), "offsets", plan, "applied", false);
     if (!g.exists)
-        admin_warn(cli->admin, "note: the reset creates the new group %.*s%s", STR_ARG(g.id),
-                   groups_hint(cli->admin, g.id));
+        admin_warn(cli->admin, "note: the reset creates the new %sgroup %.*s%s",
+                   g.is_share ? "share " : "", STR_ARG(g.id), groups_hint(cli->admin, g.id));
     if (to.kind == TO_TIME && to.value >= 0)
         times_add_to_plan(cli, cli_has(cli, "--to") ? "--to" : "--to-datetime", to.value);
     if (to.kind == TO_TIME && to.value > clock_unix_ms())
@@ -141,8 +162,15 @@ int groups_run_reset(struct cli *cli)
                    "warning: the time is in the future, so the group skips even records "
                    "that were written just now");
     cli_print_table(cli, plan, "topic partition offset new_offset new_lag");
+    if (g.is_share && g.exists)
+        cli_say(cli, "The share group will deliver all records from the new offsets on, also those "
+                     "that it has accepted or rejected.");
+    if (!g.exists && !cli_has(cli, "--type") &&
+        admin_supports(cli->admin, API_SHARE_GROUP_HEARTBEAT))
+        cli_say(cli, "It will be a consumer group. For a share group, add --type share.");
     if (!cli_confirm(cli, "commit these offsets") || !partitions_check_topics(cli->admin, &l) ||
-        partitions_commit(cli->admin, g.id, -1, STR_EMPTY, &l) != ERR_NONE)
+        (g.is_share ? !share_offsets_reset(cli->admin, g.id, &l)
+                    : partitions_commit(cli->admin, g.id, -1, STR_EMPTY, &l) != ERR_NONE))
         return cli->admin->failure;
     json_object_set_new(cli->result, "applied", json_true());
     cli_say(cli, "Committed the offsets of group %.*s.", STR_ARG(g.id));

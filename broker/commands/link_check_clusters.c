@@ -216,7 +216,7 @@ bool link_check_clusters(struct link_check *c)
 
 static bool is_of_type(const struct list_groups_response_listed_group *g, const char *type)
 {
-    return str_eq_lit(g->group_type, type) || str_eq_lit(g->protocol_type, type);
+    return groups_has_type(g, type) || str_eq_lit(g->protocol_type, type);
 }
 
 /* A broker checks the right before it checks that it is the coordinator. */
@@ -273,13 +273,16 @@ void link_check_groups(struct link_check *c)
     for (int32_t i = 0; i < theirs.n; i++) {
         const struct list_groups_response_listed_group *g = theirs.v[i];
 
-        if (c->group_pattern != NULL && !link_pattern_matches(c->group_pattern, g->group_id))
-            continue;
         if (is_of_type(g, "share")) {
-            link_check_add(c, CHECK_WARNING, "share_group", g->group_id,
-                           "fluxmq has no share groups, so these groups cannot move.");
+            link_check_add(
+                c, CHECK_WARNING, "share_group", g->group_id,
+                "A link copies neither the state nor the settings of these share groups. By "
+                "default, they would start here at the end, and skip their unfinished records. "
+                "Before you start one here, run `fluxmq group reset --type share`.");
             continue;
         }
+        if (c->group_pattern != NULL && !link_pattern_matches(c->group_pattern, g->group_id))
+            continue;
         if (is_of_type(g, "streams"))
             link_check_add(c, CHECK_WARNING, "streams_group", g->group_id,
                            "These groups use the Streams rebalance protocol, which fluxmq does not "

@@ -63,6 +63,12 @@ static bool plan_group(struct copy_back *x, struct str id)
 
     if (!groups_describe(x->here, id, &here))
         return false;
+    if (here.is_share)
+        admin_warn(
+            x->here,
+            "the state of share group %.*s is not copied back; if the old cluster has the group, "
+            "it gets all copied records again; otherwise reset it there before you start it",
+            STR_ARG(id));
     g.offsets = admin_alloc(x->here, (size_t)here.committed.n + 1, sizeof *g.offsets);
     for (int32_t i = 0; i < here.committed.n; i++) {
         const struct listed_partition *committed = &here.committed.v[i];

@@ -72,6 +72,7 @@ static void print_promotion(const struct link_plan *p, const json_t *topics)
     cli_say(cli, "seconds and all is copied. If that takes more than %s, they stay mirrors.",
             units_format_duration(p->timeout_ms, timeout));
     cli_say(cli, "Stop their producers and consumers first.");
+    cli_say(cli, "Share groups are not copied. Reset each one here before you start it.");
     if (p->link.group_pattern.len <= 0)
         cli_say(cli,
                 "The link copies no group offsets. `fluxmq link alter --groups` changes that.");
@@ -125,6 +126,8 @@ static void print_failover(const struct link_plan *p, const json_t *topics)
             units_format_duration(MAX(p->fresh.view.all.now_ms - l->offsets_ms, (int64_t)0), age));
     else
         cli_say(cli, "- Group offsets of an unknown period. Consumers read those records again.");
+    cli_say(cli,
+            "- The state of share groups. Reset each one here first, or it skips its backlog.");
     if (!link_plan_has_source(p))
         cli_say(cli,
                 "- Topics and partitions that the source created after the link last read it.");

@@ -26,7 +26,7 @@ void link_reverse_groups_print(struct cli *cli, const json_t *topics)
     bool ok = json_object_size(topics) == 0 || groups_list(a, &groups);
 
     for (int32_t k = 0; ok && k < groups.n; k++) {
-        ok = groups_describe(a, groups.v[k]->group_id, &g);
+        ok = groups_describe(a, groups.v[k]->group_id, &g) && groups_add_start_offsets(a, &g);
 
         int64_t count = ok ? count_passed(&g, topics) : 0;
 

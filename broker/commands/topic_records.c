@@ -4,6 +4,7 @@
 #include "broker/cli/times.h"
 #include "broker/client/configs.h"
 #include "broker/client/groups.h"
+#include "broker/client/share_offsets.h"
 #include "broker/commands/partition_choice.h"
 #include "broker/os/clock.h"
 #include "broker/text/rows.h"
@@ -119,8 +120,10 @@ static void report_groups(const struct deletion *d)
     json_object_set_new(d->cli->result, "groups", rows);
     for (int32_t g = 0; g < MIN(groups.n, GROUPS_ASKED_MAX); g++) {
         struct partition_list committed = {0};
+        bool is_share = groups_has_type(groups.v[g], "share");
 
-        if (!partitions_fetch_committed(a, groups.v[g]->group_id, &committed)) {
+        if (is_share ? !share_offsets_fetch(a, groups.v[g]->group_id, &committed)
+                     : !partitions_fetch_committed(a, groups.v[g]->group_id, &committed)) {
             is_whole = false;
             if (a->error_code != ERR_GROUP_AUTHORIZATION_FAILED)
                 break; /* the next group might take as long to fail */
@@ -132,8 +135,8 @@ static void report_groups(const struct deletion *d)
             continue;
         rows_add(rows, "{so sI}", "group", json_of_text(groups.v[g]->group_id), "unread",
                  (json_int_t)unread);
-        cli_say(d->cli, "Group %.*s has not read %lld of them.", STR_ARG(groups.v[g]->group_id),
-                (long long)unread);
+        cli_say(d->cli, "Group %.*s has not %s %lld of them.", STR_ARG(groups.v[g]->group_id),
+                is_share ? "finished up to" : "read", (long long)unread);
     }
     if (!is_whole)
         admin_warn(a, "note: not every group could be checked for unread records");
