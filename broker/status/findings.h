@@ -108,6 +108,8 @@ struct cluster_status {
     /* Topics with one replica in a cluster of several brokers. The cluster still counts as well. */
     struct str *unreplicated;
     int32_t unreplicated_count;
+    /* The fewest replicas of a partition of the share groups' state topic; 0: it does not exist. */
+    int32_t share_replicas, share_replicas_wanted;
     struct status_voter *voters, *observers;
     int32_t voter_count, observer_count;
     struct status_node *nodes;

@@ -19,6 +19,7 @@
 #include "broker/status/problems.h"
 #include "broker/status/rights.h"
 #include "broker/status/salvage.h"
+#include "broker/status/share_topic.h"
 #include "broker/status/slow_nodes.h"
 #include "broker/status/transactions.h"
 #include "protocol/wire/own_tags.h"
@@ -427,6 +428,7 @@ static void take_partition(
 
     g->s.partitions_total++;
     add_reassignment(g, &p);
+    status_share_take_partition(&g->s, &p);
     if (p.replicas.n - p.removing.n == 1)
         note_single_replica(&g->s, topic);
     for (int32_t i = 0; i < g->s.node_count; i++)
@@ -804,6 +806,7 @@ static bool gather(struct gathering *g, struct connection *c)
         warn(g, g->error.why.text);
         return false;
     }
+    status_share_ask(c, &g->a, &g->s);
     g->skips_transactions = g->s.lacks_transactions = !status_quorum_is_current(&g->s);
     ask_nodes(g, c, false);
     ask_nodes(g, c, true);

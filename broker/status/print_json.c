@@ -4,6 +4,7 @@
 #include "broker/status/notes.h"
 #include "broker/status/print.h"
 #include "broker/status/salvage.h"
+#include "broker/status/share_topic.h"
 #include "broker/text/rows.h"
 
 static void put(json_t *object, const char *key, json_t *value)
@@ -196,6 +197,7 @@ json_t *status_json(const struct cluster_status *s, int limit)
     put(report, "links", status_links_json(s, limit));
     put(report, "salvage", status_salvage_json(s, limit));
     put(report, "salvage_unknown_nodes", status_salvage_unknown_nodes(s));
+    put(report, "share_group_state", status_share_json(s));
     status_notes_put(s, limit, report);
     return report;
 }

@@ -5,6 +5,7 @@
 #include "broker/status/notes.h"
 #include "broker/status/print.h"
 #include "broker/status/salvage.h"
+#include "broker/status/share_topic.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/feature_levels.h"
 
@@ -261,6 +262,7 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
     print_certificates(s, limit, out);
     status_links_print(s, limit, out);
     status_salvage_print(s, limit, out);
+    status_share_print(s, out);
     status_notes_print(s, limit, out);
     if (n.well)
         text_add(out, "all is well\n");
