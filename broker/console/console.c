@@ -64,6 +64,7 @@ static const struct route {
     {"/api/kafka", console_call_kafka, CALL_COST, false},
     {"/api/records", console_call_records, CALL_COST, false},
     {"/api/registry", console_call_registry, CALL_COST, false},
+    {"/api/share-offsets", console_call_share_offsets, CALL_COST, false},
     {"/api/traffic", console_call_traffic, CALL_COST, false},
     {"/api/events", console_events_list, STATUS_COST, false},
     {"/api/links", console_mirrors_describe, STATUS_COST, false},

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "broker/client/registry_client.h"
+#include "broker/client/share_offsets.h"
 #include "broker/console/console_hosts.h"
 #include "broker/console/console_probe.h"
 #include "broker/console/console_view.h"
@@ -12,10 +13,12 @@
 #include "broker/console/console_relay.h"
 #include "broker/status/gather.h"
 #include "broker/status/print.h"
+#include "broker/text/rows.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 
 #define STATUS_FINDINGS_MAX 20
+#define SHARE_ROWS_MAX      20000
 #define FETCH_BYTES         (1 << 20)
 #define FETCH_VERSION       12 /* the last one that names the topic */
 
@@ -143,7 +146,8 @@ void console_call_status(struct console_call *call)
 static bool needs_quorum(int16_t api_key)
 {
     return api_key == API_OFFSET_FETCH || api_key == API_DESCRIBE_GROUPS ||
-           api_key == API_CONSUMER_GROUP_DESCRIBE || api_key == API_LIST_TRANSACTIONS ||
+           api_key == API_CONSUMER_GROUP_DESCRIBE || api_key == API_SHARE_GROUP_DESCRIBE ||
+           api_key == API_DESCRIBE_SHARE_GROUP_OFFSETS || api_key == API_LIST_TRANSACTIONS ||
            api_key == API_DESCRIBE_TRANSACTIONS;
 }
 
@@ -184,6 +188,52 @@ static const void *relay(struct console_call *call, const struct console_relayed
     if (failure.status == CONSOLE_NODE_FAILED && needs_quorum(r->api->key) && !has_quorum(call))
         free(failure.to_free);
     return response;
+}
+
+static int64_t count_partitions(const struct describe_share_group_offsets_response *r)
+{
+    int64_t count = 0;
+
+    for (int32_t g = 0; g < r->groups.n; g++)
+        for (int32_t t = 0; t < r->groups.v[g].topics.n; t++)
+            count += r->groups.v[g].topics.v[t].partitions.n;
+    return count;
+}
+
+/* The holders of locks travel in tagged fields, which console_call_kafka() does not print. */
+void console_call_share_offsets(struct console_call *call)
+{
+    struct console_relayed r;
+    struct errmsg why;
+
+    if (!console_relay_parse("DescribeShareGroupOffsets",
+                             json_object_get(call->arguments, "request"), &call->arena, &r, &why)) {
+        call->response = console_error(CONSOLE_BAD_REQUEST, "%s", why.text);
+        return;
+    }
+
+    struct describe_share_group_offsets_request *q = r.request;
+
+    CHECK(own_tag_add(&call->arena, &q->unknown_tags, OWN_TAG_SHARE_PROGRESS, "", 0));
+
+    const struct describe_share_group_offsets_response *response = relay(call, &r);
+
+    if (response == NULL)
+        return;
+    if (count_partitions(response) > SHARE_ROWS_MAX) {
+        call->response = console_error(CONSOLE_NODE_FAILED,
+                                       "The console shows at most %d share partitions at a time.",
+                                       SHARE_ROWS_MAX);
+        return;
+    }
+
+    json_t *groups = json_array();
+
+    for (int32_t i = 0; i < response->groups.n; i++)
+        rows_add(groups, "{so si so}", "groupId", json_of_text(response->groups.v[i].group_id),
+                 "errorCode", response->groups.v[i].error_code, "offsets",
+                 share_offsets_rows(&call->arena, response, i));
+    call->response = console_json(CONSOLE_OK, json_pack("{so}", "groups", groups));
 }
 
 void console_call_kafka(struct console_call *call)

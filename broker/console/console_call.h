@@ -37,7 +37,7 @@ struct console_call {
 };
 
 console_action console_call_login, console_call_status, console_call_kafka, console_call_records,
-    console_call_registry, console_call_traffic;
+    console_call_registry, console_call_share_offsets, console_call_traffic;
 
 /* Sends a request to the call's node. Returns NULL after it has set the call's response. */
 void *console_call_ask(struct console_call *call, int16_t api_key, const void *request);

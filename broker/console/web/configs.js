@@ -1,4 +1,4 @@
-// The table of the configs of a topic or a node.
+// The table of the configs of a topic, a node or a share group.
 
 import {check, kafka} from "./api.js";
 import {badge, h, muted} from "./dom.js";
@@ -6,8 +6,10 @@ import {Table} from "./table.js";
 
 export const TOPIC = 2;
 export const BROKER = 4;
+export const GROUP = 32;
 const DEFAULT = 5;
-const SOURCES = ["unknown", "topic", "node, dynamic", "cluster, dynamic", "node's file", "default"];
+const SOURCES = ["unknown", "topic", "node, dynamic", "cluster, dynamic", "node's file", "default", "other", "other",
+  "group"];
 
 /** @param {number} resourceType @param {string} resourceName */
 export async function readConfigs(resourceType, resourceName) {
@@ -21,9 +23,10 @@ export async function readConfigs(resourceType, resourceName) {
 /**
  * @param {number} resourceType
  * @param {string} resourceName
+ * @param {RegExp} keys those that are shown
  * @returns {Pick<Page, "parts" | "load">}
  */
-export function configs(resourceType, resourceName) {
+export function configs(resourceType, resourceName, keys = /./) {
   /** @type {Table<Config>} */
   const table = new Table("Configs", "There are no configs.", [
     {title: "Source", value: (c) => c.configSource,
@@ -35,7 +38,7 @@ export function configs(resourceType, resourceName) {
   return {
     parts: [table.element],
     async load() {
-      table.show(await readConfigs(resourceType, resourceName));
+      table.show((await readConfigs(resourceType, resourceName)).filter((c) => keys.test(c.name)));
     },
   };
 }

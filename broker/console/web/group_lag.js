@@ -33,7 +33,7 @@ export async function readProgress(problems, partitions) {
 }
 
 /** @param {(number | undefined)[]} parts @param {boolean} isComplete @returns {Total} */
-const totalOf = (parts, isComplete) =>
+export const totalOf = (parts, isComplete) =>
   ({known: sum(parts.map((n) => n ?? 0)) ?? 0, isExact: isComplete && !parts.includes(undefined)});
 
 /**

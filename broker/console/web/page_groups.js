@@ -1,10 +1,12 @@
-// Consumer groups with their members, offsets and lag.
+// Consumer groups and share groups with their members, offsets and lag.
 
 import {batches, check, kafka, optional} from "./api.js";
 import {describeCluster, fromNodes, keyOf} from "./cluster.js";
+import {configs, GROUP} from "./configs.js";
 import {badge, link, muted, stack, tiles, update} from "./dom.js";
 import {count, decodeBase64, ranges} from "./format.js";
 import {readProgress, totalsOf, totalText} from "./group_lag.js";
+import {fetchShareOffsets, sharePartitionsOf, shareTable, shareTotal} from "./share_groups.js";
 import {numbers, Table} from "./table.js";
 import {gapOf, view} from "./view.js";
 
@@ -14,6 +16,7 @@ const GROUP_ID_NOT_FOUND = 69;
 /** @typedef {Member & {assigned: Assigned[]}} GroupMember */
 /** @typedef {{errorCode: number, state: string, assignor: string, members: GroupMember[]}} Group */
 /** @typedef {ListedGroup & {node: number, topics?: string[]} & Partial<ReturnType<typeof totalsOf>>} Row */
+/** @typedef {Row & {partitions?: Commit[], isComplete?: boolean}} Listed */
 
 /** @param {string} state */
 const stateBadge = (state) =>
@@ -36,14 +39,38 @@ async function fetchCommits(ids, node) {
 /** During a rebalance, some partitions have no member. @param {string | undefined} state */
 const isSettled = (state) => state === "Stable" || state === "Empty";
 
+/** @param {ListedGroup} g */
+const isShare = (g) => g.groupType.toLowerCase() === "share";
+
 /** @param {Set<string>} problems @param {number} node */
 async function groupsOf(problems, node) {
   const r = await kafka("ListGroups", {}, node);
   check(r.errorCode, `list the groups of node ${node}`);
-  const commits = await optional(problems, fetchCommits(r.groups.map((g) => g.groupId), node));
-  const active = r.groups.filter((g) => g.groupState !== "Empty").map((g) => g.groupId);
+  return (await Promise.all([
+    consumerRows(problems, r.groups.filter((g) => !isShare(g)), node),
+    shareRows(problems, r.groups.filter(isShare), node)])).flat();
+}
+
+/** @param {Set<string>} problems @param {ListedGroup[]} groups @param {number} node @returns {Promise<Listed[]>} */
+async function shareRows(problems, groups, node) {
+  const ids = groups.map((g) => g.groupId);
+  const offsets = await optional(problems, fetchShareOffsets(ids, node));
+  const described = offsets && await optional(problems, describeWith("ShareGroupDescribe", ids, node));
+  return groups.map((g) => {
+    const own = offsets?.get(g.groupId), group = described?.get(g.groupId);
+    if (own === undefined) return {...g, node, groupState: view.stale ? "unknown" : g.groupState};
+    const rows = sharePartitionsOf(own, group?.members ?? []);
+    const topics = [...new Set(rows.map((p) => p.topic))];
+    return {...g, node, topics, lag: shareTotal(rows, "lag", group?.errorCode === 0)};
+  });
+}
+
+/** @param {Set<string>} problems @param {ListedGroup[]} groups @param {number} node @returns {Promise<Listed[]>} */
+async function consumerRows(problems, groups, node) {
+  const commits = await optional(problems, fetchCommits(groups.map((g) => g.groupId), node));
+  const active = groups.filter((g) => g.groupState !== "Empty").map((g) => g.groupId);
   const described = commits && await optional(problems, describeGroups(active, node));
-  return r.groups.map((g) => {
+  return groups.map((g) => {
     const own = commits?.get(g.groupId), group = described?.get(g.groupId);
     return {
       ...g,
@@ -79,14 +106,14 @@ export function groupsPage() {
       const {serving} = await describeCluster();
       const {rows, missing} = await fromNodes(problems, serving, (node) => groupsOf(problems, node));
       // A node that is cut off from the quorum still lists the groups that have moved away from it.
-      const confirmed = new Set(rows.filter((g) => g.partitions).map((g) => g.groupId));
-      const groups = rows.filter((g) => g.partitions || !confirmed.has(g.groupId));
+      const confirmed = new Set(rows.filter((g) => g.partitions || g.topics).map((g) => g.groupId));
+      const groups = rows.filter((g) => g.partitions || g.topics || !confirmed.has(g.groupId));
       table.preview(() => groups);
       const progressOf = await readProgress(problems, groups.flatMap((g) => g.partitions ?? []));
       table.show(groups.map((g) => g.partitions === undefined ? g : {
         ...g,
         topics: [...new Set(g.partitions.map((p) => p.topic))],
-        ...totalsOf(g.partitions.map(progressOf), g.isComplete),
+        ...totalsOf(g.partitions.map(progressOf), g.isComplete ?? false),
       }), gapOf("groups", missing));
     },
   };
@@ -113,16 +140,22 @@ function parseAssignment(base64) {
   }
 }
 
-/** @param {string[]} ids @param {number} node */
-async function describeGroups(ids, node) {
+/** @param {"ConsumerGroupDescribe" | "ShareGroupDescribe"} api @param {string[]} ids @param {number} node */
+async function describeWith(api, ids, node) {
   /** @type {Map<string, Group>} */
   const all = new Map();
   for (const groupIds of batches(ids)) {
-    for (const g of (await kafka("ConsumerGroupDescribe", {groupIds}, node)).groups) {
+    for (const g of (await kafka(api, {groupIds}, node)).groups) {
       const members = g.members.map((m) => ({...m, assigned: m.assignment.topicPartitions}));
       all.set(g.groupId, {errorCode: g.errorCode, state: g.groupState, assignor: g.assignorName, members});
     }
   }
+  return all;
+}
+
+/** @param {string[]} ids @param {number} node */
+async function describeGroups(ids, node) {
+  const all = await describeWith("ConsumerGroupDescribe", ids, node);
   for (const groups of batches(ids.filter((id) => all.get(id)?.errorCode === GROUP_ID_NOT_FOUND))) {
     for (const g of (await kafka("DescribeGroups", {groups}, node)).groups) {
       const members = g.members.map((m) =>
@@ -133,9 +166,9 @@ async function describeGroups(ids, node) {
   return all;
 }
 
-/** @param {string} id @param {number} node */
-async function describeGroup(id, node) {
-  const [group] = (await describeGroups([id], node)).values();
+/** @param {Promise<Map<string, Group>>} described */
+async function onlyGroup(described) {
+  const [group] = (await described).values();
   check(group.errorCode, "describe the group");
   return group;
 }
@@ -155,17 +188,22 @@ function partitionsOf(commits, members) {
   return [...rows.values()];
 }
 
-/** @param {string} id @returns {Page} */
-export function groupPage(id) {
-  const figures = stack();
-  /** @type {Table<GroupMember>} */
-  const members = new Table("Members", "The group has no members that you may see.", [
+/** @returns {Table<GroupMember>} */
+function membersTable() {
+  return new Table("Members", "The group has no members that you may see.", [
     {title: "Client", value: (m) => m.clientId, style: "wrap"},
     {title: "Host", value: (m) => m.clientHost},
     {title: "Member id", value: (m) => m.memberId, style: "wrap", show: (m) => muted(m.memberId)},
     {title: "Assignment", style: "wrap",
       value: (m) => m.assigned.map((a) => ranges(a.topicName, a.partitions)).join("; ")},
   ]);
+}
+
+/** @typedef {{parts: HTMLElement[], load(problems: Set<string>, node: number): Promise<void>}} Details */
+
+/** @param {string} id @returns {Details} */
+function consumerDetails(id) {
+  const figures = stack(), members = membersTable();
   /** @type {Table<import("./group_lag.js").Progress>} */
   const offsets = new Table("Offsets", "The group has no offsets that you may see.", [
     {title: "Partition", value: (c) => `${c.topic}-${c.partition}`, style: "wrap", show: (c) =>
@@ -178,13 +216,10 @@ export function groupPage(id) {
       show: (c) => c.committed === undefined && count(c.waiting)},
   ]);
   return {
-    title: id,
     parts: [figures, members.element, offsets.element],
-    async load(problems) {
-      const [found] = (await kafka("FindCoordinator", {coordinatorKeys: [id]})).coordinators;
-      check(found.errorCode, "describe the group");
+    async load(problems, node) {
       const [group, fetched] = await Promise.all([
-        optional(problems, describeGroup(id, found.nodeId)), fetchCommits([id], found.nodeId)]);
+        optional(problems, onlyGroup(describeGroups([id], node))), fetchCommits([id], node)]);
       const commits = fetched.get(id), partitions = commits ? partitionsOf(commits, group?.members ?? []) : [];
       members.show(group?.members ?? [], group ? undefined : "The members could not be read.");
       offsets.preview(() => partitions);
@@ -196,9 +231,58 @@ export function groupPage(id) {
         ["Without a commit", totalText(waiting)],
         ["Lag", totalText(lag)],
         ["Assignor", group?.assignor || "–"],
-        ["Coordinator", `node ${found.nodeId}`],
+        ["Coordinator", `node ${node}`],
       ]));
       offsets.show(rows, commits ? undefined : "The offsets could not be read.");
+    },
+  };
+}
+
+/** @param {string} id @returns {Details} */
+function shareDetails(id) {
+  const figures = stack(), members = membersTable(), offsets = shareTable();
+  const settings = configs(GROUP, id, /^(share|errors)\./);
+  return {
+    parts: [figures, members.element, offsets.element, ...settings.parts],
+    async load(problems, node) {
+      const [group, fetched] = await Promise.all([
+        optional(problems, onlyGroup(describeWith("ShareGroupDescribe", [id], node))), fetchShareOffsets([id], node),
+        optional(problems, settings.load(problems))]);
+      const own = fetched.get(id), rows = own ? sharePartitionsOf(own, group?.members ?? []) : [];
+      const isComplete = own !== undefined && group !== undefined;
+      update(figures, tiles([
+        ["State", group?.state ?? "–"],
+        ["Members", count(group?.members.length)],
+        ["Acquired", totalText(shareTotal(rows, "acquired", isComplete))],
+        ["Lag", totalText(shareTotal(rows, "lag", isComplete))],
+        ["Type", "share"],
+        ["Coordinator", `node ${node}`],
+      ]));
+      members.show(group?.members ?? [], group ? undefined : "The members could not be read.");
+      offsets.show(rows, own ? undefined : "The start offsets could not be read.");
+    },
+  };
+}
+
+/** @param {string} id @returns {Page} */
+export function groupPage(id) {
+  const consumer = consumerDetails(id), share = shareDetails(id), body = stack();
+  let shown = consumer;
+  body.replaceChildren(...shown.parts);
+  return {
+    title: id,
+    parts: [body],
+    async load(problems) {
+      const [found] = (await kafka("FindCoordinator", {coordinatorKeys: [id]})).coordinators;
+      check(found.errorCode, "describe the group");
+      // A node without share groups responds to ListGroups too.
+      const listed = await kafka("ListGroups", {typesFilter: ["share"]}, found.nodeId);
+      const details = listed.groups.some((g) => g.groupId === id) ? share : consumer;
+      if (listed.errorCode === 0 && details !== shown) {
+        shown = details;
+        body.replaceChildren(...shown.parts);
+      }
+      await shown.load(problems, found.nodeId);
     },
   };
 }

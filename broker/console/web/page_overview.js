@@ -38,6 +38,7 @@ function reasons(s) {
     ...s.node_problems.filter((p) => !isNote(p)).map((p) => p.text),
     s.partitions_with_silent_leader > 0 &&
       `partitions whose leader does not respond: ${count(s.partitions_with_silent_leader)}`,
+    s.share_group_state?.why,
     ...s.disks.map((f) => [`node ${f.node}, `, place(f), `: ${f.why}`]),
     ...s.partitions.map((f) => [place(f), `: ${f.why}`]),
     ...s.salvage.map((f) => f.needs_attention
@@ -65,6 +66,7 @@ function notes(s) {
     total > 0 && ["these topics have one replica, so one node that stops makes partitions unavailable: ",
       ...named.flatMap((t, i) => [i > 0 && ", ", link(t, "topics", t)]),
       total > named.length && ` and ${count(total - named.length)} more`],
+    s.share_group_state?.note,
     resting.length > 0 && `${nodeNames(resting)} ${resting.length > 1 ? "are" : "is"} in maintenance`,
   ].filter(Boolean);
   return all.length > 0 && notice("", h("h2", {}, "Notes"), h("ul", {}, all.map((note) => h("li", {}, note))));

@@ -30,6 +30,7 @@ interface Status {
   missing: string[]; partitions_with_silent_leader: number;
   node_problems: { node: number; kind: string; text: string }[];
   single_replica_topics: { count: number; topics: string[] };
+  share_group_state: { why: string | null; note: string | null } | null;
   nodes: StatusNode[];
   controllers: StatusNode[]; other_clusters: Finding[]; disks: Finding[]; partitions: Finding[]; compaction: Finding[];
   compaction_needs_upgrade: boolean;
@@ -103,6 +104,11 @@ interface Voter { replicaId: number; logEndOffset: number; lastCaughtUpTimestamp
 interface ListedGroup { groupId: string; protocolType: string; groupState: string; groupType: string }
 interface Member { memberId: string; clientId: string; clientHost: string }
 interface Assigned { topicName: string; partitions: number[] }
+interface ShareOffset {
+  topic: string; partition: number; offset: number | null; lag: number | null; error: string | null;
+  acquired: number | null; dead_letters_pending: number | null;
+  oldest_holder: { member_id: string; offset: number; held_ms: number; delivery_count: number } | null;
+}
 interface Transaction {
   errorCode: number; transactionalId: string; transactionState: string; transactionTimeoutMs: number;
   transactionStartTimeMs: number; producerId: number; producerEpoch: number;
@@ -139,6 +145,7 @@ interface Responses {
       members: (Member & { assignment: { topicPartitions: Assigned[] } })[];
     }[];
   };
+  ShareGroupDescribe: Responses["ConsumerGroupDescribe"];
   OffsetFetch: {
     groups: {
       errorCode: number; groupId: string;
