@@ -521,6 +521,50 @@ groups:
           summary: "{{ $labels.instance }} cannot write its audit log."
           description: The node's log names the cause. Events lose their details when 16 MiB of them wait.
 
+      # ---- Share groups ----
+
+      - alert: FluxmqShareRecordIsOld
+        expr: >-
+          max by (job, group) (fluxmq_sharegroup_oldest_unfinished_seconds) > 900
+          or on (job, group) fluxmq:held_for_leaders{alertname="FluxmqShareRecordIsOld"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Share group {{ $labels.group }} has left a record unfinished for more than 15 minutes."
+          description: Run fluxmq group describe, which names the member that holds the oldest lock.
+
+      - alert: FluxmqShareRecordsLost
+        # A leader's series may begin with the loss, which increase() does not see.
+        expr: >-
+          sum by (job, group) (
+            increase(fluxmq_sharegroup_lost_records_total[1h]) > 0
+            or (max_over_time(fluxmq_sharegroup_lost_records_total[1h]) > 0
+              unless last_over_time(fluxmq_sharegroup_lost_records_total[1d] offset 1h)))
+        labels: {severity: warning}
+        annotations:
+          summary: "Records were deleted before share group {{ $labels.group }} had finished them."
+          description: Raise the retention or add consumers. If the group is no longer used, delete it.
+
+      - alert: FluxmqDeadLettersStuck
+        expr: >-
+          fluxmq_share_dead_letters_stuck > 0
+          or on (job, instance) fluxmq:held_for_node{alertname="FluxmqDeadLettersStuck"}
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write the failed records of a share group to their dead-letter topic."
+          description: Run fluxmq status for the cause. The node's log names the group.
+
+      - alert: FluxmqShareStateWritesFail
+        expr: >-
+          sum by (job) (rate(fluxmq_share_state_write_failures_total[2m])) > 0
+          or on (job) fluxmq:held_for_view{alertname="FluxmqShareStateWritesFail"}
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} cannot store the state of share groups, so their consumers stand still."
+          description: Run fluxmq status, and bring back the replicas of __share_group_state.
+
       # ---- The schema registry ----
 
       - alert: FluxmqSchemaRegistryFillsUp

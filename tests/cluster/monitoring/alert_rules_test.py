@@ -19,6 +19,7 @@ ERRORS = "kafka_network_requestmetrics_errors_total"
 PHASE = "fluxmq_request_phase_seconds"
 NODE = {"instance": "a"}
 LINK = {"link": "old"}
+GROUP = {"group": "g"}
 FAULT_MINUTE = 80  # the faulty series are the healthy ones until then
 
 
@@ -85,6 +86,10 @@ CASES = {
                                       5, {"consumergroup": "g", "topic": "t"}),
     "FluxmqUnreadRecordsDeleted": Case({'fluxmq_consumergroup_deleted_records{consumergroup="g"}': (None, 9)},
                                        5, {"consumergroup": "g"}),
+    "FluxmqShareRecordIsOld": Case({'fluxmq_sharegroup_oldest_unfinished_seconds{group="g"}': (900, 901)}, 5, GROUP),
+    "FluxmqShareRecordsLost": above_zero('fluxmq_sharegroup_lost_records_total{group="g"}', 0, GROUP),
+    "FluxmqDeadLettersStuck": above_zero("fluxmq_share_dead_letters_stuck", 2, NODE),
+    "FluxmqShareStateWritesFail": Case({"fluxmq_share_state_write_failures_total": (7, (10, 1))}, 3, {}),
     "FluxmqConnectionsRefused": Case({"fluxmq_connections_rejected_total": (7, (10, 1))}, 5, NODE),
     "FluxmqTransactionHoldsReaders": Case({"fluxmq_transaction_oldest_open_seconds": (299, 301)}, 1, {}),
     "FluxmqOffsetExportStalled": Case({"fluxmq_offset_export_timestamp_seconds": ((0, 60), 0),
@@ -182,3 +187,5 @@ def test_with_promtool(tmp_path):
     before_first_scrape = {"fluxmq_salvage_evicted_total": (None, 1),
                            "process_start_time_seconds": (None, 60 * FAULT_MINUTE)}
     run_case("FluxmqSalvageEvicted", Case(before_first_scrape, 0, NODE), tmp_path)
+    new_series = {'fluxmq_sharegroup_lost_records_total{group="g"}': (None, 9)}
+    run_case("FluxmqShareRecordsLost", Case(new_series, 0, GROUP), tmp_path)

@@ -54,11 +54,13 @@ def pod_labels(node):
 
 
 @contextlib.contextmanager
-def load(cluster, directory):
-    """kcat writes to a topic and reads it in a group."""
+def load(cluster, directory, fluxmq):
+    """kcat writes to a topic and reads it in a group, and `fluxmq consume` reads it in a share group."""
     kcat = ["kcat", "-q", "-b", cluster.bootstrap]
     done = threading.Event()
     with (subprocess.Popen([*kcat, "-P", "-t", "orders"], stdin=subprocess.PIPE, bufsize=0) as producer,
+          servers.running([fluxmq, "consume", "orders", "--share-group", "workers", "--format", "%o\\n",
+                           "--bootstrap", cluster.bootstrap], Path(directory, "worker.log")),
           servers.running([*kcat, "-G", "readers", "-f", "", "-X", "auto.commit.interval.ms=200", "orders"],
                           Path(directory, "consumer.log"))):
         def feed():
@@ -191,7 +193,7 @@ def test_dashboard_and_alerts(options):
         link = Link(cluster, source).create("--topics", "mirrored", "--groups", ".*")
         targets = {broker.metrics_port: pod_labels(node) for node, broker in cluster.nodes.items()}
         with servers.prometheus(directory, targets, quick_rules()) as query:
-            with load(cluster, directory):
+            with load(cluster, directory, options.fluxmq):
                 check_dashboard(query)
                 for path in options.count_panels:
                     count_panels(query, path)
