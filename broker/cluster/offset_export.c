@@ -4,6 +4,7 @@
 
 #include "broker/cluster/offset_diff.h"
 #include "broker/cluster/own_proposal.h"
+#include "protocol/base/ioqueue_copy.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "storage/format/export_topic_id.h"
 
@@ -142,30 +143,12 @@ static const struct topic_image *find_topic(struct offset_export *x, const struc
 
 /* ---- on the pool ---- */
 
-static enum err copy_out(const struct ioqueue *q, uint8_t *to)
-{
-    const struct ioslice *s;
-
-    for (size_t k = 0; (s = ioqueue_at(q, k)) != NULL; k++) {
-        size_t size = s->len;
-
-        if (s->buf->file == NULL)
-            memcpy(to, s->buf->ptr + s->offset, s->len);
-        else if (file_read(s->buf->file, s->buf->file_offset + s->offset, to, s->len, &size) !=
-                     ERR_NONE ||
-                 size != s->len)
-            return ERR_KAFKA_STORAGE_ERROR;
-        to += s->len;
-    }
-    return ERR_NONE;
-}
-
 static enum err learn_batches(struct leadership *l, const struct ioqueue *q)
 {
     uint8_t *bytes = xmalloc(q->bytes_total);
     struct record_batch_iterator it = {bytes, q->bytes_total};
     struct record_batch b;
-    enum err e = copy_out(q, bytes);
+    enum err e = ioqueue_copy(q, bytes);
 
     while (e == ERR_NONE && it.left > 0) {
         if (record_batch_next(&it, &b) != ERR_NONE || !record_batch_crc_ok(&b))
