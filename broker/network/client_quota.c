@@ -12,6 +12,7 @@
 #include "broker/security/principal.h"
 #include "broker/security/quota_buckets.h"
 #include "protocol/base/elapsed.h"
+#include "protocol/wire/own_tags.h"
 
 #define NS_PER_MS 1000000u
 /* Half of the 30 s for which most clients wait for a response. */
@@ -92,6 +93,16 @@ static bool claims_to_follow(const struct request *r, int32_t replica_id)
            peer_listener_admits(r->listener, image_broker(worker_image(r->worker), replica_id));
 }
 
+/* broker/handlers/cluster/share_calls.h closes the connection if the claim is false. */
+static bool claims_share_call(const struct request *r)
+{
+    const struct describe_cluster_request *in = r->body;
+    const struct bytes *tag = own_tag_find(in->unknown_tags, OWN_TAG_SHARE);
+
+    return tag != NULL && tag->len >= (int32_t)sizeof(int32_t) &&
+           claims_to_follow(r, (int32_t)load_be32(tag->ptr));
+}
+
 /* A client that only claims to be a follower gets no records, so it gains no bandwidth by it. */
 static bool is_exempt(const struct request *r)
 {
@@ -104,6 +115,8 @@ static bool is_exempt(const struct request *r)
                                                     : fetch->replica_id);
     case API_OFFSET_FOR_LEADER_EPOCH:
         return r->version >= 3 && claims_to_follow(r, epochs->replica_id);
+    case API_DESCRIBE_CLUSTER:
+        return claims_share_call(r);
     case API_API_VERSIONS: /* before their logins, all clients would share ANONYMOUS's quota */
         return authenticator_is_pending(conn_authenticator(r->conn));
     case API_SASL_HANDSHAKE:

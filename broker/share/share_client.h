@@ -36,6 +36,9 @@ struct share_progress {
     int32_t leader_epoch;
     int64_t log_start_offset;
     int64_t log_end_offset; /* the high watermark or the last stable offset, as the group reads */
+    /* SH6: where the call's leader_epoch ends in the log, or -1 if it is negative, unknown or the
+     * current one. share_leader_progress() need not set it. */
+    int64_t epoch_end_offset;
     /* If it is false, the rest is not set. Then use SHARE_CALL_READ and share_state_lag(). */
     bool is_loaded;
     int64_t start_offset, lag;
@@ -43,6 +46,7 @@ struct share_progress {
     struct str oldest_holder; /* the member id that holds the oldest lock; empty if none is held */
     int64_t oldest_held_offset, oldest_held_ms;
     int16_t oldest_delivery_count;
+    int64_t oldest_unfinished_ms; /* the age of the oldest unfinished record, or -1 */
 };
 
 /* It is valid only during done(), with everything that it points to. */
@@ -61,7 +65,7 @@ struct share_call {
     enum share_call_kind kind;
     struct share_state_key key;
     uint64_t state_epoch;
-    int32_t leader_epoch;            /* for a load or a write */
+    int32_t leader_epoch;            /* the writer's; for the progress, see epoch_end_offset */
     const struct share_state *state; /* for a write; it must be valid */
     /* It runs exactly once, on the same worker, and never inside share_client_send(). It may send
      * further calls, but it must not repeat a call while the worker is closing. */
@@ -71,6 +75,11 @@ struct share_call {
 
 /* Copies the call with its key and state. It takes no lock, so the caller may hold one. */
 void share_client_send(struct worker *w, const struct share_call *call);
+
+/* The steps of struct worker_service. */
+void share_client_close(struct worker *w);
+bool share_client_is_quiet(const struct worker *w);
+void share_client_free(struct worker *w);
 
 /* Serves SHARE_CALL_PROGRESS on any worker of the partition's leader, without waiting. The shell of
  * the share partitions defines it. `out` is zeroed, and its text goes into `arena`. If it returns

@@ -8,6 +8,7 @@
 #include "storage/dir/clean_state.h"
 #include "storage/dir/log_manager.h"
 #include "storage/format/export_topic_id.h"
+#include "storage/format/share_topic_id.h"
 
 #define CLEAN_STATE_BYTES_MAX ((size_t)1 << 30)
 #define METADATA_BYTES_MAX    ((size_t)4 << 10)
@@ -750,15 +751,15 @@ static void report_unknown(struct log_dir *d, const struct dir_entry *e)
              e->name);
 }
 
-/* The offset export may have the name of Kafka's __consumer_offsets. */
-static bool is_export(struct log_dir *d, const char *folder)
+/* The offset export and the state of share groups may have the names of Kafka's topics. */
+static bool has_own_id(struct log_dir *d, const char *folder)
 {
     struct log_identity id = {.partition = -1};
     struct errmsg ignored;
     bool blank;
 
     return read_identity(d, folder, &id, &blank, &ignored) == ERR_NONE &&
-           export_topic_id_matches(&id.topic_id);
+           (export_topic_id_matches(&id.topic_id) || share_topic_id_matches(&id.topic_id));
 }
 
 static void survey_entry(void *ctx, const struct dir_entry *e)
@@ -780,7 +781,7 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
 
     struct pending p = {.changed_ms = e->changed_unix_ms, .checked = account_for(d, e->name)};
 
-    if (topic_is_internal(&id) && !is_export(d->dir, e->name)) {
+    if (topic_is_internal(&id) && !has_own_id(d->dir, e->name)) {
         log_info(d->dir->logger, "storage", "%s/%s: Kafka's internal log is left untouched",
                  d->dir->path, e->name);
         return;

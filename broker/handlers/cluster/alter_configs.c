@@ -12,6 +12,7 @@
 #include "broker/config/config.h"
 #include "broker/config/config_spellings.h"
 #include "broker/context/node_context.h"
+#include "broker/context/share_topic.h"
 #include "broker/events/recorder.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
@@ -93,6 +94,9 @@ static void judge(struct request *r, struct alteration *a, struct change *c)
     c->err =
         config_check_alter(r->home->config, request_image(r), (enum config_resource)c->type,
                            c->stored_name, c->ops, c->op_count, a->replace_all, &a->memory, &why);
+    if (c->err == ERR_NONE && c->type == CONFIG_TOPIC &&
+        share_topic_is(image_topic(request_image(r), c->name)))
+        c->err = share_topic_check_alter(c->ops, c->op_count, a->replace_all, &why);
     if (c->err == ERR_NONE && c == a->own) {
         c->err = a->tls_err;
         why = a->tls_why;

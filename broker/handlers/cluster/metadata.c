@@ -9,6 +9,7 @@
 #include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/cluster/auto_create_policy.h"
+#include "broker/handlers/cluster/share_calls.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
 #include "broker/handlers/cluster/node_view.h"
@@ -817,6 +818,8 @@ void handle_describe_cluster(struct request *r)
     const char *listener = request_listener(r)->name;
     int32_t n = 0;
 
+    if (share_calls_take(r))
+        return;
     out->endpoint_type = ENDPOINT_BROKERS;
     if (in->endpoint_type != ENDPOINT_BROKERS) {
         out->error_code =

@@ -9,6 +9,7 @@
 
 #include "broker/config/config.h"
 #include "broker/context/node_context.h"
+#include "broker/context/share_topic.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
@@ -18,6 +19,7 @@
 #include "broker/network/worker.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
+#include "storage/format/share_topic_id.h"
 
 #define METADATA_TOPIC "__cluster_metadata"
 
@@ -143,6 +145,11 @@ static enum err check_topic(struct request *r,
         errmsg_set(why,
                    "Topic %.*s is the offsets.export.topic, which the brokers create themselves.",
                    STR_ARG(in->name));
+        return ERR_INVALID_REQUEST;
+    }
+    if (str_eq_lit(in->name, SHARE_TOPIC_NAME) && image_topic(request_image(r), in->name) == NULL) {
+        errmsg_set(why, "Creation of internal topic " SHARE_TOPIC_NAME
+                        " is prohibited. The brokers create it when a share group first needs it.");
         return ERR_INVALID_REQUEST;
     }
     /* Refused here and not by the state machine, whose decisions must match those of older nodes.
@@ -395,6 +402,25 @@ void handle_create_topics(struct request *r)
     request_propose(r, command, in->timeout_ms, on_topics_created);
 }
 
+/* This node may not have seen the topic's creation yet, so a missing topic of its name is refused
+ * here too. `name` is null if the request has only the id. */
+static enum err protect_share_topic(struct request *r, struct str name, const struct uuid *id,
+                                    const char **why)
+{
+    if (str_is_null(name) ? !share_topic_id_matches(id) : !str_eq_lit(name, SHARE_TOPIC_NAME))
+        return ERR_NONE;
+
+    const struct topic_image *t = target_topic(r, name, str_is_null(name) ? id : NULL);
+
+    if (t == NULL)
+        return str_is_null(name) ? ERR_UNKNOWN_TOPIC_ID : ERR_UNKNOWN_TOPIC_OR_PARTITION;
+    if (!share_topic_is(t))
+        return ERR_NONE;
+    *why = "Topic " SHARE_TOPIC_NAME
+           " holds the state of share groups, so it cannot be deleted or get more partitions.";
+    return ERR_INVALID_TOPIC_EXCEPTION;
+}
+
 /* ---- DeleteTopics ---- */
 
 static void on_topics_deleted(struct request *r)
@@ -524,7 +550,7 @@ static enum err check_deletion(struct request *r, const struct deletions *all, i
         *why = "Topic deletion is disabled.";
         return r->version < 3 ? ERR_INVALID_REQUEST : ERR_TOPIC_DELETION_DISABLED;
     }
-    return ERR_NONE;
+    return protect_share_topic(r, name, &id, why);
 }
 
 static int64_t partitions_to_delete(const struct request *r,
@@ -684,6 +710,14 @@ void handle_create_partitions(struct request *r)
             continue;
         if (admin_has_nul(t->name)) {
             t->error_code = err_to_wire(ERR_UNKNOWN_TOPIC_OR_PARTITION);
+            continue;
+        }
+
+        const char *why = NULL;
+
+        t->error_code = err_to_wire(protect_share_topic(r, t->name, &(struct uuid){0}, &why));
+        if (t->error_code != 0) {
+            t->error_message = admin_message(r, why);
             continue;
         }
         if (p->count == ADMIN_ITEMS_MAX) {

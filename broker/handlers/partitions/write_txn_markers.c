@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "broker/context/node_context.h"
+#include "broker/context/share_topic.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
@@ -61,6 +62,8 @@ static enum err find_open(struct request *r, struct item *item)
         return ERR_INVALID_REQUEST;
     if (image_feature(request_image(r), "fluxmq.version") < TRANSACTIONS_LEVEL)
         return ERR_INVALID_TXN_STATE;
+    if (share_topic_is(target_topic(r, item->topic, NULL)))
+        return ERR_INVALID_TOPIC_EXCEPTION;
 
     enum err e =
         target_check_writable(r, target_topic(r, item->topic, NULL), ERR_POLICY_VIOLATION, NULL);

@@ -10,6 +10,7 @@
  *      previous transaction has ended. Otherwise the leader would add new batches to that one.
  */
 #include "broker/context/node_context.h"
+#include "broker/context/share_topic.h"
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
 #include "broker/network/conn.h"
@@ -408,6 +409,8 @@ static bool take_partitions(
                          : refusal;
         const struct topic_image *topic = image_topic(request_image(r), from->name);
 
+        if (e == ERR_NONE && share_topic_is(topic))
+            e = ERR_INVALID_TOPIC_EXCEPTION;
         if (e == ERR_NONE)
             e = check_writable(request_image(r), topic);
         to->name = from->name;

@@ -37,3 +37,5 @@ data PeerShareProgress 0 flexible 0+
     OldestHeldOffset     int64   0+
     OldestHeldMs         int64   0+
     OldestDeliveryCount  int16   0+
+    OldestUnfinishedMs   int64   0+
+    EpochEndOffset       int64   0+

@@ -1,0 +1,371 @@
+#include "broker/share/share_store_host.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "broker/context/node_context.h"
+#include "broker/context/share_topic.h"
+#include "broker/network/worker.h"
+#include "broker/share/share_store.h"
+#include "protocol/base/elapsed.h"
+#include "protocol/base/ioqueue_copy.h"
+#include "protocol/base/mutant.h"
+
+#define BARRIER_TIMEOUT_MS 5000
+#define READ_RETRY_MS      1000
+#define READ_BYTES         ((size_t)1 << 20)
+#define NS_PER_MS          1000000u
+
+/* A store, and the leader epoch that it belongs to. */
+struct leadership {
+    struct replica *replica; /* a reference; NULL if there is no store */
+    int32_t epoch;
+    struct share_store *store;
+};
+
+struct load {
+    struct share_store_host *host;
+    struct leadership led;
+    struct barrier_wait barrier;
+    struct job job;
+    bool is_reading, is_confirming;
+    uint64_t began_ns;
+    /* While `is_reading` is set, these and the store belong to the job. */
+    int64_t offset, end_offset, bytes, damaged_count;
+    enum err err;
+};
+
+struct share_store_host {
+    struct worker *worker;
+    int32_t partition;
+    struct load *load; /* the one whose store is wanted, or NULL */
+    int load_count;    /* with the abandoned ones that have not ended yet */
+    uint64_t retry_ns;
+    struct mutex lock;
+    struct leadership led GUARDED_BY(lock);
+    struct log_room_waiter room;
+    _Atomic(struct log *) growing_log; /* a reference while `room` waits */
+};
+
+static void leadership_release(const struct leadership *l)
+{
+    replica_unref(l->replica);
+    share_store_free(l->store);
+}
+
+static void replace_leadership(struct share_store_host *h, struct leadership next)
+{
+    mutex_lock(&h->lock);
+
+    struct leadership former = h->led;
+
+    h->led = next;
+    mutex_unlock(&h->lock);
+    leadership_release(&former);
+}
+
+/* ---- reading the log, on the pool ---- */
+
+static enum err learn_batches(struct load *l, const uint8_t *bytes, size_t size)
+{
+    struct record_batch_iterator it = {bytes, size};
+    struct record_batch b;
+
+    while (it.left > 0) {
+        if (record_batch_next(&it, &b) != ERR_NONE || !record_batch_crc_ok(&b))
+            return ERR_CORRUPT_MESSAGE;
+        l->damaged_count += share_store_learn(l->led.store, &b);
+        l->offset = record_batch_last_offset(&b) + 1;
+    }
+    l->bytes += (int64_t)size;
+    return ERR_NONE;
+}
+
+static enum err learn_queue(struct load *l, const struct ioqueue *q)
+{
+    uint8_t *bytes = xmalloc(q->bytes_total);
+    enum err e = ioqueue_copy(q, bytes);
+    struct log_sum sum;
+
+    if (e == ERR_NONE)
+        e = learn_batches(l, bytes, q->bytes_total);
+    free(bytes);
+    /* Skipping a corrupt batch would repeat finished records although other replicas are intact.
+     * If the log finds the damage too, it goes offline, and another replica leads. */
+    if (e != ERR_NONE && log_sum(replica_log(l->led.replica), l->offset, l->end_offset,
+                                 (int64_t)READ_BYTES, &sum) == ERR_KAFKA_STORAGE_ERROR)
+        return ERR_KAFKA_STORAGE_ERROR;
+    return e;
+}
+
+static void read_some(struct job *j)
+{
+    struct load *l = CONTAINER_OF(j, struct load, job);
+    struct log *log = replica_log(l->led.replica);
+    struct log_read_options o = {.offset = MAX(l->offset, log_start_offset(log)),
+                                 .offset_limit = l->end_offset,
+                                 .bytes_max = READ_BYTES,
+                                 .at_least_one = true};
+    struct log_read_result read;
+
+    l->err = log_read(log, &o, &read);
+    if (l->err == ERR_AGAIN)
+        l->err = log_load(log, o.offset, read.load_bytes);
+    else if (l->err == ERR_NONE && read.bytes == 0)
+        l->offset = l->end_offset;
+    else if (l->err == ERR_NONE)
+        l->err = learn_queue(l, &read.data);
+    ioqueue_deinit(&read.data);
+}
+
+/* ---- loading ---- */
+
+static void report_load(const struct load *l, uint64_t now_ns)
+{
+    struct logger *logger = l->host->worker->node->logger;
+    int32_t partition = l->host->partition;
+
+    if (l->err != ERR_NONE)
+        log_warn(logger, "share",
+                 SHARE_TOPIC_NAME "-%d cannot be read at offset %" PRId64 " (%s), so its share "
+                                  "partitions wait for another attempt or another leader",
+                 partition, l->offset, err_name(l->err));
+    else if (l->bytes > 0)
+        log_info(logger, "share",
+                 SHARE_TOPIC_NAME "-%d: loaded %zu share partitions from %" PRId64
+                                  " bytes in %" PRIu64 " ms",
+                 partition, share_store_key_count(l->led.store), l->bytes,
+                 elapsed_ns(now_ns, l->began_ns) / NS_PER_MS);
+    if (l->damaged_count > 0)
+        log_warn(logger, "share",
+                 SHARE_TOPIC_NAME "-%d has %" PRId64 " records that cannot be decoded, so share "
+                                  "groups may get finished records again",
+                 partition, l->damaged_count);
+}
+
+/* If the leader epoch has changed meanwhile, the replica refuses the store's appends. */
+static void take_over(struct share_store_host *h, struct load *l)
+{
+    uint64_t now_ns = env_now_ns(h->worker->node->env);
+
+    h->load = NULL;
+    if (l->barrier.err != ERR_NONE)
+        return;
+    report_load(l, now_ns);
+    if (l->err != ERR_NONE) {
+        h->retry_ns = after_ms(now_ns, READ_RETRY_MS);
+        return;
+    }
+    share_store_open(l->led.store, worker_image(h->worker));
+    replace_leadership(h, l->led);
+    l->led = (struct leadership){0};
+}
+
+static void end_load_if_done(struct load *l)
+{
+    if (l->is_reading || l->is_confirming)
+        return;
+    if (l->host->load == l)
+        take_over(l->host, l);
+    l->host->load_count--;
+    leadership_release(&l->led);
+    free(l);
+}
+
+/* Acknowledgements wait for a load, so it does not queue behind the cold reads of consumers. */
+static void read_on(struct job *j)
+{
+    struct load *l = CONTAINER_OF(j, struct load, job);
+
+    l->is_reading = l->host->load == l && l->err == ERR_NONE && l->offset < l->end_offset;
+    if (l->is_reading)
+        env_pool_submit(l->host->worker->node->env, JOB_REQUEST, j);
+    else
+        end_load_if_done(l);
+}
+
+static void on_barrier(struct barrier_wait *b)
+{
+    struct load *l = CONTAINER_OF(b, struct load, barrier);
+
+    l->is_confirming = false;
+    end_load_if_done(l);
+}
+
+static void begin_load(struct share_store_host *h, struct replica *r, const struct replica_view *v)
+{
+    struct worker *w = h->worker;
+    uint64_t now_ns = env_now_ns(w->node->env);
+
+    if (now_ns < h->retry_ns)
+        return;
+
+    struct load *l = xmalloc(sizeof *l);
+
+    *l = (struct load){
+        .host = h,
+        .led = {replica_ref(r), v->leader_epoch, share_store_new(w->seed)},
+        .barrier = {.deadline_ns = after_ms(now_ns, BARRIER_TIMEOUT_MS),
+                    .loop = w->loop,
+                    .done = on_barrier},
+        .job = {.work = read_some, .report_to = w->loop, .done = read_on},
+        .is_confirming = true,
+        .began_ns = now_ns,
+        .end_offset = MUTANT(303) ? v->high_watermark : v->log_end_offset, /* SH3 */
+    };
+    h->load = l;
+    h->load_count++;
+    raft_node_barrier(w->node->raft, &l->barrier);
+    read_on(&l->job);
+}
+
+static bool has_or_loads(struct share_store_host *h, const struct replica *r, int32_t epoch)
+{
+    mutex_lock(&h->lock);
+
+    struct leadership l = h->load != NULL ? h->load->led : h->led;
+
+    mutex_unlock(&h->lock);
+    return l.replica == r && l.epoch == epoch;
+}
+
+void share_store_host_follow(struct share_store_host *h, struct replica *r)
+{
+    struct replica_view v = {.role = PARTITION_FOLLOWER};
+
+    if (r != NULL)
+        replica_look(r, &v);
+
+    bool leads = v.role == PARTITION_LEADER && v.offline_reason == NULL;
+
+    if (leads && has_or_loads(h, r, v.leader_epoch))
+        return;
+    h->load = NULL;
+    replace_leadership(h, (struct leadership){0});
+    if (leads)
+        begin_load(h, r, &v);
+}
+
+/* ---- appending ---- */
+
+static void on_room(struct log_room_waiter *w)
+{
+    struct share_store_host *h = CONTAINER_OF(w, struct share_store_host, room);
+
+    log_unref(atomic_load(&h->growing_log));
+    atomic_store(&h->growing_log, NULL);
+}
+
+static void ask_for_room(struct share_store_host *h, size_t size) REQUIRES(h->lock)
+{
+    struct log *log = replica_log(h->led.replica);
+
+    if (atomic_load(&h->growing_log) != NULL)
+        return;
+    atomic_store(&h->growing_log, log_ref(log));
+    log_wait_for_room(log, size, &h->room);
+}
+
+/* It releases `batch`. */
+static enum err append(struct share_store_host *h, struct iobuf *batch, int64_t *required_offset)
+    REQUIRES(h->lock)
+{
+    struct replica_append_result result;
+    struct record_batch b;
+
+    CHECK(record_batch_parse(batch->ptr, batch->len, &b) == ERR_NONE);
+
+    enum err e = replica_append(h->led.replica,
+                                &(struct replica_append){.batch = &b,
+                                                         .bytes = iobuf_bytes(batch),
+                                                         .acks = -1,
+                                                         .now_unix_ms = b.max_timestamp,
+                                                         .leader_epoch = h->led.epoch},
+                                &result);
+
+    if (e == ERR_NONE) {
+        CHECK(b.base_offset == result.log.base_offset);
+        CHECK(share_store_learn(h->led.store, &b) == 0);
+        *required_offset = result.required_offset;
+    } else if (e == ERR_AGAIN) {
+        ask_for_room(h, batch->len);
+        e = ERR_COORDINATOR_LOAD_IN_PROGRESS;
+    } else if (e != ERR_NOT_ENOUGH_REPLICAS && e != ERR_KAFKA_STORAGE_ERROR) {
+        e = ERR_NOT_COORDINATOR; /* the caller must not mistake the store's epoch for its own */
+    }
+    iobuf_unref(batch);
+    return e;
+}
+
+static enum err serve(struct share_store_host *h, struct worker *w,
+                      const struct peer_share_request_peer_share_call *call, uint64_t caller_index,
+                      struct share_outcome *out) REQUIRES(h->lock)
+{
+    struct share_decision d;
+    int64_t now_unix_ms = env_unix_ms(w->node->env);
+    enum err e =
+        share_store_decide(h->led.store, worker_image(w), call, caller_index, now_unix_ms, &d);
+
+    if (e != ERR_NONE) {
+        out->stored_sequence = d.stored_sequence;
+        return e;
+    }
+    if (d.state.len > 0) {
+        out->value = memcpy(xmalloc((size_t)d.state.len), d.state.ptr, (size_t)d.state.len);
+        out->value_size = d.state.len;
+    }
+    out->replica = replica_ref(h->led.replica);
+    out->leader_epoch = h->led.epoch;
+    out->required_offset = d.required_offset;
+    return d.batch != NULL ? append(h, d.batch, &out->required_offset) : ERR_NONE;
+}
+
+enum err share_store_host_serve(struct share_store_host *h, struct worker *w,
+                                const struct peer_share_request_peer_share_call *call,
+                                uint64_t caller_index, struct share_outcome *out)
+{
+    mutex_lock(&h->lock);
+
+    enum err e = h->led.store != NULL ? serve(h, w, call, caller_index, out) : ERR_NOT_COORDINATOR;
+
+    mutex_unlock(&h->lock);
+    return e;
+}
+
+void share_store_host_sweep(struct share_store_host *h)
+{
+    int64_t now_unix_ms = env_unix_ms(h->worker->node->env);
+    int64_t required_offset;
+    struct iobuf *batch = NULL;
+
+    mutex_lock(&h->lock);
+    if (h->led.store != NULL)
+        batch = share_store_sweep(h->led.store, worker_image(h->worker), now_unix_ms);
+    if (batch != NULL)
+        (void)append(h, batch, &required_offset); /* after an error, a later sweep repeats it */
+    mutex_unlock(&h->lock);
+}
+
+/* ---- lifecycle ---- */
+
+struct share_store_host *share_store_host_new(struct worker *w, int32_t partition)
+{
+    struct share_store_host *h = xcalloc(1, sizeof *h);
+
+    h->worker = w;
+    h->partition = partition;
+    h->room.ready = on_room;
+    mutex_init(&h->lock, w->node->env);
+    return h;
+}
+
+bool share_store_host_is_busy(const struct share_store_host *h)
+{
+    return h->load_count > 0 || atomic_load(&h->growing_log) != NULL;
+}
+
+void share_store_host_free(struct share_store_host *h)
+{
+    mutex_deinit(&h->lock);
+    free(h);
+}
