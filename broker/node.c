@@ -19,6 +19,8 @@
 #include "broker/network/request_metrics.h"
 #include "broker/groups/coordinator.h"
 #include "broker/share/share_sessions.h"
+#include "broker/share/share_store_service.h"
+#include "broker/share/share_stores.h"
 #include "broker/txn/txn_service.h"
 #include "broker/config/config_tls.h"
 #include "broker/config/config_authorizer.h"
@@ -241,6 +243,7 @@ static void on_tick(struct loop_timer *t)
 
     follow_overrides(p->node, i);
     peer_names_refresh(p->node, i);
+    share_stores_tick(p->node, i);
     image_unref(i);
     transitions_retry(p->node->transitions, env_now_ns(p->node->env));
     membership_tick(p->membership);
@@ -688,11 +691,12 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     if (e != ERR_NONE)
         return e;
 
-    const struct worker_options worker_options = {.apis = &api_table,
-                                                  .authorizer = o->authorizer,
-                                                  .services = {&group_service, &txn_service},
-                                                  .on_quiet = on_worker_quiet,
-                                                  .stream_batch_new = o->stream_batch_new};
+    const struct worker_options worker_options = {
+        .apis = &api_table,
+        .authorizer = o->authorizer,
+        .services = {&group_service, &txn_service, &share_store_service},
+        .on_quiet = on_worker_quiet,
+        .stream_batch_new = o->stream_batch_new};
 
     n->workers = xcalloc((size_t)n->config->workers, sizeof *n->workers);
     for (int i = 0; i < n->config->workers; i++) {
