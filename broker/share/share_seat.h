@@ -76,7 +76,7 @@ struct share_wait {
  * wait is registered already, it keeps its place.
  *
  * Waits are woken one at a time, in the order of their arrival. The next one is woken only when the
- * woken fetch has called share_seat_acquire(), share_seat_wait() or share_seat_cancel(). */
+ * woken fetch has acquired records, or has called share_seat_wait() or share_seat_cancel(). */
 void share_seat_wait(struct share_seat *s, struct share_wait *wait);
 /* Ends a wait of either kind. Afterwards wake() does not run. A fetch must call this for each wait
  * that it has used, even a woken one, as soon as it wants no more records. */
