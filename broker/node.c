@@ -18,6 +18,7 @@
 #include "broker/network/load_metrics.h"
 #include "broker/network/request_metrics.h"
 #include "broker/groups/coordinator.h"
+#include "broker/share/share_leader.h"
 #include "broker/share/share_sessions.h"
 #include "broker/share/share_store_service.h"
 #include "broker/share/share_stores.h"
@@ -243,6 +244,7 @@ static void on_tick(struct loop_timer *t)
 
     follow_overrides(p->node, i);
     peer_names_refresh(p->node, i);
+    share_leader_tick(p->node, i);
     share_stores_tick(p->node, i);
     image_unref(i);
     transitions_retry(p->node->transitions, env_now_ns(p->node->env));
@@ -351,6 +353,8 @@ static void on_delta(void *ctx, const struct image_delta *delta)
         warn_of_shared_addresses(n, membership_incarnation(n->private->membership), delta);
     if (delta->topic_count > 0)
         membership_on_topics_changed(n->private->membership);
+    if (delta->topic_count > 0)
+        share_leader_on_topics_changed(n);
     if (delta->topic_count > 0 || delta->brokers_changed)
         marker_writer_on_leaders(n->private->markers);
     for (int i = 0; delta->coordinators_changed && i < n->worker_count; i++)
@@ -525,6 +529,7 @@ static void on_listening(struct message *m)
     p->cluster_metrics = cluster_metrics_new(n, p->options.software);
     stale_metrics_watch(p->stale_metrics, n->raft);
     group_metrics_register(n);
+    share_leader_register_metrics(n);
     txn_metrics_register(n);
 }
 
@@ -694,7 +699,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     const struct worker_options worker_options = {
         .apis = &api_table,
         .authorizer = o->authorizer,
-        .services = {&group_service, &txn_service, &share_store_service},
+        .services = {&group_service, &txn_service, &share_leader_service, &share_store_service},
         .on_quiet = on_worker_quiet,
         .stream_batch_new = o->stream_batch_new};
 
@@ -883,6 +888,7 @@ void node_free(struct node *n)
     transitions_free(n->transitions);
     share_sessions_free(n->share_sessions);
     fetch_session_cache_free(n->fetch_sessions);
+    share_leader_free(n);
     replica_manager_free(n->replicas);
     if (n->fetchers != NULL)
         fetchers_free(n->fetchers);
