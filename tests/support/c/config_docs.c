@@ -66,6 +66,8 @@ static const struct subject working_subjects[] = {
      "replica*,num.replica.*,follower.*,leader.*,auto.leader.*,unclean.*"},
     {"Consumer groups", "A group can override some of these with [group keys](#group-keys).",
      "group.*,offset*"},
+    {"Share groups", "See [Share groups](../concepts/share-groups.md).",
+     "group.share.*,share.*,errors.*"},
     {"Transactions and idempotence", "See [Transactions](../concepts/transactions.md).",
      "transaction*,producer.*"},
     {"TLS", "See [TLS](../security/tls.md).", "ssl.*,tls.*"},
