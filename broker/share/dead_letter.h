@@ -46,8 +46,6 @@ struct dead_letter_request {
 struct dead_letter_write *dead_letter_write(struct worker *w, const struct dead_letter_request *r);
 /* Returns at once, and done() does not run. Some of the records may still reach the topic. */
 void dead_letter_cancel(struct dead_letter_write *write);
-/* Whether its last attempt has failed. */
-bool dead_letter_is_failing(const struct dead_letter_write *write);
 
 /* If a write of this node has been failing for 10 s, this returns the reason as a constant clause
  * without names, such as "the dead-letter topic does not exist". Otherwise NULL. Any thread. */
