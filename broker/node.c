@@ -13,6 +13,7 @@
 #include "broker/events/recorder.h"
 #include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
+#include "broker/links/dead_letter_client.h"
 #include "broker/links/links.h"
 #include "broker/network/acceptor.h"
 #include "broker/network/load_metrics.h"
@@ -699,7 +700,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     const struct worker_options worker_options = {
         .apis = &api_table,
         .authorizer = o->authorizer,
-        .services = {&group_service, &txn_service, &share_leader_service, &share_store_service},
+        .services = {&group_service, &txn_service, &share_leader_service, &share_store_service,
+                     &dead_letter_service},
         .on_quiet = on_worker_quiet,
         .stream_batch_new = o->stream_batch_new};
 
@@ -720,6 +722,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     p->partition_metrics = partition_metrics_new(n);
     p->load_metrics = load_metrics_new(n);
     request_metrics_register(n);
+    dead_letters_register_metrics(n);
 
     *out = n;
     log_manager_open_all(n->logs, n->meta_loop, &p->logs_ready);

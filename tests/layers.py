@@ -38,7 +38,7 @@ ARROWS = {
         "client": ["tls", "schemas", "security", "config", "text", "os"],
         "cluster": ["replicas", *BELOW_NETWORK, "text"],
         "txn": ["groups", *BELOW_NETWORK],
-        "share": ["replicas", *BELOW_NETWORK],
+        "share": ["replicas", *BELOW_NETWORK, "schemas"],
         "groups": BELOW_NETWORK,
         "registry": ["security", "context", "config", "schemas"],
         "replicas": BELOW_NETWORK,
