@@ -1,9 +1,9 @@
 /* broker/handlers/share/share_acknowledge.c -- ShareAcknowledge, versions 1 and 2. */
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/share/share_call.h"
+#include "broker/handlers/share/share_request.h"
 
 /* Returns the end of the items that have the topic of item `from`. */
-static int32_t topic_end(const struct share_call *c, int32_t from)
+static int32_t topic_end(const struct share_request *c, int32_t from)
 {
     int32_t end = from + 1;
 
@@ -26,7 +26,7 @@ static void fill_partition(struct request *r, const struct share_item *item,
 
 static void respond(struct request *r)
 {
-    struct share_call *c = r->handler_state;
+    struct share_request *c = r->handler_state;
     struct share_acknowledge_response *out = r->response;
 
     out->acquisition_lock_timeout_ms = c->use.lock_duration_ms;
@@ -50,12 +50,13 @@ static void respond(struct request *r)
             &out->node_endpoints.v[out->node_endpoints.n];
 
         e->node_id = c->leaders.v[i];
-        out->node_endpoints.n += share_call_endpoint(r, e->node_id, &e->host, &e->port, &e->rack);
+        out->node_endpoints.n +=
+            share_request_endpoint(r, e->node_id, &e->host, &e->port, &e->rack);
     }
     request_send(r);
 }
 
-static bool take_partition(struct request *r, struct share_call *c, const struct uuid *topic_id,
+static bool take_partition(struct request *r, struct share_request *c, const struct uuid *topic_id,
                            const struct share_acknowledge_request_acknowledge_partition *p)
 {
     struct share_item *item = &c->named[c->named_count++];
@@ -73,7 +74,7 @@ static bool take_partition(struct request *r, struct share_call *c, const struct
     return item->acks != NULL;
 }
 
-static bool take_partitions(struct request *r, struct share_call *c, int64_t count)
+static bool take_partitions(struct request *r, struct share_request *c, int64_t count)
 {
     const struct share_acknowledge_request *in = r->body;
 
@@ -84,14 +85,14 @@ static bool take_partitions(struct request *r, struct share_call *c, int64_t cou
         for (int32_t p = 0; p < in->topics.v[t].partitions.n; p++)
             if (!take_partition(r, c, &in->topics.v[t].topic_id, &in->topics.v[t].partitions.v[p]))
                 return false;
-    return share_call_sort(r, c);
+    return share_request_sort(r, c);
 }
 
 void handle_share_acknowledge(struct request *r)
 {
     const struct share_acknowledge_request *in = r->body;
     struct share_acknowledge_response *out = request_response(r);
-    struct share_call *c = arena_alloc(&r->arena, sizeof *c);
+    struct share_request *c = arena_alloc(&r->arena, sizeof *c);
     int64_t count = 0;
 
     CHECK(c != NULL); /* dispatch keeps room for small allocations */
@@ -102,7 +103,7 @@ void handle_share_acknowledge(struct request *r)
     for (int32_t t = 0; t < in->topics.n; t++)
         count += in->topics.v[t].partitions.n;
 
-    enum err e = share_call_check(r, c, count, &out->error_message);
+    enum err e = share_request_check(r, c, count, &out->error_message);
 
     if (e == ERR_NONE && in->share_session_epoch == SHARE_SESSION_OPEN)
         e = ERR_INVALID_SHARE_SESSION_EPOCH;
@@ -111,10 +112,10 @@ void handle_share_acknowledge(struct request *r)
         return;
     }
     if (e == ERR_NONE)
-        e = share_call_begin(r, c, &out->error_message);
+        e = share_request_begin(r, c, &out->error_message);
     out->error_code = err_to_wire(e);
     if (e == ERR_NONE)
-        share_call_acknowledge(r);
+        share_request_acknowledge(r);
     else
         request_send(r);
 }

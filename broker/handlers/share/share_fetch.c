@@ -23,10 +23,10 @@ struct listing {
 /* Lists the named items and those with records or an error, in ascending order. */
 static bool list_items(struct request *r, struct share_fetch *f, struct listing *out)
 {
-    struct share_item *named = f->call.named, *named_end = named + f->call.named_count;
-    int32_t entries = f->items != NULL ? f->call.use.roster->count : 0;
+    struct share_item *named = f->common.named, *named_end = named + f->common.named_count;
+    int32_t entries = f->items != NULL ? f->common.use.roster->count : 0;
 
-    out->v = arena_array(&r->arena, (size_t)entries + (size_t)f->call.named_count + 1,
+    out->v = arena_array(&r->arena, (size_t)entries + (size_t)f->common.named_count + 1,
                          sizeof(struct share_item *));
     if (out->v == NULL)
         return false;
@@ -95,15 +95,16 @@ void share_fetch_respond(struct request *r)
         request_overflow(r);
         return;
     }
-    out->acquisition_lock_timeout_ms = f->call.use.lock_duration_ms;
-    REQUEST_ARRAY(r, out->node_endpoints, f->call.leaders.n, share_fetch_response_node_endpoint);
+    out->acquisition_lock_timeout_ms = f->common.use.lock_duration_ms;
+    REQUEST_ARRAY(r, out->node_endpoints, f->common.leaders.n, share_fetch_response_node_endpoint);
     out->node_endpoints.n = 0;
-    for (int32_t i = 0; i < f->call.leaders.n; i++) {
+    for (int32_t i = 0; i < f->common.leaders.n; i++) {
         struct share_fetch_response_node_endpoint *e =
             &out->node_endpoints.v[out->node_endpoints.n];
 
-        e->node_id = f->call.leaders.v[i];
-        out->node_endpoints.n += share_call_endpoint(r, e->node_id, &e->host, &e->port, &e->rack);
+        e->node_id = f->common.leaders.v[i];
+        out->node_endpoints.n +=
+            share_request_endpoint(r, e->node_id, &e->host, &e->port, &e->rack);
     }
     counter_add(&r->worker->metrics.bytes_out, f->bytes);
     if (items.n > WORKER_TURN_ITEMS)
@@ -150,7 +151,7 @@ static enum err check_fields(const struct share_fetch_request *in, bool has_acks
     return ERR_INVALID_REQUEST;
 }
 
-static bool take_partition(struct request *r, struct share_call *c, const struct uuid *topic_id,
+static bool take_partition(struct request *r, struct share_request *c, const struct uuid *topic_id,
                            const struct share_fetch_request_fetch_partition *p)
 {
     struct share_item *item = &c->named[c->named_count++];
@@ -168,7 +169,7 @@ static bool take_partition(struct request *r, struct share_call *c, const struct
     return item->acks != NULL;
 }
 
-static bool take_partitions(struct request *r, struct share_call *c, const struct totals *totals)
+static bool take_partitions(struct request *r, struct share_request *c, const struct totals *totals)
 {
     const struct share_fetch_request *in = r->body;
     struct share_places *forgotten = &c->asked.forgotten;
@@ -191,7 +192,7 @@ static bool take_partitions(struct request *r, struct share_call *c, const struc
     if (in->share_session_epoch == SHARE_SESSION_OPEN) /* Kafka ignores them too */
         forgotten->n = 0;
     qsort(forgotten->v, (size_t)forgotten->n, sizeof *forgotten->v, share_place_compare);
-    return share_call_sort(r, c);
+    return share_request_sort(r, c);
 }
 
 static struct share_fetch *fetch_new(struct request *r)
@@ -201,10 +202,10 @@ static struct share_fetch *fetch_new(struct request *r)
     int32_t wait_ms_max = r->frame_bytes >= WORKER_SCRATCH_BYTES ? LARGE_WAIT_MS : INT32_MAX;
 
     CHECK(f != NULL); /* dispatch keeps room for small allocations */
-    f->call.asked = (struct share_session_request){
+    f->common.asked = (struct share_session_request){
         .group = in->group_id, .member = in->member_id, .epoch = in->share_session_epoch};
-    f->call.is_renew_ack = in->is_renew_ack;
-    f->call.on_acknowledged = share_fetch_poll;
+    f->common.is_renew_ack = in->is_renew_ack;
+    f->common.on_acknowledged = share_fetch_poll;
     f->records_left = MIN(in->max_records, RECORDS_MAX);
     f->is_record_limit = in->share_acquire_mode == MODE_RECORD_LIMIT;
     f->batch_size = f->is_record_limit ? INT32_MAX : in->batch_size;
@@ -219,20 +220,20 @@ void handle_share_fetch(struct request *r)
     struct share_fetch_response *out = request_response(r);
     struct share_fetch *f = fetch_new(r);
     struct totals totals = totals_of(r->body);
-    enum err e =
-        share_call_check(r, &f->call, MAX(totals.named, totals.forgotten), &out->error_message);
+    enum err e = share_request_check(r, &f->common, MAX(totals.named, totals.forgotten),
+                                     &out->error_message);
 
     if (e == ERR_NONE)
         e = check_fields(r->body, totals.has_acks, &out->error_message);
-    if (e == ERR_NONE && !take_partitions(r, &f->call, &totals)) {
+    if (e == ERR_NONE && !take_partitions(r, &f->common, &totals)) {
         request_overflow(r);
         return;
     }
     if (e == ERR_NONE)
-        e = share_call_begin(r, &f->call, &out->error_message);
+        e = share_request_begin(r, &f->common, &out->error_message);
     out->error_code = err_to_wire(e);
     if (e == ERR_NONE)
-        share_call_acknowledge(r);
+        share_request_acknowledge(r);
     else if (e == ERR_SHARE_SESSION_LIMIT_REACHED) /* clients retry it without a pause */
         request_park(r, f->deadline_ns, request_send);
     else

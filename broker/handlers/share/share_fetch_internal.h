@@ -13,7 +13,7 @@
 #ifndef FLUXMQ_BROKER_SHARE_FETCH_INTERNAL_H
 #define FLUXMQ_BROKER_SHARE_FETCH_INTERNAL_H
 
-#include "broker/handlers/share/share_call.h"
+#include "broker/handlers/share/share_request.h"
 
 /* What the response carries for one partition. */
 struct share_delivery {
@@ -25,7 +25,7 @@ struct share_delivery {
 };
 
 struct share_fetch {
-    struct share_call call; /* first, for handler_state */
+    struct share_request common; /* first, for handler_state */
     /* One for each entry of the roster. It is NULL until the request comes to that entry. */
     struct share_item **items;
     int32_t records_left; /* 0 or less: the response takes no more */

@@ -22,7 +22,7 @@ static void start_passes(struct request *r);
 
 static int32_t entry_count(const struct share_fetch *f)
 {
-    return f->call.use.roster->count;
+    return f->common.use.roster->count;
 }
 
 /* SF3 */
@@ -31,14 +31,14 @@ static bool may_acquire(struct request *r)
     const struct share_fetch *f = share_fetch_of(r);
 
     return r->conn != NULL && !conn_is_ending(r->conn) && !f->is_out_of_memory &&
-           share_session_is_current(&f->call.use);
+           share_session_is_current(&f->common.use);
 }
 
 /* Returns NULL if the request does not fetch from that entry of the roster. */
 static struct share_item *item_at(struct request *r, int32_t i)
 {
     struct share_fetch *f = share_fetch_of(r);
-    struct share_roster_entry *entry = &f->call.use.roster->entries[i];
+    struct share_roster_entry *entry = &f->common.use.roster->entries[i];
     struct share_item *item = f->items[i];
 
     if (entry->is_forgotten)
@@ -50,7 +50,7 @@ static struct share_item *item_at(struct request *r, int32_t i)
         f->is_out_of_memory = true;
         return NULL;
     }
-    share_item_init(item, &f->call, &entry->place.topic_id, entry->place.partition);
+    share_item_init(item, &f->common, &entry->place.topic_id, entry->place.partition);
     item->entry = entry;
     atomic_init(&item->is_due, true);
     return item;
@@ -76,7 +76,7 @@ static void start_waiting(struct share_fetch *f)
         item->has_waited = true;
         share_seat_wait(item->seat, &item->wait);
     }
-    waiter_set_deadline(&f->call.waiter, f->deadline_ns);
+    waiter_set_deadline(&f->common.waiter, f->deadline_ns);
 }
 
 static void stop_waiting(struct share_fetch *f, void (*after)(struct request *r))
@@ -89,7 +89,7 @@ static void stop_waiting(struct share_fetch *f, void (*after)(struct request *r)
             item->is_idle = true;
         }
     }
-    waiter_stop(&f->call.waiter, after);
+    waiter_stop(&f->common.waiter, after);
 }
 
 static void complete(struct request *r)
@@ -139,8 +139,8 @@ static enum share_fetch_outcome visit(struct request *r, struct share_item *item
 
     item->is_idle = outcome == SHARE_FETCH_IDLE;
     if (was_empty && (f->bytes > 0 || outcome == SHARE_FETCH_COLD)) {
-        f->call.use.rotation = i;                  /* for the pass after a load */
-        share_session_rotate(&f->call.use, i + 1); /* SF4 */
+        f->common.use.rotation = i;                  /* for the pass after a load */
+        share_session_rotate(&f->common.use, i + 1); /* SF4 */
     } else if (outcome == SHARE_FETCH_FAILED) {
         share_item_cancel(item);
         note_error(r);
@@ -158,7 +158,7 @@ static enum share_fetch_outcome visit_due(struct request *r)
 {
     struct share_fetch *f = share_fetch_of(r);
     enum share_fetch_outcome result = SHARE_FETCH_IDLE;
-    int32_t first = f->call.use.rotation, visits = 0;
+    int32_t first = f->common.use.rotation, visits = 0;
 
     for (int32_t k = 0; k < entry_count(f) && f->records_left > 0; k++) {
         int32_t i = (first + k) % entry_count(f);
@@ -176,7 +176,7 @@ static enum share_fetch_outcome visit_due(struct request *r)
             result = outcome;
         if ((outcome == SHARE_FETCH_MORE || ++visits % VISITS_PER_CLOCK == 0) &&
             f->records_left > 0 && worker_turn_is_long(r->worker)) {
-            f->call.use.rotation = i + 1;
+            f->common.use.rotation = i + 1;
             return SHARE_FETCH_MORE;
         }
     }
@@ -197,7 +197,7 @@ static void run_pass(struct request *r)
     if (outcome == SHARE_FETCH_COLD)
         stop_waiting(f, start_load);
     else if (f->bytes == 0 && outcome == SHARE_FETCH_MORE)
-        waiter_check_later(&f->call.waiter);
+        waiter_check_later(&f->common.waiter);
     else if (f->bytes > 0 || request_now_ns(r) >= f->deadline_ns) /* SF1 */
         complete(r);
     else
@@ -206,7 +206,7 @@ static void run_pass(struct request *r)
 
 static void start_passes(struct request *r)
 {
-    if (waiter_init(&share_fetch_of(r)->call.waiter, r, 0, run_pass, complete))
+    if (waiter_init(&share_fetch_of(r)->common.waiter, r, 0, run_pass, complete))
         run_pass(r);
     else
         request_overflow(r);
@@ -254,7 +254,7 @@ static void await_min_bytes(struct request *r)
 void share_fetch_poll(struct request *r)
 {
     struct share_fetch *f = share_fetch_of(r);
-    const struct share_roster *roster = f->call.use.roster;
+    const struct share_roster *roster = f->common.use.roster;
 
     if (f->records_left <= 0 || f->bytes_max == 0 || roster->count == roster->forgotten_count) {
         share_fetch_respond(r);
@@ -265,8 +265,8 @@ void share_fetch_poll(struct request *r)
         request_overflow(r);
         return;
     }
-    for (int32_t i = 0; i < f->call.named_count; i++) {
-        struct share_item *item = &f->call.named[i];
+    for (int32_t i = 0; i < f->common.named_count; i++) {
+        struct share_item *item = &f->common.named[i];
 
         atomic_init(&item->is_due, true);
         if (item->entry != NULL)

@@ -1,12 +1,12 @@
-/* broker/handlers/share/share_call.h -- what ShareFetch and ShareAcknowledge have in common.
+/* broker/handlers/share/share_request.h -- what ShareFetch and ShareAcknowledge share.
  *
  * Both check the session, apply their acknowledgements, and wait until those are durable (SH1). A
  * ShareFetch acquires records only after that, so a slow store uses up none of their lock time.
  *
  * Thread: the request's worker. Everything lies in the request's arena.
  */
-#ifndef FLUXMQ_BROKER_SHARE_CALL_H
-#define FLUXMQ_BROKER_SHARE_CALL_H
+#ifndef FLUXMQ_BROKER_SHARE_REQUEST_H
+#define FLUXMQ_BROKER_SHARE_REQUEST_H
 
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
@@ -17,7 +17,7 @@ struct share_delivery;
 /* One partition that the request names or fetches from. */
 struct share_item {
     struct share_place place; /* first, for share_place_compare() */
-    struct share_call *call;
+    struct share_request *common;
     struct share_roster_entry *entry; /* NULL if the session lacks the partition */
     struct share_seat *seat;          /* borrowed; set by share_item_open() */
     struct share_ack *acks;
@@ -32,7 +32,7 @@ struct share_item {
     struct share_delivery *delivery; /* NULL until records are acquired */
 };
 
-struct share_call {
+struct share_request {
     struct waiter waiter; /* first, for waiter_of() */
     /* The handler sets these. */
     struct share_session_request asked; /* except for `added` */
@@ -47,18 +47,19 @@ struct share_call {
 };
 
 /* Checks what needs no session, for a request that names or forgets `partition_count` partitions.
- * With an error of this or of share_call_begin(), `*message` may explain it. */
-MUST_USE enum err share_call_check(struct request *r, const struct share_call *c,
-                                   int64_t partition_count, struct str *message);
+ * With an error of this or of share_request_begin(), `*message` may explain it. */
+MUST_USE enum err share_request_check(struct request *r, const struct share_request *c,
+                                      int64_t partition_count, struct str *message);
 /* Sorts the named items and merges repeated ones. For a ShareFetch, it adds them to the session.
  * Returns false without memory. */
-MUST_USE bool share_call_sort(struct request *r, struct share_call *c);
-MUST_USE enum err share_call_begin(struct request *r, struct share_call *c, struct str *message);
+MUST_USE bool share_request_sort(struct request *r, struct share_request *c);
+MUST_USE enum err share_request_begin(struct request *r, struct share_request *c,
+                                      struct str *message);
 /* Applies the acknowledgements, and closes the session if the request asks for that. It calls
  * on_acknowledged() when each `ack_err` is final. */
-void share_call_acknowledge(struct request *r);
+void share_request_acknowledge(struct request *r);
 
-void share_item_init(struct share_item *item, struct share_call *c, const struct uuid *topic_id,
+void share_item_init(struct share_item *item, struct share_request *c, const struct uuid *topic_id,
                      int32_t partition);
 /* Authorizes the topic, and sets `seat`. */
 MUST_USE enum err share_item_open(struct request *r, struct share_item *item);
@@ -72,7 +73,7 @@ int16_t share_item_fetch_code(const struct share_item *item, struct str *message
 /* If the item's errors say that another node leads, returns it and adds it to `leaders`. */
 struct leader_hint share_item_leader(struct request *r, const struct share_item *item);
 /* As target_endpoint(), but the strings stay valid as long as the request. */
-bool share_call_endpoint(struct request *r, int32_t id, struct str *host, int32_t *port,
-                         struct str *rack);
+bool share_request_endpoint(struct request *r, int32_t id, struct str *host, int32_t *port,
+                            struct str *rack);
 
 #endif

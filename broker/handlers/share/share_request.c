@@ -1,4 +1,4 @@
-#include "broker/handlers/share/share_call.h"
+#include "broker/handlers/share/share_request.h"
 
 #include <stdlib.h>
 
@@ -14,7 +14,7 @@
 /* Most clients give up on a request after 30 s. */
 #define ACKNOWLEDGE_WAIT_MS 25000
 
-static struct share_call *call_of(struct request *r)
+static struct share_request *common_of(struct request *r)
 {
     return r->handler_state;
 }
@@ -26,13 +26,13 @@ static void on_wake(struct share_wait *wait)
     struct share_item *item = CONTAINER_OF(wait, struct share_item, wait);
 
     atomic_store(&item->is_due, true);
-    waiter_check_later(&item->call->waiter);
+    waiter_check_later(&item->common->waiter);
 }
 
-void share_item_init(struct share_item *item, struct share_call *c, const struct uuid *topic_id,
+void share_item_init(struct share_item *item, struct share_request *c, const struct uuid *topic_id,
                      int32_t partition)
 {
-    *item = (struct share_item){.place = {*topic_id, partition}, .call = c, .wait.wake = on_wake};
+    *item = (struct share_item){.place = {*topic_id, partition}, .common = c, .wait.wake = on_wake};
 }
 
 static void close_seat(void *seat)
@@ -42,7 +42,7 @@ static void close_seat(void *seat)
 
 enum err share_item_open(struct request *r, struct share_item *item)
 {
-    const struct share_session_request *q = &item->call->asked;
+    const struct share_session_request *q = &item->common->asked;
     const struct uuid *id = &item->place.topic_id;
     struct share_seat *none = NULL, *seat;
     enum err e = authorize_is_enabled(r)
@@ -88,8 +88,8 @@ static enum err refuse_for_limit(struct request *r, enum err e, struct str *mess
     return ERR_SHARE_SESSION_LIMIT_REACHED;
 }
 
-enum err share_call_check(struct request *r, const struct share_call *c, int64_t partition_count,
-                          struct str *message)
+enum err share_request_check(struct request *r, const struct share_request *c,
+                             int64_t partition_count, struct str *message)
 {
     if (image_feature(request_image(r), "fluxmq.version") < SHARE_GROUPS_LEVEL) {
         *message =
@@ -119,7 +119,7 @@ static void merge(struct share_item *item, const struct share_item *repeated)
         item->ack_err = ERR_INVALID_REQUEST;
 }
 
-bool share_call_sort(struct request *r, struct share_call *c)
+bool share_request_sort(struct request *r, struct share_request *c)
 {
     struct share_places *added = &c->asked.added;
     int32_t n = 0;
@@ -146,7 +146,7 @@ static void finish_use(void *use)
     share_session_finish(use);
 }
 
-enum err share_call_begin(struct request *r, struct share_call *c, struct str *message)
+enum err share_request_begin(struct request *r, struct share_request *c, struct str *message)
 {
     enum err e = share_session_begin(r, &c->asked, &c->use);
 
@@ -182,7 +182,7 @@ static enum err acknowledge(struct request *r, struct share_item *item)
 
     if (e != ERR_NONE || item->ack_count == 0)
         return e;
-    if (!item->call->is_renew_ack && renews(item))
+    if (!item->common->is_renew_ack && renews(item))
         return ERR_INVALID_REQUEST;
     e = share_seat_acknowledge(item->seat, r->worker, item->acks, item->ack_count, &item->wait);
     item->has_waited = e == ERR_AGAIN;
@@ -191,7 +191,7 @@ static enum err acknowledge(struct request *r, struct share_item *item)
 
 /* Cancelling takes the lock under which on_wake() runs, so no other thread uses the request after
  * this. */
-static void end_waits(struct share_call *c)
+static void end_waits(struct share_request *c)
 {
     for (int32_t i = 0; i < c->named_count; i++) {
         struct share_item *item = &c->named[i];
@@ -206,7 +206,7 @@ static void end_waits(struct share_call *c)
 /* This also runs when the connection ends. A peer that has only closed its side still reads. */
 static void check_acknowledged(struct request *r)
 {
-    struct share_call *c = call_of(r);
+    struct share_request *c = common_of(r);
     uint64_t deadline_ns = after_ms(r->started_ns, ACKNOWLEDGE_WAIT_MS);
 
     while (c->confirmed_count < c->named_count &&
@@ -218,9 +218,9 @@ static void check_acknowledged(struct request *r)
         waiter_set_deadline(&c->waiter, deadline_ns);
 }
 
-void share_call_acknowledge(struct request *r)
+void share_request_acknowledge(struct request *r)
 {
-    struct share_call *c = call_of(r);
+    struct share_request *c = common_of(r);
 
     if (!waiter_init(&c->waiter, r, 0, check_acknowledged, check_acknowledged)) {
         request_overflow(r);
@@ -291,7 +291,7 @@ static bool needs_leader(enum err e)
 
 struct leader_hint share_item_leader(struct request *r, const struct share_item *item)
 {
-    struct share_call *c = item->call;
+    struct share_request *c = item->common;
     struct leader_hint hint = {-1, -1};
 
     if (!needs_leader(item->ack_err) && !needs_leader(item->fetch_err))
@@ -307,8 +307,8 @@ struct leader_hint share_item_leader(struct request *r, const struct share_item 
     return hint;
 }
 
-bool share_call_endpoint(struct request *r, int32_t id, struct str *host, int32_t *port,
-                         struct str *rack)
+bool share_request_endpoint(struct request *r, int32_t id, struct str *host, int32_t *port,
+                            struct str *rack)
 {
     return target_endpoint(r, id, host, port, rack) && arena_str(&r->arena, *host, host) &&
            arena_str(&r->arena, *rack, rack);
