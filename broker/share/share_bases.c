@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "broker/share/share_stores.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/groups/group_kind.h"
 
@@ -85,6 +86,7 @@ static void propose(struct message *m)
         b->proposal.err = ERR_CLOSED;
         on_outcome(&b->proposal);
     } else {
+        share_stores_want_topic(o->worker); /* the first load will need it */
         raft_node_propose(o->leader->node->raft, &b->proposal);
     }
 }

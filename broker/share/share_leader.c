@@ -254,6 +254,7 @@ static void describe(struct share_entry *e, struct arena *arena, struct share_pr
     out->is_loaded = true;
     out->start_offset = e->core.summary.start_offset;
     out->lag = share_partition_lag(&e->core, e->readable_end);
+    out->oldest_unfinished_ms = share_ages_oldest_ms(e, out->lag);
     out->acquired_count = e->core.summary.held;
     out->archiving_count = e->core.summary.archiving;
     if (oldest == NULL)
