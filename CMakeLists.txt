@@ -190,7 +190,7 @@ if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)
     target_compile_options(fluxmq_node PRIVATE -O0)
     target_compile_options(fluxmq_broker PRIVATE -O0)
     file(GLOB cold_sources CONFIGURE_DEPENDS raft-meta/groups/*.c storage/tools/*.c tests/sim/*.c
-        tests/sim/checkers/*.c tests/sim/workloads/*.c)
+        tests/sim/checkers/*.c tests/sim/workloads/*.c tests/sim/queue/*.c)
     set_property(SOURCE ${cold_sources} APPEND PROPERTY COMPILE_OPTIONS -O0)
 endif()
 
@@ -285,7 +285,7 @@ if(FLUXMQ_TESTS)
     set_tests_properties(sim.core PROPERTIES TIMEOUT 120 ENVIRONMENT
         "ASAN_OPTIONS=detect_leaks=0:detect_stack_use_after_return=0")
     file(GLOB SIM CONFIGURE_DEPENDS tests/sim/*.c tests/sim/workloads/*.c tests/sim/checkers/*.c
-        tests/sim/links/*.c tests/sim/recovery/*.c)
+        tests/sim/links/*.c tests/sim/recovery/*.c tests/sim/queue/*.c)
     list(FILTER SIM EXCLUDE REGEX "_check\\.c$")
     if(EXISTS ${CMAKE_SOURCE_DIR}/tests/sim/main.c)
         add_executable(fluxmq_sim ${SIM})
