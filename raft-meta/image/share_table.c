@@ -183,8 +183,9 @@ enum share_standing share_table_standing(const struct image *i, struct str group
         return SHARE_STANDING_OBSOLETE;
     if (state_epoch > image_index(i))
         return SHARE_STANDING_ORPHANED;
-    return is_lost_epoch(t, state_epoch) && topic != NULL ? SHARE_STANDING_ORPHANED
-                                                          : SHARE_STANDING_OBSOLETE;
+    if (topic == NULL || topic_partition(topic, place->partition) == NULL)
+        return SHARE_STANDING_OBSOLETE;
+    return is_lost_epoch(t, state_epoch) ? SHARE_STANDING_ORPHANED : SHARE_STANDING_OBSOLETE;
 }
 
 /* ---- changes ---- */
