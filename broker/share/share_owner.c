@@ -58,6 +58,8 @@ static bool end_call(struct share_entry *e, enum err error) REQUIRES(e->lock)
     /* SH1: the write may have been stored or not, and only a load can tell. */
     share_entry_drop(e, is_fenced ? ERR_NOT_LEADER_OR_FOLLOWER : ERR_COORDINATOR_NOT_AVAILABLE);
     e->retry_ns = after_ms(now_ns(e), SHARE_RETRY_MS);
+    if (error == ERR_FENCED_LEADER_EPOCH) /* this node may be cut off from the quorum */
+        e->refusal = ERR_NOT_LEADER_OR_FOLLOWER;
     return false;
 }
 
