@@ -82,6 +82,7 @@ static const struct api_row rows[] = {
         WHOLE(READ, GROUP, share_acknowledge_request, group_id)),
     API(ADD_RAFT_VOTER, handle_add_raft_voter, WHOLE_CLUSTER(ALTER)),
     API(REMOVE_RAFT_VOTER, handle_remove_raft_voter, WHOLE_CLUSTER(ALTER)),
+    API(DESCRIBE_SHARE_GROUP_OFFSETS, handle_describe_share_group_offsets, EACH(DESCRIBE, GROUP)),
     API(ALTER_SHARE_GROUP_OFFSETS, handle_alter_share_group_offsets,
         WHOLE(READ, GROUP, alter_share_group_offsets_request, group_id)),
     API(DELETE_SHARE_GROUP_OFFSETS, handle_delete_share_group_offsets,
