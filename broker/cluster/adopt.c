@@ -9,6 +9,7 @@
 #include "protocol/base/list.h"
 #include "protocol/records/record_batch.h"
 #include "raft-meta/fsm/command.h"
+#include "storage/format/share_topic_id.h"
 
 #define METADATA_FOLDER  "__cluster_metadata-0"
 #define OFFSETS_FOLDER   "__consumer_offsets-"
@@ -101,6 +102,9 @@ static void take_log(void *ctx, struct log *l)
 {
     struct adopted_logs *all = ctx;
 
+    /* Its state epochs are Raft indexes of the lost metadata, and would be used again. */
+    if (share_topic_id_matches(&log_identity(l)->topic_id))
+        return;
     if (all->count == all->capacity) {
         all->capacity = all->capacity == 0 ? 64 : all->capacity * 2;
         all->v = xrealloc(all->v, all->capacity * sizeof *all->v);
