@@ -7,6 +7,7 @@
 #include "broker/network/acceptor.h"
 #include "broker/network/authorize.h"
 #include "broker/replicas/fetchers.h"
+#include "broker/share/dead_letter.h"
 #include "protocol/wire/own_tags.h"
 
 #define PROBLEMS_MAX 16
@@ -87,6 +88,17 @@ static void add_stalled_followers(struct request *r, struct peer_view *v)
     }
 }
 
+static void add_dead_letters(struct request *r, struct peer_view *v)
+{
+    const char *reason = dead_letter_stuck_reason(r->home);
+
+    if (reason != NULL)
+        add_problem(
+            v, "dead_letters",
+            request_text(r, "cannot write dead letters of a share group, which its log names: %s",
+                         reason));
+}
+
 static void add_problems(struct request *r, const struct quorum_contact *c, struct peer_view *v)
 {
     add_disk_wait(r, v, "log.dirs", (int64_t)(log_manager_disk_stall_ns(r->home->logs) / 1000000));
@@ -102,6 +114,7 @@ static void add_problems(struct request *r, const struct quorum_contact *c, stru
             v, "slow_connection",
             request_text(r, "has a slow connection with node %d: a round trip takes %" PRId64 " ms",
                          c->slow_voter, c->slow_round_trip_ms));
+    add_dead_letters(r, v);
     add_stalled_followers(r, v);
     add_silent_leaders(r, v);
 }

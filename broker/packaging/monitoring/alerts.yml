@@ -530,7 +530,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Share group {{ $labels.group }} has left a record unfinished for more than 15 minutes."
+          summary: "Share group {{ $labels.group }} has an unfinished record that is older than 15 minutes."
           description: Run fluxmq group describe, which names the member that holds the oldest lock.
 
       - alert: FluxmqShareRecordsLost
