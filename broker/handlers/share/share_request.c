@@ -247,9 +247,12 @@ static struct str explain(enum err e)
         return str_from("The member does not hold a record, for example because its lock has "
                         "expired, or the group does not allow renewal.");
     case ERR_INVALID_REQUEST:
-        return str_from("The acknowledgements overlap, descend or have an invalid type.");
+        return str_from("The acknowledgements overlap, descend, have an invalid type, or name "
+                        "offsets that were never delivered.");
     case ERR_TOO_LARGE:
         return str_from("The node has reached its limit of share partitions or of their members.");
+    case ERR_GROUP_MAX_SIZE_REACHED:
+        return str_from("The cluster has too many share partitions, or its metadata is full.");
     default:
         return STR_NULL;
     }
@@ -279,7 +282,7 @@ int16_t share_item_fetch_code(const struct share_item *item, struct str *message
     case ERR_TOPIC_AUTHORIZATION_FAILED:
         return err_to_wire(e);
     default:
-        *message = e == ERR_TOO_LARGE ? explain(e) : str_from(err_name(e));
+        *message = str_is_null(explain(e)) ? str_from(err_name(e)) : explain(e);
         return err_to_wire(ERR_UNKNOWN_SERVER_ERROR);
     }
 }
