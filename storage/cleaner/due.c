@@ -262,6 +262,9 @@ static bool needs_roll(struct log *l, const struct check *k) REQUIRES(l->lock)
     add_segment(l, s, k->now_unix_ms, &part);
     if (!may_start(l, k, &part))
         return false;
+    /* A truncation can make a cleaned segment the active one. No round runs until it is rolled. */
+    if (s->base_offset < c->stored->cleaned_offset && can_remove_tombstones(c, k->now_unix_ms))
+        return true;
     return (delay_of(l, s, k->now_unix_ms) > 0 && lag_asks(l, k, &part)) || space_asks(k, &part) ||
            (has_trailed(l, k->now_ns) && s->base_offset < c->notes->trailed_offset &&
             s->next_offset >= c->notes->trailed_offset);

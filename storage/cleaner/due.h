@@ -57,8 +57,8 @@ struct due {
     int64_t delay_ms;
 };
 
-/* Also rolls the active segment if max.compaction.lag.ms, the cleaning target or a lack of space
- * asks for it. */
+/* Also rolls the active segment if max.compaction.lag.ms, the cleaning target, a lack of space or a
+ * removable tombstone asks for it. */
 void due_check(struct log *l, const struct due_options *o, struct due *out);
 /* Starts the pauses of K14 and K15. `delay_ms` is that of struct due when the round began. */
 void due_note_round(struct log *l, int64_t delay_ms, uint64_t now_ns) REQUIRES(l->lock);

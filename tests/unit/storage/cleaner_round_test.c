@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "storage/cleaner/due.h"
 #include "storage/log/log_internal.h"
 #include "tests/support/c/cleaner_fixture.h"
 
@@ -161,6 +162,26 @@ static void a_tombstone_waits_for_its_horizon_and_the_removal_offset(void **stat
     assert_log(c, "(0-2) | 5:c=1 H | 7:d=1");
     log_cleaning_view(c->f.log, &view);
     assert_int_equal(view.held_offset, -1);
+}
+
+static void a_tombstone_is_removed_after_a_truncation_to_the_cleaned_offset(void **state)
+{
+    struct cleaner_fixture *c = *state;
+    struct due_options options = {.high_watermark = 2, .begins_round = true};
+    struct due due;
+
+    log_set_removal_offset(c->f.log, 2);
+    put(c, "a=- b=1");
+    clean(c);
+    put(c, "c=1");
+    assert_int_equal(log_truncate(c->f.log, 2), ERR_NONE);
+    due_check(c->f.log, &options, &due);
+    assert_false(due.is_due);
+    pass_retention(c);
+    due_check(c->f.log, &options, &due);
+    assert_true(due.is_due);
+    assert_int_equal(cleaner_fixture_finish(c, cleaner_fixture_begin(c)), ROUND_DONE);
+    assert_log(c, "1:b=1 H");
 }
 
 /* K20. No round is due for the tombstone that stays, or the cleaner would run without end. */
@@ -660,6 +681,7 @@ int main(void)
         TEST(every_codec_is_kept),
         TEST(timestamps_and_headers_survive),
         TEST(a_tombstone_waits_for_its_horizon_and_the_removal_offset),
+        TEST(a_tombstone_is_removed_after_a_truncation_to_the_cleaned_offset),
         TEST(the_last_tombstone_of_a_log_waits_for_a_later_record),
         TEST(the_last_marker_of_a_log_outlives_its_producer),
         TEST(a_tombstone_outlives_the_round_that_removes_its_value),
