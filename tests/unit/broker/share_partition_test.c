@@ -1,0 +1,249 @@
+/* The rules of a share partition, by example. share_model_test.c compares it with a model. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "broker/share/share_partition.h"
+#include "protocol/base/env.h"
+
+#define BATCHES 8
+#define LOCK_MS 30000
+
+struct fixture {
+    struct share_partition p;
+    struct share_holder members[4];
+    int64_t batch_size, log_end;
+    uint64_t now_ns;
+    bool is_record_limit;
+    struct share_acquired got[BATCHES];
+};
+
+static int set_up(void **state)
+{
+    struct fixture *f = *state = xcalloc(1, sizeof *f);
+
+    share_partition_init(&f->p);
+    f->p.settings = (struct share_settings){.lock_duration_ms = LOCK_MS,
+                                            .delivery_count_limit = 5,
+                                            .record_locks_max = 2000,
+                                            .may_renew = true};
+    share_partition_join(&f->p, &f->members[0]);
+    f->batch_size = 100;
+    f->log_end = 1000000;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct fixture *f = *state;
+
+    share_partition_clear(&f->p);
+    free(f);
+    return 0;
+}
+
+/* Returns the number of acquired records. */
+static int32_t fetch(struct fixture *f, int member, int32_t records_max)
+{
+    struct share_batch batches[BATCHES];
+    struct share_acquisition a = {.batches = batches,
+                                  .records_max = records_max,
+                                  .is_record_limit = f->is_record_limit,
+                                  .ranges = f->got,
+                                  .range_capacity = BATCHES};
+
+    share_partition_advance(&f->p, f->now_ns);
+    a.read_offset = share_partition_next_offset(&f->p, f->log_end);
+    if (a.read_offset < 0)
+        return 0;
+    for (int64_t at = a.read_offset - a.read_offset % f->batch_size;
+         at < f->log_end && a.batch_count < BATCHES; at += f->batch_size)
+        batches[a.batch_count++] =
+            (struct share_batch){.first_offset = at, .last_offset = at + f->batch_size - 1};
+    share_partition_acquire(&f->p, &f->members[member], &a, f->now_ns);
+    return a.record_count;
+}
+
+static enum err ack(struct fixture *f, int member, int64_t first, int64_t last, int8_t type)
+{
+    return share_partition_acknowledge(&f->p, &f->members[member],
+                                       &(struct share_ack){first, last, &type, 1}, 1, f->now_ns);
+}
+
+static void store(struct fixture *f)
+{
+    share_partition_on_durable(&f->p, f->p.version);
+}
+
+static void settle_last_fetch(struct fixture *f, int member, int8_t type)
+{
+    assert_int_equal(ack(f, member, f->got[0].first_offset, f->got[0].last_offset, type),
+                     ERR_AGAIN);
+    store(f);
+}
+
+static void only_the_default_mode_rounds_up_to_a_batch(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(fetch(f, 0, 101), 200);
+    f->is_record_limit = true;
+    assert_int_equal(fetch(f, 0, 101), 101);
+}
+
+static void a_held_record_does_not_stop_the_partition(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(fetch(f, 0, 1), 100);
+    assert_int_equal(ack(f, 0, 1, 99, SHARE_ACK_ACCEPT), ERR_AGAIN);
+    while (fetch(f, 0, 500) > 0)
+        settle_last_fetch(f, 0, SHARE_ACK_ACCEPT);
+    assert_int_equal(f->p.summary.start_offset, 0);
+    assert_int_equal(share_partition_lag(&f->p, f->log_end), 1);
+    assert_int_equal(f->p.spans.count, 1);
+}
+
+static void a_stuck_member_that_came_first_takes_nothing_from_the_others(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int i = 0; i < 5; i++)
+        assert_int_equal(fetch(f, 0, 500), i < 4 ? 500 : 0);
+    for (int m = 1; m < 4; m++)
+        share_partition_join(&f->p, &f->members[m]);
+    for (int m = 1; m < 4; m++)
+        assert_int_equal(fetch(f, m, 800), 500);
+    f->now_ns += ns_of_ms(LOCK_MS);
+    assert_int_equal(fetch(f, 0, 800), 0); /* the expiry is not durable yet */
+    store(f);
+    assert_int_equal(fetch(f, 0, 800), 500);
+    assert_int_equal(fetch(f, 0, 800), 0);
+}
+
+static void late_deliveries_shrink_as_in_kafka(void **state)
+{
+    static const int32_t sizes[] = {100, 100, 100, 50, 1, 1};
+    struct fixture *f = *state;
+
+    f->log_end = 100;
+    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
+        assert_int_equal(fetch(f, 0, 500), sizes[i]);
+        settle_last_fetch(f, 0, SHARE_ACK_RELEASE);
+    }
+    assert_int_equal(f->p.summary.start_offset, 2);
+    assert_int_equal(f->p.counts.archived, 2);
+}
+
+static void the_backoff_doubles_up_to_its_maximum(void **state)
+{
+    static const int64_t waits_ms[] = {100, 200, 300, 300};
+    struct fixture *f = *state;
+
+    f->log_end = f->batch_size = 1;
+    f->p.settings.retry_backoff_ms = 100;
+    f->p.settings.retry_backoff_max_ms = 300;
+    assert_int_equal(fetch(f, 0, 1), 1);
+    for (size_t i = 0; i < ARRAY_COUNT(waits_ms); i++) {
+        settle_last_fetch(f, 0, SHARE_ACK_RELEASE);
+        f->now_ns += ns_of_ms(waits_ms[i]) - 1;
+        assert_int_equal(fetch(f, 0, 1), 0);
+        f->now_ns++;
+        assert_int_equal(fetch(f, 0, 1), 1);
+    }
+}
+
+static void bad_acknowledgements_change_nothing(void **state)
+{
+    static const int8_t types[] = {SHARE_ACK_ACCEPT, SHARE_ACK_ACCEPT, SHARE_ACK_TYPES, -1};
+    static const struct share_ack bad[] = {
+        {9, 20, types, 1},   {20, 19, types, 1},        {20, 22, types, 2},
+        {20, 20, types, 0},  {20, 22, types, 3},        {20, 20, &types[3], 1},
+        {20, 100, types, 1}, {20, INT64_MAX, types, 1}, {INT64_MIN, INT64_MAX, types, 2},
+    };
+    struct fixture *f = *state;
+
+    assert_int_equal(ack(f, 0, 0, INT64_MAX, SHARE_ACK_ACCEPT), ERR_INVALID_RECORD_STATE);
+    assert_int_equal(fetch(f, 0, 1), 100);
+    for (size_t i = 0; i < ARRAY_COUNT(bad); i++) {
+        const struct share_ack both[] = {{0, 9, types, 1}, bad[i]};
+
+        assert_int_equal(share_partition_acknowledge(&f->p, &f->members[0], both, 2, 0),
+                         ERR_INVALID_REQUEST);
+    }
+    f->p.settings.may_renew = false;
+    assert_int_equal(ack(f, 0, 0, 0, SHARE_ACK_RENEW), ERR_INVALID_RECORD_STATE);
+    assert_int_equal(f->members[0].held, 100);
+    assert_int_equal(f->p.version, 0);
+}
+
+/* SH1 */
+static void a_repeated_acceptance_waits_for_the_first_one(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(fetch(f, 0, 1), 100);
+    assert_int_equal(ack(f, 0, 0, 99, SHARE_ACK_ACCEPT), ERR_AGAIN);
+    assert_int_equal(ack(f, 0, 0, 99, SHARE_ACK_ACCEPT), ERR_AGAIN);
+    store(f);
+    assert_int_equal(ack(f, 0, 0, 99, SHARE_ACK_ACCEPT), ERR_NONE);
+}
+
+static void the_state_of_a_huge_batch_can_be_stored(void **state)
+{
+    struct fixture *f = *state;
+    int8_t types[SHARE_HELD_MAX];
+    struct share_state stored;
+
+    f->batch_size = f->log_end;
+    f->p.settings.has_dead_letter_topic = true;
+    for (int m = 1; m < 4; m++)
+        share_partition_join(&f->p, &f->members[m]);
+    for (int m = 0; m < 4; m++)
+        assert_int_equal(fetch(f, m, 1), m < 2 ? SHARE_HELD_MAX : 0);
+    for (int i = 0; i < SHARE_HELD_MAX; i++)
+        types[i] = i % 2 == 0 ? SHARE_ACK_RELEASE : SHARE_ACK_REJECT;
+
+    const struct share_ack each = {0, SHARE_HELD_MAX - 1, types, SHARE_HELD_MAX};
+
+    assert_int_equal(share_partition_acknowledge(&f->p, &f->members[0], &each, 1, 0), ERR_AGAIN);
+
+    struct share_range *ranges = share_partition_snapshot(&f->p, &stored);
+
+    assert_true(share_state_is_valid(&stored));
+    assert_int_equal(stored.range_count, SHARE_HELD_MAX + 1);
+    free(ranges);
+}
+
+static void an_oversized_state_is_shortened_and_skips_nothing(void **state)
+{
+    const struct share_range range = {5, INT64_MAX - 1, INT16_MAX, SHARE_RANGE_AVAILABLE};
+    struct fixture *f = *state;
+
+    share_partition_restore(&f->p, &(struct share_state){5, INT64_MAX, 0, 1, &range}, INT64_MAX);
+    assert_int_equal(share_partition_lag(&f->p, f->log_end), f->log_end - 5);
+    assert_int_equal(fetch(f, 0, 500), 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(only_the_default_mode_rounds_up_to_a_batch),
+        TEST(a_held_record_does_not_stop_the_partition),
+        TEST(a_stuck_member_that_came_first_takes_nothing_from_the_others),
+        TEST(late_deliveries_shrink_as_in_kafka),
+        TEST(the_backoff_doubles_up_to_its_maximum),
+        TEST(bad_acknowledgements_change_nothing),
+        TEST(a_repeated_acceptance_waits_for_the_first_one),
+        TEST(the_state_of_a_huge_batch_can_be_stored),
+        TEST(an_oversized_state_is_shortened_and_skips_nothing),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
