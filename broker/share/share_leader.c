@@ -207,6 +207,11 @@ void share_leader_on_topics_changed(struct node *n)
         l->owners[k].sweep.must_discover = true;
 }
 
+void share_leader_on_stop(struct node *n)
+{
+    share_leader_of(n)->is_stopping = true;
+}
+
 /* It creates the table if there is none, or another worker could still give this one an entry. */
 static void on_close(struct worker *w)
 {

@@ -16,6 +16,8 @@ extern const struct worker_service share_leader_service;
 void share_leader_tick(struct node *n, const struct image *i);
 /* Partitions may have changed their leaders. */
 void share_leader_on_topics_changed(struct node *n);
+/* Before the node closes its connections, which must not use up the deliveries under way. */
+void share_leader_on_stop(struct node *n);
 /* After group_metrics_register(). */
 void share_leader_register_metrics(struct node *n);
 /* After all loops have ended. It also frees the seats that are still open. */

@@ -142,6 +142,7 @@ struct share_owner {
 struct share_leader {
     struct node *node;
     _Atomic int64_t bytes;
+    _Atomic bool is_stopping;
     struct mutex lock;
     struct hmap tallies GUARDED_BY(lock);
     int owner_count;

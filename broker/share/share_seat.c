@@ -76,6 +76,8 @@ void share_seat_release(struct share_seat *s)
 {
     struct share_entry *e = s->entry;
 
+    if (e->owner->leader->is_stopping)
+        return;
     mutex_lock(&e->lock);
     share_partition_release(&e->core, &s->holder, env_now_ns(share_entry_node(e)->env));
     share_entry_unlock(e);
