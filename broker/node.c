@@ -821,6 +821,7 @@ static void on_fetchers_over(struct message *m)
 
     raft_node_end_waits(n->raft);
     acceptor_close(p->acceptor);
+    share_leader_on_stop(n);
     for (int i = 0; i < n->worker_count; i++)
         worker_close_connections(n->workers[i]);
 }
