@@ -6,6 +6,7 @@
 #include "broker/links/round_equal.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/groups/group_kind.h"
 
 struct plan {
     struct round_offsets *copy;
@@ -230,6 +231,22 @@ static bool has_old_transaction(const struct plan *p, const struct source_topic 
     return false;
 }
 
+/* If a share group of this cluster has the id, the state machine would store none of the offsets.
+ */
+static bool has_conflict(struct round_offsets *c, struct source_group *g,
+                         const struct group_image *local)
+{
+    if (g->count == 0 || group_kind_commits_offsets(group_stored_kind(local)))
+        return false;
+    g->state = LINK_GROUP_FAILED;
+    g->error = ERR_INCONSISTENT_GROUP_PROTOCOL;
+    round_offsets_fail(c,
+                       "The offsets of the group '%.200s' are not copied, because a share group of "
+                       "this cluster has the same id.",
+                       g->id.ptr);
+    return true;
+}
+
 bool round_offsets_plan(struct round_offsets *c, const struct round_offsets_input *in)
 {
     const struct round_topics *l = in->list;
@@ -266,6 +283,8 @@ bool round_offsets_plan(struct round_offsets *c, const struct round_offsets_inpu
         p.local = group_table_find(image_groups(in->image), g->id);
         g->state = g->is_read ? LINK_GROUP_COPIED : LINK_GROUP_FAILED;
         g->held = g->ahead = g->behind = g->only_here = g->passed = g->without_output = 0;
+        if (has_conflict(c, g, p.local))
+            continue;
         for (int32_t n = 0; n < g->count; n++) {
             const struct round_topic *t = round_offsets_mirror(l, &c->topics[g->offsets[n].topic]);
 

@@ -370,6 +370,23 @@ static void a_copied_offset_stays_until_its_coordinator_says_that_it_is_gone(voi
     assert_int_equal(planned(f), -2);
 }
 
+static void a_group_fails_if_a_share_group_has_its_id(void **state)
+{
+    struct fixture *f = *state;
+    struct image *next = image_edit(f->m->image);
+    const uint8_t key = GROUP_RECORD_SHARE;
+
+    group_table_put_record(image_edit_groups(next), STR_LIT("g"), (struct bytes){&key, 1},
+                           (struct bytes){&key, 0});
+    image_unref(f->m->image);
+    f->m->image = next;
+    run_round(f, 7, 7);
+    read_offset(f, "in", 7);
+    assert_int_equal(planned(f), -2);
+    assert_int_equal(f->copy->groups[0].state, LINK_GROUP_FAILED);
+    assert_non_null(strstr(f->copy->problem.text, "share group"));
+}
+
 /* ---- promotion ---- */
 
 static enum promotion_step decide(struct fixture *f, const char *offsets_obstacle)
@@ -606,6 +623,7 @@ int main(void)
         TEST(ends_do_not_count_if_the_topic_has_changed_meanwhile),
         TEST(a_paused_output_holds_offsets_and_for_a_while_deletions),
         TEST(a_copied_offset_stays_until_its_coordinator_says_that_it_is_gone),
+        TEST(a_group_fails_if_a_share_group_has_its_id),
         TEST(a_promotion_follows_deletions_but_not_forever),
         TEST(a_promotion_waits_for_a_quiet_source_and_a_last_round),
         TEST(cuts_are_confirmed_only_where_the_source_ends),
