@@ -118,9 +118,9 @@ struct group_share_entry *group_share_add(struct group_share *g, const struct gr
     return e;
 }
 
-static void begin_epoch(struct group_share *g)
+void group_share_begin_epoch(struct group_share *g)
 {
-    g->epoch++;
+    g->epoch = g->epoch % INT32_MAX + 1; /* epochs are only compared for equality */
     g->is_changed = true;
 }
 
@@ -131,7 +131,7 @@ static void remove_member(struct group_share *g, struct group_share_entry *e)
     entry_free(g, e);
     if (list_empty(&g->entries))
         g->has_assigned = false;
-    begin_epoch(g);
+    group_share_begin_epoch(g);
 }
 
 /* ---- heartbeats ---- */
@@ -187,7 +187,7 @@ static enum err join(struct group_share *g, const struct group_share_heartbeat *
     if (err != ERR_NONE)
         return err;
     *out = group_share_add(g, &m, now_ns);
-    begin_epoch(g);
+    group_share_begin_epoch(g);
     return ERR_NONE;
 }
 
@@ -209,7 +209,7 @@ static enum err update(struct group_share *g, struct group_share_entry *e,
     if (copy_texts(g, e, &m)) {
         group_share_trim(&e->member, i);
         e->is_changed = true;
-        begin_epoch(g);
+        group_share_begin_epoch(g);
     } else if (!has_same_texts) {
         e->is_changed = g->is_changed = true;
     }

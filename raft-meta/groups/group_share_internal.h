@@ -49,6 +49,7 @@ static inline struct group_share_entry *group_share_entry_at(struct list_node *n
 /* Adds a member with the texts and topics of `m`, and begins its session. */
 struct group_share_entry *group_share_add(struct group_share *g, const struct group_share_member *m,
                                           uint64_t now_ns);
+void group_share_begin_epoch(struct group_share *g);
 /* The earliest time at which the next assignments may be made. */
 uint64_t group_share_assignment_due_ns(const struct group_share *g);
 /* Begins an epoch if the subscribed topics have changed, and makes the assignments if they are due.

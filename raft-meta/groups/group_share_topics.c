@@ -145,10 +145,8 @@ void group_share_follow_topics(struct group_share *g, const struct image *i, uin
 
     uint64_t hash = hash_topics(&all.topics);
 
-    if (hash != g->topics_hash && g->epoch == g->assignment_epoch) {
-        g->epoch++;
-        g->is_changed = true;
-    }
+    if (hash != g->topics_hash && g->epoch == g->assignment_epoch)
+        group_share_begin_epoch(g);
     g->topics_hash = hash;
     g->topics_index = image_topics_index(i);
     if (g->epoch != g->assignment_epoch && is_due) {
