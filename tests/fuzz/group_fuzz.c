@@ -80,13 +80,23 @@ static void fill(struct group_table *t, const uint8_t *data, size_t size)
     }
 }
 
+static void join_share_group(const struct image *i, struct group *g)
+{
+    struct str topic = STR_LIT("t");
+    struct group_share_heartbeat h = {.member_id = ID, .topics = &topic, .topic_count = 1};
+    struct group_share_result result;
+
+    (void)!group_on_share_heartbeat(g, true, &h, i, 1, &result);
+}
+
 /* Goes on from what is stored, until everybody is gone. */
 static void live(const struct image *i, struct group_table *t)
 {
     struct group_options o = {.may_upgrade = true,
                               .may_downgrade = true,
                               .classic = {.size_max = 100, .seed = 1},
-                              .consumer = {.size_max = 100, .session_timeout_ms = 1, .seed = 1}};
+                              .consumer = {.size_max = 100, .session_timeout_ms = 1, .seed = 1},
+                              .share = {.size_max = 100, .session_timeout_ms = 1, .seed = 1}};
     struct consumer_heartbeat h = {.member_id = ID};
     struct classic_output out = {0};
     struct consumer_answer a;
@@ -99,6 +109,8 @@ static void live(const struct image *i, struct group_table *t)
         h.epoch = CONSUMER_EPOCH_LEAVE;
         (void)!group_on_consumer_heartbeat(&g, &h, i, 1, &out, &a);
     }
+    if (g.kind == GROUP_SHARE)
+        join_share_group(i, &g);
     if (group_said_bytes(&g) % 2 == 1) /* either stored form is written */
         group_widen(&g);
     (void)group_settle(&g, i, 1, &out);

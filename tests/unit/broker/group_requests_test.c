@@ -5,6 +5,7 @@
 
 #include "broker/groups/coordinator.h"
 #include "broker/handlers/cluster/link_admin.h"
+#include "broker/handlers/cluster/share_calls.h"
 #include "broker/handlers/handlers.h"
 #include "broker/links/link_rounds.h"
 #include "broker/network/acceptor.h"
@@ -150,6 +151,12 @@ void link_admin_and_send(struct request *r)
 {
     (void)r;
     fail();
+}
+
+bool share_calls_take(struct request *r)
+{
+    (void)r;
+    return false;
 }
 
 bool link_rounds_claim_topic(struct link_rounds *r, const struct image *i, struct str name)
