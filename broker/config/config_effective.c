@@ -488,8 +488,12 @@ static enum err describe_group(struct describer *d, struct str group, struct con
             d->synonyms[0] = (struct config_synonym){str_from(k->name), v, CONFIG_SOURCE_GROUP};
             d->count++;
         }
-        if (!finish_entry(d, k, v, &out[(*count)++]))
+
+        struct config_described *line = &out[(*count)++];
+
+        if (!finish_entry(d, k, v, line))
             return ERR_TOO_LARGE;
+        line->is_unlisted = k->unlisted && line->source == CONFIG_SOURCE_DEFAULT;
     }
     return ERR_NONE;
 }

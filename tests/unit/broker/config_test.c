@@ -12,6 +12,7 @@
 
 #include "broker/config/config_dynamic.h"
 #include "broker/config/config_keys.h"
+#include "broker/config/config_share.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/context/connection_limits.h"
 #include "broker/config/properties.h"
@@ -319,7 +320,10 @@ static void every_key_of_kafka_is_there_with_its_default(void **state)
     for (int i = 0; i < config_topic_key_count; i++)
         listed += !config_topic_keys[i].ours || !config_topic_keys[i].unlisted;
     assert_int_equal(listed, topics);
-    assert_int_equal(groups, config_group_key_count);
+    listed = 0;
+    for (int i = 0; i < config_group_key_count; i++)
+        listed += !config_group_keys[i].ours || !config_group_keys[i].unlisted;
+    assert_int_equal(listed, groups);
 }
 
 /* A topic key, the broker keys that are its default, and what they say of it agree. */
@@ -1348,6 +1352,11 @@ static void changes_get_kafkas_verdict(void **state)
         {CONFIG_GROUP, "g", "consumer.heartbeat.interval.ms", "50000", ERR_INVALID_CONFIG,
          "consumer.heartbeat.interval.ms must be less than or equal to "
          "group.consumer.max.heartbeat.interval.ms"},
+        {CONFIG_GROUP, "g", "share.delivery.count.limit", "11", ERR_INVALID_CONFIG,
+         "share.delivery.count.limit must be less than or equal to "
+         "group.share.max.delivery.count.limit"},
+        {CONFIG_GROUP, "g", "errors.deadletterqueue.topic.name", " __x", ERR_INVALID_CONFIG,
+         "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'"},
         {CONFIG_GROUP, "g", "nope", "5", ERR_INVALID_CONFIG, "Unknown group config name: nope"},
         {CONFIG_GROUP, "", "consumer.session.timeout.ms", "50000", ERR_INVALID_REQUEST,
          "Default group resources are not allowed."},
@@ -1528,6 +1537,56 @@ static void a_groups_session_outlasts_its_heartbeats(void **state)
                      ERR_INVALID_CONFIG);
     assert_string_equal(why.text, "consumer.session.timeout.ms must be greater than "
                                   "consumer.heartbeat.interval.ms");
+}
+
+static struct share_settings share_settings_with(struct alter_fixture *f, const char *key,
+                                                 const char *value)
+{
+    struct share_settings s;
+
+    put(f->image, CONFIG_GROUP, "g", key, value);
+    config_share_settings(f->config, f->image, STR_LIT("g"), &s);
+    return s;
+}
+
+static void share_settings_are_resolved_and_bounded(void **state)
+{
+    struct alter_fixture *f = *state;
+    const char *reset = "share.auto.offset.reset";
+    struct share_settings s = share_settings_with(f, "share.delivery.count.limit", "99");
+
+    assert_int_equal(s.delivery_count_limit, 10);
+    assert_int_equal(s.offset_reset, SHARE_RESET_LATEST);
+    assert_true(s.may_renew && s.retry_backoff_ms == 0 && !s.has_dead_letter_topic);
+    assert_false(share_settings_with(f, "share.renew.acknowledge.enable", " FALSE").may_renew);
+    s = share_settings_with(f, "share.retry.backoff.ms", "70000");
+    assert_int_equal(s.retry_backoff_max_ms, 70000);
+    s = share_settings_with(f, reset, "by_duration:P1DT2h3M4.056S");
+    assert_int_equal(s.reset_duration_ms, 93784056);
+    s = share_settings_with(f, reset, "by_duration:P99999999999999999999999D");
+    assert_int_equal(s.reset_duration_ms, (int64_t)1 << 53);
+}
+
+/* Releases without share groups have accepted them. */
+static void contradictory_share_defaults_only_warn(void **state)
+{
+    struct alter_fixture *f = *state;
+    struct errmsg why;
+
+    config_free(f->config);
+    f->config = load_ok("group.share.heartbeat.interval.ms=50000\n");
+
+    char *report = report_of(f->config);
+
+    assert_contains(report, "group.share.heartbeat.interval.ms (50000) is not between");
+    assert_contains(report, "is not less than group.share.session.timeout.ms");
+    free(report);
+    assert_int_equal(alter_one(f, CONFIG_GROUP, "g", CONFIG_OP_SET, "consumer.session.timeout.ms",
+                               "50000", &why),
+                     ERR_NONE);
+    assert_int_equal(
+        alter_one(f, CONFIG_GROUP, "g", CONFIG_OP_SET, "share.session.timeout.ms", "50000", &why),
+        ERR_INVALID_CONFIG);
 }
 
 /* ---- what is in force ---- */
@@ -1953,7 +2012,9 @@ static void groups_and_metrics_are_described_as_kafka_does(void **state)
     struct description *d = *state;
 
     assert_int_equal(describe(d, CONFIG_GROUP, "g1"), ERR_NONE);
-    assert_int_equal(d->count, 21);
+    assert_int_equal(d->count, 21 + 2); /* Kafka's keys, and these of our own */
+    assert_true(entry(d, "share.retry.backoff.ms")->is_unlisted);
+    assert_true(entry(d, "share.retry.backoff.max.ms")->is_unlisted);
     assert_entry(d, "consumer.session.timeout.ms",
                  "50000 8 [consumer.session.timeout.ms=50000@8 "
                  "group.consumer.session.timeout.ms=45000@5]");
@@ -2072,6 +2133,10 @@ int main(int argc, char **argv)
                                         alter_setup, alter_teardown),
         cmocka_unit_test_setup_teardown(lists_grow_and_shrink, alter_setup, alter_teardown),
         cmocka_unit_test_setup_teardown(a_groups_session_outlasts_its_heartbeats, alter_setup,
+                                        alter_teardown),
+        cmocka_unit_test_setup_teardown(share_settings_are_resolved_and_bounded, alter_setup,
+                                        alter_teardown),
+        cmocka_unit_test_setup_teardown(contradictory_share_defaults_only_warn, alter_setup,
                                         alter_teardown),
         cmocka_unit_test(keys_for_schemas_need_their_level_and_must_agree),
         cmocka_unit_test(a_mode_alone_turns_validation_on),
