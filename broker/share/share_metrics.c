@@ -48,7 +48,9 @@ static const struct metric_description descriptions[METRICS] = {
                       "Records that share consumers have acknowledged, by type"},
     [WRITE_FAILURES] = {METRIC_COUNTER, "fluxmq_share_state_write_failures_total",
                         "Loads and writes of a share partition's state that have failed"},
-    [OMITTED] = {METRIC_GAUGE, "fluxmq_group_metric_series_omitted", NULL},
+    [OMITTED] =
+        {METRIC_GAUGE, "fluxmq_sharegroup_series_omitted",
+         "Series that metrics.consumergroup.series.max omits from each metric of share partitions"},
 };
 
 struct scrape {
@@ -233,7 +235,7 @@ static void collect(void *ctx, struct metric_lines *const *out)
         write_group(&s);
     image_unref(i);
     write_counters(l, out);
-    metric_count(out[OMITTED], "per=\"share_partition\"", MAX(s.partitions - s.limit, (int64_t)0));
+    metric_count(out[OMITTED], "", MAX(s.partitions - s.limit, (int64_t)0));
 }
 
 void share_leader_register_metrics(struct node *n)
