@@ -60,7 +60,7 @@ bool share_record_decode_key(struct bytes in, struct share_state_key *out)
 
 size_t share_record_state_size_max(const struct share_state *s)
 {
-    return VARINT64_MAX * (4 + 3 * (size_t)s->range_count);
+    return VARINT64_MAX * (5 + 2 * (size_t)s->earlier_count + 3 * (size_t)s->range_count);
 }
 
 size_t share_record_encode_state(const struct share_state *s, uint8_t *out)
@@ -70,6 +70,11 @@ size_t share_record_encode_state(const struct share_state *s, uint8_t *out)
 
     at = put(at, s->end_offset - s->start_offset);
     at = put(at, (int64_t)s->last_batch_epoch + 1);
+    at = put(at, s->earlier_count);
+    for (int32_t i = 0; i < s->earlier_count; i++) {
+        at = put(at, s->earlier[i].epoch);
+        at = put(at, s->earlier[i].end_offset);
+    }
     at = put(at, s->range_count);
     for (int32_t i = 0; i < s->range_count; i++) {
         const struct share_range *r = &s->ranges[i];
@@ -88,6 +93,11 @@ static struct share_state take_state_head(struct byte_reader *r)
 
     s.end_offset = s.start_offset + take(r, INT64_MAX - s.start_offset);
     s.last_batch_epoch = (int32_t)(take(r, (int64_t)INT32_MAX + 1) - 1);
+    s.earlier_count = (int32_t)take(r, SHARE_EARLIER_EPOCHS_MAX);
+    for (int32_t i = 0; i < s.earlier_count; i++) {
+        s.earlier[i].epoch = (int32_t)take(r, INT32_MAX);
+        s.earlier[i].end_offset = take(r, INT64_MAX);
+    }
     s.range_count = (int32_t)take(
         r, (int64_t)MIN(bytes_left(r) / RANGE_BYTES_MIN, (size_t)SHARE_STATE_RANGES_MAX));
     return s;

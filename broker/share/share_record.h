@@ -2,7 +2,8 @@
  *
  *   key    int16 28000, which is none of Kafka's record types; topic id; int32 partition; group id
  *   value  format (0); state epoch; leader epoch; sequence; state
- *   state  start offset; end offset - start offset; last batch epoch + 1; number of ranges; ranges
+ *   state  start offset; end offset - start offset; last batch epoch + 1;
+ *          number of earlier epochs; each with its end offset; number of ranges; ranges
  *   range  distance from the last range or the start offset; length - 1; 4 * delivery count + kind
  *
  * All numbers of a value are unsigned varints. If a leader loads a share partition that has no

@@ -5,8 +5,12 @@ bool share_state_is_valid(const struct share_state *s)
     int64_t next_offset = s->start_offset;
 
     if (s->start_offset < 0 || s->end_offset < s->start_offset || s->last_batch_epoch < -1 ||
-        s->range_count < 0 || s->range_count > SHARE_STATE_RANGES_MAX)
+        s->range_count < 0 || s->range_count > SHARE_STATE_RANGES_MAX || s->earlier_count < 0 ||
+        s->earlier_count > SHARE_EARLIER_EPOCHS_MAX)
         return false;
+    for (int32_t i = 0; i < s->earlier_count; i++)
+        if (s->earlier[i].epoch < 0 || s->earlier[i].end_offset < 0)
+            return false;
     for (int32_t i = 0; i < s->range_count; i++) {
         const struct share_range *r = &s->ranges[i];
 

@@ -38,6 +38,14 @@ struct share_range {
 /* A state with so many ranges fits into a record of 1 MiB. */
 #define SHARE_STATE_RANGES_MAX 32768
 
+#define SHARE_EARLIER_EPOCHS_MAX 4
+
+/* Where a leader epoch ends in a log. Neither number is negative. */
+struct share_epoch_end {
+    int32_t epoch;
+    int64_t end_offset;
+};
+
 /* An offset below `end_offset` is finished unless a range contains it. */
 struct share_state {
     int64_t start_offset;     /* all offsets below it are finished */
@@ -45,6 +53,10 @@ struct share_state {
     int32_t last_batch_epoch; /* the leader epoch of the batch before end_offset, or -1 (SH6) */
     int32_t range_count;
     const struct share_range *ranges; /* ascending, disjoint, within [start_offset, end_offset) */
+    /* SH6: the epochs before last_batch_epoch in the writer's log, with the newest first. They show
+     * where a log diverges that lacks last_batch_epoch (KIP-279). */
+    int32_t earlier_count;
+    struct share_epoch_end earlier[SHARE_EARLIER_EPOCHS_MAX];
 };
 
 /* Whether the state keeps the rules above, and 0 <= start_offset <= end_offset. */

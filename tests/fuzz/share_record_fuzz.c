@@ -26,6 +26,10 @@ static void check_equal(const struct share_state *a, const struct share_state *b
 {
     CHECK(a->start_offset == b->start_offset && a->end_offset == b->end_offset);
     CHECK(a->last_batch_epoch == b->last_batch_epoch && a->range_count == b->range_count);
+    CHECK(a->earlier_count == b->earlier_count);
+    for (int32_t i = 0; i < a->earlier_count; i++)
+        CHECK(a->earlier[i].epoch == b->earlier[i].epoch &&
+              a->earlier[i].end_offset == b->earlier[i].end_offset);
     for (int32_t i = 0; i < a->range_count; i++) {
         const struct share_range *x = &a->ranges[i], *y = &b->ranges[i];
 
