@@ -4,7 +4,7 @@
  * completed by the controller. Whatever decodes is applied twice, to equal images: the state
  * machine answers every command, never stops, gives equal digests, and what it made survives a
  * snapshot. If the byte's highest bit is set, the cluster has transactions. If the next bit is set
- * too, it also has schemas.
+ * too, it also has schemas. From 0xf0 on, it also has a share group.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +15,7 @@
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/fsm/snapshot.h"
 #include "raft-meta/image/schema_table.h"
+#include "raft-meta/image/share_table.h"
 #include "raft-meta/image/txn_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -102,6 +103,18 @@ static void add_schemas(struct image *i)
     }
 }
 
+/* The empty share group "s" has the first partition, in state epoch 5. */
+static void add_shares(struct image *i)
+{
+    const uint8_t key[] = {'H'};
+    const struct share_image share = {.place.topic = {{7}}, .state_epoch = 5};
+
+    image_put_feature(i, STR_LIT("fluxmq.version"), SHARE_GROUPS_LEVEL);
+    group_table_put_record(image_edit_groups(i), STR_LIT("s"), (struct bytes){key, 1},
+                           (struct bytes){key, 0});
+    share_table_put(image_edit_shares(i), STR_LIT("s"), &share, 2);
+}
+
 static void check_decodes(const struct snapshot *s, uint64_t digest)
 {
     uint8_t *bytes = xmalloc(s->bytes_total);
@@ -163,6 +176,8 @@ static uint64_t run(uint8_t choice, const uint8_t *data, size_t size)
         add_transactions(base);
     if (choice >= 0xc0)
         add_schemas(base);
+    if (choice >= 0xf0)
+        add_shares(base);
 
     struct fsm_step *s = fsm_begin(base, 11);
     uint8_t dice = 0;
