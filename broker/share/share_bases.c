@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "broker/share/share_epochs.h"
 #include "broker/share/share_stores.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/groups/group_kind.h"

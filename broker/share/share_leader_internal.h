@@ -208,8 +208,6 @@ void share_entry_post(struct share_entry *e);
 void share_owner_on_message(struct message *m);
 /* Starts whatever the entry needs. */
 void share_owner_serve(struct share_entry *e) REQUIRES(e->lock);
-/* The epoch that a state or a base offset stores with `offset` (SH6). */
-int32_t share_epoch_before(const struct log *log, int64_t offset);
 
 /* ---- share_report.c; on the owner ---- */
 

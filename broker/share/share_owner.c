@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "broker/share/share_client.h"
+#include "broker/share/share_epochs.h"
 #include "protocol/base/mutant.h"
 
 /* An entry without consumers is loaded only while its owner has fewer calls outstanding, so that a
@@ -65,29 +66,6 @@ static bool end_call(struct share_entry *e, enum err error) REQUIRES(e->lock)
 
 /* ---- loading ---- */
 
-/* If the batch has been deleted, a later epoch serves too, because it ends no earlier. */
-int32_t share_epoch_before(const struct log *log, int64_t offset)
-{
-    int32_t epoch = log_leader_epoch_at(log, offset - 1);
-
-    if (epoch < 0)
-        epoch = log_leader_epoch_at(log, offset);
-    return epoch >= 0 ? epoch : log_latest_epoch(log);
-}
-
-/* SH6: up to which offset this log has the records that the state describes. The high watermark
- * says nothing about that. */
-static int64_t valid_end(const struct log *log, const struct share_state *state)
-{
-    int32_t epoch;
-    int64_t end;
-
-    if (MUTANT(306))
-        return INT64_MAX;
-    log_epoch_end_offset(log, state->last_batch_epoch, &epoch, &end);
-    return end >= 0 ? end : log_end_offset(log);
-}
-
 /* SH4: without a stored state, delivery resumes at the base offset. */
 static struct share_state initial_state(struct share_entry *e, const struct log *log)
     REQUIRES(e->lock)
@@ -104,12 +82,14 @@ static struct share_state initial_state(struct share_entry *e, const struct log 
         .start_offset = offset, .end_offset = offset, .last_batch_epoch = e->base.epoch};
 }
 
-static void restore(struct share_entry *e, const struct log *log, const struct share_state *stored)
+static void restore(struct share_entry *e, struct replica *r, const struct share_state *stored)
     REQUIRES(e->lock)
 {
+    const struct log *log = replica_log(r);
     const struct share_state state = stored != NULL ? *stored : initial_state(e, log);
 
-    share_partition_restore(&e->core, &state, valid_end(log, &state));
+    share_partition_restore(&e->core, &state,
+                            share_epochs_valid_end(log, replica_is_compacted(r), &state));
     if (e->core.end_offset < state.end_offset)
         share_report_truncation(e, state.end_offset);
     /* A first state is stored at once, so that it outlives a restore of older metadata. */
@@ -132,7 +112,7 @@ static void on_loaded(void *ctx, const struct share_result *result)
     struct replica *r = share_entry_refresh(e, e->owner->worker);
 
     if (end_call(e, result->err) && r != NULL)
-        restore(e, replica_log(r), result->state);
+        restore(e, r, result->state);
     if (r != NULL)
         replica_unref(r);
     share_owner_serve(e);
@@ -176,7 +156,7 @@ static void write_state(struct share_entry *e, const struct log *log) REQUIRES(e
     struct share_state state;
     struct share_range *ranges = share_partition_snapshot(&e->core, &state);
 
-    state.last_batch_epoch = share_epoch_before(log, state.end_offset);
+    share_epochs_describe(log, &state);
     e->written =
         (struct share_base){state.start_offset, share_epoch_before(log, state.start_offset)};
     e->written_version = e->core.version;

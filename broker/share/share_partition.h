@@ -76,7 +76,7 @@ void share_partition_clear(struct share_partition *p);
 /* Takes a valid state. The offsets from `valid_end` on count as never delivered (SH6). */
 void share_partition_restore(struct share_partition *p, const struct share_state *s,
                              int64_t valid_end);
-/* Fills all of `out` but `last_batch_epoch`. Returns its ranges, which the caller frees. */
+/* Fills all of `out` but its epochs. Returns its ranges, which the caller frees. */
 struct share_range *share_partition_snapshot(struct share_partition *p, struct share_state *out);
 /* Raises the version, so that the state is stored. */
 void share_partition_touch(struct share_partition *p);

@@ -224,7 +224,11 @@ static void an_oversized_state_is_shortened_and_skips_nothing(void **state)
     const struct share_range range = {5, INT64_MAX - 1, INT16_MAX, SHARE_RANGE_AVAILABLE};
     struct fixture *f = *state;
 
-    share_partition_restore(&f->p, &(struct share_state){5, INT64_MAX, 0, 1, &range}, INT64_MAX);
+    share_partition_restore(
+        &f->p,
+        &(struct share_state){
+            .start_offset = 5, .end_offset = INT64_MAX, .range_count = 1, .ranges = &range},
+        INT64_MAX);
     assert_int_equal(share_partition_lag(&f->p, f->log_end), f->log_end - 5);
     assert_int_equal(fetch(f, 0, 500), 1);
 }

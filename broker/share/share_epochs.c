@@ -1,0 +1,67 @@
+#include "broker/share/share_epochs.h"
+
+#include "protocol/base/mutant.h"
+#include "storage/log/log.h"
+
+/* The log's newest epoch that is not above `epoch`. Both fields are -1 if it is unknown. */
+static struct share_epoch_end find(const struct log *log, int32_t epoch)
+{
+    struct share_epoch_end found;
+
+    log_epoch_end_offset(log, epoch, &found.epoch, &found.end_offset);
+    return found;
+}
+
+int32_t share_epoch_before(const struct log *log, int64_t offset)
+{
+    int32_t epoch = log_leader_epoch_at(log, offset - 1);
+
+    if (epoch < 0)
+        epoch = log_leader_epoch_at(log, offset);
+    return epoch >= 0 ? epoch : log_latest_epoch(log);
+}
+
+void share_epochs_describe(const struct log *log, struct share_state *state)
+{
+    int32_t epoch = share_epoch_before(log, state->end_offset);
+
+    state->last_batch_epoch = epoch;
+    state->earlier_count = 0;
+    while (epoch > 0 && state->earlier_count < SHARE_EARLIER_EPOCHS_MAX) {
+        struct share_epoch_end earlier = find(log, epoch - 1);
+
+        if (earlier.epoch < 0)
+            break;
+        state->earlier[state->earlier_count++] = earlier;
+        epoch = log_leader_epoch_at(log, earlier.end_offset - 1);
+    }
+}
+
+int64_t share_epochs_valid_end(const struct log *log, bool is_compacted,
+                               const struct share_state *state)
+{
+    struct share_epoch_end theirs = {state->last_batch_epoch, state->end_offset};
+    struct share_epoch_end ours;
+    int64_t end = log_end_offset(log);
+
+    if (MUTANT(306))
+        return INT64_MAX;
+    for (int32_t i = 0;; theirs = state->earlier[i++]) {
+        ours = find(log, theirs.epoch);
+        end = MIN(end, theirs.end_offset);
+        if (ours.epoch >= 0)
+            end = MIN(end, ours.end_offset);
+        if (ours.epoch == theirs.epoch)
+            return end;
+        if (i == state->earlier_count)
+            break;
+    }
+    /* A shorter list reaches back to the start of its log. A compacted log can lack epochs without
+     * having diverged. */
+    if (state->earlier_count < SHARE_EARLIER_EPOCHS_MAX || is_compacted)
+        return end;
+    /* The logs diverge before all that the state names, so this whole epoch is in doubt. */
+    int64_t epoch_start = find(log, ours.epoch - 1).end_offset;
+
+    return MIN(end, MAX(epoch_start, log_start_offset(log)));
+}

@@ -1,0 +1,24 @@
+/* broker/share/share_epochs.h -- ties a share partition's state to the records of a log (SH6).
+ *
+ * After an unclean election, other records can have the offsets that a state calls finished. So a
+ * state names the last leader epochs of its log, and a new leader finds where its own log diverges,
+ * as a follower does (KIP-279).
+ *
+ * Thread: any.
+ */
+#ifndef FLUXMQ_BROKER_SHARE_EPOCHS_H
+#define FLUXMQ_BROKER_SHARE_EPOCHS_H
+
+#include "broker/share/share_state.h"
+
+struct log;
+
+/* The epoch of the batch before `offset`. If that batch has been deleted, it is a later epoch. */
+int32_t share_epoch_before(const struct log *log, int64_t offset);
+/* Sets the epochs of a state whose `end_offset` is set. */
+void share_epochs_describe(const struct log *log, struct share_state *state);
+/* The offset up to which the log has the records that the state describes. */
+int64_t share_epochs_valid_end(const struct log *log, bool is_compacted,
+                               const struct share_state *state);
+
+#endif
