@@ -1,7 +1,6 @@
 #include "broker/client/share_consumer.h"
 
 #include "broker/client/fetched.h"
-#include "broker/client/share_offsets.h"
 #include "broker/client/share_reader.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
@@ -374,8 +373,6 @@ bool share_consumer_run(struct admin *a, const struct consumer_options *o)
     struct arena *outer = a->arena,
                  *arenas[] = {&c.metadata[0], &c.metadata[1], &c.round, &c.renewal};
 
-    if (!share_offsets_check_support(a))
-        return false;
     for (size_t i = 0; i < ARRAY_COUNT(arenas); i++)
         arena_init(arenas[i], ADMIN_ARENA_BYTES_MAX);
     share_member_init(&c.member, o->group);

@@ -4,14 +4,17 @@
 #include <strings.h>
 
 #include "broker/cli/terminal.h"
+#include "broker/client/configs.h"
 #include "broker/client/groups.h"
 #include "broker/client/share_consumer.h"
+#include "broker/client/share_offsets.h"
 #include "broker/commands/commands.h"
 #include "broker/commands/record_decoder.h"
 #include "broker/commands/record_queue.h"
 #include "broker/commands/record_text.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
+#include "broker/text/rows.h"
 #include "broker/text/words.h"
 
 struct printer {
@@ -269,6 +272,27 @@ static bool run_consumer(struct admin *a, const struct consumer_options *o)
     return false;
 }
 
+/* The first fetch fixes the start of a new group, and a later change of its configs does not. */
+static bool run_share_consumer(struct admin *a, const struct consumer_options *o)
+{
+    struct group_view g;
+
+    if (!share_offsets_check_support(a) || !groups_describe(a, o->group, &g))
+        return false;
+
+    json_t *configs =
+        g.exists ? NULL : configs_describe(a, (struct configs_target){CONFIGS_GROUP, o->group});
+
+    if (str_eq_lit(row_text(configs_row(configs, STR_LIT("share.auto.offset.reset")), "value"),
+                   "latest"))
+        admin_warn(a,
+                   "note: share group %.*s is new, so it starts with new records; `fluxmq group "
+                   "reset` can give it the earlier ones",
+                   STR_ARG(o->group));
+    json_decref(configs);
+    return share_consumer_run(a, o);
+}
+
 static int run(struct cli *cli)
 {
     bool shares = cli_has(cli, "--share-group");
@@ -302,7 +326,7 @@ static int run(struct cli *cli)
 
     o.sink = record_queue_sink(queue);
 
-    bool ok = shares ? share_consumer_run(cli->admin, &o) : run_consumer(cli->admin, &o);
+    bool ok = shares ? run_share_consumer(cli->admin, &o) : run_consumer(cli->admin, &o);
     int error = record_queue_error(queue);
 
     record_queue_free(queue);

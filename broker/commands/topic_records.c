@@ -43,7 +43,12 @@ static bool check_policy(struct admin *a, struct str topic)
         str_eq_lit(row_text(configs_row(configs, STR_LIT("cleanup.policy")), "value"), "compact");
 
     json_decref(configs);
-    if (only_compacts)
+    if (only_compacts && str_eq_lit(topic, "__share_group_state"))
+        admin_fail(
+            a, EXIT_FINDING,
+            "topic %.*s is internal; `fluxmq group delete` deletes the state of a share group",
+            STR_ARG(topic));
+    else if (only_compacts)
         admin_fail(a, EXIT_FINDING,
                    "topic %.*s has cleanup.policy=compact, which allows no deletion by offset; "
                    "write tombstones, or set the policy to compact,delete",

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.console.fixture import transact
 from tests.cluster.operations.tool import PATIENCE, Tool, ToolForKafka, numbered
 from tests.support.harness.broker import Broker
 from tests.support.harness.cluster import Cluster
@@ -93,6 +94,7 @@ def lifecycle(t):
 
 def test_lifecycle(t):
     lifecycle(t)
+    t.refuses(1, "is internal", "topic", "delete-records", STATE_TOPIC, "--to-end", "--yes")
 
 
 @pytest.mark.slow
@@ -100,6 +102,26 @@ def test_lifecycle(t):
 def test_lifecycle_against_kafka(fluxmq, kafka):
     with Broker(kafka=kafka, properties=PROPERTIES) as broker:
         lifecycle(ToolForKafka(fluxmq, broker.start(timeout=2 * PATIENCE).bootstrap))
+
+
+@pytest.mark.slow
+def test_markers_and_aborted_records_are_finished(fluxmq):
+    with Cluster(1, PROPERTIES, fluxmq=fluxmq) as c:
+        c.start()
+        c.create("ledger", replication_factor=1)
+        t = Tool(fluxmq, c.bootstrap)
+        for n in range(5):
+            transact(c, f"writer-{n}", b"%d" % n, n % 2 == 0)
+        t.out("config", "set", "--group", "g", "share.isolation.level=read_committed")
+        with worker(t, "ledger") as reader:
+            assert b"is new, so it starts with new records" in reader.stderr.readline()
+            reader.terminate()
+            reader.wait(PATIENCE)
+        t.out("group", "reset", "g", "--type", "share", "--topic", "ledger", "--to-earliest", "--yes")
+        with worker(t, "ledger") as reader:
+            patiently(lambda: progress(t)["offset"] == 10, pause=0.3)
+            reader.terminate()
+            assert reader.communicate(timeout=PATIENCE)[0] == b"0\n2\n4\n"
 
 
 def test_holder_is_named_and_its_record_is_not_printed(t, broker):
@@ -221,7 +243,7 @@ def test_move_over_a_link(fluxmq):
         there, here = Tool(fluxmq, old.bootstrap), Tool(fluxmq, new.bootstrap)
         fill(there, numbered(0, 9))
         take(there, 4)
-        checked = here.run("link", "check", "--source", old.bootstrap, "--topics", "jobs", "--groups", "other", "--json")
+        checked = here.run("link", "check", "--source", old.bootstrap, "--topics", "jobs", "--groups", "x", "--json")
         assert b"neither the state nor the settings" in checked.stdout
         link = Link(new, old).create("--topics", "jobs", "--groups", ".*")
         patiently(lambda: here.run("consume", "jobs", "-e").stdout == numbered(0, 9), pause=0.5)
