@@ -15,6 +15,7 @@ Suites:
   mixed [REVISION]  an upgrade from an earlier release, and its reversal
   soak [MINUTES]    restarts and churn, in which nothing may grow
   link              two clusters with a cluster link, which fail over and back twice
+  share             share groups under faults, with a random operator, and in the production profile
   monitoring        status, the alerts and the timeline must show each fault that makes clients fail
   peers [MINUTES]   the same as ./dev test peers --minutes MINUTES
 
@@ -28,7 +29,7 @@ from tests.support.harness import provision
 
 COMMANDS = ("run", "check")
 SUITES = ("quick", "full", "durability", "planted", "production", "cuts", "coordinator", "members", "mixed", "soak",
-          "link", "monitoring")
+          "link", "share", "monitoring")
 HELP = {"-h", "--help"}
 
 
@@ -46,7 +47,7 @@ def provide(name: str, words: list[str]) -> None:
         provision.install_clients()
     if not any(word.startswith("--fluxmq") for word in words):
         provision.build(*(("mutants", "fluxmq") if name == "planted" else ("release", "fluxmq", "raw_producer")))
-    elif {"production", "--profile=production"} & {name, *words}:
+    elif name == "share" or {"production", "--profile=production"} & {name, *words}:
         provision.build("release", "raw_producer")  # the load comes from this tree, whatever the nodes run
 
 

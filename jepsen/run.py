@@ -168,6 +168,10 @@ def make_plan(options: argparse.Namespace) -> Plan:
         raise ValueError("wipe:last-isr needs --nodes 5, because the quorum must keep a majority of its disks")
     if plan.workload == "schemas" and (options.broker == "kafka" or plan.old):
         raise ValueError("the workload schemas needs a schema registry, so it excludes --broker kafka and --old")
+    if plan.workload.startswith("share") and plan.old:
+        raise ValueError(f"the workload {plan.workload} needs share groups from the start, so it excludes --old")
+    if plan.workload == "share-admin" and options.broker == "kafka":
+        raise ValueError("the workload share-admin changes a setting that only fluxmq has")
     if options.broker == "kafka":
         plan.kafka = Path(subprocess.check_output([ROOT / "tests/support/kafka-control/setup"], text=True).strip())
     if plan.old and all(choice.kind != "upgrade" for choice in plan.faults):

@@ -16,6 +16,7 @@ from jepsen.checker.handovers import Handovers
 from jepsen.checker.history import Malformed, integer, read_events
 from jepsen.checker.leveling import Leveling
 from jepsen.checker.monitoring import Monitoring
+from jepsen.checker.queues import Queues
 from jepsen.checker.schemas import Schemas
 from jepsen.checker.service import Service
 
@@ -69,6 +70,7 @@ class Observations:
     def __post_init__(self) -> None:
         self.service, self.leveling = Service(self.findings), Leveling(self.findings, self.incomplete)
         self.schemas = Schemas(self.findings, self.incomplete)
+        self.queues = Queues(self.findings, self.incomplete)
         self.handovers = Handovers(self.findings, self.incomplete)
         self.monitoring = Monitoring(self.findings, self.incomplete)
         self.handlers: dict[str, Callable[[Event], None]] = {
@@ -78,6 +80,8 @@ class Observations:
             "wait": self.service.wait, "group": self.service.group, "visits": self.service.visits,
             "schema-write": self.schemas.write, "schema-lookup": self.schemas.lookup,
             "schema-read": self.schemas.read, "schema-versions": self.schemas.versions,
+            "queue-write": self.queues.write, "queue-poll": self.queues.poll,
+            "queue-ack": self.queues.acknowledge, "queue-end": self.queues.end,
             "handover": self.handover, "surplus": self.handovers.surplus,
             "failing": self.monitoring.failing, "incident": self.monitoring.incident,
             "calm": self.monitoring.calm, "planned": self.monitoring.planned,
@@ -182,4 +186,5 @@ def check(lines: Iterable[bytes], findings: Findings) -> Observations:
     observations.service.finish()
     observations.leveling.finish()
     observations.schemas.finish()
+    observations.queues.finish()
     return observations

@@ -45,7 +45,7 @@ class Verdict:
 
     def measurements(self) -> list[str]:
         return [*self.observed.service.lines, *self.observed.leveling.lines, *self.observed.schemas.lines,
-                *self.observed.handovers.lines, *self.observed.monitoring.lines]
+                *self.observed.queues.lines, *self.observed.handovers.lines, *self.observed.monitoring.lines]
 
     def summary(self) -> list[str]:
         lines = self.measurements()

@@ -17,9 +17,12 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ExecutionException;
+import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -36,6 +39,8 @@ public final class Agent implements ConsumerRebalanceListener {
     private KafkaProducer<String, String> producer;
     private KafkaConsumer<String, String> consumer;
     private final List<List<Object>> polled = new ArrayList<>();
+    private KafkaShareConsumer<String, String> shareConsumer;
+    private final List<ConsumerRecord<String, String>> held = new ArrayList<>(); // from the last share_poll
     private boolean isSubscribed;
     private ConsumerGroupMetadata groupMetadata; // as of the last poll
 
@@ -81,6 +86,9 @@ public final class Agent implements ConsumerRebalanceListener {
             if (consumer != null) {
                 consumer.close();
             }
+            if (shareConsumer != null) {
+                shareConsumer.close();
+            }
         }
     }
 
@@ -112,6 +120,17 @@ public final class Agent implements ConsumerRebalanceListener {
                 return poll(Duration.ofMillis(first.asLong()));
             }
             case "commit" -> consumer.commitSync(offsets(first));
+            case "open_share_consumer" -> {
+                shareConsumer =
+                        new KafkaShareConsumer<>(settings(first), new StringDeserializer(), new StringDeserializer());
+                shareConsumer.subscribe(List.of(JSON.convertValue(call.get(2), String[].class)));
+            }
+            case "share_poll" -> {
+                return sharePoll(Duration.ofMillis(first.asLong()));
+            }
+            case "share_acknowledge" -> {
+                return shareAcknowledge(first);
+            }
             default -> throw new AssertionError("there is no command " + call.get(0));
         }
         return null;
@@ -139,6 +158,21 @@ public final class Agent implements ConsumerRebalanceListener {
         }
         groupMetadata = isSubscribed ? consumer.groupMetadata() : null;
         return Map.of("polled", polled, "generation", isSubscribed ? groupMetadata.generationId() : -1);
+    }
+
+    private Object sharePoll(Duration timeout) {
+        held.clear();
+        shareConsumer.poll(timeout).forEach(held::add);
+        return held.stream().map(r -> List.<Object>of(r.topic(), r.partition(), r.offset(), String.valueOf(r.value()),
+                r.deliveryCount().orElseThrow())).toList();
+    }
+
+    private Object shareAcknowledge(JsonNode types) {
+        for (int i = 0; i < held.size(); i++) {
+            shareConsumer.acknowledge(held.get(i), AcknowledgeType.forId((byte) types.get(i).asInt()));
+        }
+        return shareConsumer.commitSync(Duration.ofSeconds(5)).entrySet().stream().filter(e -> e.getValue().isEmpty())
+                .map(e -> e.getKey().topicPartition().toString()).toList();
     }
 
     @Override

@@ -44,6 +44,7 @@ class Session:
         self.consumer: Any = None
         self.admin: Any = None
         self.polled: list[list[Any]] = []
+        self.held: list[Any] = []  # the records of the last share_poll
         self.is_subscribed = False
         self.group_metadata = b""  # as of the last poll
 
@@ -66,10 +67,11 @@ class Session:
         return offset if offset is not None and offset >= 0 else None
 
     def send_all(self, records: list[list[Any]]) -> list[int | str | None]:
-        """Sends (topic, partition, value) at once. Returns each offset, or the name of the record's error."""
+        """Sends (topic, partition, value[, key]) at once. Returns each offset, or the name of the record's error."""
         reports: list[list[tuple[Any, Any]]] = [[] for _ in records]
-        for (topic, partition, value), into in zip(records, reports, strict=True):
-            self.producer.produce(topic, value, None, partition, on_delivery=lambda *r, into=into: into.append(r))
+        for (topic, partition, value, *key), into in zip(records, reports, strict=True):
+            self.producer.produce(topic, value, key[0] if key else None, partition,
+                                  on_delivery=lambda *r, into=into: into.append(r))
         while not all(reports):
             self.producer.poll(1)
         return [error.name() if error else message.offset() for (error, message), in reports]
@@ -126,6 +128,24 @@ class Session:
 
     def positions(self, wanted: list[list[Any]]) -> list[int]:
         return self._offsets_of(self.consumer.position(partitions(wanted)))
+
+    def open_share_consumer(self, settings: dict[str, str], topics: list[str]) -> None:
+        self.consumer = kafka.ShareConsumer(settings)
+        self.consumer.subscribe(topics)
+
+    def share_poll(self, timeout_ms: int) -> list[list[Any]]:
+        self.held = list(self.consumer.poll(timeout_ms / 1000))
+        for message in self.held:
+            if message.error():
+                raise kafka.KafkaException(message.error())
+        return [[m.topic(), m.partition(), m.offset(), (m.value() or b"").decode("latin-1"), m.delivery_count()]
+                for m in self.held]
+
+    def share_acknowledge(self, types: list[int]) -> list[str]:
+        for message, kind in zip(self.held, types, strict=True):
+            self.consumer.acknowledge(message, kafka.AcknowledgeType(kind))
+        return [f"{p.topic}-{p.partition}" for p, error in self.consumer.commit_sync(CALL_TIMEOUT_S).items()
+                if error is None]
 
     def open_admin(self, settings: dict[str, str]) -> None:
         self.admin = admin.AdminClient(settings)

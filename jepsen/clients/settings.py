@@ -87,3 +87,8 @@ def consumer(context: Context, library: str, group: Group | None = None) -> Sett
         settings |= {"session.timeout.ms": SESSION_TIMEOUT_MS, "heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,
                      "partition.assignment.strategy": assignor}
     return settings
+
+
+def share_consumer(context: Context, library: str, group: str) -> Settings:
+    return {**common(context, library), "group.id": group, "share.acknowledgement.mode": "explicit",
+            "fetch.wait.max.ms" if library == LIBRDKAFKA else "fetch.max.wait.ms": 100}

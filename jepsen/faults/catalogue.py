@@ -32,7 +32,7 @@ class Kind:
 
     def why_not(self, plan: Plan) -> str | None:
         all_vote = plan.voters == plan.nodes and all(choice.kind != "join" for choice in plan.faults)
-        fixed_nodes = plan.profile or plan.workload in ("secure", "admin", "compact")
+        fixed_nodes = plan.profile or plan.workload in ("secure", "admin", "compact", "share-admin")
         checks: dict[str, Callable[[], str | None]] = {
             "network": why_no_namespaces,
             "disk": lambda: "the production profile has modelled disks" if plan.profile else why_no_disks(),

@@ -14,7 +14,7 @@ from tests.support.harness.links import TUN
 NODES = 5
 DEFAULT_SEGMENT_MS = str(7 * 24 * 3600 * 1000)  # the workloads would roll a segment every few seconds
 # The background load speaks no TLS, and the moves of `admin` are ISR changes that the checks cannot tell from faults.
-UNFIT_WORKLOADS = ("secure", "admin")
+UNFIT_WORKLOADS = ("secure", "admin", "share-admin")
 
 # By field of Profile: the option, and its help.
 NUMBERS = {

@@ -17,7 +17,8 @@ BUSY_TOPIC = "profile-busy"  # it takes the write load of the production profile
 # retried record then has two offsets, and a consumer whose offset lies beyond the end of the log starts again.
 LOST_RECORDS = ("unseen", "lost-write", "torn-transaction", "inconsistent-offsets", "poll-skip", "int-poll-skip",
                 "nonmonotonic-poll", "int-nonmonotonic-poll", "nonmonotonic-send", "int-nonmonotonic-send",
-                "lost-last-value", "resurrected-key", "duplicate", "processed-twice", "committed-offset-regression")
+                "lost-last-value", "resurrected-key", "duplicate", "processed-twice", "committed-offset-regression",
+                "lost-acknowledgement", "skipped-record")
 
 
 class Loss(enum.Enum):

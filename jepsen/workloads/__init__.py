@@ -5,7 +5,7 @@ from collections.abc import Callable
 from jepsen.clients.agents import JAVA, LIBRDKAFKA
 from jepsen.clients.settings import Group
 from jepsen.runner import interface
-from jepsen.workloads import keyed
+from jepsen.workloads import keyed, share
 from jepsen.workloads.acls import ForbiddenWriter
 from jepsen.workloads.churn import Mover, TopicChurn
 from jepsen.workloads.load import PREFIX, TOPICS, Actor
@@ -38,4 +38,6 @@ WORKLOADS: dict[str, Callable[[], interface.Workload]] = {
     "secure": lambda: Workload([ForbiddenWriter(), *in_both_groups(Transformer, (LIBRDKAFKA,)), *several(4, Process)],
                                secure=True),
     "schemas": lambda: Workload([*several(3, Process), *several(5, Registrar), SchemaReader()]),
+    "share": lambda: share.workload(with_operator=False),
+    "share-admin": lambda: share.workload(with_operator=True),
 }

@@ -119,16 +119,22 @@ class Actor(Witness):
         with (self.context.folder / "client-errors.log").open("a") as log:
             log.write(f"{self.recorder.now_ns() / 1e9:.3f} s, {type(self).__name__} {self.number}: {error}\n")
 
+    def attempt(self) -> bool:
+        """Makes one step, and returns whether it had no error."""
+        try:
+            if not self.connection:
+                self.connect()
+            self.step()
+        except ClientError as e:
+            self.log(e)
+            self.disconnect()
+            return False
+        return True
+
     def run(self) -> None:
         while not self.context.stop.is_set():
             due = time.monotonic() + self.interval_s
-            try:
-                if not self.connection:
-                    self.connect()
-                self.step()
-            except ClientError as e:
-                self.log(e)
-                self.disconnect()
+            if not self.attempt():
                 due = time.monotonic() + BACKOFF_S
             time.sleep(max(0, min(due - time.monotonic(), 1)))
         self.disconnect()
