@@ -32,7 +32,7 @@ from tests.support.harness import broker as brokers
 from tests.support.harness import checks
 from tests.support.harness import cluster as clusters
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.stock_tools import TOOLS, Member, ToolRunner
+from tests.support.harness.stock_tools import TOOLS, Member, ShareMember, ToolRunner
 from tests.support.harness.wait import patiently
 
 OPTIONS = {"cluster": Option(False, "three nodes, and their own cases"),
@@ -556,9 +556,11 @@ def act(cluster, what, *args):
 
 
 def attend(members, jars, bootstrap, what, *args):
-    """The cases of members that live for a while: join ARGS..., committed RECORDS (each of them), leave."""
+    """The cases of members that live for a while: join or share ARGS..., committed RECORDS (each of them), leave."""
     if what == "join":
         members.append(Member(jars, bootstrap, list(args)))
+    elif what == "share":
+        members.append(ShareMember(jars, bootstrap, list(args)))
     elif what == "committed":
         for member in members:
             member.wait_committed(int(args[0]))
@@ -744,14 +746,14 @@ def check_apis(broker, results):
     return passed, complaints
 
 
-def run_suite(options):
+def run_suite(options, suite=None, properties=None):
     control = bool(options.kafka_broker)
     assert control or not options.record, "--record needs --kafka-broker"
 
-    suite = THREE_NODES if options.cluster else ONE_NODE
+    suite = suite or (THREE_NODES if options.cluster else ONE_NODE)
     began = time.monotonic()
     # Kafka then writes no no-op records, whose number depends on the time, into its metadata log.
-    properties = {"metadata.max.idle.interval.ms": 0}
+    properties = {"metadata.max.idle.interval.ms": 0, **(properties or {})}
     choice = brokers.broker_choice(options)
     with (clusters.Cluster(properties=properties, **choice) if options.cluster
           else Single(properties, **choice)) as cluster:

@@ -29,6 +29,8 @@ TOOLS = {
     "consumer-groups": ("org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
                         "--bootstrap-server"),
     "groups": ("org.apache.kafka.tools.GroupsCommand", "--bootstrap-server"),
+    "share-groups": ("org.apache.kafka.tools.consumer.group.ShareGroupCommand", "--bootstrap-server"),
+    "console-share-consumer": ("org.apache.kafka.tools.consumer.ConsoleShareConsumer", "--bootstrap-server"),
     "consumer-perf": ("org.apache.kafka.tools.ConsumerPerformance", "--bootstrap-server"),
     "verifiable-consumer": ("org.apache.kafka.tools.VerifiableConsumer", "--bootstrap-server"),
     "reassign": ("org.apache.kafka.tools.reassign.ReassignPartitionsCommand", "--bootstrap-server"),
@@ -96,8 +98,10 @@ class ToolRunner:
 class Member:
     """kafka-verifiable-consumer in a JVM of its own: in its group until it is closed."""
 
+    tool = "verifiable-consumer"
+
     def __init__(self, jars, bootstrap, args):
-        class_name, option = TOOLS["verifiable-consumer"]
+        class_name, option = TOOLS[self.tool]
         self.process = subprocess.Popen(java(jars) + [class_name, option, bootstrap] + args,
                                         stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
         atexit.register(self.process.kill)  # whatever happens to the test
@@ -125,3 +129,17 @@ class Member:
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.communicate()
+
+
+class ShareMember(Member):
+    """kafka-console-share-consumer. It accepts the records that it prints, at the latest when it is closed."""
+
+    tool = "console-share-consumer"
+
+    def wait_committed(self, records):
+        timer = threading.Timer(60, self.process.kill)
+        timer.start()
+        printed = [self.process.stdout.readline() for _ in range(records)]
+        timer.cancel()
+        if not all(printed):
+            raise SystemExit("a member of a share group ended, having printed %s" % printed)
