@@ -93,7 +93,8 @@ def java_jars(cache, version):
 
 def java(version):
     def prepare(cache):
-        sources = ["java/Client.java", "java/Member.java", "java/Transactions.java", "java/Security.java"]
+        sources = ["java/Client.java", "java/Member.java", "java/Transactions.java", "java/Security.java",
+                   "java/Shares.java"]
         jars = java_jars(cache, version)
 
         def build(directory):

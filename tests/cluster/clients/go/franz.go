@@ -51,6 +51,8 @@ func run(ctx context.Context, admin *kadm.Client, c *command) (answer, error) {
 	case "offsets":
 		found, err := offsets(ctx, admin, c)
 		return answer{"offsets": found}, err
+	case "share_open", "share_poll", "share_acknowledge", "share_close":
+		return runShare(ctx, c)
 	case "txn_open":
 		return nil, txnOpen(ctx, c)
 	case "txn_send":

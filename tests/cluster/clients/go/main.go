@@ -57,6 +57,8 @@ type command struct {
 	Starts      []start           `json:"starts"`
 	Committed   bool              `json:"committed"`
 	FetchBytes  int32             `json:"fetch_bytes"`
+	Limit       int32             `json:"limit"`
+	Types       []string          `json:"types"`
 }
 
 type answer map[string]any

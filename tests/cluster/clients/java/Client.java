@@ -56,6 +56,7 @@ public final class Client {
 
     private final Admin admin;
     private final Transactions transactions = new Transactions();
+    private final Shares shares = new Shares();
 
     private Client(String bootstrap) {
         admin = Admin.create(Security.with(Map.of("bootstrap.servers", bootstrap,
@@ -121,6 +122,10 @@ public final class Client {
             case "txn_close" -> transactions.close(c);
             case "txn_read" -> Transactions.read(c, answer.putArray("records"));
             case "txn_transform" -> Transactions.transform(c);
+            case "share_open" -> shares.open(c);
+            case "share_poll" -> shares.poll(answer.putArray("records"));
+            case "share_acknowledge" -> shares.acknowledge(c.get("types"));
+            case "share_close" -> shares.close();
             default -> throw new IllegalArgumentException("unknown command");
         }
     }

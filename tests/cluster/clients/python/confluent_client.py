@@ -6,6 +6,7 @@ import confluent_kafka as ck
 from confluent_kafka import admin as ca
 
 import commands
+from confluent_shares import Shares
 
 TIMEOUT = 15
 
@@ -21,8 +22,9 @@ def only(futures):
     return future.result(TIMEOUT)
 
 
-class Client:
+class Client(Shares):
     def __init__(self, bootstrap):
+        super().__init__(connection)
         self.bootstrap = bootstrap
         self.admin = ca.AdminClient({**connection(bootstrap)})
         self.producers = {}
