@@ -51,9 +51,9 @@ static void end_creation(struct share_entry *e, enum err error)
 }
 
 /* If a base offset has not moved, a later sweep proposes it again. */
-static void on_outcome(struct proposal *p)
+static void finish(struct share_bases *b)
 {
-    struct share_bases *b = CONTAINER_OF(p, struct share_bases, proposal);
+    struct proposal *p = &b->proposal;
 
     for (size_t k = 0; k < b->body.n_items; k++) {
         struct item *item = CONTAINER_OF(b->items[k], struct item, meta);
@@ -68,6 +68,11 @@ static void on_outcome(struct proposal *p)
     b->owner->outstanding--;
     proposal_release(p);
     free(b);
+}
+
+static void on_outcome(struct proposal *p)
+{
+    finish(CONTAINER_OF(p, struct share_bases, proposal));
 }
 
 static void propose(struct message *m)
@@ -85,7 +90,7 @@ static void propose(struct message *m)
                                     .done = on_outcome};
     if (o->is_closed) {
         b->proposal.err = ERR_CLOSED;
-        on_outcome(&b->proposal);
+        finish(b);
     } else {
         share_stores_want_topic(o->worker); /* the first load will need it */
         raft_node_propose(o->leader->node->raft, &b->proposal);

@@ -261,7 +261,7 @@ static int32_t records_left(const struct acquiring *q)
 static void hold(struct acquiring *q, struct share_span *s)
 {
     struct share_acquisition *a = q->result;
-    struct share_acquired *previous = a->range_count > 0 ? &a->ranges[a->range_count - 1] : NULL;
+    struct share_acquired *previous = &a->ranges[MAX(a->range_count - 1, 0)];
 
     CHECK(s->state == SPAN_AVAILABLE); /* SH5 */
     s->state = SPAN_HELD;
@@ -272,7 +272,7 @@ static void hold(struct acquiring *q, struct share_span *s)
     share_pass_put(&q->pass, s);
     q->holder->held += size_of(s);
     a->record_count += size_of(s);
-    if (previous != NULL && previous->last_offset + 1 == s->first &&
+    if (a->range_count > 0 && previous->last_offset + 1 == s->first &&
         previous->delivery_count == s->delivery_count)
         previous->last_offset = s->last;
     else
