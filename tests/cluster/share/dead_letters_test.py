@@ -6,7 +6,9 @@ import struct
 import pytest
 
 from tests.cluster.share import scenario
+from tests.cluster.share.store_test import secure
 from tests.support.harness.broker import Broker
+from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.registry import Registry
 from tests.support.harness.wait import patiently
@@ -229,3 +231,47 @@ def test_a_refusal_by_schemas_is_reported_and_outlasts_a_restart(fluxmq):
         assert q.member().gets_nothing()
         finish(q)
         assert [r["value"] for r in letters_in(q.conn, topic)] == [value]
+
+
+def start_secured(cluster, folder):
+    authority = Authority(folder)
+    identity = authority.issue("/CN=node", ["127.0.0.1"])
+    for node in cluster.nodes.values():
+        secure(node, authority, identity)
+    cluster.start()
+
+
+@pytest.mark.slow
+def test_exactly_the_rejected_records_arrive_while_secured_nodes_restart(fluxmq, tmp_path):
+    partitions, per_partition = 12, 500
+    properties = {"share.coordinator.state.topic.num.partitions": 3, "group.share.delivery.count.limit": 10}
+    with Cluster(properties=properties, fluxmq=fluxmq) as cluster:
+        start_secured(cluster, tmp_path)
+        cluster.create("jobs", partitions)
+        configs = {"share.auto.offset.reset": "earliest", TOPIC_NAME: "dlq.jobs", **COPY}
+        cluster.ask(lambda conn: share.set_group_configs(conn, "g", configs))
+        cluster.create("dlq.jobs", configs={**OPT_IN, "max.message.bytes": "1000"})
+        for p in range(partitions):
+            batch = wire.encode_batch([(None, b"%d/%d" % (p, n), ()) for n in range(per_partition)], compression=p % 2)
+            cluster.ask(lambda conn, p=p, b=batch: wire.produce(conn, "jobs", p, b), [cluster.leader("jobs", p)])
+        expected = {(str(p), str(n), b"%d/%d" % (p, n)) for p in range(partitions) for n in range(0, per_partition, 2)}
+        with share.Consumer(cluster, "g", "jobs") as consumer:
+            def work(records):
+                consumer.acknowledge([r for r in records if r.offset % 2])
+                consumer.acknowledge([r for r in records if not r.offset % 2], share.REJECT)
+
+            def written():
+                """all dead letters"""
+                work(consumer.poll())
+                letters = cluster.ask(lambda conn: letters_in(conn, "dlq.jobs"), [cluster.leader("dlq.jobs")])
+                found = {(r["partition"], r["offset"], r["value"]) for r in letters}
+                assert found <= expected
+                return found == expected
+
+            for node in (1, 2, 3):
+                for end in (cluster.kill, cluster.stop):
+                    work(consumer.take(800))
+                    assert end(node) == 0 or end == cluster.kill
+                    cluster.start([node])
+                    cluster.wait_in_sync()
+            patiently(written, 120, pause=0.2)

@@ -158,6 +158,7 @@ def test_a_new_coordinator_knows_the_members(fluxmq):
 
 
 @pytest.mark.slow
+@pytest.mark.old_release
 def test_an_upgraded_node_keeps_its_settings_and_waits_for_the_level(fluxmq, old_fluxmq):
     with Broker(fluxmq=old_fluxmq, properties={"group.share.heartbeat.interval.ms": 90000}) as node:
         with node.start().connect() as conn:
