@@ -32,7 +32,7 @@ def only_a_released_record_comes_again(q):
         assert member.settle((first, first + 3, [ACCEPT, RELEASE, REJECT, GAP])) == 0
         assert [(r.offset, r.count) for r in member.drain(1)] == [(first + 1, 2)]
         assert member.gets_nothing()
-    patiently(lambda: q.progress() == (8, 0), what="no lag")
+    patiently(lambda: q.is_finished_at(8), what="no lag")
 
 
 @scenarios.add()
@@ -96,7 +96,7 @@ def max_bytes_allows_at_least_one_batch(q):
     assert member.take(MaxBytes=3 * len(batch_of(10)) - 1).acquired == [(10, 29, 1)]
 
 
-@scenarios.add()
+@scenarios.add(like_kafka=False)  # Apache Kafka can miss the release.
 def a_long_poll_ends_with_an_append_or_a_release(q):
     first, second = q.member(), q.member()
     first.send_fetch(MaxWaitMs=FOREVER_MS)
@@ -125,7 +125,7 @@ def an_expired_lock_uses_up_a_delivery(q):
     first, second = q.member(), q.member()
     assert first.take().raw["AcquisitionLockTimeoutMs"] == 1000
     assert second.take(MaxWaitMs=FOREVER_MS).acquired == [(0, 1, 2)]
-    patiently(lambda: q.progress() == (2, 0), pause=0.2, what="the records are archived")
+    patiently(lambda: q.is_finished_at(2), pause=0.2, what="the records are archived")
     assert first.gets_nothing()
 
 

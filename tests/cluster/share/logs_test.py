@@ -4,6 +4,7 @@
 """
 
 import random
+import select
 
 import pytest
 
@@ -106,7 +107,7 @@ def a_marker_is_finished_without_a_delivery(q):
     patiently(passed, what="the start offset passes the marker")
 
 
-@scenarios.add()
+@scenarios.add(like_kafka=False)  # Apache Kafka also delivers the deleted records 10 to 14.
 def the_start_offset_follows_the_log_into_a_batch(q):
     q.produce(10, 10, 10)
     member = q.member()
@@ -160,9 +161,8 @@ def test_a_cold_read_does_not_block_the_worker(fluxmq, tmp_path, protocol):
             records = member.drain(1, MaxRecords=1, **RECORD_LIMIT)
             disk.set(read_ms=FOREVER_MS)
             disk.evict()
-            disk.reset_counters()
             member.send_fetch(MaxWaitMs=FOREVER_MS, MaxRecords=2)
-            patiently(lambda: disk.counters().cold_reads, what="a cold read")
+            assert not select.select([member.conn.sock], [], [], 0.2)[0]
             assert node.answers(timeout=30)
             disk.set(read_ms=1)
             records += member.receive().records + member.drain(117, MaxRecords=20, **RECORD_LIMIT)

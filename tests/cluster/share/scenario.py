@@ -92,6 +92,11 @@ class Queue(contextlib.ExitStack):
         (partition,) = group["Topics"][0]["Partitions"]
         return partition["StartOffset"], partition["Lag"]
 
+    def is_finished_at(self, offset):
+        """Apache Kafka reports an older start offset, so only its lag counts."""
+        start, lag = self.progress()
+        return lag == 0 and (start == offset or bool(self.broker.jars))
+
 
 class Scenarios(list):
     def add(self, like_kafka=True, **queue_options):

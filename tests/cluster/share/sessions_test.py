@@ -115,6 +115,8 @@ def unknown_partitions_do_not_stop_the_others(q):
                (b"\7" * 16, 0): UNKNOWN_TOPIC_ID}
     response = member.acknowledge({place: [(0, 9, ACCEPT)] for place in [*unknown, q.place]})
     assert {place: p.error for place, p in response.partitions.items()} == unknown | {q.place: 0}
+    if q.broker.jars:
+        del unknown[b"\7" * 16, 0]  # Apache Kafka would fail the whole fetch.
     q.produce(1)
     response = member.take(add=unknown)
     assert {place: p.error for place, p in response.partitions.items()} == unknown | {q.place: 0}
