@@ -115,6 +115,7 @@ void share_lookup_start(struct worker *w, struct str group, const struct share_i
 {
     struct share_lookup *l = xmalloc(sizeof *l);
 
-    *l = (struct share_lookup){.worker = w, .group = group, .share = share, .done = done, .ctx = ctx};
+    *l = (struct share_lookup){
+        .worker = w, .group = group, .share = share, .done = done, .ctx = ctx};
     send_call(l, SHARE_CALL_PROGRESS, on_progress);
 }

@@ -18,7 +18,7 @@
 #define LOOKUPS_MS_MAX 15000
 
 struct item {
-    struct list_node node;
+    struct item *next;
     struct request *request;
     struct str group;
     const struct share_image *share;
@@ -28,7 +28,7 @@ struct item {
 
 struct description {
     const struct image *image;
-    struct list waiting; /* items */
+    struct item *waiting;
     int32_t running_count;
     int64_t visited_count; /* of partitions; a request may name a large group many times */
     bool wants_progress, overflows;
@@ -80,9 +80,10 @@ static void run_lookups(struct request *r)
     const bool is_over = d->overflows || r->conn == NULL || r->worker->closing ||
                          elapsed_ns(request_now_ns(r), r->started_ns) > ns_of_ms(LOOKUPS_MS_MAX);
 
-    while (d->running_count < RUNNING_LOOKUPS_MAX && !list_empty(&d->waiting)) {
-        struct item *item = list_entry(list_pop_front(&d->waiting), struct item, node);
+    while (d->running_count < RUNNING_LOOKUPS_MAX && d->waiting != NULL) {
+        struct item *item = d->waiting;
 
+        d->waiting = item->next;
         if (is_over) {
             set_error(item->out, ERR_REQUEST_TIMED_OUT);
             continue;
@@ -120,8 +121,9 @@ static bool add_item(
 
     if (item == NULL)
         return false;
-    *item = (struct item){.request = r, .group = group, .share = share, .out = out};
-    list_push_back(&d->waiting, &item->node);
+    *item =
+        (struct item){.next = d->waiting, .request = r, .group = group, .share = share, .out = out};
+    d->waiting = item;
     return true;
 }
 
@@ -307,7 +309,6 @@ static void on_caught_up(struct request *r, enum err e)
         .image = request_keep_image(r),
         .wants_progress = own_tag_find(in->unknown_tags, OWN_TAG_SHARE_PROGRESS) != NULL,
     };
-    list_init(&d->waiting);
     r->handler_state = d;
     REQUEST_ARRAY(
         r, out->groups, in->groups.n,
