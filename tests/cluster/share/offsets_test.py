@@ -2,11 +2,12 @@
 
 import pytest
 
+from tests.cluster.links.commands_test import login
 from tests.cluster.operations.tool import Tool
 from tests.cluster.share.offsets import add_partitions, await_offsets, delete, describe, offsets_of, produce, reset
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
-from tests.support.harness.wire import groups, schema, share
+from tests.support.harness.wire import acls, groups, schema, share
 from tests.support.harness.wire import kafka as wire
 
 UNKNOWN_PARTITION, NO_LEADER, NO_COORDINATOR, INVALID_GROUP, INVALID_REQUEST, POLICY_VIOLATION = 3, 5, 15, 24, 42, 44
@@ -79,6 +80,30 @@ def test_refusals_and_deletions(one, fluxmq):
         assert describe(one, "g") == {JOBS: (10, 0)}
         one.ask(remove)
         assert describe(one, "g") == {}
+
+
+@pytest.mark.light
+def test_what_a_principal_may_not_see_or_change(fluxmq):
+    def alter(conn, group, names):
+        topics = [{"TopicName": name, "Partitions": [{"PartitionIndex": 0}]} for name in names]
+        response = schema.call(conn, "AlterShareGroupOffsets", 0, {"GroupId": group, "Topics": topics})
+        return [t["Partitions"][0]["ErrorCode"] for t in response["Responses"]]
+
+    def listed(conn):
+        response = schema.call(conn, "DescribeShareGroupOffsets", 0, {"Groups": [{"GroupId": "mine", "Topics": None}]})
+        return {t["TopicName"] for t in response["Groups"][0]["Topics"]}
+
+    with (acls.SecuredBroker(["guest"], share.ONE_NODE, fluxmq=fluxmq) as node, node.start().connect() as admin,
+          node.log_in("guest") as guest):
+        wire.create_topics(admin, [wire.Topic(name) for name in ("mine", "secret", "unread")])
+        acls.create_acls(admin, [acls.Acl("guest", "All", kind, "mine") for kind in ("Topic", "Group")])
+        assert alter(admin, "secret", ["mine"]) == alter(admin, "mine", ["secret"]) == [0]
+        assert alter(guest, "mine", ["unread", "none", "mine"]) == [acls.TOPIC_DENIED, acls.TOPIC_DENIED, 0]
+        schema.call(guest, "DeleteShareGroupOffsets", 0, {"GroupId": "mine", "Topics": [{"TopicName": "secret"}]})
+        assert (listed(guest), listed(admin)) == ({"mine"}, {"mine", "secret"})
+        tool = Tool(fluxmq, f"{node.host}:{node.users_port}", *login("guest"))
+        patiently(lambda: b"share group mine" in tool.out("events"), what="the event of the reset")
+        assert b"secret" not in tool.out("events")
 
 
 @pytest.mark.slow
