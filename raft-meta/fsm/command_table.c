@@ -1,7 +1,7 @@
 #include "raft-meta/fsm/command_table.h"
 
 #include "raft-meta/fsm/command.h"
-#include "raft-meta/fsm/fsm_share.h"
+#include "raft-meta/fsm/group_change.h"
 #include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/image.h"
 #include "raft-meta/fsm/schema_space.h"
@@ -92,7 +92,7 @@ static int16_t elect_leaders_level(const MetaCommand *c)
 static bool is_of_share_group(const MetaGroupBatch__Item *item)
 {
     return item->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE &&
-           (item->change->only_if_unused || fsm_change_is_of_share_group(item->change));
+           (item->change->only_if_unused || group_change_is_of_share_group(item->change));
 }
 
 static int16_t group_batch_level(const MetaCommand *c)

@@ -4,6 +4,7 @@
 
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/group_change.h"
 #include "raft-meta/groups/group.h"
 #include "raft-meta/groups/group_kind.h"
 #include "raft-meta/image/share_table.h"
@@ -18,20 +19,6 @@ bool fsm_is_share_group(const struct image *i, struct str group)
     const struct group_image *g = group_table_find(image_groups(i), group);
 
     return g != NULL && group_stored_kind(g) == GROUP_SHARE;
-}
-
-static bool stores_record(const MetaGroupChange *c, uint8_t type)
-{
-    for (size_t k = 0; k < c->n_records; k++) {
-        if (c->records[k]->key.len > 0 && c->records[k]->key.data[0] == type)
-            return true;
-    }
-    return false;
-}
-
-bool fsm_change_is_of_share_group(const MetaGroupChange *c)
-{
-    return stores_record(c, GROUP_RECORD_SHARE) || stores_record(c, GROUP_RECORD_SHARE_MEMBER);
 }
 
 /* A group that holds only the first parts of a decision has no kind yet. */
@@ -55,8 +42,9 @@ bool fsm_change_mixes_kinds(const struct image *i, const MetaGroupChange *c)
     if (c->forget)
         return false;
     if (fsm_is_share_group(i, group))
-        return stores_record(c, GROUP_RECORD_CLASSIC) || stores_record(c, GROUP_RECORD_CONSUMER);
-    return fsm_change_is_of_share_group(c) && is_other_group(i, group);
+        return group_change_stores(c, GROUP_RECORD_CLASSIC) ||
+               group_change_stores(c, GROUP_RECORD_CONSUMER);
+    return group_change_is_of_share_group(c) && is_other_group(i, group);
 }
 
 /* ---- what leaders propose ---- */

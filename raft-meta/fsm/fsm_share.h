@@ -13,8 +13,6 @@ MetaOutcome *fsm_advance_shares(struct fsm_step *s, int32_t node, const MetaShar
 MetaOutcome *fsm_alter_shares(struct fsm_step *s, const MetaAlterShares *c);
 
 bool fsm_is_share_group(const struct image *i, struct str group);
-/* Whether the change stores a record of a share group. */
-bool fsm_change_is_of_share_group(const MetaGroupChange *c);
 /* Whether the change would turn a share group into another kind of group, or the reverse. The
  * coordinator cannot rule that out, because AlterShares and links create groups without it. */
 bool fsm_change_mixes_kinds(const struct image *i, const MetaGroupChange *c);
