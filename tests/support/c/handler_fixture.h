@@ -10,6 +10,7 @@
 #ifndef FLUXMQ_TESTS_HANDLER_FIXTURE_H
 #define FLUXMQ_TESTS_HANDLER_FIXTURE_H
 
+#include "broker/config/config_share.h"
 #include "broker/config/config.h"
 #include "broker/config/config_schemas.h"
 #include "broker/handlers/handlers.h"
@@ -311,6 +312,13 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
     (void)i;
     (void)topic;
     *out = *fixture_settings(c);
+}
+
+bool config_accepts_dead_letters(const struct image *i, struct str topic)
+{
+    (void)i;
+    (void)topic;
+    return false;
 }
 
 /* ---- set-up ---- */
