@@ -23,6 +23,7 @@ from tests.support.harness import checks
 from tests.support.harness.checks import check
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import share
 from tests.support.harness.wire.acls import OPERATIONS, TOPIC_DENIED, UNKNOWN_TOPIC_ID, Acl, SecuredBroker, create_acls
 from tests.support.harness.wire.schema import apis, call
 
@@ -74,6 +75,9 @@ class World:
             self.commit(group)
         self.join("a-consumers", "a-topic")
         self.join("a-spies", "hidden")
+        self.set_share_offsets("a-queue")
+        share.Consumer(broker, "a-sharers", "a-topic")
+        share.Consumer(broker, "a-share-spies", "hidden")
         patiently(lambda: not self.admin("InitProducerId", 4, {"TransactionalId": None})["ErrorCode"],
                   what="a producer id")
         for name in ("a-txn", "hidden"):
@@ -117,6 +121,11 @@ class World:
 
     def new_group(self, stem):
         return self.commit(self.fresh(stem))
+
+    def set_share_offsets(self, group):
+        self.until_no_error("AlterShareGroupOffsets", 0, {"GroupId": group, "Topics": [
+            {"TopicName": name, "Partitions": [{"PartitionIndex": 0}]} for name in ("a-topic", "hidden")]})
+        return group
 
     def join(self, group, topic):
         request = {"GroupId": group, "MemberId": "member", "MemberEpoch": 0, "RebalanceTimeoutMs": 600000,
@@ -210,7 +219,8 @@ def run_matrix(choice):
     users = {grants: f"u{n}" for n, grants in enumerate(sorted({g for row in ROWS for g in cells(row).values()}))}
     properties = {"auto.create.topics.enable": "true", "offsets.topic.num.partitions": 1,
                   "transaction.state.log.num.partitions": 1, "group.consumer.session.timeout.ms": 900000,
-                  "group.consumer.max.session.timeout.ms": 900000}
+                  "group.consumer.max.session.timeout.ms": 900000, "group.share.session.timeout.ms": 900000,
+                  "group.share.max.session.timeout.ms": 900000, **share.ONE_NODE}
     with SecuredBroker(users.values(), properties, **choice) as broker:
         broker.start(timeout=300)
         world = World(broker)

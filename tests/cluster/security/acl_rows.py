@@ -167,6 +167,48 @@ row("ConsumerGroupDescribe", "Describe Group, Describe Topic", lambda w, v: {
 row("ListGroups", "Describe Group, Describe Cluster", lambda w, v: {})
 row("DeleteGroups", "Delete Group", lambda w, v: {"GroupsNames": [w.new_group("a-doomed"), *GROUPS[1:]]})
 
+# ---- share groups ----
+
+
+def share_heartbeat(w, topics):
+    return {"GroupId": w.fresh("a-new"), "MemberId": w.fresh("member"), "SubscribedTopicNames": topics}
+
+
+def share_request(w, acknowledges):
+    """The administrator has opened the session. The record that it acknowledges is not held.
+
+    Kafka fails the whole request for an unknown topic id, so share/access_test.py checks those."""
+    member = {"GroupId": "a-sharers", "MemberId": "member"}
+    w.admin("ShareFetch", 1, member)
+    batches = [{"FirstOffset": 10**6, "LastOffset": 10**6, "AcknowledgeTypes": [1]}] if acknowledges else []
+    return {**member, "ShareSessionEpoch": int(acknowledges), "Topics": [
+        {"TopicId": w.topic_id(name), "Partitions": [{"PartitionIndex": 0, "AcknowledgementBatches": batches}]}
+        for name in ("a-topic", "hidden")]}
+
+
+def share_offsets(topics):
+    return {"Groups": [{"GroupId": name, "Topics": topics} for name in ("a-queue", *GROUPS[2:])]}
+
+
+row("ShareGroupHeartbeat", "Read Group, Describe Topic", lambda w, v: share_heartbeat(w, ["a-topic"]),
+    ignored=["Assignment"])
+for topic in ("hidden", "hidden-missing"):
+    row("ShareGroupHeartbeat", "Read Group, Describe Topic",
+        lambda w, v, name=topic: share_heartbeat(w, ["a-topic", name]), topic)
+row("ShareGroupDescribe", "Describe Group, Describe Topic", lambda w, v: {
+    "GroupIds": ["a-sharers", "a-share-spies", *GROUPS[1:]], "IncludeAuthorizedOperations": True})
+row("ShareFetch", "Read Group, Read Topic", lambda w, v: {**share_request(w, False), "MaxRecords": 1}, ids_from=0)
+row("ShareFetch", "Read Group, Read Topic", lambda w, v: {**share_request(w, True), "MaxRecords": 1}, "acknowledging",
+    ids_from=0)
+row("ShareAcknowledge", "Read Group, Read Topic", lambda w, v: share_request(w, True), ids_from=0)
+row("DescribeShareGroupOffsets", "Describe Group, Describe Topic",
+    lambda w, v: share_offsets(each_name("TopicName", Partitions=[0])))
+row("DescribeShareGroupOffsets", "Describe Group, Describe Topic", lambda w, v: share_offsets(None), "all")
+row("AlterShareGroupOffsets", "Read Group, Read Topic", lambda w, v: {
+    "GroupId": "a-queue", "Topics": each_name("TopicName", Partitions=[{"PartitionIndex": 0}])})
+row("DeleteShareGroupOffsets", "Delete Group, Read Topic", lambda w, v: {
+    "GroupId": w.set_share_offsets(w.fresh("a-doomed")), "Topics": each_name("TopicName")})
+
 # ---- transactions ----
 
 

@@ -17,6 +17,11 @@ def test_a_revoked_right_ends_deliveries_and_acknowledgements(fluxmq):
         response = alice.receive()
         assert (response.partitions[q.place].error, response.acquired) == (acls.TOPIC_DENIED, [])
         assert alice.settle((0, 0, share.ACCEPT)) == acls.TOPIC_DENIED
+        acls.delete_acls(q.conn, [read._replace(operation="Describe")])
+        both = {place: [(0, 0, share.ACCEPT)] for place in (q.place, (b"\7" * 16, 0))}
+        for response in (alice.fetch(acknowledge=both), alice.acknowledge(both)):
+            hidden, missing = response.partitions.values()
+            assert hidden == missing
         alice.close()
         assert sorted((r.offset, r.count) for r in q.member().drain(2)) == [(0, 2), (1, 1)]
 
