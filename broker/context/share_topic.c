@@ -49,14 +49,11 @@ static void set_number(struct share_topic_config *out, const char *key, int64_t 
     (void)snprintf(out->value, sizeof out->value, "%" PRId64, value);
 }
 
-void share_topic_configs(const struct config *c,
+void share_topic_configs(int64_t segment_bytes, int64_t min_isr,
                          struct share_topic_config out[SHARE_TOPIC_CONFIG_COUNT])
 {
-    int64_t segment_bytes = config_number(c, NULL, "share.coordinator.state.topic.segment.bytes");
-
     set_number(&out[0], "segment.bytes", MAX(segment_bytes, SEGMENT_BYTES_MIN));
-    set_number(&out[1], "min.insync.replicas",
-               config_number(c, NULL, "share.coordinator.state.topic.min.isr"));
+    set_number(&out[1], "min.insync.replicas", min_isr);
     memcpy(&out[2], FIXED, sizeof FIXED);
     memcpy(&out[2 + ARRAY_COUNT(FIXED)], INITIAL, sizeof INITIAL);
 }

@@ -27,7 +27,7 @@ struct share_topic_config {
 
 /* The configs that the topic starts with. They replace the broker's defaults that could lose a
  * state, or keep the cleaner from bounding the time of a load. */
-void share_topic_configs(const struct config *c,
+void share_topic_configs(int64_t segment_bytes, int64_t min_isr,
                          struct share_topic_config out[SHARE_TOPIC_CONFIG_COUNT]);
 /* Returns ERR_INVALID_CONFIG if a client's change of the topic's configs would stop compaction. */
 MUST_USE enum err share_topic_check_alter(const struct config_op *ops, int32_t op_count,

@@ -86,7 +86,9 @@ static void fill_topic(struct attempt *a, const struct node *n, const struct ima
     t->num_partitions = (int32_t)MIN(partitions, (int64_t)SHARE_TOPIC_PARTITIONS_MAX);
     t->replication_factor = replication_factor(n->config, i);
     t->configs = a->entry_list;
-    share_topic_configs(n->config, a->configs);
+    share_topic_configs(
+        config_number(n->config, NULL, "share.coordinator.state.topic.segment.bytes"),
+        config_number(n->config, NULL, "share.coordinator.state.topic.min.isr"), a->configs);
     for (size_t k = 0; k < SHARE_TOPIC_CONFIG_COUNT; k++) {
         meta_config_entry__init(&a->entries[k]);
         a->entries[k].key = a->configs[k].key;
