@@ -10,6 +10,7 @@ import contextlib
 
 import pytest
 
+from tests.cluster.share import scenario
 from tests.cluster.transactions import asking
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
@@ -132,3 +133,19 @@ def test_no_node_wide_lock(fluxmq, tmp_path, kind):
             turns.append([counter.take() for counter in counters])
         for i, role in enumerate(["leader", "follower"]):
             judge(role, counters[i], [turn[i] for turn in turns])
+
+
+def test_share_consumers_take_no_node_wide_lock(fluxmq):
+    """A node's share partitions are spread over the default number of stores."""
+    with Cluster(1, fluxmq=fluxmq, workers=WORKERS) as cluster, contextlib.ExitStack() as stack:
+        counter = LockCounter(cluster.nodes[1])
+        cluster.start()
+        queues = [stack.enter_context(scenario.Queue(cluster.nodes[1])) for _ in range(WORKERS)]
+        turns = []
+        for queue, member in [(queue, queue.member()) for queue in queues]:
+            queue.produce(*[1] * (ROUNDS + 1))
+            member.drain(1, MaxRecords=1)
+            with counting([counter]):
+                member.drain(ROUNDS, MaxRecords=1)
+            turns.append(counter.take())
+        judge("leader", counter, turns)
