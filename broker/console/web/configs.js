@@ -29,7 +29,7 @@ export async function readConfigs(resourceType, resourceName) {
 export function configs(resourceType, resourceName, keys = /./) {
   /** @type {Table<Config>} */
   const table = new Table("Configs", "There are no configs.", [
-    {title: "Source", value: (c) => c.configSource,
+    {title: "Source", value: (c) => c.configSource === DEFAULT ? SOURCES.length : c.configSource,
       show: (c) => badge(SOURCES[c.configSource] ?? "other", c.configSource === DEFAULT ? "" : "accent")},
     {title: "Key", value: (c) => c.name, style: "wrap"},
     {title: "Value", value: (c) => c.value ?? "", style: "wrap",
