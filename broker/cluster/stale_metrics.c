@@ -18,6 +18,7 @@ static const char *const unknown_while_stale[] = {
     "fluxmq_consumergroup_",
     "fluxmq_sharegroup_lag",
     "fluxmq_sharegroup_oldest_unfinished_seconds",
+    "fluxmq_sharegroup_unfinished_records",
     "fluxmq_sharegroup_unknown_lag_partitions",
     "fluxmq_transaction_markers_due",
     "fluxmq_transaction_oldest_open_seconds",

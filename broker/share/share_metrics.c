@@ -29,7 +29,7 @@ static const struct metric_description descriptions[METRICS] = {
              "Age of a share group's first unfinished record by its timestamp; 0 without lag"},
     [IN_FLIGHT] = {METRIC_GAUGE, "kafka_server_sharepartitionmetrics_inflightmessagecount",
                    "Records that were delivered to a share group and are not finished"},
-    [LAG_SUM] = {METRIC_GAUGE, "fluxmq_sharegroup_lag_sum",
+    [LAG_SUM] = {METRIC_GAUGE, "fluxmq_sharegroup_unfinished_records",
                  "Lag of a share group over the partitions that this node leads; no limit on "
                  "series applies"},
     [UNKNOWN] = {METRIC_GAUGE, "fluxmq_sharegroup_unknown_lag_partitions",

@@ -16,7 +16,7 @@ from tests.support.harness.wire import kafka as wire
 
 GROUP, PARTITION = '{group="g"}', '{group="g",topic="jobs",partition="0"}'
 LAG, AGE = "fluxmq_sharegroup_lag" + PARTITION, "fluxmq_sharegroup_oldest_unfinished_seconds" + PARTITION
-LAG_SUM, UNKNOWN = "fluxmq_sharegroup_lag_sum" + GROUP, "fluxmq_sharegroup_unknown_lag_partitions" + GROUP
+LAG_SUM, UNKNOWN = "fluxmq_sharegroup_unfinished_records" + GROUP, "fluxmq_sharegroup_unknown_lag_partitions" + GROUP
 LOST = "fluxmq_sharegroup_lost_records_total" + GROUP
 APPLIED = "fluxmq_raft_applied_index"
 HOUR, NO_COORDINATOR = 3600, 15
