@@ -192,13 +192,16 @@ static void on_connection_closed(struct conn_attachment *a)
 {
     struct binding *b = CONTAINER_OF(a, struct binding, attachment);
 
-    for (struct share_session *s; (s = first_opened(b)) != NULL; session_unref(s)) {
+    for (struct share_session *s = first_opened(b), *next; s != NULL; s = next) {
         mutex_lock(&s->lock);
         if (s->owner == b) { /* another worker may have opened it just now (SS2) */
             b->table->lost_count++;
             end_session(s);
         }
         mutex_unlock(&s->lock);
+        next = first_opened(b);
+        CHECK(next != s);
+        session_unref(s);
     }
     session_unref(b->last);
     free(b);

@@ -168,7 +168,7 @@ def only_batches_with_acquired_records_are_sent(q):
     member = q.member()
     member.take()
     assert member.settle((3, 3, RELEASE), (25, 26, RELEASE)) == 0
-    response = member.take(MaxRecords=3)
+    response = member.take()
     assert (response.acquired, batches_sent(response)) == ([(3, 3, 2), (25, 26, 2)], [0, 20])
 
 

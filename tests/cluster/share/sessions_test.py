@@ -3,6 +3,8 @@
     ./dev test share/sessions --kafka-broker JARS    # the scenarios that hold for Apache Kafka too
 """
 
+import socket
+
 from tests.cluster.share import scenario
 from tests.cluster.share.scenario import FOREVER_MS, INVALID_REQUEST, UNKNOWN_PARTITION, UNKNOWN_TOPIC_ID
 from tests.support.harness.wait import patiently
@@ -143,7 +145,8 @@ def a_connection_that_is_lost_in_a_long_poll_acquires_no_more(q):
     member, other = holder(q), q.member()
     member.send_fetch(MaxWaitMs=FOREVER_MS, MinBytes=1 << 20)
     q.produce(1)
-    member.conn.close()
+    member.conn.sock.shutdown(socket.SHUT_WR)
+    assert member.receive().acquired == []
     assert sorted((r.offset, r.count) for r in other.drain(11)) == [*((offset, 2) for offset in range(10)), (10, 1)]
 
 
