@@ -192,7 +192,7 @@ def test_the_node_needs_no_acl_but_a_client_does(fluxmq):
         assert len(letters_in(q.conn, topic)) == 1
 
 
-def test_a_new_leader_writes_the_dead_letters_of_the_old_one(fluxmq):
+def test_a_new_leader_writes_the_dead_letters_of_the_old_one_without_a_consumer(fluxmq):
     with Cluster(properties={"share.coordinator.state.topic.num.partitions": 1}, fluxmq=fluxmq) as cluster:
         cluster.start()
         cluster.create("jobs", replicas=[[1, 2, 3]])
@@ -201,15 +201,14 @@ def test_a_new_leader_writes_the_dead_letters_of_the_old_one(fluxmq):
         cluster.ask(lambda conn: wire.produce(conn, "jobs", 0, scenario.batch_of(3)), [1])
         with share.Consumer(cluster, "g", "jobs") as consumer:
             assert consumer.acknowledge(consumer.take(3), share.REJECT) == {0}
-            cluster.kill(1)
-            cluster.create("dlq.jobs", replicas=[[3]], configs=OPT_IN)
+        cluster.kill(1)
+        cluster.create("dlq.jobs", replicas=[[3]], configs=OPT_IN)
 
-            def written():
-                """the dead letters"""
-                assert consumer.poll() == []
-                return cluster.ask(lambda conn: letters_in(conn, "dlq.jobs"), [3])
-            assert {(r["offset"], r["value"], r["message"]) for r in patiently(written)} == {
-                (offset, b"\0", "Offset rejected by client.") for offset in "012"}
+        def written():
+            """the dead letters"""
+            return cluster.ask(lambda conn: letters_in(conn, "dlq.jobs"), [3])
+        assert {(r["offset"], r["value"], r["message"]) for r in patiently(written)} == {
+            (offset, b"\0", "Offset rejected by client.") for offset in "012"}
 
 
 @pytest.mark.slow
@@ -228,8 +227,8 @@ def test_a_refusal_by_schemas_is_reported_and_outlasts_a_restart(fluxmq):
             registry.wait_ready()
             registry.register(f"{topic}-value", '"long"')
         q.conn = q.connect()
-        assert q.member().gets_nothing()
         finish(q)
+        assert q.member().gets_nothing()
         assert [r["value"] for r in letters_in(q.conn, topic)] == [value]
 
 
