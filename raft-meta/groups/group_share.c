@@ -129,9 +129,11 @@ static void remove_member(struct group_share *g, struct group_share_entry *e)
     if (e->stored_hash != 0)
         group_changes_remove(&g->gone, GROUP_RECORD_SHARE_MEMBER, e->member.id);
     entry_free(g, e);
-    if (list_empty(&g->entries))
-        g->has_assigned = false;
     group_share_begin_epoch(g);
+    if (list_empty(&g->entries)) {
+        g->assignment_epoch = g->epoch; /* no heartbeat will come to compute the empty assignment */
+        g->has_assigned = false;
+    }
 }
 
 /* ---- heartbeats ---- */
