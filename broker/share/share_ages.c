@@ -39,7 +39,8 @@ static bool read_header(const struct ioslice *s, uint8_t header[RECORD_BATCH_HEA
 /* The batch's highest timestamp stands for its records, so nothing is decompressed. */
 static void read_timestamp(struct log *log, struct probe *p)
 {
-    const struct log_read_options options = {.offset = p->offset,
+    int64_t offset = MAX(p->offset, log_start_offset(log)); /* a held record may be deleted */
+    const struct log_read_options options = {.offset = offset,
                                              .offset_limit = log_end_offset(log),
                                              .bytes_max = 1,
                                              .at_least_one = true};
@@ -49,7 +50,7 @@ static void read_timestamp(struct log *log, struct probe *p)
     enum err e = log_read(log, &options, &result);
 
     for (int loads = 0; e == ERR_AGAIN && loads < 2; loads++)
-        if (log_load(log, p->offset, result.load_bytes) == ERR_NONE)
+        if (log_load(log, offset, result.load_bytes) == ERR_NONE)
             e = log_read(log, &options, &result);
     if (e != ERR_NONE)
         return;

@@ -17,7 +17,7 @@ int32_t share_epoch_before(const struct log *log, int64_t offset)
     int32_t epoch = log_leader_epoch_at(log, offset - 1);
 
     if (epoch < 0)
-        epoch = log_leader_epoch_at(log, offset);
+        epoch = log_leader_epoch_at(log, MAX(offset, log_start_offset(log)));
     return epoch >= 0 ? epoch : log_latest_epoch(log);
 }
 

@@ -257,7 +257,7 @@ static void describe(struct share_entry *e, struct arena *arena, struct share_pr
     struct env *env = share_entry_node(e)->env;
 
     out->is_loaded = true;
-    out->start_offset = e->core.summary.start_offset;
+    out->start_offset = MAX(e->core.summary.start_offset, out->log_start_offset);
     out->lag = share_partition_lag(&e->core, e->readable_end);
     out->oldest_unfinished_ms = share_ages_oldest_ms(e, out->lag);
     out->acquired_count = e->core.summary.held;

@@ -18,6 +18,11 @@ static bool is_archiving(const struct share_span *s)
     return s->state == SPAN_REJECTED || s->state == SPAN_EXHAUSTED;
 }
 
+static bool awaits_delivery(const struct share_span *s)
+{
+    return s->state == SPAN_AVAILABLE || s->state == SPAN_RELEASED;
+}
+
 static bool is_durable(const struct share_partition *p, const struct share_span *s)
 {
     return s->version <= p->durable_version;
@@ -27,6 +32,7 @@ static void summarize(struct share_partition *p)
 {
     struct share_summary sum = {
         .start_offset = p->spans.count > 0 ? p->spans.v[0].first : p->end_offset,
+        .undelivered_offset = p->end_offset,
         .available_offset = -1,
         .due_ns = SHARE_NEVER,
     };
@@ -37,6 +43,8 @@ static void summarize(struct share_partition *p)
         sum.unfinished += size_of(s);
         sum.held += s->state == SPAN_HELD ? size_of(s) : 0;
         sum.archiving += is_archiving(s) ? size_of(s) : 0;
+        if (awaits_delivery(s))
+            sum.undelivered_offset = MIN(sum.undelivered_offset, s->first);
         if (!is_durable(p, s))
             sum.awaits_write = true;
         else if (is_archiving(s))
@@ -477,12 +485,13 @@ void share_partition_on_log_start(struct share_partition *p, int64_t log_start_o
     struct share_pass pass = share_pass_begin(&p->spans);
     struct share_span s;
 
-    if (log_start_offset <= p->summary.start_offset)
+    if (log_start_offset <= p->summary.undelivered_offset)
         return;
     while (share_pass_take(&pass, log_start_offset - 1, &s)) {
-        p->counts.lost += (uint64_t)size_of(&s);
-        if (s.state == SPAN_HELD)
-            unlock(&s);
+        if (awaits_delivery(&s))
+            p->counts.lost += (uint64_t)size_of(&s);
+        else
+            share_pass_put(&pass, &s);
     }
     if (log_start_offset > p->end_offset) {
         p->counts.lost += (uint64_t)(log_start_offset - p->end_offset);

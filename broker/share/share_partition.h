@@ -45,14 +45,15 @@ struct share_counts {
     uint64_t acknowledged[SHARE_ACK_TYPES];
     uint64_t expired;
     uint64_t archived; /* rejected, or at the delivery limit */
-    uint64_t lost;     /* unfinished when the log start offset passed them */
+    uint64_t lost;     /* deleted from the log while they still needed a delivery */
 };
 
 /* It is derived from the spans after each change. */
 struct share_summary {
     int64_t start_offset;
-    int64_t available_offset; /* the first record that can be delivered again, or -1 */
-    uint64_t due_ns;          /* when share_partition_advance() has work, or SHARE_NEVER */
+    int64_t undelivered_offset; /* the first record that still needs a delivery */
+    int64_t available_offset;   /* the first record that can be delivered again, or -1 */
+    uint64_t due_ns;            /* when share_partition_advance() has work, or SHARE_NEVER */
     int32_t unfinished, held, archiving;
     bool has_dead_letters; /* some can be written now */
     bool awaits_write;     /* a span waits for a version to become durable */
@@ -100,6 +101,9 @@ MUST_USE enum err share_partition_acknowledge(struct share_partition *p, struct 
 void share_partition_release(struct share_partition *p, struct share_holder *h, uint64_t now_ns);
 /* Expires locks, and makes released records available. It costs nothing unless one is due. */
 void share_partition_advance(struct share_partition *p, uint64_t now_ns);
+/* Gives up the deleted records that need a delivery. A held record can still be acknowledged, and a
+ * failed one still gets its dead letter, so the start offset can be below the log's. If a held one
+ * is released, the next call gives it up. */
 void share_partition_on_log_start(struct share_partition *p, int64_t log_start_offset);
 
 /* Returns how many ranges it has put into `out`. Only one write may be under way. */

@@ -321,7 +321,9 @@ static void delete_records(struct world *w)
     w->log_start = MIN(w->log_start + below(w, 25), OFFSETS);
     share_partition_on_log_start(&w->p, w->log_start);
     for (int o = 0; o < w->log_start; o++) {
-        w->counts.lost += w->model.at[o].state != FINISHED;
+        if (w->model.at[o].state > AVAILABLE && w->model.at[o].state != RELEASED)
+            continue;
+        w->counts.lost++;
         w->model.at[o].state = FINISHED;
     }
 }
