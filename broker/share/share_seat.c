@@ -93,6 +93,20 @@ bool share_seat_holds_records(struct share_seat *s)
     return holds;
 }
 
+bool share_seat_is_blocked_by_own_locks(struct share_seat *s)
+{
+    struct share_entry *e = s->entry;
+
+    mutex_lock(&e->lock);
+
+    bool is_blocked = share_partition_next_offset(&e->core, e->readable_end) >= 0
+                          ? share_partition_allowance(&e->core, &s->holder) == 0
+                          : s->holder.held > 0 && e->core.end_offset < e->readable_end;
+
+    mutex_unlock(&e->lock);
+    return is_blocked;
+}
+
 /* ---- fetching ---- */
 
 static enum err ask_for_load(struct share_entry *e) REQUIRES(e->lock)

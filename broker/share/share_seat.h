@@ -39,6 +39,9 @@ void share_seat_close(struct share_seat *s);
 /* Releases all records that the member holds, which uses up one delivery of each. */
 void share_seat_release(struct share_seat *s);
 bool share_seat_holds_records(struct share_seat *s);
+/* Whether the partition has more records, but the member can get none until it acknowledges some of
+ * those that it holds. The answer is as of the last plan. */
+bool share_seat_is_blocked_by_own_locks(struct share_seat *s);
 
 /* ---- fetching ---- */
 
