@@ -260,9 +260,9 @@ static bool restore(struct admin *a, const struct history *h, const struct state
     const struct partition_list *present = &h->present.offsets;
     struct partition_list newer = {0};
 
-    for (const struct listed_partition *p = present->v; p < present->v + present->n; p++)
-        if (partitions_offset(&s->offsets, p) == OFFSET_NONE)
-            (void)partitions_add(a, &newer, p->topic, p->index);
+    for (int32_t i = 0; i < present->n; i++)
+        if (partitions_offset(&s->offsets, &present->v[i]) == OFFSET_NONE)
+            (void)partitions_add(a, &newer, present->v[i].topic, present->v[i].index);
     return partitions_commit(a, h->group, -1, STR_EMPTY, &s->offsets) == ERR_NONE &&
            partitions_delete_committed(a, h->group, &newer);
 }
