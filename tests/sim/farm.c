@@ -339,7 +339,7 @@ void farm_run(const struct farm_options *o, const struct plan *p, struct seed_re
     farm_free(f);
 }
 
-void plan_format(const struct plan *p, char out[96])
+static void format_without_queue(const struct plan *p, char out[96])
 {
     int clients = 0;
 
@@ -356,6 +356,13 @@ void plan_format(const struct plan *p, char out[96])
     }
     snprintf(out, 96, "n=%d,w=%x,f=%x,s=%llu,c=%d,m=%d,e=%x", p->nodes, p->workloads, p->faults,
              (unsigned long long)(p->faults_ns / SIM_MS(1)), clients, p->min_isr_moves, p->extras);
+}
+
+void plan_format(const struct plan *p, char out[96])
+{
+    format_without_queue(p, out);
+    if (p->queue_kinds != 0)
+        snprintf(out + strlen(out), 96 - strlen(out), ",q=%x", p->queue_kinds);
 }
 
 static void limit_clients(struct plan *p, int most)
@@ -380,6 +387,7 @@ bool plan_apply(struct plan *p, const char *text)
     p->extras = 0;
     p->has_link = false;
     p->disasters = 0;
+    p->queue_kinds = 0;
     while (*text != '\0') {
         char *end = NULL;
         char key = *text;
@@ -387,7 +395,7 @@ bool plan_apply(struct plan *p, const char *text)
 
         if (text[1] != '=')
             return false;
-        value = strtoull(text + 2, &end, strchr("wfeko", key) != NULL ? 16 : 10);
+        value = strtoull(text + 2, &end, strchr("wfekoq", key) != NULL ? 16 : 10);
         if (end == text + 2 || (*end != '\0' && *end != ','))
             return false;
         if (key == 'n' && (value == 1 || value == 3 || value == 5))
@@ -410,6 +418,8 @@ bool plan_apply(struct plan *p, const char *text)
             p->link_kinds = (uint32_t)value;
         else if (key == 'd' && value <= DISASTERS_MAX)
             p->disasters = (int)value;
+        else if (key == 'q')
+            p->queue_kinds = (uint32_t)value;
         else if (key == 'o')
             p->rescue_kinds = (uint32_t)value;
         else

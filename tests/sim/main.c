@@ -1,6 +1,7 @@
 /* tests/sim/main.c -- fluxmq_sim: many seeds, one seed, the planted bugs, a smaller failing seed.
  *
  *   fluxmq_sim --seeds N [--first S] [--jobs J] [--plan PLAN | --resume LEDGER --tree HASH]
+ *   fluxmq_sim --seeds N --queues [--first S] [--jobs J] [--plan PLAN]
  *   fluxmq_sim SEED [--trace] [--plan PLAN] [--mutant M]
  *   fluxmq_sim --mutants [--seeds N] [--first S] [--only M] [--plan PLAN] [--resume LEDGER ...]
  *   fluxmq_sim --shrink SEED [--mutant M]
@@ -190,6 +191,34 @@ static const char *const checked_of_rescues[] = {"last-copy",  "best-log",     "
                                                  "schema-id",  "leader-epoch", "broker-epoch",
                                                  "name-server"};
 
+/* The same for the seeds with a share group. */
+static const char *const expected_of_queues[] = {
+    "queue: accepted",
+    "queue: released",
+    "queue: rejected",
+    "queue: renewed",
+    "queue: gap reported",
+    "queue: stalled",
+    "queue: lock lost",
+    "queue: disconnected with records",
+    "queue: fetch abandoned",
+    "queue: bad acknowledgement refused",
+    "queue: delivery limit reached",
+    "queue: offset reset",
+    "queue: offsets deleted",
+    "queue: records deleted",
+    "queue: partition added",
+    "queue: offset reused",
+    "queue: leader failed",
+    "queue: store failed",
+    "queue: coordinator failed",
+    "queue: leader and store failed",
+    "queue: all nodes failed",
+    "queue: stale replica elected",
+};
+static const char *const checked_of_queues[] = {"SH1",     "SH2",         "SH4",      "SH5",  "SH6",
+                                                "aborted", "dead-letter", "delivery", "drain"};
+
 struct total {
     char what[72];
     bool is_check;
@@ -205,7 +234,7 @@ struct totals {
 
 struct arguments {
     uint64_t seeds, first, seed;
-    bool has_seed, trace, mutants, shrink;
+    bool has_seed, trace, mutants, shrink, queues;
     int jobs, mutant, only;
     const char *ledger, *tree, *plan, *regressions;
     unsigned limit_s;
@@ -423,6 +452,8 @@ static void run_chunk(struct many *m, struct ledger *l, uint64_t first, uint64_t
         plan_draw(&p, first + i);
         if (m->a->plan != NULL)
             CHECK(plan_apply(&p, m->a->plan));
+        if (m->a->queues)
+            plan_add_queue(&p);
         if (farm_running(m->farm) >= m->a->jobs)
             take_one(m);
         farm_start(m->farm, &p);
@@ -524,6 +555,19 @@ static int check_rare_of_rescues(struct totals *t)
     return rare;
 }
 
+static int check_rare_of_queues(struct totals *t)
+{
+    uint64_t all = t->seeds;
+    int rare = 0;
+
+    t->seeds = total_of(t, QUEUE_RUN, false)->seeds;
+    if (t->seeds >= CHUNK)
+        rare = check_all(t, expected_of_queues, ARRAY_COUNT(expected_of_queues), false) +
+               check_all(t, checked_of_queues, ARRAY_COUNT(checked_of_queues), true);
+    t->seeds = all;
+    return rare;
+}
+
 static int compare_totals(const void *a, const void *b)
 {
     return strcmp(((const struct total *)a)->what, ((const struct total *)b)->what);
@@ -576,6 +620,8 @@ static int run_many(const struct arguments *a)
         (a->plan == NULL || (strstr(a->plan, "l=1") == NULL && strstr(a->plan, "d=") == NULL)))
         rare = check_rare(t, a->plan);
     rare += check_rare_of_links(t) + check_rare_of_rescues(t);
+    if (a->plan == NULL)
+        rare += check_rare_of_queues(t);
     ledger_close(&l);
     farm_free(farm);
 
@@ -594,7 +640,7 @@ static bool draw_plan(const struct arguments *a, uint64_t seed, struct plan *p)
         return true;
     fprintf(stderr,
             "--plan: expected n=NODES,w=HEX,f=HEX,s=MILLISECONDS,c=CLIENTS,m=0|1,e=HEX,"
-            "l=0|1,k=HEX,d=DISASTERS,o=HEX, found %s\n",
+            "l=0|1,k=HEX,d=DISASTERS,o=HEX,q=HEX, found %s\n",
             a->plan);
     return false;
 }
@@ -605,6 +651,9 @@ static void print_plan(const struct plan *p)
 
     plan_format(p, text);
     printf("seed %" PRIu64 ": plan %s, %d workers,", p->seed, text, p->workers);
+    for (int i = 0; i < QUEUE_KIND_COUNT; i++)
+        if (plan_queue_has(p, (enum queue_kind)i))
+            printf(" [%s]", queue_kind_name((enum queue_kind)i));
     if (p->disasters > 0) {
         for (int i = 0; i < RESCUE_KIND_COUNT; i++)
             if ((p->rescue_kinds & 1u << i) != 0)
@@ -693,6 +742,7 @@ static int run_regressions(const struct arguments *a)
         p.extras = 0;
         p.has_link = false;
         p.disasters = 0;
+        p.queue_kinds = 0;
         if (fields == 2 && !plan_apply(&p, plan)) {
             fprintf(stderr, "%s: not a plan: %s\n", a->regressions, plan);
             fclose(f);
@@ -830,6 +880,7 @@ static int usage(void)
     fprintf(stderr,
             "usage: fluxmq_sim --seeds N [--first S] [--jobs J] [--plan PLAN | --resume LEDGER "
             "--tree HASH]\n"
+            "       fluxmq_sim --seeds N --queues [--first S] [--jobs J] [--plan PLAN]\n"
             "       fluxmq_sim SEED [--trace] [--plan PLAN] [--mutant M]\n"
             "       fluxmq_sim --mutants [--seeds N] [--only M] [--resume LEDGER --tree HASH]\n"
             "       fluxmq_sim --shrink SEED [--plan PLAN] [--mutant M]\n"
@@ -889,6 +940,8 @@ static bool parse_arguments(struct arguments *a, int argc, char **argv)
             a->mutants = true;
         } else if (strcmp(argv[i], "--shrink") == 0) {
             a->shrink = true;
+        } else if (strcmp(argv[i], "--queues") == 0) {
+            a->queues = true;
         } else if (argv[i][0] != '-') {
             if (a->has_seed || !parse_number(argv[i], &a->seed))
                 return false;
@@ -906,7 +959,8 @@ int main(int argc, char **argv)
 {
     struct arguments a;
 
-    if (!parse_arguments(&a, argc, argv) || (a.ledger != NULL && a.plan != NULL))
+    if (!parse_arguments(&a, argc, argv) || (a.ledger != NULL && a.plan != NULL) ||
+        (a.queues && (a.ledger != NULL || a.mutants || a.seeds == 0)))
         return usage();
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (a.mutants) {

@@ -11,6 +11,8 @@
 #include "tests/sim/drills.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/links/sites.h"
+#include "tests/sim/queue/queue_audit.h"
+#include "tests/sim/queue/queue_run.h"
 #include "tests/sim/recovery/rescue.h"
 #include "tests/sim/retirement.h"
 #include "tests/sim/checkers/availability.h"
@@ -75,6 +77,17 @@ const char *rescue_kind_name(enum rescue_kind k)
 #define RESCUE_KIND_TEXT_(name, text) text,
         RESCUE_KINDS(RESCUE_KIND_TEXT_)
 #undef RESCUE_KIND_TEXT_
+    };
+
+    return names[k];
+}
+
+const char *queue_kind_name(enum queue_kind k)
+{
+    static const char *const names[] = {
+#define QUEUE_KIND_TEXT_(name, text) text,
+        QUEUE_KINDS(QUEUE_KIND_TEXT_)
+#undef QUEUE_KIND_TEXT_
     };
 
     return names[k];
@@ -255,6 +268,35 @@ static void draw_disasters(struct plan *p)
             p->rescue_kinds |= 1u << i;
 }
 
+void plan_add_queue(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x589965cc75374cc3) + 12;
+
+    p->has_link = false;
+    p->rescue_kinds &= ~(1u << RESCUE_LEVEL_13);
+    p->queue_kinds = 1u << QUEUE_PLAIN;
+    for (int i = 0; i < QUEUE_KIND_COUNT; i++)
+        if (draw_chance(&x, i < QUEUE_LATEST ? 55 : 30))
+            p->queue_kinds |= 1u << i;
+}
+
+/* A run with disasters has its own topics, operator and faults. */
+bool plan_queue_has(const struct plan *p, enum queue_kind k)
+{
+    return (p->queue_kinds & 1u << k) != 0 &&
+           (p->disasters == 0 || k == QUEUE_PLAIN || k == QUEUE_UNRULY || k == QUEUE_BACKOFF ||
+            k == QUEUE_FRAIL_STATE);
+}
+
+static void draw_queue(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x1d8e4e27c47d124f) + 13;
+
+    if (draw_chance(&x, 30) && p->seed > 100 && !p->has_link &&
+        (p->rescue_kinds & 1u << RESCUE_LEVEL_13) == 0)
+        plan_add_queue(p);
+}
+
 void plan_draw(struct plan *p, uint64_t seed)
 {
     static const int64_t index_bytes[] = {8, 16, 24, 64, 400, 1 << 20};
@@ -288,6 +330,7 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_extras(p);
     draw_link(p);
     draw_disasters(p);
+    draw_queue(p);
 }
 
 int32_t plan_first_partitions(const struct plan *p, int topic)
@@ -414,8 +457,10 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
         override_cluster(o, p, node);
     if (run_has(r, EXTRA_TIMERS))
         override_timers(o);
-    if ((p->workloads & (1u << WORKLOAD_KEYED)) != 0)
+    if ((p->workloads & (1u << WORKLOAD_KEYED)) != 0 || p->queue_kinds != 0)
         override_cleaner(o, p);
+    CHECK(o->count + QUEUE_SETTINGS_MAX <= OVERRIDES_MAX);
+    o->count += queue_broker_settings(p, o->v + o->count);
     return machine_new(
         r->sim, &(struct machine_options){
                     .number = node,
@@ -609,6 +654,8 @@ static void start_work(struct run *r, struct client *c)
 
     if (plan_has_outages(&r->plan, EXTRA_TOMBSTONE) && r->keyed != NULL)
         keyed_miss_tombstones(c);
+    if (r->plan.queue_kinds != 0)
+        queue_run_begin(c);
     client_close(c);
     start_clients(r, ~later);
     if (has_strikes)
@@ -743,6 +790,8 @@ static void serve(struct run *r, struct client *c)
             await_cluster(r, watch_is_whole, CONVERGE_NS);
         }
     }
+    if (r->queue != NULL)
+        queue_audit(r->queue);
     if (r->txns != NULL) {
         txn_await_all_ended(c);
         watch_await_markers_retired(r);

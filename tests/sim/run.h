@@ -181,6 +181,32 @@ enum rescue_kind {
 };
 const char *rescue_kind_name(enum rescue_kind k);
 
+/* What a run with a share group may have (tests/sim/queue/queue.h). */
+#define QUEUE_KINDS(X)                                                                             \
+    X(PLAIN, "a share group")                                                                      \
+    X(KEYED, "a compacted queue")                                                                  \
+    X(TRANSACTIONS, "a transactional queue")                                                       \
+    X(TRIMMING, "DeleteRecords in a queue")                                                        \
+    X(GROWTH, "a partition added to a queue")                                                      \
+    X(RESETS, "resets of a share group")                                                           \
+    X(DEAD_LETTERS, "dead letters")                                                                \
+    X(UNRULY, "unruly members")                                                                    \
+    X(LATEST, "a share group that starts at the end")                                              \
+    X(BACKOFF, "delayed retries")                                                                  \
+    X(OUTAGES, "outages of leader, store and coordinator")                                         \
+    X(UNCLEAN, "an unclean election in a queue")                                                   \
+    X(FRAIL_STATE, "a state topic with one replica")                                               \
+    X(BLACKOUT, "a failure of all nodes after a confirmation")
+
+enum queue_kind {
+#define QUEUE_KIND_ENUM_(name, text) QUEUE_##name,
+    QUEUE_KINDS(QUEUE_KIND_ENUM_)
+#undef QUEUE_KIND_ENUM_
+        QUEUE_KIND_COUNT
+};
+const char *queue_kind_name(enum queue_kind k);
+#define QUEUE_RUN "queue: share group" /* is counted once in each such run */
+
 #define SCHEMA_CLIENTS 4
 
 #define NODES_MAX ORACLE_NODES_MAX
@@ -215,11 +241,15 @@ struct plan {
      */
     int disasters;
     uint32_t rescue_kinds;
+    uint32_t queue_kinds; /* 0: the run has no share group */
 };
 /* The kinds from WORKLOAD_LATER and FAULT_LATER on are drawn apart, so that what older seeds and
  * plans do stays as it was: a plan that is written down has only those of them that it names. So it
  * is with all extras. */
 void plan_draw(struct plan *p, uint64_t seed);
+/* Gives the plan a share group, and takes away what cannot have one: a link, or level 13. */
+void plan_add_queue(struct plan *p);
+bool plan_queue_has(const struct plan *p, enum queue_kind k);
 /* How many partitions one of the plan's first topics is created with. */
 int32_t plan_first_partitions(const struct plan *p, int topic);
 /* Whether the run has the single outages of this extra. */
@@ -229,6 +259,7 @@ struct availability;
 struct faults;
 struct group_oracle;
 struct keyed;
+struct queue;
 struct schema_history;
 struct txn_oracle;
 struct watch;
@@ -241,6 +272,7 @@ struct run {
     struct keyed *keyed;                 /* NULL without WORKLOAD_KEYED */
     struct txn_oracle *txns;             /* NULL without WORKLOAD_TRANSACTIONS */
     struct schema_history *schemas;      /* NULL without WORKLOAD_SCHEMAS */
+    struct queue *queue;                 /* NULL without a share group */
     struct machine *machines[NODES_MAX]; /* [i]: node i + 1 */
     int node_count;
     struct faults *faults;

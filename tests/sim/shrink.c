@@ -46,6 +46,17 @@ static void drop_rescue_kinds(struct shrinking *s, struct plan *p)
     }
 }
 
+static void drop_queue_kinds(struct shrinking *s, struct plan *p)
+{
+    for (int i = QUEUE_KIND_COUNT - 1; i >= 0; i--) {
+        struct plan smaller = *p;
+
+        smaller.queue_kinds &= i == QUEUE_PLAIN ? 0 : ~(1u << i);
+        if (smaller.queue_kinds != p->queue_kinds)
+            keep_if_fails(s, p, &smaller, queue_kind_name((enum queue_kind)i));
+    }
+}
+
 static void drop_kinds(struct shrinking *s, struct plan *p)
 {
     for (int i = 0; i < FAULT_COUNT; i++) {
@@ -94,6 +105,7 @@ void shrink(const struct farm_options *o, struct plan *p)
         printf("seed %llu does not fail\n", (unsigned long long)p->seed);
         return;
     }
+    drop_queue_kinds(&s, p);
     if (p->disasters > 0) {
         drop_rescue_kinds(&s, p);
         return;

@@ -270,6 +270,15 @@ void sites_init(struct sites *w, struct run *r)
     r->driver = process_new(r->sim, CLIENTS_MACHINE, "driver");
 }
 
+void sites_init_around(struct sites *w, struct run *r)
+{
+    *w = (struct sites){
+        .run = r, .sim = r->sim, .term = 1, .record_count = 1, .transaction_count = 1};
+    make_topics(w);
+    w->sites[0].run = w->sites[1].run = *r;
+    w->sites[0].run.disturbed_ns = UINT64_MAX; /* these clients check no response times */
+}
+
 void sites_drive(struct sites *w, void (*drive)(void *arg), void *arg)
 {
     struct run *r = w->run;

@@ -150,6 +150,9 @@ void sites_run(struct run *r);
 
 /* Prepares the topics' table, the network and the clients' process. It makes no cluster. */
 void sites_init(struct sites *w, struct run *r);
+/* Makes the cluster of an ordinary run site 0, so that the clients of site_client.h can use it. The
+ * caller keeps the site's image up to date. */
+void sites_init_around(struct sites *w, struct run *r);
 /* Runs `drive` on a fiber until it has called sites_end(), which stops all nodes. */
 void sites_drive(struct sites *w, void (*drive)(void *arg), void *arg);
 void sites_end(struct sites *w);

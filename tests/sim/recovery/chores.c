@@ -6,6 +6,7 @@
 #include "meta_snapshot.pb-c.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/backup_file.h"
+#include "tests/sim/queue/queue.h"
 #include "tests/sim/recovery/last_copy.h"
 #include "tests/sim/recovery/rescue_clients.h"
 
@@ -295,6 +296,21 @@ static bool is_in_sync(const struct partition_image *p)
            p->adding_count + p->removing_count == 0;
 }
 
+/* The state topic of share groups needs the same care as any other topic. */
+static void settle_share_state(struct rescue *r, const struct site_topic *t, uint64_t since_ns)
+{
+    struct sites *w = &r->w;
+
+    for (int32_t p = 0; p < site_partition_count(w, HOME, t); p++) {
+        while (!is_in_sync(site_partition_image(w, HOME, t, p))) {
+            if (sim_now(w->sim) > since_ns + SIM_MS(RECOVERY_WAIT_MS + 1000))
+                (void)site_elect_uncleanly(r->admin, t, p);
+            sites_wait(w, since_ns, "rescue", "%s-%d lacks a leader or an in-sync replica", t->name,
+                       p);
+        }
+    }
+}
+
 void chores_settle(struct rescue *r)
 {
     struct sites *w = &r->w;
@@ -312,6 +328,8 @@ void chores_settle(struct rescue *r)
                        p);
         }
     }
+    if (w->run->queue != NULL)
+        settle_share_state(r, &w->run->queue->state, since);
     while (!has_all_voters(r))
         sites_wait(w, since, "rescue", "the quorum lacks a voter");
     while (site_delete_cluster_config(r->admin, "log.cleanup.paused") != ERR_NONE)

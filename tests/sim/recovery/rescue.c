@@ -1,6 +1,7 @@
 #include "tests/sim/recovery/rescue.h"
 
 #include "broker/context/features.h"
+#include "tests/sim/queue/queue_audit.h"
 #include "tests/sim/recovery/chores.h"
 #include "tests/sim/recovery/disasters.h"
 #include "tests/sim/recovery/last_copy.h"
@@ -178,6 +179,11 @@ static void make_site(struct rescue *r, int site, int nodes, int voters)
         "controller.quorum.auto.join.enable=true", /* the last one is only for voters */
     };
 
+    const char *settings[QUEUE_SETTINGS_MAX + ARRAY_COUNT(overrides)];
+    int count = queue_broker_settings(&w->run->plan, settings);
+
+    for (size_t i = 0; i < ARRAY_COUNT(overrides); i++)
+        settings[count++] = overrides[i];
     *run = (struct run){
         .sim = w->sim, .plan = w->run->plan, .node_count = nodes, .disturbed_ns = UINT64_MAX};
     for (int node = 1; node <= nodes; node++) {
@@ -190,9 +196,8 @@ static void make_site(struct rescue *r, int site, int nodes, int voters)
                                     .sync_ns_max = SIM_MS(5),
                                     .real_write_back = node % 2 == 1,
                                     .features = rescue_has(r, RESCUE_LEVEL_13) ? level_13 : NULL,
-                                    .overrides = overrides,
-                                    .override_count = (int)ARRAY_COUNT(overrides) -
-                                                      (voters == 1 || node > voters)};
+                                    .overrides = settings,
+                                    .override_count = count - (voters == 1 || node > voters)};
 
         run->machines[node - 1] = machine_new(w->sim, &o);
         machine_set_wall_skew_ms(run->machines[node - 1], w->wall_skew_ms);
@@ -217,6 +222,18 @@ static void start_sites(struct rescue *r)
         sites_wait(&r->w, 0, "H48o", "the second cluster does not start");
 }
 
+/* A disaster may repeat confirmed records. Afterwards the queue must work again. */
+static void mark_disaster(struct rescue *r, bool begins)
+{
+    struct queue *q = r->w.run->queue;
+
+    if (q == NULL)
+        return;
+    if (!begins)
+        queue_await_confirmation(queue_next(q, NULL));
+    q->is_in_disaster = begins;
+}
+
 static void run_phases(void *arg)
 {
     struct rescue *r = arg;
@@ -225,18 +242,24 @@ static void run_phases(void *arg)
     r->admin = site_client_new(&r->w);
     chores_set_up(r);
     rescue_clients_begin(r);
+    if (r->w.run->plan.queue_kinds != 0 && !rescue_has(r, RESCUE_LEVEL_13))
+        r->w.run->queue = queue_begin(&r->w, &r->needs_image);
     for (int i = 0; i < r->w.run->plan.disasters; i++) {
         if (rescue_has(r, RESCUE_RECREATE) && rescue_chance(r, 0.6))
             chores_recreate_topic(r);
         chores_do_some(r, 2 + rescue_below(r, 5));
+        mark_disaster(r, true);
         disaster_strike(r);
         chores_settle(r);
         last_copy_audit(r);
         rescue_clients_await_steps(r);
         surroundings_fail(r);
+        mark_disaster(r, false);
     }
     chores_reverse_link(r);
     rescue_clients_end(r);
+    if (r->w.run->queue != NULL)
+        queue_audit(r->w.run->queue);
     last_copy_audit(r);
     sites_end(&r->w);
 }

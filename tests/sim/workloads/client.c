@@ -816,6 +816,20 @@ static const int16_t group_deletion_errors[] = {
     ERR_KAFKA_STORAGE_ERROR,        /* no room for the quorum */
 };
 
+static const int16_t share_errors[] = {
+    ERR_NONE,
+    ERR_UNKNOWN_TOPIC_OR_PARTITION,
+    ERR_UNKNOWN_TOPIC_ID,
+    ERR_NOT_LEADER_OR_FOLLOWER,
+    ERR_FENCED_LEADER_EPOCH,
+    ERR_KAFKA_STORAGE_ERROR,
+    ERR_INVALID_RECORD_STATE,
+    ERR_SHARE_SESSION_NOT_FOUND,
+    ERR_INVALID_SHARE_SESSION_EPOCH,
+    ERR_COORDINATOR_NOT_AVAILABLE,
+    ERR_INVALID_REQUEST, /* for an offset beyond a state that was loaded again */
+};
+
 static const int16_t feature_errors[] = {
     ERR_NONE,
     ERR_REQUEST_TIMED_OUT,
@@ -829,7 +843,8 @@ static bool is_too_new(const struct client *c, int16_t api_key)
 {
     return (c->run->plan.workloads & (1u << WORKLOAD_UPGRADE)) != 0 &&
            (api_key == API_ALTER_PARTITION_REASSIGNMENTS || api_key == API_ADD_RAFT_VOTER ||
-            api_key == API_REMOVE_RAFT_VOTER);
+            api_key == API_REMOVE_RAFT_VOTER || api_key == API_SHARE_GROUP_HEARTBEAT ||
+            api_key == API_SHARE_FETCH);
 }
 
 static bool is_of_groups(int16_t api_key)
@@ -843,6 +858,7 @@ static bool is_of_groups(int16_t api_key)
     case API_LEAVE_GROUP:
     case API_SYNC_GROUP:
     case API_CONSUMER_GROUP_HEARTBEAT:
+    case API_SHARE_GROUP_HEARTBEAT:
         return true;
     default:
         return false;
@@ -875,6 +891,9 @@ void client_check_error(struct client *c, int16_t api_key, int16_t code)
     } else if (api_key == API_DELETE_GROUPS || api_key == API_OFFSET_DELETE) {
         legal = group_deletion_errors;
         count = ARRAY_COUNT(group_deletion_errors);
+    } else if (api_key == API_SHARE_FETCH) {
+        legal = share_errors;
+        count = ARRAY_COUNT(share_errors);
     } else if (is_of_groups(api_key)) {
         legal = group_errors;
         count = ARRAY_COUNT(group_errors);

@@ -5,6 +5,7 @@
  * single replica stays: who appends with acks=1 to a log that moves may lose what only he had, and
  * the oracle holds a single replica to more than that.
  */
+#include "tests/sim/queue/queue_run.h"
 #include "tests/sim/workloads/keyed.h"
 #include "tests/sim/workloads/workload_txn.h"
 
@@ -29,7 +30,8 @@ static bool draw_move(struct client *c, struct move *m)
 {
     int32_t all = c->run->node_count;
 
-    *m = (struct move){.topic = txn_topic_or(c, keyed_topic_or(c, client_pick_lasting(c)))};
+    *m = (struct move){
+        .topic = txn_topic_or(c, keyed_topic_or(c, queue_topic_or(c, client_pick_lasting(c))))};
     if (m->topic < 0)
         return false;
     m->partition = client_pick_partition(c, m->topic);
@@ -256,7 +258,7 @@ void workload_elections(struct client *c)
 
         client_think(c);
         client_pause(c, SIM_MS(500));
-        topic = txn_topic_or(c, keyed_topic_or(c, client_pick_lasting(c)));
+        topic = txn_topic_or(c, keyed_topic_or(c, queue_topic_or(c, client_pick_lasting(c))));
         if (topic >= 0 && client_connect(c, SIM_S(5)))
             elect_preferred(c, topic, client_pick_partition(c, topic));
     }
