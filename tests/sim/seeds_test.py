@@ -28,6 +28,11 @@ def test_seeds_with_disasters():
     assert subprocess.call([SIMULATOR, "--seeds", "40", "--first", "1", "--plan", "d=3"]) == 0
 
 
+@pytest.mark.parametrize("plan", ["n=3,w=1,s=10000,q=2eff", "d=2,q=81"], ids=["faults", "disasters"])
+def test_seeds_with_a_share_group(plan):
+    assert subprocess.call([SIMULATOR, "--seeds", "3", "--first", "1", "--plan", plan]) == 0
+
+
 @pytest.mark.build("asan", "fluxmq_sim")
 @pytest.mark.parametrize(
     "seeds",
@@ -36,6 +41,7 @@ def test_seeds_with_disasters():
         pytest.param("20", marks=pytest.mark.slow),
         pytest.param("10 --plan l=1", marks=pytest.mark.slow, id="links"),
         pytest.param("20 --plan d=3", marks=pytest.mark.slow, id="disasters"),
+        pytest.param("10 --queues", marks=pytest.mark.slow, id="queues"),
     ],
 )
 def test_gcc_and_clang_give_the_same_trace(seeds):
