@@ -33,6 +33,7 @@ struct share_session {
     atomic_int references;       /* the table has one until the session ends */
     _Atomic uint64_t generation; /* grows under the lock at each opening, and at the end */
     _Atomic int32_t rotation;
+    _Atomic uint64_t served_ns;
     struct mutex lock;
     /* The rest is under that lock. */
     struct binding *owner;       /* NULL until it is first opened */
@@ -170,7 +171,8 @@ static struct share_session_use use_of(struct share_session *s, const struct con
                                       .roster = share_roster_ref(s->roster),
                                       .generation = s->generation,
                                       .lock_duration_ms = s->lock_duration_ms,
-                                      .rotation = s->rotation};
+                                      .rotation = s->rotation,
+                                      .served_ns = s->served_ns};
 }
 
 /* ---- connections ---- */
@@ -291,9 +293,11 @@ bool share_session_is_current(const struct share_session_use *use)
     return use->session->generation == use->generation;
 }
 
-void share_session_rotate(const struct share_session_use *use, int32_t rotation)
+void share_session_note_served(const struct share_session_use *use, int32_t rotation,
+                               uint64_t now_ns)
 {
     atomic_store_explicit(&use->session->rotation, rotation, memory_order_relaxed);
+    atomic_store_explicit(&use->session->served_ns, now_ns, memory_order_relaxed);
 }
 
 void share_session_close(const struct share_session_use *use)

@@ -47,7 +47,8 @@ struct share_session_use {
     struct share_roster *roster;
     uint64_t generation;
     int32_t lock_duration_ms;
-    int32_t rotation; /* the fetch begins at this entry, modulo their number */
+    int32_t rotation;   /* the fetch begins at this entry, modulo their number */
+    uint64_t served_ns; /* when a fetch of the session last found records */
 };
 
 /* Opens or finds the session, checks and advances its epoch, and changes its partitions. With
@@ -60,8 +61,9 @@ MUST_USE enum err share_session_begin(struct request *r, const struct share_sess
 void share_session_finish(struct share_session_use *use);
 /* Returns false if the session has ended or was opened again since the request began. */
 bool share_session_is_current(const struct share_session_use *use);
-/* Sets the rotation of the next request. */
-void share_session_rotate(const struct share_session_use *use, int32_t rotation);
+/* A fetch has found records. It sets `rotation` and `served_ns` for the next request. */
+void share_session_note_served(const struct share_session_use *use, int32_t rotation,
+                               uint64_t now_ns);
 /* Ends the session, if it is current. */
 void share_session_close(const struct share_session_use *use);
 

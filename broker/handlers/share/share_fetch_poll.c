@@ -7,9 +7,12 @@
 #include "broker/handlers/share/share_read.h"
 #include "broker/network/conn_attachment.h"
 #include "broker/network/worker.h"
+#include "protocol/base/elapsed.h"
 
 /* A client fetches again at once after a partition's error, so the error waits for this long. */
 #define ERROR_WAIT_MS 20
+/* See shorten_blocked_wait(). */
+#define BLOCKED_WAIT_MS_MIN 5
 /* Even with a shorter MaxWaitMs, a request reads on through skipped batches for this long. */
 #define SKIPPING_MS 100
 /* How often a request with MinBytes above 1 counts the available bytes. */
@@ -65,6 +68,18 @@ static void note_error(struct request *r)
 
 /* ---- waiting ---- */
 
+/* franz-go fetches ahead while its application works, and its acknowledgements queue behind that
+ * fetch. If only they can free the member's locks, the fetch must end early. It waits half as long
+ * as the member has had its records, so a member that never acknowledges soon waits in full. */
+static void shorten_blocked_wait(struct share_fetch *f)
+{
+    uint64_t began_ns = f->common.waiter.began_ns;
+    uint64_t wait_ns = elapsed_ns(began_ns, f->common.use.served_ns) / 2;
+
+    wait_ns = MAX(wait_ns, ns_of_ms(BLOCKED_WAIT_MS_MIN));
+    f->deadline_ns = MIN(f->deadline_ns, began_ns + wait_ns);
+}
+
 static void start_waiting(struct share_fetch *f)
 {
     for (int32_t i = 0; i < entry_count(f); i++) {
@@ -75,6 +90,8 @@ static void start_waiting(struct share_fetch *f)
         item->is_idle = false;
         item->has_waited = true;
         share_seat_wait(item->seat, &item->wait);
+        if (share_seat_is_blocked_by_own_locks(item->seat))
+            shorten_blocked_wait(f);
     }
     waiter_set_deadline(&f->common.waiter, f->deadline_ns);
 }
@@ -139,8 +156,8 @@ static enum share_fetch_outcome visit(struct request *r, struct share_item *item
 
     item->is_idle = outcome == SHARE_FETCH_IDLE;
     if (was_empty && (f->bytes > 0 || outcome == SHARE_FETCH_COLD)) {
-        f->common.use.rotation = i;                  /* for the pass after a load */
-        share_session_rotate(&f->common.use, i + 1); /* SF4 */
+        f->common.use.rotation = i; /* for the pass after a load */
+        share_session_note_served(&f->common.use, i + 1, loop_now_ns(r->worker->loop)); /* SF4 */
     } else if (outcome == SHARE_FETCH_FAILED) {
         share_item_cancel(item);
         note_error(r);

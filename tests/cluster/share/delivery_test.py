@@ -202,6 +202,14 @@ def a_member_that_never_acknowledges_holds_only_its_share(q):
     assert offsets(members[0].drain(200)) == list(range(100, 300))
 
 
+@scenarios.add(like_kafka=False, group={"share.partition.max.record.locks": 100})
+def a_fetch_does_not_wait_for_the_acknowledgements_behind_it(q):
+    q.produce(100, 1)
+    member = q.member()
+    assert member.take().acquired == [(0, 99, 1)]
+    assert member.fetch(MaxWaitMs=FOREVER_MS).acquired == []
+
+
 @scenarios.add(like_kafka=False)
 def one_append_serves_all_waiting_members(q):
     members = [q.member() for _ in range(8)]
