@@ -1,7 +1,7 @@
 """All lines, and the names that select several of them."""
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
-from bench.lines import flush, links, operator, ordinary, schemas, security, transactions
+from bench.lines import flush, links, operator, ordinary, schemas, security, share, transactions
 
 SETS = {
     "ordinary": ordinary.LINES,
@@ -13,6 +13,7 @@ SETS = {
     "failover": failover.LINES,
     "groups": groups.LINES,
     "commits": commits.LINES,
+    "share": share.LINES,
     "transactions": transactions.LINES,
     "compaction": compaction.LINES,
     "security": security.LINES,
@@ -28,5 +29,5 @@ SHAPES = ["flush-one", "idle", "consumer", "spread", "many"]
 NAMES = {name: [name] for name in LINES} | {name: list(lines) for name, lines in SETS.items()}
 NAMES |= {"shapes": SHAPES, "all": list(LINES)}
 NEED_JAVA = ["java", "java-lz4", "minute", "minute-lz4", "single-java", "quotas"]
-NEED_JAVA += ["ordinary-java", "ordinary-java-highest"]
+NEED_JAVA += ["ordinary-java", "ordinary-java-highest", "share-cpu", "share-failover"]
 NEED_BASELINE = ["security-plaintext", "schemas-memory", "transactions-plain"]

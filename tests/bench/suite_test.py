@@ -26,6 +26,7 @@ FLAGS_OF_SETS = {
     "single": "--rounds 1 --warm 0 --records 9 --paced 9",
     "cluster": "--rounds 1 --warm 0 --records 9 --paced 9",
     "syncs": "--rounds 1 --seconds 1 --partitions 9 --rate 9",
+    "share": "--rounds 1 --seconds 1 --warm 1 --rate 9 --records 9 --trials 1 --partitions 10",
     "scale": "--rounds 1 --connections 9 --partitions 20",
     "partitions": "--partitions 20 --rounds 1 --kafka-broker jars",
     "failover": "--beside 1 --trials 1 --clients raw java --librdkafka system --seed 2 --plant gap --logs",
