@@ -5,6 +5,7 @@
  * it is enough that every element that would come is allowed.
  */
 #include "broker/config/config_keys.h"
+#include "broker/config/config_rules.h"
 
 #include <stdlib.h>
 
@@ -202,8 +203,12 @@ static enum err judge(const struct config *c, const struct image *i, enum config
     switch (type) {
     case CONFIG_TOPIC:
         return config_check_topic(i, o->entries, o->count, why);
-    case CONFIG_GROUP:
-        return config_check_group(c, i, o->entries, o->count, why);
+    case CONFIG_GROUP: {
+        enum err err = config_check_group(c, i, o->entries, o->count, why);
+
+        return err != ERR_NONE ? err
+                               : config_check_share_group(c, i, name, o->entries, o->count, why);
+    }
     case CONFIG_CLIENT_METRICS:
         return config_check_metrics(o->entries, o->count, why);
     default:

@@ -1,4 +1,6 @@
 /* broker/config/config_rules.c -- rules that span several keys of a resource. */
+#include "broker/config/config_rules.h"
+
 #include "broker/config/config_keys.h"
 #include "broker/config/config_dynamic.h"
 #include "broker/config/config_listener_keys.h"
@@ -300,23 +302,39 @@ static int64_t group_number(const struct config *c, const struct image *i,
     return v;
 }
 
-static enum err check_share_group(const struct config *c, const struct image *i,
+/* Whether the entries set, change or delete the group's stored value. */
+static bool changes_group_key(const struct image *i, struct str group,
+                              const struct config_entry *entries, int32_t count, const char *key)
+{
+    const struct config_entry *e = find_entry(entries, count, key);
+    struct str stored;
+
+    if (!image_config_get(i, CONFIG_GROUP, group, str_from(key), &stored))
+        return e != NULL;
+    return e == NULL || !str_eq(e->value, stored);
+}
+
+enum err config_check_share_group(const struct config *c, const struct image *i, struct str group,
                                   const struct config_entry *entries, int32_t count,
                                   struct errmsg *why)
 {
     const char *session = "share.session.timeout.ms", *heartbeat = "share.heartbeat.interval.ms";
-    const struct config_entry *topic =
-        find_entry(entries, count, "errors.deadletterqueue.topic.name");
+    const char *topic_key = "errors.deadletterqueue.topic.name";
+    const struct config_entry *topic = find_entry(entries, count, topic_key);
     struct str name = topic != NULL ? config_trim(topic->value) : STR_EMPTY;
+    bool has_timers = find_entry(entries, count, session) != NULL ||
+                      find_entry(entries, count, heartbeat) != NULL;
+    bool changes_timers = changes_group_key(i, group, entries, count, session) ||
+                          changes_group_key(i, group, entries, count, heartbeat);
 
-    if ((find_entry(entries, count, session) != NULL ||
-         find_entry(entries, count, heartbeat) != NULL) &&
+    if (has_timers && changes_timers &&
         group_number(c, i, entries, count, session) <=
             group_number(c, i, entries, count, heartbeat)) {
         errmsg_set(why, "%s must be greater than %s", session, heartbeat);
         return ERR_INVALID_CONFIG;
     }
-    if (name.len >= 2 && memcmp(name.ptr, "__", 2) == 0) {
+    if (name.len >= 2 && memcmp(name.ptr, "__", 2) == 0 &&
+        changes_group_key(i, group, entries, count, topic_key)) {
         errmsg_set(why,
                    "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'");
         return ERR_INVALID_CONFIG;
@@ -342,7 +360,7 @@ enum err config_check_group(const struct config *c, const struct image *i,
                         "consumer.heartbeat.interval.ms");
         return ERR_INVALID_CONFIG;
     }
-    return err != ERR_NONE ? err : check_share_group(c, i, entries, count, why);
+    return err;
 }
 
 /* Each of `match` is selector=pattern with one of KIP-714's selectors. */

@@ -170,3 +170,32 @@ def test_an_upgraded_node_keeps_its_settings_and_waits_for_the_level(fluxmq, old
             assert error_of(conn, "g", "m", 0, ["jobs"]) == describe(conn, "g")["ErrorCode"] == UNSUPPORTED_VERSION
             txn.set_feature(conn, "fluxmq.version", 17)
             assert share.heartbeat(conn, "g", "m", 0, ["jobs"])["HeartbeatIntervalMs"] == 15000
+
+
+@pytest.mark.slow
+@pytest.mark.old_release
+def test_stored_group_configs_that_are_now_invalid_block_nothing(fluxmq, old_fluxmq):
+    invalid = {"errors.deadletterqueue.topic.name": "__letters", "share.heartbeat.interval.ms": 90000}
+    properties = {**share.ONE_NODE, "group.share.max.heartbeat.interval.ms": 100000}
+    with Broker(fluxmq=old_fluxmq, properties=properties) as node:
+        with node.start().connect() as conn:
+            if schema.api("ShareGroupHeartbeat").key in wire.api_versions(conn):
+                pytest.skip("the older release has share groups")
+            share.set_group_configs(conn, "g", invalid)
+        assert node.stop() == 0
+        node.binary = os.path.abspath(fluxmq)
+        with node.start().connect() as conn:
+            txn.set_feature(conn, "fluxmq.version", 17)
+            share.set_group_configs(conn, "g", {"share.auto.offset.reset": "earliest"})
+            share.set_group_configs(conn, "g", invalid)
+            for change in ({"errors.deadletterqueue.topic.name": "__other"}, {"share.session.timeout.ms": 50000}):
+                with pytest.raises(wire.KafkaError):
+                    share.set_group_configs(conn, "g", change)
+            wire.create_topics(conn, [wire.Topic("jobs")])
+            wire.produce(conn, "jobs", 0, scenario.batch_of(2))
+            assert share.heartbeat(conn, "g", "m", 0, ["jobs"])["HeartbeatIntervalMs"] == 15000
+        with share.Consumer(node, "g", "jobs") as consumer:
+            assert consumer.acknowledge(consumer.take(1), share.REJECT) == {0}
+            patiently(lambda: node.metric("fluxmq_share_dead_letter_failures_total"), what="a refused dead letter")
+            assert consumer.take(1)[0].offset == 1
+        assert node.stop() == 0
