@@ -15,6 +15,7 @@ static const struct {
     [EVENT_USER_CHANGED] = {"user_changed", false},
     [EVENT_SHARE_OFFSETS_RESET] = {"share_offsets_reset", false},
     [EVENT_SHARE_OFFSETS_DELETED] = {"share_offsets_deleted", false},
+    [EVENT_SHARE_GROUP_DELETED] = {"share_group_deleted", false},
     [EVENT_FEATURE_CHANGED] = {"feature_changed", false},
     [EVENT_PARTITION_OFFLINE] = {"partition_offline", true},
     [EVENT_PARTITION_ONLINE] = {"partition_online", false},

@@ -3,6 +3,7 @@
  * What a group is doing only its core knows, so each question goes to the worker that owns the
  * group; a request that names several groups asks for one after the other. */
 #include "broker/context/node_context.h"
+#include "broker/events/recorder.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
@@ -351,6 +352,22 @@ static void on_deleted(struct group_call *call, enum err e)
     refuse_delete(call->request, e);
 }
 
+/* The coordinator records the event, because the commands of groups give none. */
+static void on_share_group_deleted(struct group_call *call, enum err e)
+{
+    const struct request *r = call->request;
+
+    if (e == ERR_NONE)
+        recorder_observe(r->home->recorder,
+                         (struct event){.kind = EVENT_SHARE_GROUP_DELETED,
+                                        .scope = EVENT_SCOPE_GROUP,
+                                        .node = r->home->config->node_id,
+                                        .name = call->group,
+                                        .principal = r->principal->name},
+                         "share group %.*s was deleted", STR_ARG(call->group));
+    on_deleted(call, e);
+}
+
 static void run_delete(struct group_call *call, struct live_group *g)
 {
     if (!group_exists(g))
@@ -359,7 +376,8 @@ static void run_delete(struct group_call *call, struct live_group *g)
         refuse_delete(call->request, ERR_NON_EMPTY_GROUP);
     else if ((call->group_text = admin_text(call->request, call->group)) != NULL) {
         group_remember_offsets(call);
-        group_forget(call, g, on_deleted);
+        group_forget(call, g,
+                     group_of(g)->kind == GROUP_SHARE ? on_share_group_deleted : on_deleted);
         return;
     } else {
         call->overflow = true;

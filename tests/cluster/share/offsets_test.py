@@ -80,6 +80,7 @@ def test_refusals_and_deletions(one, fluxmq):
         assert describe(one, "g") == {JOBS: (10, 0)}
         one.ask(remove)
         assert describe(one, "g") == {}
+    assert tool.out("events", "--kind", "share_group_deleted").count(b"share group g was deleted") == 1
 
 
 @pytest.mark.light
