@@ -174,6 +174,7 @@ static void on_joined(void *ctx)
     log_manager_start(n->logs);
     marker_writer_start(p->markers);
     links_start(n->links);
+    share_stores_start(n);
     /* The node is ready before any client gets a response, because main.c skips the clean stop if
      * a signal arrives while the node is not ready. */
     atomic_store(&n->ready, true);

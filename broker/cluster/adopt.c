@@ -102,7 +102,8 @@ static void take_log(void *ctx, struct log *l)
 {
     struct adopted_logs *all = ctx;
 
-    /* Its state epochs are Raft indexes of the lost metadata, and would be used again. */
+    /* Its state epochs are Raft indexes of the lost metadata, and would be used again. It
+     * becomes a stray, from which share_import.h takes the start offsets. */
     if (share_topic_id_matches(&log_identity(l)->topic_id))
         return;
     if (all->count == all->capacity) {

@@ -5,11 +5,13 @@
 #include "broker/context/node_context.h"
 #include "broker/context/share_topic.h"
 #include "broker/network/worker.h"
+#include "broker/share/share_import.h"
 #include "broker/share/share_topic_creator.h"
 
 struct share_stores {
     struct worker *worker; /* worker 0 */
     struct share_topic_creator creator;
+    _Atomic(struct share_import *) import; /* NULL unless a state topic was lost */
     struct message review;
     /* What the next review has to do. Any thread sets them. */
     _Atomic bool is_posted, wants_topic, is_tick_due, is_wanted[SHARE_TOPIC_PARTITIONS_MAX];
@@ -46,6 +48,8 @@ static void on_review(struct message *m)
     const struct topic_image *t = share_topic_find(worker_image(s->worker));
     bool is_tick = atomic_exchange(&s->is_tick_due, false);
 
+    if (is_tick)
+        share_import_continue(s->import);
     if (atomic_exchange(&s->wants_topic, false) && t == NULL)
         share_topic_creator_try(&s->creator);
     for (int32_t p = 0; t != NULL && p < MIN(t->partition_count, SHARE_TOPIC_PARTITIONS_MAX); p++)
@@ -103,9 +107,22 @@ void share_stores_want_topic(struct worker *w)
     ask_for_review(s, &s->wants_topic);
 }
 
+void share_stores_start(struct node *n)
+{
+    struct share_import *import = n->worker_count > 0 ? share_import_new(n->workers[0]) : NULL;
+
+    if (import == NULL)
+        return;
+
+    struct share_stores *s = stores_of(n);
+
+    s->import = import;
+    ask_for_review(s, &s->is_tick_due);
+}
+
 void share_stores_tick(struct node *n, const struct image *i)
 {
-    if (n->worker_count == 0 || share_topic_find(i) == NULL)
+    if (n->worker_count == 0 || (share_topic_find(i) == NULL && n->share_stores == NULL))
         return;
 
     struct share_stores *s = stores_of(n);
@@ -129,7 +146,7 @@ bool share_stores_are_quiet(const struct node *n)
     for (int32_t p = 0; s != NULL && p < SHARE_TOPIC_PARTITIONS_MAX; p++)
         if (s->hosts[p] != NULL && share_store_host_is_busy(s->hosts[p]))
             return false;
-    return s == NULL || !s->creator.is_busy;
+    return s == NULL || (!s->creator.is_busy && !share_import_is_busy(s->import));
 }
 
 void share_stores_free(struct node *n)
@@ -139,5 +156,7 @@ void share_stores_free(struct node *n)
     for (int32_t p = 0; s != NULL && p < SHARE_TOPIC_PARTITIONS_MAX; p++)
         if (s->hosts[p] != NULL)
             share_store_host_free(s->hosts[p]);
+    if (s != NULL)
+        share_import_free(s->import);
     free(s);
 }

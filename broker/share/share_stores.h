@@ -18,7 +18,9 @@ MUST_USE enum err share_stores_serve(struct worker *w,
                                      uint64_t caller_index, struct share_outcome *out);
 /* If the topic does not exist, this node tries once to create it. On any worker. */
 void share_stores_want_topic(struct worker *w);
-/* Once a second, on the meta thread. It does nothing while the topic does not exist. */
+/* On the meta thread, when the node has joined and has set its strays aside (share_import.h). */
+void share_stores_start(struct node *n);
+/* Once a second, on the meta thread. It does nothing before the first use of a share group. */
 void share_stores_tick(struct node *n, const struct image *i);
 
 /* The steps of struct worker_service, for worker 0. */

@@ -47,7 +47,22 @@ bool fsm_change_mixes_kinds(const struct image *i, const MetaGroupChange *c)
     return group_change_is_of_share_group(c) && is_other_group(i, group);
 }
 
-/* ---- what leaders propose ---- */
+/* An empty value is a group without members. */
+static void put_empty_group(struct fsm_step *s, struct str group)
+{
+    group_table_put_record(image_edit_groups(s->after), group, SHARE_GROUP_KEY,
+                           (struct bytes){(const uint8_t *)"", 0});
+}
+
+/* ---- what brokers propose ---- */
+
+/* It has no state epoch, so it cannot pass in AdvanceShares. */
+static bool is_valid_import(const MetaShareBases__Item *item)
+{
+    return item->state_epoch == 0 && item->base_leader_epoch >= 0 &&
+           item->group.len <= GROUP_ID_MAX &&
+           memchr(item->group.data, '\0', item->group.len) == NULL;
+}
 
 /* Fills all of `out` except for its state epoch. */
 static enum err read_item(const struct image *i, int32_t node, const MetaShareBases__Item *item,
@@ -68,6 +83,8 @@ static enum err read_item(const struct image *i, int32_t node, const MetaShareBa
 
     if (p == NULL)
         return ERR_UNKNOWN_TOPIC_OR_PARTITION;
+    if (item->leader_epoch == SHARE_IMPORT_EPOCH)
+        return is_valid_import(item) ? ERR_NONE : ERR_INVALID_REQUEST;
     if (p->leader != node || p->leader_epoch != item->leader_epoch)
         return ERR_FENCED_LEADER_EPOCH;
     return ERR_NONE;
@@ -79,6 +96,48 @@ static void put_share(struct fsm_step *s, struct str group, const struct share_i
                     image_topic_by_id(s->after, &share->place.topic)->partition_count);
 }
 
+static bool may_add(const struct image *i, struct str group, const struct topic_partition *place)
+{
+    const struct share_table *t = image_shares(i);
+
+    return t->count < SHARE_PARTITIONS_MAX &&
+           budget_allows(i, BUDGET_EXISTING_CLIENT_STATE, share_table_growth(t, group, place));
+}
+
+static bool predates_recovery(const struct share_table *t, const struct share_image *share)
+{
+    const int32_t count = pmap_count(&t->lost);
+
+    return count > 0 && share->state_epoch <= share_table_lost(t, count - 1)->after;
+}
+
+/* SH4: a consumer that came before the import may have started at `latest`, so its share partition
+ * goes back. An import counts as a reset, so another replica's copy does not take it back again. */
+static enum err import_start(struct fsm_step *s, struct str group, struct share_image share)
+{
+    const struct share_table *t = image_shares(s->after);
+    const struct share_image *old = share_table_find(t, group, &share.place);
+    const bool is_new_group = group_table_find(image_groups(s->after), group) == NULL;
+
+    if (is_other_group(s->after, group))
+        return ERR_GROUP_ID_NOT_FOUND;
+    if (old != NULL && (old->was_reset || predates_recovery(t, old)))
+        return ERR_NONE;
+    if ((old == NULL && !may_add(s->after, group, &share.place)) ||
+        (is_new_group && !fsm_group_may_grow(s, group)))
+        return ERR_GROUP_MAX_SIZE_REACHED;
+    if (old != NULL) { /* the lower epoch shows a truncation of either (SH6) */
+        share.base_offset = MIN(share.base_offset, old->base_offset);
+        share.base_leader_epoch = MIN(share.base_leader_epoch, old->base_leader_epoch);
+    }
+    share.state_epoch = s->index;
+    share.was_reset = true;
+    put_share(s, group, &share);
+    if (is_new_group)
+        put_empty_group(s, group);
+    return ERR_NONE;
+}
+
 static enum err create(struct fsm_step *s, const MetaShareBases__Item *item,
                        struct share_image share)
 {
@@ -86,13 +145,13 @@ static enum err create(struct fsm_step *s, const MetaShareBases__Item *item,
     const struct str group = proto_bytes_view(&item->group);
     const int32_t first_added = share_table_first_added(t, group, &share.place.topic);
 
+    if (item->leader_epoch == SHARE_IMPORT_EPOCH)
+        return import_start(s, group, share);
     if (!fsm_is_share_group(s->after, group))
         return ERR_GROUP_ID_NOT_FOUND;
     if (share_table_find(t, group, &share.place) != NULL)
         return ERR_NONE;
-    if (t->count >= SHARE_PARTITIONS_MAX ||
-        !budget_allows(s->after, BUDGET_EXISTING_CLIENT_STATE,
-                       share_table_growth(t, group, &share.place)))
+    if (!may_add(s->after, group, &share.place))
         return ERR_GROUP_MAX_SIZE_REACHED;
     /* SH4: all records of an added partition are newer than the group's start in the topic. */
     if (first_added >= 0 && share.place.partition >= first_added)
@@ -249,8 +308,7 @@ MetaOutcome *fsm_alter_shares(struct fsm_step *s, const MetaAlterShares *c)
         return refusal;
     }
     share_table_drop(&before);
-    if (!fsm_is_share_group(s->after, group)) /* an empty value is a group without members */
-        group_table_put_record(image_edit_groups(s->after), group, SHARE_GROUP_KEY,
-                               (struct bytes){(const uint8_t *)"", 0});
+    if (!fsm_is_share_group(s->after, group))
+        put_empty_group(s, group);
     return outcome_new(ERR_NONE, NULL);
 }

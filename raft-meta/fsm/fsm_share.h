@@ -7,6 +7,10 @@
 
 #include "raft-meta/fsm/fsm.h"
 
+/* An item of CreateShares with this leader epoch holds a start offset from a lost state topic. Any
+ * node may propose it. It creates the group too, and may take an existing entry back. */
+#define SHARE_IMPORT_EPOCH (-1)
+
 /* `node` has proposed the command. */
 MetaOutcome *fsm_create_shares(struct fsm_step *s, int32_t node, const MetaShareBases *c);
 MetaOutcome *fsm_advance_shares(struct fsm_step *s, int32_t node, const MetaShareBases *c);

@@ -31,7 +31,7 @@ struct share_image {
      * known. If this epoch ends below the base offset, the log has been truncated, and delivery
      * resumes at the epoch's end. It is never negative. */
     int32_t base_leader_epoch;
-    bool was_reset; /* an operator has chosen where this state epoch starts */
+    bool was_reset; /* an operator or an import has chosen where this state epoch starts */
 };
 
 /* The Raft indexes that a recovery has jumped over. Neither end belongs to them. */

@@ -8,6 +8,7 @@ import pytest
 
 from tests.cluster.operations.tool import Tool
 from tests.cluster.share.offsets import add_partitions, await_offsets, delete, describe, offsets_of, produce, reset
+from tests.cluster.share.state_topic import accept, move_store, queue_cluster, state_directory
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.cluster_links import Link, two_clusters
 from tests.support.harness.wait import patiently
@@ -39,7 +40,7 @@ def restore(cluster, fluxmq, path):
     cluster.kill(1)
     shutil.rmtree(Path(directory, "fluxmq-raft"))
     subprocess.run([fluxmq, "metadata", "restore", path, directory, "--yes"], check=True)
-    cluster.start()
+    cluster.start([1])
 
 
 @pytest.fixture
@@ -78,22 +79,90 @@ def test_a_lost_partition_that_is_added_again_starts_at_zero(one, fluxmq, tmp_pa
         restore(one, fluxmq, tmp_path / "backup")
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("way", ["restore", "adoption"])
-def test_a_state_topic_that_the_metadata_lacks_is_replaced(one, fluxmq, tmp_path, way):
+def adopt(cluster):
+    node = cluster.nodes[1]
+    assert cluster.stop(1) == 0
+    shutil.rmtree(Path(node.log_dirs[0], "fluxmq-raft"))
+    Path(node.log_dirs[0], "meta.properties").unlink()
+    node.properties["adopt.log.dirs"] = "true"
+    cluster.start()
+
+
+def state_records(cluster):
+    (fetched,) = cluster.ask(lambda conn: wire.fetch(conn, [(STATE_TOPIC, [(0, 0)])]))
+    return fetched.high_watermark
+
+
+def await_import(node):
+    patiently(lambda: "start offsets from the strays" in node.log_since_start(), what="the import")
+
+
+@pytest.mark.parametrize("way", [pytest.param("restore", marks=pytest.mark.light),
+                                 pytest.param("adoption", marks=pytest.mark.slow)])
+def test_groups_resume_if_the_metadata_lacks_the_state_topic(one, fluxmq, tmp_path, way):
     back_up(one, fluxmq, tmp_path / "backup")
-    work(one, "g", 5, start=0)
-    old_id = one.metadata([STATE_TOPIC]).topics[0].topic_id
-    if way == "restore":
-        restore(one, fluxmq, tmp_path / "backup")
-    else:
-        assert one.stop(1) == 0
-        shutil.rmtree(Path(one.nodes[1].log_dirs[0], "fluxmq-raft"))
-        Path(one.nodes[1].log_dirs[0], "meta.properties").unlink()
-        one.nodes[1].properties["adopt.log.dirs"] = "true"
-        one.start()
-    assert work(one, "g", 2, start=3) == [3, 4]
-    assert one.metadata([STATE_TOPIC]).topics[0].topic_id != old_id
+    work(one, "g", 2, start=0)
+    with share.Consumer(one, "g", "jobs") as consumer:
+        assert consumer.acknowledge([r for r in consumer.take(3) if r.offset != 3]) == {0}
+
+    for offset in (3, 5):  # The second time, the disk has the strays of two state topics.
+        if way == "restore":
+            restore(one, fluxmq, tmp_path / "backup")
+        else:
+            adopt(one)
+        await_offsets(one, "g", {JOBS: (offset, 20 - offset)})
+        assert work(one, "g", 2) == [offset, offset + 1]
+
+    await_import(one.nodes[1])
+    assert delete(one, "g", "jobs") == [0]
+    roll(one, fluxmq)
+    await_import(one.nodes[1])
+    assert describe(one, "g") == {}
+
+
+@pytest.mark.slow
+def test_many_start_offsets_and_a_topic_that_the_backup_lacks(one, fluxmq, tmp_path):
+    one.create("wide", 101, 1)
+    back_up(one, fluxmq, tmp_path / "backup")
+    one.create("young", 1, 1)
+    assert reset(one, "g", "young", {0: 0}) == [0]
+    for k in range(10):
+        assert set(reset(one, f"g{k}", "wide", dict.fromkeys(range(101), 0))) == {0}
+    patiently(lambda: (STATE_TOPIC, 0) in one.partitions() and state_records(one) >= 2 * 1011,
+              what="a load and a first state of each share partition")
+    restore(one, fluxmq, tmp_path / "backup")
+    await_import(one.nodes[1])
+    assert "imported 1010 of 1011" in one.nodes[1].log_since_start()
+    assert "share group g cannot resume at offset 0" in one.nodes[1].log_since_start()
+    assert len(describe(one, "g9")) == 101
+
+
+@pytest.mark.slow
+def test_a_consumer_that_comes_before_the_strays_goes_back(fluxmq, tmp_path):
+    with queue_cluster(fluxmq, 1, {"share.coordinator.state.topic.replication.factor": 1}) as cluster:
+        for node in (2, 3):
+            cluster.add(node)
+        cluster.start()
+        cluster.create("jobs", replicas=[[1]])
+        produce(cluster, "jobs", 20)
+        back_up(cluster, fluxmq, tmp_path / "backup")
+        for group in ("g", "overruled"):
+            work(cluster, group, 3, start=0)
+        move_store(cluster, [2, 3])
+        patiently(lambda: not state_directory(cluster.nodes[1]).exists(), what="the deletion of the old replica")
+        for node in (2, 3):
+            cluster.kill(node)
+        restore(cluster, fluxmq, tmp_path / "backup")
+
+        work(cluster, "overruled", 1, start=10)
+        with share.Consumer(cluster, "g", "jobs") as consumer:
+            patiently(lambda: not consumer.poll() and describe(cluster, "g") == {JOBS: (20, 0)}, what="its start")
+            cluster.start([2])
+            assert accept(consumer, 2) == [3, 4]
+            cluster.start([3])
+            await_import(cluster.nodes[3])
+            assert accept(consumer, 2) == [5, 6]
+        assert work(cluster, "overruled", 1) == [11]
 
 
 @pytest.mark.slow
@@ -191,3 +260,21 @@ def test_a_rolling_upgrade(fluxmq, old_fluxmq):
         assert work(cluster, "g", 2, start=0) == [0, 1]
         roll(cluster, fluxmq)
         assert work(cluster, "g", 2) == [2, 3]
+
+
+@pytest.mark.slow
+@pytest.mark.old_release(13)
+def test_a_backup_from_before_the_upgrade(fluxmq, old_fluxmq, tmp_path):
+    with Cluster(nodes=1, fluxmq=old_fluxmq) as cluster:
+        cluster.start()
+        cluster.create("jobs", replication_factor=1)
+        produce(cluster, "jobs", 10)
+        roll(cluster, fluxmq)
+        back_up(cluster, fluxmq, tmp_path / "backup")
+        Tool(fluxmq, cluster.bootstrap).out("feature", "upgrade", "--yes")
+        patiently(lambda: share_version(cluster) == 2, what="share.version 2")
+        work(cluster, "g", 2, start=0)
+        restore(cluster, fluxmq, tmp_path / "backup")
+        roll(cluster, fluxmq)
+        Tool(fluxmq, cluster.bootstrap).out("feature", "upgrade", "--yes")
+        await_offsets(cluster, "g", {JOBS: (2, 8)})

@@ -411,6 +411,77 @@ static void a_recovery_below_the_level_notes_nothing(void **state)
     assert_null(share_table_lost(image_shares(m->image), 0));
 }
 
+static MetaCommand *import_of(const struct meta *m, const char *group, int32_t partition,
+                              int64_t offset)
+{
+    MetaCommand *c = base(m, CREATE, group, partition, offset);
+    MetaShareBases__Item *item = c->create_shares->items[0];
+
+    c->node = 1;
+    item->leader_epoch = SHARE_IMPORT_EPOCH;
+    item->state_epoch = 0;
+    item->base_leader_epoch = 0;
+    return c;
+}
+
+static void an_import_takes_an_automatic_start_back_once(void **state)
+{
+    struct meta *m = *state;
+
+    assert_applies(m, reset(m, "g", "t", 1, 50));
+    assert_applies(m, base(m, CREATE, "g", 1, 50));
+    assert_applies(m, base(m, CREATE, "g", 2, 3));
+    for (int32_t partition = 0; partition < 3; partition++) {
+        assert_applies(m, import_of(m, "g", partition, 7));
+        assert_int_equal(share_of(m, "g", partition)->state_epoch == m->index, partition > 0);
+        assert_applies(m, import_of(m, "g", partition, 1));
+    }
+    assert_int_equal(share_of(m, "g", 0)->base_offset, 50);
+    assert_int_equal(share_of(m, "g", 1)->base_offset, 7);
+    assert_int_equal(share_of(m, "g", 2)->base_offset, 3);
+}
+
+static void an_import_adds_only_what_the_backup_lacks(void **state)
+{
+    struct meta *m = *state;
+
+    assert_applies(m, base(m, CREATE, "g", 0, 50));
+    assert_applies(m, commit(m, "classic"));
+    recover(m);
+    assert_applies(m, import_of(m, "g", 0, 7));
+    assert_int_equal(share_of(m, "g", 0)->base_offset, 50);
+    assert_int_equal(meta_do(m, import_of(m, "classic", 0, 7)), ERR_GROUP_ID_NOT_FOUND);
+    assert_applies(m, import_of(m, "new", 0, 7));
+    meta_reload(m);
+    assert_true(fsm_is_share_group(m->image, STR_LIT("new")));
+    assert_int_equal(share_of(m, "new", 0)->base_offset, 7);
+}
+
+static void a_full_table_survives_a_snapshot(void **state)
+{
+    struct meta *m = *state;
+    enum { WIDTH = 1000 };
+    char group[16];
+
+    assert_applies(m, create_partitions("t", WIDTH));
+    for (int k = 0; k < SHARE_PARTITIONS_MAX / WIDTH; k++) {
+        (void)snprintf(group, sizeof group, "g%d", k);
+        assert_applies(m, reset(m, group, "t", WIDTH, k));
+    }
+
+    const uint64_t digest = snapshot_digest(m->image);
+
+    meta_reload(m);
+    assert_int_equal(snapshot_digest(m->image), digest);
+    assert_int_equal(image_shares(m->image)->count, SHARE_PARTITIONS_MAX);
+    assert_int_equal(share_of(m, "g42", WIDTH - 1)->base_offset, 42);
+    assert_int_equal(meta_do(m, reset(m, "g", "t", 1, 0)), ERR_POLICY_VIOLATION);
+    assert_int_equal(meta_do(m, base(m, CREATE, "g", 0, 0)), ERR_GROUP_MAX_SIZE_REACHED);
+    assert_int_equal(meta_do(m, import_of(m, "g", 0, 0)), ERR_GROUP_MAX_SIZE_REACHED);
+    assert_applies(m, delete_offsets(m, "g42"));
+    assert_applies(m, base(m, CREATE, "g", 0, 0));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -427,6 +498,9 @@ int main(void)
         TEST(the_usage_covers_the_snapshot_of_a_wide_topic),
         TEST(a_recovery_orphans_only_the_lost_state_epochs),
         TEST(a_recovery_below_the_level_notes_nothing),
+        TEST(an_import_takes_an_automatic_start_back_once),
+        TEST(an_import_adds_only_what_the_backup_lacks),
+        TEST(a_full_table_survives_a_snapshot),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
