@@ -296,7 +296,31 @@ static bool read_entries(const struct index_view *v, uint32_t first, uint32_t co
            n_read == count * entry_size;
 }
 
-/* Reads one entry for each step, until the rest of the range fits into one read. */
+/* Offsets and positions usually grow evenly, so the last entry tells where the wanted one lies.
+ * Sets the first of the SEARCH_ENTRIES around that place. A wrong guess only costs a read. */
+static bool guess_place(const struct index_view *v, bool by_key, int64_t wanted, uint32_t *first)
+{
+    struct index_entry last;
+
+    if (v->kind != INDEX_OFFSETS || v->stored_count <= 4 * SEARCH_ENTRIES ||
+        !index_get(v, v->tail_count > 0 ? v->stored_count : v->stored_count - 1, &last))
+        return false;
+
+    int64_t start = by_key ? v->base_offset : 0, end = sorted_field(&last, by_key);
+
+    if (wanted < start || end <= start)
+        return false;
+
+    double part = (double)(MIN(wanted, end) - start) / (double)(end - start);
+    uint32_t place = (uint32_t)(part * v->stored_count);
+
+    place -= MIN(place, SEARCH_ENTRIES / 2);
+    *first = MIN(place, v->stored_count - SEARCH_ENTRIES);
+    return true;
+}
+
+/* Begins with the guessed entries. Then it reads one entry for each step, until the rest of the
+ * range fits into one read. */
 static bool floor_in_file(const struct index_view *v, bool by_key, int64_t wanted,
                           struct index_entry *out)
 {
@@ -305,11 +329,19 @@ static bool floor_in_file(const struct index_view *v, bool by_key, int64_t wante
     uint32_t first = 0, count = 0;            /* the entries in `bytes` */
     bool found = false;
 
+    if (guess_place(v, by_key, wanted, &first)) {
+        count = SEARCH_ENTRIES;
+        if (!read_entries(v, first, count, bytes))
+            return false;
+    }
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
         struct index_entry e;
+        bool is_read = middle >= first && middle - first < count;
 
-        if (middle < first || middle - first >= count) {
+        if (!is_read && first < high && first + count > low) {
+            middle = middle < first ? first : first + count - 1;
+        } else if (!is_read) {
             bool fits = high - low <= SEARCH_ENTRIES;
 
             first = fits ? low : middle;

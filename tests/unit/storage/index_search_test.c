@@ -16,10 +16,13 @@ struct fixture {
     struct index_view v;
 };
 
-/* Keys have gaps, and each value occurs twice. */
+/* Keys have gaps, and each value occurs twice. In a large index, a search guesses too high a place
+ * for a value, and the jump makes it guess too low for a key. */
 static struct index_entry entry(uint32_t i)
 {
-    return (struct index_entry){BASE + 3 * (int64_t)i + i % 2, BASE + 2 * (int64_t)(i / 2)};
+    int64_t jump = i >= 1400 ? 3000 : 0;
+
+    return (struct index_entry){BASE + 3 * (int64_t)i + i % 2 + jump, BASE + 2 * (int64_t)(i / 2)};
 }
 
 static void open_index(struct fixture *f, enum index_kind kind, uint32_t stored, uint32_t in_memory)
@@ -70,7 +73,7 @@ static void check_every_search(const struct index_view *v, bool by_key)
 /* The sizes lie around the 256 entries that a search reads at once. */
 static void searches_agree_with_a_walk(void **state)
 {
-    static const uint32_t stored[] = {0, 1, 2, 255, 256, 257, 513, 514, 1500};
+    static const uint32_t stored[] = {0, 1, 2, 255, 256, 257, 513, 514, 1025, 1500};
     static const uint32_t in_memory[] = {0, 1, 2, 3, 16, 17, 100};
     struct fixture f;
 
