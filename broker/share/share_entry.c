@@ -42,6 +42,13 @@ void share_entry_drop(struct share_entry *e, enum err why)
 
 /* ---- after locking ---- */
 
+static bool is_added(const struct share_entry *e, const struct share_table *t)
+{
+    int32_t first = share_table_first_added(t, share_entry_group(e), &e->place.topic);
+
+    return first >= 0 && e->place.partition >= first && t->count < SHARE_PARTITIONS_MAX;
+}
+
 static void follow_image(struct share_entry *e, const struct image *i) REQUIRES(e->lock)
 {
     const struct node *n = share_entry_node(e);
@@ -61,6 +68,7 @@ static void follow_image(struct share_entry *e, const struct image *i) REQUIRES(
     if (state_epoch != e->state_epoch)
         share_entry_drop(e, ERR_NOT_LEADER_OR_FOLLOWER); /* Kafka's code for a fenced state epoch */
     e->state_epoch = state_epoch;
+    e->is_added = share == NULL && is_added(e, image_shares(i));
     if (share != NULL) {
         e->base = (struct share_base){share->base_offset, share->base_leader_epoch};
         e->was_reset = share->was_reset;

@@ -78,6 +78,7 @@ struct share_entry {
     enum err refusal;            /* the next plan returns it once */
     int64_t readable_end;
     bool was_reset, is_loaded;
+    bool is_added;     /* a new partition of the group's topic, which is created without a fetch */
     bool is_wanted;    /* a fetch has asked for it since the last attempt to create it */
     bool is_busy;      /* a creation, a load or a write is under way */
     bool is_contended; /* fetches wait for record locks, so new ones must queue behind them */

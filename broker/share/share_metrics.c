@@ -112,7 +112,7 @@ static void write_series(struct scrape *s, int metric, const struct topic_image 
                 STR_ARG(t->name), partition);
 }
 
-/* `share` is NULL for an added partition that no member has fetched from. All its records count. */
+/* `share` is NULL for an added partition that is not created yet. All its records count. */
 static void write_partition(struct scrape *s, const struct topic_image *t, int32_t partition,
                             const struct share_image *share)
 {

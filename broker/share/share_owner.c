@@ -72,12 +72,10 @@ static struct share_state initial_state(struct share_entry *e, const struct log 
 {
     int64_t offset = MUTANT(304) ? log_end_offset(log) : e->base.offset;
 
-    /* An operator may choose an offset outside the log, which is neither a loss nor a truncation.
-     */
-    if (e->was_reset) {
-        offset = MAX(offset, log_start_offset(log));
+    /* An operator may choose an offset beyond the log, which is no truncation. One below the log
+     * counts as a loss, because the records may have been deleted after the reset. */
+    if (e->was_reset)
         offset = MIN(offset, log_end_offset(log));
-    }
     return (struct share_state){
         .start_offset = offset, .end_offset = offset, .last_batch_epoch = e->base.epoch};
 }
@@ -128,7 +126,7 @@ static void load(struct share_entry *e, struct replica *r) REQUIRES(e->lock)
 {
     if (now_ns(e) < e->retry_ns)
         return;
-    if (e->state_epoch == 0 && is_wanted(e))
+    if (e->state_epoch == 0 && (is_wanted(e) || e->is_added))
         share_bases_create(e, r);
     else if (e->state_epoch != 0 && (is_wanted(e) || e->owner->outstanding < BACKGROUND_CALLS_MAX))
         call_store(e, SHARE_CALL_LOAD, NULL, on_loaded);

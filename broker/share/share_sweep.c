@@ -11,21 +11,49 @@
 #define VISIT_PAUSE_MS      100
 #define ADVANCE_INTERVAL_MS 60000
 
+static void add_if_owned(struct share_owner *o, const struct topic_partition *place)
+{
+    const struct share_sweep *s = &o->sweep;
+
+    if (share_leader_owner(o->leader, s->group, place) != o ||
+        share_leader_check(o->leader->node, s->image, place) != ERR_NONE)
+        return;
+    mutex_lock(&o->lock);
+    (void)share_leader_find_or_add(o, s->group, place);
+    mutex_unlock(&o->lock);
+}
+
+/* The group must read all records of an added partition (SH4), so they are lag at once. Returns
+ * the number of such partitions. */
+static int32_t discover_added(struct share_owner *o, const struct uuid *topic)
+{
+    const struct share_sweep *s = &o->sweep;
+    const struct topic_image *t = image_topic_by_id(s->image, topic);
+    int32_t first = share_table_first_added(image_shares(s->image), s->group, topic);
+    int32_t p = first;
+
+    for (; t != NULL && p < t->partition_count && o->leader->bytes < SHARE_LEADER_BYTES_MAX / 2;
+         p++)
+        add_if_owned(o, &(struct topic_partition){*topic, p});
+    return p - first;
+}
+
 static void discover_slice(struct share_owner *o)
 {
     struct share_sweep *s = &o->sweep;
     const struct share_table *t = image_shares(s->image);
 
     for (int k = 0; k < WORKER_TURN_ITEMS && !str_is_null(s->group); k++) {
-        s->share = share_table_next(t, s->group, s->share != NULL ? &s->share->place : NULL);
+        const struct topic_partition *previous = s->share != NULL ? &s->share->place : NULL;
+
+        s->share = share_table_next(t, s->group, previous);
         if (s->share == NULL) {
             s->group = share_table_next_group(t, s->group);
-        } else if (share_leader_owner(o->leader, s->group, &s->share->place) == o &&
-                   share_leader_check(o->leader->node, s->image, &s->share->place) == ERR_NONE) {
-            mutex_lock(&o->lock);
-            (void)share_leader_find_or_add(o, s->group, &s->share->place);
-            mutex_unlock(&o->lock);
+            continue;
         }
+        add_if_owned(o, &s->share->place);
+        if (previous == NULL || !uuid_eq(&previous->topic, &s->share->place.topic))
+            k += discover_added(o, &s->share->place.topic);
     }
     if (str_is_null(s->group)) {
         image_unref(s->image);
@@ -53,8 +81,9 @@ static void maintain(struct share_entry *e) REQUIRES(e->lock)
 
 static bool is_unused(struct share_entry *e) REQUIRES(e->lock)
 {
-    return (e->image_error != ERR_NONE || e->state_epoch == 0) && e->core.holder_count == 0 &&
-           !e->is_busy && !e->is_posted && e->pins == 0 && e->timer_ns == SHARE_NEVER;
+    return (e->image_error != ERR_NONE || (e->state_epoch == 0 && !e->is_added)) &&
+           e->core.holder_count == 0 && !e->is_busy && !e->is_posted && e->pins == 0 &&
+           e->timer_ns == SHARE_NEVER;
 }
 
 /* The visited entry goes to the end of the list, which is therefore its own cursor. */

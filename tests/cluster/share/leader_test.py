@@ -8,7 +8,7 @@ import time
 import pytest
 
 from tests.cluster.operations.tool import Tool
-from tests.cluster.share.offsets import add_partitions, offsets_of, produce, reset
+from tests.cluster.share.offsets import add_partitions, await_offsets, offsets_of, produce, reset
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups, share
@@ -83,10 +83,19 @@ def test_metrics_stay_true_without_consumers(one, fluxmq):
 
     add_partitions(one, "jobs", 2)
     produce(one, "jobs", 3, partition=1)
-    assert node.metric(LAG_SUM) == 11
+    await_offsets(one, "g", {("jobs", 0): (22, 8), ("jobs", 1): (0, 3)})
+    await_metric(node, LAG_SUM, 11)
     assert node.metric("fluxmq_sharegroup_series_omitted") == 1
     one.ask(lambda conn: groups.delete(conn, "g"))
     assert metric(node, LAG_SUM) is None
+
+
+@pytest.mark.light
+def test_a_deletion_right_after_a_reset_is_a_loss(one):
+    produce(one, "jobs", 5)
+    assert reset(one, "g", "jobs", {0: 0}) == [0]
+    one.ask(lambda conn: wire.delete_records(conn, [("jobs", [(0, 3)])]))
+    await_metric(one.nodes[1], LOST, 3)
 
 
 @pytest.mark.light
