@@ -4,6 +4,7 @@
 #include "broker/cli/times.h"
 #include "broker/client/configs.h"
 #include "broker/commands/commands.h"
+#include "broker/commands/group_advice.h"
 #include "broker/commands/policy_advice.h"
 #include "broker/text/rows.h"
 
@@ -68,7 +69,12 @@ static json_t *describe_every_key(struct admin *a, struct configs_target target)
         if (m->brokers.n > 0)
             target.name = admin_printf(a, "%d", m->brokers.v[0].node_id);
     }
-    return configs_describe(a, target);
+
+    json_t *rows = configs_describe(a, target);
+
+    if (rows != NULL && target.kind == CONFIGS_GROUP)
+        group_advice_add_own_keys(a, rows);
+    return rows;
 }
 
 static bool select_keys(struct cli *cli, struct configs_target target, const json_t *rows,
@@ -159,6 +165,7 @@ static int change(struct cli *cli, bool deletes)
 
     if (!configs_plan(cli->admin, &c, plan)) {
         json_decref(plan);
+        group_advice_add_bound(cli->admin);
         return cli->admin->failure;
     }
     cli->result = json_pack("{so so sb}", "target", json_of_text(str_from(target)), "changes", plan,
@@ -168,6 +175,7 @@ static int change(struct cli *cli, bool deletes)
     if (deletes && !say_inherited(cli, &c))
         return cli->admin->failure;
     policy_advice_warn(cli->admin, &c);
+    group_advice_on_configs(cli->admin, &c);
     if (c.may_delete_records)
         cli_say(cli, "This change can delete records.");
     if (!cli_confirm_if(cli, c.may_delete_records, "make this change") ||

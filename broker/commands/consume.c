@@ -279,6 +279,13 @@ static bool run_share_consumer(struct admin *a, const struct consumer_options *o
 
     if (!share_offsets_check_support(a) || !groups_describe(a, o->group, &g))
         return false;
+    if (g.exists && !g.is_share) {
+        admin_fail(a, EXIT_FINDING,
+                   "cannot join share group %.*s, because a consumer group has that id; join it "
+                   "with --group, choose another id, or delete it with `fluxmq group delete`",
+                   STR_ARG(o->group));
+        return false;
+    }
 
     json_t *configs =
         g.exists ? NULL : configs_describe(a, (struct configs_target){CONFIGS_GROUP, o->group});

@@ -7,6 +7,7 @@
 #include "broker/client/share_offsets.h"
 #include "broker/client/subscription.h"
 #include "broker/commands/commands.h"
+#include "broker/commands/group_advice.h"
 #include "broker/commands/group_history.h"
 #include "broker/commands/group_reset.h"
 #include "broker/commands/group_share.h"
@@ -313,6 +314,11 @@ static int run_delete(struct cli *cli)
         plan_deletion(&groups[i], &only, rows);
     cli->result = json_pack("{so sb}", "offsets", rows, "applied", false);
     cli_print_table(cli, rows, "group topic partition offset");
+    for (int i = 0; i < count; i++) {
+        group_advice_on_dead_letters(cli->admin, &groups[i], &only);
+        if (only.n == 0)
+            group_advice_on_deletion(cli, &groups[i]);
+    }
     if (!cli_confirm(cli, only.n > 0   ? "delete these offsets"
                           : count == 1 ? "delete this group and its offsets"
                                        : "delete these groups and their offsets"))

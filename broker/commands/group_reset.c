@@ -6,6 +6,7 @@
 #include "broker/cli/times.h"
 #include "broker/client/groups.h"
 #include "broker/client/share_offsets.h"
+#include "broker/commands/group_advice.h"
 #include "broker/os/clock.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
@@ -162,6 +163,7 @@ int groups_run_reset(struct cli *cli)
                    "warning: the time is in the future, so the group skips even records "
                    "that were written just now");
     cli_print_table(cli, plan, "topic partition offset new_offset new_lag");
+    group_advice_on_dead_letters(cli->admin, &g, &l);
     if (g.is_share && g.exists)
         cli_say(cli, "The share group will deliver all records from the new offsets on, also those "
                      "that it has accepted or rejected.");

@@ -3,6 +3,7 @@
 #include "broker/cli/times.h"
 #include "broker/client/configs.h"
 #include "broker/commands/commands.h"
+#include "broker/commands/group_advice.h"
 #include "broker/commands/partition_choice.h"
 #include "broker/commands/partition_move.h"
 #include "broker/commands/salvage_loss.h"
@@ -304,6 +305,7 @@ static int run_delete(struct cli *cli)
     }
     cli_print_table(cli, topics, "topic PARTITIONS=partition_count offsets SIZE=size_bytes");
     salvage_loss_of_topics(cli, m);
+    group_advice_on_topic_deletion(cli, m);
     topic_name_stopped_mirrors(cli, topics);
     if (!cli_confirm(cli, m->topics.n == 1 ? "delete this topic and all its records"
                                            : "delete these topics and all their records"))

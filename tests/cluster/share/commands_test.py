@@ -124,6 +124,28 @@ def test_markers_and_aborted_records_are_finished(fluxmq):
             assert reader.communicate(timeout=PATIENCE)[0] == b"0\n2\n4\n"
 
 
+@pytest.mark.slow
+def test_plans_name_what_may_surprise(t, broker):
+    def says(text, command):
+        done = t.run(*command.split())
+        assert text in (done.stdout + done.stderr).decode()
+
+    fill(t, numbered(0, 4))
+    t.out("topic", "create", "dlq.closed")
+    for topic, fault in {"jobs": "does not begin with", "dlq./": "is not a legal", "dlq.none": "does not exist",
+                         "dlq.closed": "lacks errors"}.items():
+        says(f"{topic} {fault}", f"config set --group g errors.deadletterqueue.topic.name={topic}")
+    with share.Consumer(broker, "g", "jobs") as member:
+        assert member.acknowledge(member.take(1), share.REJECT) == {0}
+    says("moves its existing start offsets", "config set --group g share.auto.offset.reset=latest")
+    says("that bound is 60000", "config set --group g share.record.lock.duration.ms=70000")
+    says("share.retry.backoff.max.ms", "config get --group g --all")
+    says("g has 5 unfinished records in jobs", "topic delete jobs")
+    says("g writes its dead letters to dlq.closed", "topic delete dlq.closed")
+    says("drops 1 waiting dead letter", "group reset g --to-latest")
+    says("The configs of group g stay", "group delete g")
+
+
 def test_holder_is_named_and_its_record_is_not_printed(t, broker):
     fill(t, numbered(0, 4), "share.record.lock.duration.ms=60000")
     with share.Consumer(broker, "g", "jobs") as other:
