@@ -11,6 +11,8 @@
 #include "broker/os/interrupt.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
+#include "broker/text/words.h"
+#include "storage/format/checkpoint.h"
 
 #define SINCE_MS        3600000
 #define POLL_MS         500
@@ -89,21 +91,37 @@ static bool read_query(struct cli *cli, struct timeline_query *q)
 
 /* ---- printing ---- */
 
+/* A journal's texts are escaped already, so their backslashes stay. A file may hold anything. */
+static void write_line(const struct text *line)
+{
+    struct str rest = {line->ptr, to_int32_checked((int64_t)line->size)}, piece;
+
+    for (bool is_first = true; words_split(&rest, '\\', &piece); is_first = false) {
+        if (!is_first)
+            (void)putchar('\\');
+        cli_write_text(stdout, piece);
+    }
+    (void)putchar('\n');
+}
+
 static void print_event(const struct cli *cli, const json_t *e)
 {
     const char *topic = cli_flag(cli, "--topic");
     struct str principal = row_text(e, "principal");
     char time[UNITS_TEXT_SIZE], share[TOPIC_BYTES_MAX + 32] = "";
+    struct text line = {0};
 
     if (topic != NULL && !str_eq(row_text(e, "name"), str_from(topic)))
         (void)snprintf(
             share, sizeof share, " (%s %s)",
             json_array_size(json_object_get(e, "topics")) > 0 ? "includes" : "may include", topic);
-    cli_say(cli, "%s  %s  %-19.*s  %.*s%s%s%.*s",
-            units_format_time(json_integer_value(json_object_get(e, "time_ms")), time),
-            str_eq_lit(row_text(e, "severity"), "warning") ? "WARN" : "INFO",
-            STR_ARG(row_text(e, "kind")), STR_ARG(row_text(e, "message")), share,
-            principal.len > 0 ? ", by " : "", STR_ARG(principal));
+    text_add(&line, "%s  %s  %-19.*s  %.*s%s%s%.*s",
+             units_format_time(json_integer_value(json_object_get(e, "time_ms")), time),
+             str_eq_lit(row_text(e, "severity"), "warning") ? "WARN" : "INFO",
+             STR_ARG(row_text(e, "kind")), STR_ARG(row_text(e, "message")), share,
+             principal.len > 0 ? ", by " : "", STR_ARG(principal));
+    write_line(&line);
+    text_deinit(&line);
 }
 
 static void print_events(const struct cli *cli, const json_t *report)

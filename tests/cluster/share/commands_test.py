@@ -144,6 +144,8 @@ def test_plans_name_what_may_surprise(t, broker):
     says("g writes its dead letters to dlq.closed", "topic delete dlq.closed")
     says("drops 1 waiting dead letter", "group reset g --to-latest")
     says("The configs of group g stay", "group delete g")
+    t.out("group", "reset", "a \n b", "--type", "share", "--topic", "jobs", "--to-latest", "--yes")
+    patiently(lambda: rb"a \x0a b" in t.out("events"), pause=0.3)
 
 
 def test_holder_is_named_and_its_record_is_not_printed(t, broker):
