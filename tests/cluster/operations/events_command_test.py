@@ -164,13 +164,19 @@ def test_pages_and_a_dedicated_controller(fluxmq):
 
 def test_malformed_calls_and_any_two_tags(fluxmq):
     events, invalid_request = 28027, b"\0\x2a"
+    share, not_authorized = 28070, b"\0\x1f"
     tags = map(int, re.findall(r"=\s+(28\d+),", (ROOT / "protocol/wire/own_tags.h").read_text()))
     with Broker(fluxmq=fluxmq) as node, node.start().connect() as conn:
         for call in (b"", b"\xff" * 16 + b"\1\0", bytes(16) + b"\x81\x08" + b"x" * 1024 + b"\0"):
             response = schema.call(conn, "DescribeCluster", 2, {schema.TAGS: {events: call}})
             assert response[schema.TAGS][events].startswith(invalid_request)
         for pair in itertools.combinations(tags, 2):
-            assert schema.call(conn, "DescribeCluster", 2, {schema.TAGS: dict.fromkeys(pair, b"")})["ClusterId"]
+            request = {schema.TAGS: dict.fromkeys(pair, b"")}
+            if share not in pair:
+                assert schema.call(conn, "DescribeCluster", 2, request)["ClusterId"]
+                continue
+            with node.connect() as refused:  # only a broker may send this tag, so the node closes the connection
+                assert schema.call(refused, "DescribeCluster", 2, request)[schema.TAGS][share][:2] == not_authorized
 
 
 def test_rights(fluxmq, tmp_path):
