@@ -21,6 +21,7 @@
 struct patient {
     bool disk_bad;      /* an error of the disk is being injected */
     bool eio;           /* there was one in this life: some logs may be offline until the next */
+    bool inherits_eio;  /* its process started with errors that the one before had not seen */
     bool changing;      /* the node is being stopped or started, or its disk is at fault */
     uint64_t filled_ns; /* when its disk was filled last; 0: never */
 };
@@ -34,6 +35,7 @@ struct faults {
     int begun;
     int errands;                            /* under way */
     bool over;                              /* the nodes are being stopped */
+    bool is_healed;                         /* faults_heal() has begun */
     bool replacing;                         /* a machine has not got everything back yet */
     struct patient patients[NODES_MAX + 1]; /* by node */
 };
@@ -160,6 +162,11 @@ static void ended_by_itself(struct faults *f, int node)
 
 static void begin_life(struct faults *f, int node)
 {
+    struct disk *d = machine_disk(machine_at(f, node));
+
+    if (f->is_healed)
+        disk_forget_errors(d);
+    f->patients[node].inherits_eio = disk_has_unreported_errors(d);
     f->patients[node].eio = f->patients[node].disk_bad;
     machine_start(machine_at(f, node));
 }
@@ -983,8 +990,10 @@ static void heal_node(struct faults *f, int node)
 {
     static const struct disk_fault_options none = {.kind = DISK_FAULT_NONE};
     struct machine *m = machine_at(f, node);
-    bool eio = f->patients[node].eio;
+    bool eio = f->patients[node].eio || f->patients[node].inherits_eio;
 
+    if (f->patients[node].inherits_eio)
+        oracle_sync_failing(f->run->oracle, node);
     machine_set_disk_fault(m, &none);
     f->patients[node].disk_bad = false;
     machine_set_wall_skew_ms(m, 0);
@@ -1037,6 +1046,7 @@ static void run_service_manager(void *arg)
 
 void faults_heal(struct faults *f)
 {
+    f->is_healed = true;
     faults_disturb(f, true);
     net_heal(sim_net(sim_of(f)));
     for (int node = 1; node <= f->run->node_count; node++)

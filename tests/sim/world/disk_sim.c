@@ -1067,6 +1067,25 @@ void disk_on_power_failure(struct disk *d)
     volume_power_failure(&d->volume);
 }
 
+bool disk_has_unreported_errors(struct disk *d)
+{
+    list_for_each (n, &d->volume.inodes)
+        if (list_entry(n, struct inode, node)->failed)
+            return true;
+    return false;
+}
+
+void disk_forget_errors(struct disk *d)
+{
+    list_for_each (n, &d->volume.inodes) {
+        struct inode *i = list_entry(n, struct inode, node);
+
+        if (i->failed && !i->is_dir)
+            inode_evict(i);
+        i->failed = false;
+    }
+}
+
 bool disk_flip_bit(struct disk *d, const char *pattern, char what[256])
 {
     if (!volume_flip_bit(&d->volume, pattern, what))

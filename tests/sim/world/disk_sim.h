@@ -45,4 +45,10 @@ bool disk_flip_bit(struct disk *d, const char *pattern, char what[256]);
 /* For sendfile: exactly `size` bytes as the file holds them now; false when it has fewer. */
 bool disk_sim_peek(struct file *f, uint64_t offset, void *p, size_t size);
 
+/* A failed syncfs leaves an error in each file that it lost. As on Linux, the next process gets it.
+ */
+bool disk_has_unreported_errors(struct disk *d);
+/* Drops those errors together with the files' clean pages, as mounting the disk again does. */
+void disk_forget_errors(struct disk *d);
+
 #endif
