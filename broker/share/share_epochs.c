@@ -37,7 +37,7 @@ void share_epochs_describe(const struct log *log, struct share_state *state)
     }
 }
 
-int64_t share_epochs_valid_end(const struct log *log, bool is_compacted,
+int64_t share_epochs_valid_end(const struct log *log, int64_t touched_offset,
                                const struct share_state *state)
 {
     struct share_epoch_end theirs = {state->last_batch_epoch, state->end_offset};
@@ -56,12 +56,10 @@ int64_t share_epochs_valid_end(const struct log *log, bool is_compacted,
         if (i == state->earlier_count)
             break;
     }
-    /* A shorter list reaches back to the start of its log. A compacted log can lack epochs without
-     * having diverged. */
-    if (state->earlier_count < SHARE_EARLIER_EPOCHS_MAX || is_compacted)
+    /* A shorter list reaches back to the start of its log. The compacted part of a log can lack
+     * epochs without having diverged. */
+    if (state->earlier_count < SHARE_EARLIER_EPOCHS_MAX || state->end_offset <= touched_offset)
         return end;
-    /* The logs diverge before all that the state names, so this whole epoch is in doubt. */
-    int64_t epoch_start = find(log, ours.epoch - 1).end_offset;
-
-    return MIN(end, MAX(epoch_start, log_start_offset(log)));
+    /* The logs diverge before all that the state names, so no record is known to be the same. */
+    return MIN(end, log_start_offset(log));
 }

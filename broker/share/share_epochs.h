@@ -17,8 +17,9 @@ struct log;
 int32_t share_epoch_before(const struct log *log, int64_t offset);
 /* Sets the epochs of a state whose `end_offset` is set. */
 void share_epochs_describe(const struct log *log, struct share_state *state);
-/* The offset up to which the log has the records that the state describes. */
-int64_t share_epochs_valid_end(const struct log *log, bool is_compacted,
+/* The offset up to which the log has the records that the state describes. Compaction may have
+ * removed batches below `touched_offset`. */
+int64_t share_epochs_valid_end(const struct log *log, int64_t touched_offset,
                                const struct share_state *state);
 
 #endif

@@ -7,6 +7,7 @@
 #include "broker/share/share_client.h"
 #include "broker/share/share_epochs.h"
 #include "protocol/base/mutant.h"
+#include "storage/log/log_cleaning.h"
 
 /* An entry without consumers is loaded only while its owner has fewer calls outstanding, so that a
  * failover serves the consumers first. */
@@ -87,7 +88,7 @@ static void restore(struct share_entry *e, struct replica *r, const struct share
     const struct share_state state = stored != NULL ? *stored : initial_state(e, log);
 
     share_partition_restore(&e->core, &state,
-                            share_epochs_valid_end(log, replica_is_compacted(r), &state));
+                            share_epochs_valid_end(log, log_touched_offset(log), &state));
     if (e->core.end_offset < state.end_offset)
         share_report_truncation(e, state.end_offset);
     /* A first state is stored at once, so that it outlives a restore of older metadata. */

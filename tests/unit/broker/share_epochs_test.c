@@ -19,7 +19,7 @@ static void make_log(struct log_fixture *f, const char *epochs)
 }
 
 /* The group has finished all of the old log. */
-static int64_t valid_end(const char *old_log, const char *new_log, bool is_compacted)
+static int64_t valid_end(const char *old_log, const char *new_log, int64_t touched_offset)
 {
     struct log_fixture f;
     struct share_state state = {0};
@@ -33,7 +33,7 @@ static int64_t valid_end(const char *old_log, const char *new_log, bool is_compa
     make_log(&f, new_log);
     log_begin_leader_epoch(f.log, 9);
 
-    int64_t end = share_epochs_valid_end(f.log, is_compacted, &state);
+    int64_t end = share_epochs_valid_end(f.log, touched_offset, &state);
 
     log_fixture_deinit(&f);
     return end;
@@ -41,24 +41,25 @@ static int64_t valid_end(const char *old_log, const char *new_log, bool is_compa
 
 static void a_clean_election_keeps_the_state(UNUSED void **state)
 {
-    assert_int_equal(valid_end("0123456", "01234566", false), 7);
-    assert_int_equal(valid_end("", "11", false), 0);
+    assert_int_equal(valid_end("0123456", "01234566", 0), 7);
+    assert_int_equal(valid_end("", "11", 0), 0);
 }
 
 static void the_state_ends_where_the_logs_diverge(UNUSED void **state)
 {
-    assert_int_equal(valid_end("1111", "119999", false), 2);
-    assert_int_equal(valid_end("11122", "119999", false), 2);
-    assert_int_equal(valid_end("1122", "111111", false), 2);
-    assert_int_equal(valid_end("11246", "111335", false), 2);
-    assert_int_equal(valid_end("22", "111", false), 0);
-    assert_int_equal(valid_end("11", "222", false), 0);
+    assert_int_equal(valid_end("1111", "119999", 0), 2);
+    assert_int_equal(valid_end("11122", "119999", 0), 2);
+    assert_int_equal(valid_end("1122", "111111", 0), 2);
+    assert_int_equal(valid_end("11246", "111335", 0), 2);
+    assert_int_equal(valid_end("22", "111", 0), 0);
+    assert_int_equal(valid_end("11", "222", 0), 0);
 }
 
-static void without_a_common_epoch_the_last_one_is_delivered_again(UNUSED void **state)
+static void without_a_common_epoch_the_whole_log_is_delivered_again(UNUSED void **state)
 {
-    assert_int_equal(valid_end("00123456", "00111111", false), 2);
-    assert_int_equal(valid_end("00123456", "00111111", true), 4);
+    assert_int_equal(valid_end("00123456", "00111111", 7), 0);
+    assert_int_equal(valid_end("0345678", "0112222", 0), 0);
+    assert_int_equal(valid_end("00123456", "00111111", 8), 4);
 }
 
 int main(void)
@@ -66,7 +67,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_clean_election_keeps_the_state),
         cmocka_unit_test(the_state_ends_where_the_logs_diverge),
-        cmocka_unit_test(without_a_common_epoch_the_last_one_is_delivered_again),
+        cmocka_unit_test(without_a_common_epoch_the_whole_log_is_delivered_again),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
