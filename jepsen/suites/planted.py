@@ -41,6 +41,10 @@ BUGS = {f"M{bug.number}": bug for bug in [
     Bug(15, "A new leader does not write the transaction markers that are due", "--workload txn --faults kill:all",
         ("unseen", "slow-recovery")),
     Bug(41, "A new leader repeats a transaction marker", "--workload txn --faults kill:all", ATOMICITY),
+    Bug(301, "A share group's acknowledgement is confirmed before it is replicated",
+        "--workload share --faults halves:leader --fault-count 12", ("lost-acknowledgement",)),
+    Bug(304, "A share partition without stored state starts at the end of the log",
+        "--workload share --faults kill:leader --fault-count 1", ("skipped-record",)),
 ]}
 
 

@@ -16,6 +16,7 @@ class Writer(Actor):
     def setup(self, load: Load, number: int) -> None:
         super().setup(load, number)
         load.create_topic(self.topic, topics.PARTITIONS, keyed.TOPIC_SETTINGS if self.topic == topics.COMPACTED else {})
+        self.attempt()  # so the groups have a backlog before they have any stored state (SH4)
 
     def open(self) -> None:
         self.call("open_producer", settings.producer(self.context, self.library) | {"linger.ms": 2})
