@@ -120,7 +120,11 @@ def of_lines(names: list[str], results: Results) -> str:
 def setup(results: Results) -> str:
     usual = statistics.mode(map(version, results.values()))
     machine = statistics.mode(r.machine for r in results.values())
-    others = [f"The line `{name}` ran on {r.machine}." for name, r in results.items() if r.machine != machine]
+    others = []
+    for other in dict.fromkeys(r.machine for r in results.values() if r.machine != machine):
+        *names, last = [f"`{name}`" for name, r in results.items() if r.machine == other]
+        subject = f"lines {', '.join(names)} and {last}" if names else f"line {last}"
+        others.append(f"The {subject} ran on {other}.")
     builds = {r.version for name, r in results.items() if LINES[name].shown}
     source = f"These figures are of {min(builds)}." if len(builds) == 1 else (
         f"These figures are of {len(builds)} development builds, whose commits are in `bench/results.json`. Their "
