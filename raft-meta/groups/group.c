@@ -15,7 +15,7 @@ bool group_stored_protocol_type(const struct group_image *stored, struct arena *
         *out = STR_LIT(SHARE_PROTOCOL_TYPE);
         return true;
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 static bool read_classic(struct bytes value, struct group_summary *out)
@@ -68,7 +68,7 @@ bool group_stored_summary(const struct group_image *stored, struct group_summary
     case GROUP_SHARE:
         return read_share(own_record(stored, GROUP_RECORD_SHARE), out);
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 enum err group_stored_check_member(const struct group_image *stored, struct str member_id,
@@ -128,7 +128,7 @@ enum err group_init(struct group *g, const struct group_options *o,
     case GROUP_SHARE:
         return group_share_load(&o->share, stored, now_ns, &g->share);
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 void group_deinit(struct group *g)
@@ -154,7 +154,7 @@ static struct group_texts *texts_of(const struct group *g)
     case GROUP_SHARE:
         return group_share_texts(g->share);
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 void group_widen(struct group *g)
@@ -280,7 +280,7 @@ bool group_on_time(struct group *g, uint64_t now_ns, struct classic_output *out)
     case GROUP_SHARE:
         return group_share_on_time(g->share, now_ns);
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 uint64_t group_next_ns(const struct group *g)
@@ -293,7 +293,7 @@ uint64_t group_next_ns(const struct group *g)
     case GROUP_SHARE:
         return group_share_next_ns(g->share);
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 void group_store(struct group *g, int64_t now_ms, struct group_changes *c)
@@ -328,7 +328,7 @@ struct str group_state_name(const struct group *g)
     case GROUP_SHARE:
         return group_share_member_count(g->share) > 0 ? STR_LIT("Stable") : STR_LIT("Empty");
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 bool group_is_settled(const struct group *g)
@@ -343,7 +343,7 @@ bool group_is_settled(const struct group *g)
     case GROUP_SHARE:
         return true;
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 struct str group_protocol_type(const struct group *g)
@@ -356,7 +356,7 @@ struct str group_protocol_type(const struct group *g)
     case GROUP_SHARE:
         return STR_LIT(SHARE_PROTOCOL_TYPE);
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 int32_t group_member_count(const struct group *g)
@@ -369,7 +369,7 @@ int32_t group_member_count(const struct group *g)
     case GROUP_SHARE:
         return group_share_member_count(g->share);
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 bool group_is_idle(const struct group *g)
@@ -381,7 +381,7 @@ bool group_is_idle(const struct group *g)
     case GROUP_SHARE:
         return group_member_count(g) == 0;
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 bool group_may_subscribe(const struct group *g, struct str topic)
@@ -394,7 +394,7 @@ bool group_may_subscribe(const struct group *g, struct str topic)
     case GROUP_SHARE:
         return group_texts_have_name(texts_of(g), topic);
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 enum err group_on_commit(struct group *g, struct str member_id, struct str instance_id,
@@ -408,5 +408,5 @@ enum err group_on_commit(struct group *g, struct str member_id, struct str insta
     case GROUP_SHARE:
         return ERR_GROUP_ID_NOT_FOUND;
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }

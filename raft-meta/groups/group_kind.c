@@ -26,7 +26,7 @@ struct str group_kind_name(enum group_kind kind)
     case GROUP_SHARE:
         return STR_LIT("share");
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 bool group_kind_commits_offsets(enum group_kind kind)
@@ -38,5 +38,5 @@ bool group_kind_commits_offsets(enum group_kind kind)
     case GROUP_SHARE:
         return false;
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }

@@ -25,7 +25,7 @@ static bool may_end(const struct image *i, const struct group_image *stored, boo
         return is_long_empty &&
                share_table_next(image_shares(i), group_image_id(stored), NULL) == NULL;
     }
-    CHECK(false);
+    check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
 void offsets_expire(const struct image *i, const struct group_image *stored,
