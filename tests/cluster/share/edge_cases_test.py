@@ -65,7 +65,7 @@ def a_full_partition_delivers_only_its_released_records(q):
     assert member.gets_nothing()
 
 
-@scenarios.add(group=FEW_LOCKS)
+@scenarios.add(group=FEW_LOCKS | {"share.retry.backoff.ms": 60000})
 def whatever_frees_locks_ends_a_long_poll(q):
     """KAFKA-19227"""
     route(q)
@@ -75,6 +75,9 @@ def whatever_frees_locks_ends_a_long_poll(q):
     for first, kind in ((0, ACCEPT), (100, REJECT)):
         response = member.fetch(acknowledge={q.place: [(first, first + 99, kind)]}, MaxWaitMs=FOREVER_MS)
         assert response.acquired == [(first + 100, first + 199, 1)]
+    # A fetch that its own locks block ends early. So the records that fill the partition wait for a retry instead.
+    assert member.settle((200, 299, RELEASE)) == 0
+    assert member.gets_nothing()
     member.send_fetch(MaxWaitMs=FOREVER_MS)
     share.set_group_configs(q.conn, q.name, {"share.partition.max.record.locks": 200})
     assert member.receive().acquired == [(300, 399, 1)]

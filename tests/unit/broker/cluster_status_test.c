@@ -409,7 +409,8 @@ static void json_says_the_same(void **state)
         "\"open_transactions\":[],\"compaction\":[],\"compaction_needs_upgrade\":false,"
         "\"cleanup_paused\":false,"
         "\"certificates\":[],\"level\":null,\"links\":[],\"salvage\":[],\"salvage_unknown_nodes\":["
-        "],\"stale\":false,\"view_age_ms\":null,\"view_node\":null,\"missing\":[],"
+        "],\"share_group_state\":null,"
+        "\"stale\":false,\"view_age_ms\":null,\"view_node\":null,\"missing\":[],"
         "\"node_problems\":[],\"partitions_with_silent_leader\":0,"
         "\"single_replica_topics\":{\"count\":0,\"topics\":[],\"why\":null}}");
     free(text);
