@@ -27,6 +27,10 @@ EMPTY = {"string": "", "bytes": b"", "uuid": bytes(16)}
 _names = {}  # API key -> name, of the schemas that have been parsed
 
 
+class NullArray(list):
+    """A null array in a response. It equals [], and isinstance() tells the two apart."""
+
+
 @functools.cache
 def _parse(path):
     reader = msgc.Reader(path)
@@ -135,7 +139,7 @@ def _field_reader(message, version, field):
         return read
     if field.type == "int32":
         return Reader.i32s
-    return lambda r: [read(r) for _ in range(r.count())]
+    return lambda r: NullArray() if (count := r.count()) < 0 else [read(r) for _ in range(count)]
 
 
 def _struct_reader(message, version, of):
