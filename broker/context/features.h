@@ -23,7 +23,7 @@ struct supported_feature {
  * raft-meta/fsm/feature_levels.h says what each level turns on.
  */
 static const struct supported_feature supported_features[] = {
-    {"fluxmq.version", 1, 17},
+    {"fluxmq.version", 1, 18},
 };
 #define SUPPORTED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(supported_features))
 
@@ -44,6 +44,7 @@ static const struct implied_feature implied_features[] = {
     {"eligible.leader.replicas.version", FIRST_LEVEL, 1},
     {"group.version", GROUPS_LEVEL, 1},
     {"share.version", SHARE_GROUPS_LEVEL, 2},
+    {"streams.version", STREAMS_GROUPS_LEVEL, 1},
     {TRANSACTION_VERSION, TRANSACTIONS_LEVEL, TRANSACTION_VERSION_MAX},
 };
 #define IMPLIED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(implied_features))

@@ -356,6 +356,26 @@ void group_follow_share_settings(struct live_group *g)
     g->core.o.share = share_options_of(g);
 }
 
+static struct group_streams_options streams_options_of(const struct live_group *g)
+{
+    const struct worker *w = g->owner->worker;
+
+    return (struct group_streams_options){
+        .size_max = (int32_t)config_number(w->node->config, NULL, "group.streams.max.size"),
+        .session_timeout_ms = group_setting(g, "streams.session.timeout.ms"),
+        .heartbeat_interval_ms = group_setting(g, "streams.heartbeat.interval.ms"),
+        .assignment_interval_ms = group_setting(g, "streams.assignment.interval.ms"),
+        .initial_delay_ms = group_setting(g, "streams.initial.rebalance.delay.ms"),
+        .standby_replicas = group_setting(g, "streams.num.standby.replicas"),
+        .seed = w->seed,
+    };
+}
+
+void group_follow_streams_settings(struct live_group *g)
+{
+    g->core.o.streams = streams_options_of(g);
+}
+
 /* The first of the node's list. */
 static enum assignor default_assignor(const struct config *config)
 {
@@ -412,6 +432,8 @@ static struct live_group *bring_to_life(struct coordinator *c, const struct imag
     o = options_of(g);
     if (group_stored_kind(stored) == GROUP_SHARE)
         o.share = share_options_of(g);
+    if (group_stored_kind(stored) == GROUP_STREAMS)
+        o.streams = streams_options_of(g);
     if (group_init(&g->core, &o, stored, group_now_ns(g) + TRUST_NS) != ERR_NONE) {
         log_error(c->worker->node->logger, "group",
                   "%.*s: this version of fluxmq cannot read the stored state of the group; check "

@@ -115,6 +115,8 @@ int32_t group_setting(const struct live_group *g, const char *key);
 void group_follow_settings(struct live_group *g);
 /* The same before a share heartbeat, which may turn an unused id into a share group. */
 void group_follow_share_settings(struct live_group *g);
+/* The same before a streams heartbeat. */
+void group_follow_streams_settings(struct live_group *g);
 
 /* What a call of the core is to leave its answers in; then group_carry_out() stores what must be
  * stored (output->store) and gives each answer to the fill_answer() of its call. */

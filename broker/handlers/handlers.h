@@ -63,6 +63,8 @@ handler_fn handle_share_acknowledge;
 handler_fn handle_share_fetch;
 handler_fn handle_share_group_describe;
 handler_fn handle_share_group_heartbeat;
+handler_fn handle_streams_group_describe;
+handler_fn handle_streams_group_heartbeat;
 handler_fn handle_sync_group;
 handler_fn handle_txn_offset_commit;
 handler_fn handle_unregister_broker;

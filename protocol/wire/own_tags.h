@@ -58,6 +58,9 @@ enum own_tag {
     /* DescribeShareGroupOffsets, without a value. Each partition of the response that has a start
      * offset then has a PeerShareProgress. */
     OWN_TAG_SHARE_PROGRESS = 28065,
+    /* StreamsGroupDescribe, without a value. A group of the response that has problems then has the
+     * tag too, with one sentence for each problem. A newline separates the sentences. */
+    OWN_TAG_STREAMS_PROBLEMS = 28080,
 };
 #define OWN_TAG_NODE_BYTES 28
 

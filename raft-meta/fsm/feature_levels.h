@@ -151,4 +151,9 @@
 /* The image holds share groups and their share partitions (raft-meta/image/share_table.h). */
 #define SHARE_GROUPS_LEVEL 17
 
+/* ---- level 18 ---- */
+
+/* Coordinators store streams groups (raft-meta/groups/group_streams.h). */
+#define STREAMS_GROUPS_LEVEL 18
+
 #endif

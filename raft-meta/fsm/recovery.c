@@ -205,9 +205,12 @@ static void reset_groups(struct recovering *r)
 
     for (const struct group_image *g = group_table_next(before, STR_NULL); g != NULL;
          g = group_table_next(before, group_image_id(g))) {
-        if (group_stored_member_count(g) == 0 || !group_stored_summary(g, &s))
+        bool has_members = group_stored_member_count(g) > 0;
+
+        if ((!has_members && group_stored_kind(g) != GROUP_STREAMS) || !group_stored_summary(g, &s))
             continue;
-        s.state_ms = image_time_ms(r->base);
+        if (has_members)
+            s.state_ms = image_time_ms(r->base);
         group_reset(image_edit_groups(r->image), g, s);
     }
 }

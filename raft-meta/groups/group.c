@@ -14,6 +14,9 @@ bool group_stored_protocol_type(const struct group_image *stored, struct arena *
     case GROUP_SHARE:
         *out = STR_LIT(SHARE_PROTOCOL_TYPE);
         return true;
+    case GROUP_STREAMS:
+        *out = STR_LIT(STREAMS_PROTOCOL_TYPE);
+        return true;
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
@@ -64,6 +67,7 @@ bool group_stored_summary(const struct group_image *stored, struct group_summary
     case GROUP_CLASSIC:
         return classic.len >= 0 && read_classic(classic, out);
     case GROUP_CONSUMER:
+    case GROUP_STREAMS:
         return read_consumer(own_record(stored, GROUP_RECORD_CONSUMER), out);
     case GROUP_SHARE:
         return read_share(own_record(stored, GROUP_RECORD_SHARE), out);
@@ -84,6 +88,7 @@ enum err group_stored_check_member(const struct group_image *stored, struct str 
     case GROUP_SHARE: /* as in Kafka, OffsetFetch finds no offsets, and that is no error */
         return ERR_NONE;
     case GROUP_CONSUMER:
+    case GROUP_STREAMS:
         break;
     }
     group_changes_init(&key);
@@ -112,6 +117,12 @@ int32_t group_stored_member_count(const struct group_image *stored)
     return n;
 }
 
+bool group_stored_is_not_ready(const struct group_image *stored)
+{
+    return group_stored_kind(stored) == GROUP_STREAMS && !group_streams_stored_is_ready(stored) &&
+           group_stored_member_count(stored) > 0;
+}
+
 enum err group_init(struct group *g, const struct group_options *o,
                     const struct group_image *stored, uint64_t now_ns)
 {
@@ -127,6 +138,8 @@ enum err group_init(struct group *g, const struct group_options *o,
         return consumer_load(&o->consumer, stored, now_ns, &g->consumer);
     case GROUP_SHARE:
         return group_share_load(&o->share, stored, now_ns, &g->share);
+    case GROUP_STREAMS:
+        return group_streams_load(&o->streams, stored, now_ns, &g->streams);
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
@@ -139,6 +152,9 @@ void group_deinit(struct group *g)
         consumer_free(g->consumer);
     if (g->share != NULL)
         group_share_free(g->share);
+    if (g->streams != NULL)
+        group_streams_free(g->streams);
+    g->streams = NULL;
     g->classic = NULL;
     g->consumer = NULL;
     g->share = NULL;
@@ -153,6 +169,8 @@ static struct group_texts *texts_of(const struct group *g)
         return consumer_texts(g->consumer);
     case GROUP_SHARE:
         return group_share_texts(g->share);
+    case GROUP_STREAMS:
+        return consumer_texts(group_streams_members(g->streams));
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
@@ -178,7 +196,7 @@ static void replace(struct group *g, struct group with)
 
 void group_for_classic(struct group *g)
 {
-    if (g->kind == GROUP_CONSUMER && consumer_member_count(g->consumer) == 0)
+    if ((g->kind == GROUP_CONSUMER || g->kind == GROUP_STREAMS) && group_member_count(g) == 0)
         replace(g, (struct group){.kind = GROUP_CLASSIC, .classic = classic_new(&g->o.classic)});
 }
 
@@ -256,6 +274,31 @@ enum err group_on_share_heartbeat(struct group *g, bool exists,
     return e;
 }
 
+enum err group_on_streams_heartbeat(struct group *g, const struct group_streams_heartbeat *h,
+                                    const struct image *i, uint64_t now_ns,
+                                    struct classic_output *out, struct group_streams_result *result)
+{
+    if (g->kind == GROUP_STREAMS) {
+        group_streams_configure(g->streams, &g->o.streams);
+        return group_streams_on_heartbeat(g->streams, h, i, now_ns, result);
+    }
+    if (g->kind != GROUP_CLASSIC || group_member_count(g) > 0 || h->topology == NULL) {
+        *result = (struct group_streams_result){.member = NULL};
+        return ERR_GROUP_ID_NOT_FOUND;
+    }
+
+    struct group_streams *streams = group_streams_new(&g->o.streams, h->topology);
+    enum err e = group_streams_on_heartbeat(streams, h, i, now_ns, result);
+
+    if (e != ERR_NONE) {
+        group_streams_free(streams);
+        return e;
+    }
+    classic_dismiss(g->classic, out);
+    replace(g, (struct group){.kind = GROUP_STREAMS, .streams = streams});
+    return ERR_NONE;
+}
+
 bool group_settle(struct group *g, const struct image *i, uint64_t now_ns,
                   struct classic_output *out)
 {
@@ -279,6 +322,8 @@ bool group_on_time(struct group *g, uint64_t now_ns, struct classic_output *out)
         return consumer_on_time(g->consumer, now_ns);
     case GROUP_SHARE:
         return group_share_on_time(g->share, now_ns);
+    case GROUP_STREAMS:
+        return group_streams_on_time(g->streams, now_ns);
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
@@ -292,6 +337,8 @@ uint64_t group_next_ns(const struct group *g)
         return consumer_next_ns(g->consumer);
     case GROUP_SHARE:
         return group_share_next_ns(g->share);
+    case GROUP_STREAMS:
+        return consumer_next_ns(group_streams_members(g->streams));
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
@@ -307,6 +354,9 @@ void group_store(struct group *g, int64_t now_ms, struct group_changes *c)
         break;
     case GROUP_SHARE:
         group_share_store(g->share, now_ms, c);
+        break;
+    case GROUP_STREAMS:
+        group_streams_store(g->streams, now_ms, c);
         break;
     }
     c->change.anew = g->is_new;
@@ -327,8 +377,16 @@ struct str group_state_name(const struct group *g)
         return consumer_state_name(consumer_group_state(g->consumer));
     case GROUP_SHARE:
         return group_share_member_count(g->share) > 0 ? STR_LIT("Stable") : STR_LIT("Empty");
+    case GROUP_STREAMS:
+        return group_streams_state_name(g->streams);
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
+}
+
+static bool are_settled(const struct group_consumer *members)
+{
+    return consumer_group_state(members) == CONSUMER_STABLE ||
+           consumer_group_state(members) == CONSUMER_EMPTY;
 }
 
 bool group_is_settled(const struct group *g)
@@ -338,8 +396,9 @@ bool group_is_settled(const struct group *g)
         return classic_group_state(g->classic) == CLASSIC_STABLE ||
                classic_group_state(g->classic) == CLASSIC_EMPTY;
     case GROUP_CONSUMER:
-        return consumer_group_state(g->consumer) == CONSUMER_STABLE ||
-               consumer_group_state(g->consumer) == CONSUMER_EMPTY;
+        return are_settled(g->consumer);
+    case GROUP_STREAMS:
+        return are_settled(group_streams_members(g->streams));
     case GROUP_SHARE:
         return true;
     }
@@ -355,6 +414,8 @@ struct str group_protocol_type(const struct group *g)
         return STR_LIT(CONSUMER_PROTOCOL);
     case GROUP_SHARE:
         return STR_LIT(SHARE_PROTOCOL_TYPE);
+    case GROUP_STREAMS:
+        return STR_LIT(STREAMS_PROTOCOL_TYPE);
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
@@ -368,6 +429,8 @@ int32_t group_member_count(const struct group *g)
         return consumer_member_count(g->consumer);
     case GROUP_SHARE:
         return group_share_member_count(g->share);
+    case GROUP_STREAMS:
+        return consumer_member_count(group_streams_members(g->streams));
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
@@ -379,6 +442,7 @@ bool group_is_idle(const struct group *g)
         return classic_is_idle(g->classic);
     case GROUP_CONSUMER:
     case GROUP_SHARE:
+    case GROUP_STREAMS:
         return group_member_count(g) == 0;
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
@@ -393,6 +457,8 @@ bool group_may_subscribe(const struct group *g, struct str topic)
         return consumer_subscribes(g->consumer, topic);
     case GROUP_SHARE:
         return group_texts_have_name(texts_of(g), topic);
+    case GROUP_STREAMS:
+        return group_streams_subscribes(g->streams, topic);
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
@@ -407,6 +473,28 @@ enum err group_on_commit(struct group *g, struct str member_id, struct str insta
         return consumer_check_member(g->consumer, member_id, instance_id, generation);
     case GROUP_SHARE:
         return ERR_GROUP_ID_NOT_FOUND;
+    case GROUP_STREAMS:
+        return consumer_check_member(group_streams_members(g->streams), member_id, instance_id,
+                                     generation);
+    }
+    check_failed(__FILE__, __LINE__, "a known kind of group");
+}
+
+bool group_has_held(const struct group *g, const struct image *i, struct str member_id,
+                    int32_t epoch, const struct topic_partition *p)
+{
+    const struct topic_image *t;
+
+    switch (g->kind) {
+    case GROUP_CLASSIC:
+    case GROUP_SHARE:
+        return false;
+    case GROUP_CONSUMER:
+        return consumer_has_held(g->consumer, member_id, epoch, p);
+    case GROUP_STREAMS:
+        t = image_topic_by_id(i, &p->topic);
+        return t != NULL &&
+               group_streams_has_held(g->streams, member_id, epoch, t->name, p->partition);
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }

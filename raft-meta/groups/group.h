@@ -8,6 +8,8 @@
  * A share group is different: it can only be made under an unused id, and it keeps its kind until
  * it is deleted, also without members.
  *
+ * A streams group and a classic group can become each other, but only while they have no members.
+ *
  * Thread, ownership, units: as in group_classic.h.
  */
 #ifndef FLUXMQ_RAFT_META_GROUP_H
@@ -17,12 +19,14 @@
 #include "raft-meta/groups/group_consumer.h"
 #include "raft-meta/groups/group_kind.h"
 #include "raft-meta/groups/group_share.h"
+#include "raft-meta/groups/group_streams.h"
 
 struct group_options {
     bool may_upgrade, may_downgrade; /* group.consumer.migration.policy */
     struct classic_options classic;
     struct consumer_options consumer;
     struct group_share_options share;
+    struct group_streams_options streams;
 };
 
 struct group {
@@ -31,6 +35,7 @@ struct group {
     struct group_classic *classic;
     struct group_consumer *consumer;
     struct group_share *share;
+    struct group_streams *streams;
     bool
         is_new; /* nothing is stored by this one: the first time all is, and what was before goes */
 };
@@ -61,6 +66,13 @@ MUST_USE enum err group_on_share_heartbeat(struct group *g, bool exists,
                                            const struct group_share_heartbeat *h,
                                            const struct image *i, uint64_t now_ns,
                                            struct group_share_result *out);
+/* As group_streams_on_heartbeat(). A member that joins turns a classic group without members into a
+ * streams group. ERR_GROUP_ID_NOT_FOUND: the group is of another kind, and does not change. */
+MUST_USE enum err group_on_streams_heartbeat(struct group *g,
+                                             const struct group_streams_heartbeat *h,
+                                             const struct image *i, uint64_t now_ns,
+                                             struct classic_output *out,
+                                             struct group_streams_result *result);
 /* After whatever may have taken the last member of the consumer protocol. True: it has gone back.
  */
 bool group_settle(struct group *g, const struct image *i, uint64_t now_ns,
@@ -86,6 +98,10 @@ bool group_may_subscribe(const struct group *g, struct str topic);
 MUST_USE enum err group_on_commit(struct group *g, struct str member_id, struct str instance_id,
                                   int32_t generation, uint64_t now_ns);
 
+/* As consumer_has_held(). It is false for the kinds of group that have no member epochs. */
+bool group_has_held(const struct group *g, const struct image *i, struct str member_id,
+                    int32_t epoch, const struct topic_partition *p);
+
 /* The protocol type of a group that does not live, from what is stored; null: none. False without
  * memory. */
 MUST_USE bool group_stored_protocol_type(const struct group_image *stored, struct arena *a,
@@ -104,5 +120,7 @@ bool group_stored_summary(const struct group_image *stored, struct group_summary
 MUST_USE enum err group_stored_check_member(const struct group_image *stored, struct str member_id,
                                             int32_t epoch);
 int32_t group_stored_member_count(const struct group_image *stored);
+/* Whether it is a streams group that has members, and lacks a topic or has a wrong one. */
+bool group_stored_is_not_ready(const struct group_image *stored);
 
 #endif

@@ -20,6 +20,8 @@ enum group_record_kind {
     GROUP_RECORD_TOPIC_LIST = 'S',
     GROUP_RECORD_SHARE = 'H', /* without id */
     GROUP_RECORD_SHARE_MEMBER = 'h',
+    GROUP_RECORD_STREAMS = 'T',  /* without id; beside the records of a consumer group */
+    GROUP_RECORD_TOPOLOGY = 'Y', /* without id */
 };
 
 struct group_changes {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/groups/streams_member.h"
 
 struct str consumer_state_name(enum consumer_state s)
 {
@@ -84,7 +85,7 @@ bool consumer_hold(struct group_consumer *g, struct member *m, const struct part
 
 /* ---- members ---- */
 
-static void mark_changed(struct group_consumer *g, struct member *m)
+void consumer_mark_changed(struct group_consumer *g, struct member *m)
 {
     if (!list_linked(&m->changed))
         list_push_back(&g->changed, &m->changed);
@@ -236,7 +237,7 @@ static bool describe(struct group_consumer *g, struct member *m, const struct co
     m->pub.topics = list->names;
     m->pub.topic_count = list->count;
     group_texts_resize(&g->texts, &m->size, size);
-    mark_changed(g, m);
+    consumer_mark_changed(g, m);
     return resubscribed;
 }
 
@@ -261,6 +262,7 @@ static void member_free(struct group_consumer *g, struct member *m)
     partition_set_clear(&m->pub.assigned);
     partition_set_clear(&m->pub.revoking);
     partition_set_clear(&m->pub.target);
+    streams_member_free(m->pub.streams);
     free(m->memory);
     free(m);
 }
@@ -467,6 +469,15 @@ static void place_topics(struct known_topics *k)
     }
 }
 
+void consumer_set_target(struct group_consumer *g, struct member *m, struct partition_set *target)
+{
+    if (!partition_set_eq(&m->pub.target, target))
+        consumer_mark_changed(g, m);
+    m->resubscribed = false;
+    consumer_count_settled(g, m);
+    partition_set_move(&m->pub.target, target);
+}
+
 /* Targets for the present epoch. */
 static void make_targets(struct group_consumer *g, struct known_topics *k)
 {
@@ -488,15 +499,8 @@ static void make_targets(struct group_consumer *g, struct known_topics *k)
     assignor_assign(consumer_assignor(g), topics, k->n, members, n);
     g->target_epoch = g->epoch;
     n = 0;
-    list_for_each (at, &g->members) {
-        struct member *m = member_at(at);
-
-        if (!partition_set_eq(&m->pub.target, &members[n].target))
-            mark_changed(g, m);
-        m->resubscribed = false;
-        consumer_count_settled(g, m);
-        partition_set_move(&m->pub.target, &members[n++].target);
-    }
+    list_for_each (at, &g->members)
+        consumer_set_target(g, member_at(at), &members[n++].target);
     free(members);
     free(topics);
 }
@@ -566,7 +570,7 @@ static void enter_epoch(struct group_consumer *g, struct member *m, int32_t epoc
     if (m->pub.epoch != epoch)
         m->pub.previous_epoch = m->pub.epoch;
     m->pub.epoch = epoch;
-    mark_changed(g, m);
+    consumer_mark_changed(g, m);
 }
 
 /* Nobody else holds them. */
@@ -578,7 +582,8 @@ static struct partition_set those_free(const struct group_consumer *g, const str
     for (int32_t i = 0; i < wanted->n; i++) {
         const struct holding *h = consumer_find_holding(g, &wanted->v[i]);
 
-        if (h == NULL || h->holder == m)
+        if ((h == NULL || h->holder == m) &&
+            (g->is_blocked == NULL || !g->is_blocked(g, m, &wanted->v[i])))
             partition_set_add(&out, &wanted->v[i]);
     }
     return out;
@@ -712,7 +717,7 @@ void consumer_begin_anew(struct group_consumer *g, struct member *m)
     m->pub.state = MEMBER_WAITING;
     consumer_count_settled(g, m);
     m->rebalance_ns = NEVER;
-    mark_changed(g, m);
+    consumer_mark_changed(g, m);
 }
 
 /* A static member that had left for a while is back under a new id, and has its target still. */
@@ -724,6 +729,8 @@ static enum err replace(struct group_consumer *g, struct member *m,
     if (m->pub.epoch != CONSUMER_EPOCH_AWAY && m->pub.classic_session_ms == 0)
         return refuse(out, ERR_UNRELEASED_INSTANCE_ID,
                       "The instance id is owned by another member.");
+    if (consumer_find(g, h->member_id) != NULL)
+        return refuse(out, ERR_FENCED_INSTANCE_ID, "The member id is in use.");
     if (m->stored != 0)
         group_changes_remove(&g->gone, GROUP_RECORD_CONSUMER_MEMBER, m->pub.id);
     m->stored = 0;
@@ -783,8 +790,8 @@ enum err consumer_find_member(const struct group_consumer *g, struct str id, str
     return str_eq((*out)->pub.id, id) ? ERR_NONE : ERR_FENCED_INSTANCE_ID;
 }
 
-static enum err leave(struct group_consumer *g, const struct consumer_heartbeat *h,
-                      struct consumer_answer *out)
+enum err consumer_leave(struct group_consumer *g, const struct consumer_heartbeat *h,
+                        struct consumer_answer *out)
 {
     struct member *m;
     enum err e = consumer_find_member(g, h->member_id, h->instance_id, &m);
@@ -914,26 +921,33 @@ static bool says_all(const struct consumer_heartbeat *h)
            h->owned != NULL;
 }
 
+enum err consumer_admit(struct group_consumer *g, const struct consumer_heartbeat *h,
+                        struct member **out, struct consumer_answer *answer)
+{
+    bool is_new = false;
+    enum err e;
+
+    if (h->epoch == CONSUMER_EPOCH_JOIN)
+        e = join(g, h, out, &is_new, answer);
+    else if ((e = consumer_find_member(g, h->member_id, h->instance_id, out)) == ERR_NONE)
+        e = check_epoch(*out, h, answer);
+    return e == ERR_NONE && !is_new ? listen(g, *out, h, answer) : e;
+}
+
 enum err consumer_on_heartbeat(struct group_consumer *g, const struct consumer_heartbeat *h,
                                const struct image *i, uint64_t now_ns, struct consumer_answer *out)
 {
     struct partition_set before;
     struct member *m;
     int32_t epoch = g->epoch;
-    bool is_new = false;
     enum err e;
 
     *out = (struct consumer_answer){.member = NULL};
     if (h->session_timeout_ms > 0)
         g->o.session_timeout_ms = h->session_timeout_ms;
     if (h->epoch < CONSUMER_EPOCH_JOIN)
-        return leave(g, h, out);
-    if (h->epoch == CONSUMER_EPOCH_JOIN)
-        e = join(g, h, &m, &is_new, out);
-    else if ((e = consumer_find_member(g, h->member_id, h->instance_id, &m)) == ERR_NONE)
-        e = check_epoch(m, h, out);
-    if (e == ERR_NONE && !is_new)
-        e = listen(g, m, h, out);
+        return consumer_leave(g, h, out);
+    e = consumer_admit(g, h, &m, out);
     if (e != ERR_NONE)
         return e;
     if (h->pattern != NULL)

@@ -29,6 +29,7 @@
 #include "raft-meta/groups/topic_pattern.h"
 
 struct group_consumer;
+struct streams_member;
 
 enum consumer_state { CONSUMER_EMPTY, CONSUMER_ASSIGNING, CONSUMER_RECONCILING, CONSUMER_STABLE };
 struct str consumer_state_name(enum consumer_state s); /* Kafka's */
@@ -63,6 +64,7 @@ struct consumer_member {
     int32_t classic_session_ms;
     const struct classic_protocol *protocols;
     int32_t protocol_count;
+    struct streams_member *streams; /* owned; only in a streams group (group_streams.h) */
 };
 
 #define CONSUMER_EPOCH_JOIN  0

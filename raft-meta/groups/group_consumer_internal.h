@@ -4,6 +4,7 @@
  *     group_consumer.c          members, target assignments, reconciliation, heartbeats
  *     group_consumer_migrate.c  members of the classic protocol; upgrade and downgrade
  *     group_consumer_store.c    the group as records
+ *     group_streams*.c          a group whose partitions are tasks, with targets of its own
  */
 #ifndef FLUXMQ_RAFT_META_GROUP_CONSUMER_INTERNAL_H
 #define FLUXMQ_RAFT_META_GROUP_CONSUMER_INTERNAL_H
@@ -63,6 +64,9 @@ struct group_consumer {
     uint64_t stored;
     struct group_texts texts;
     struct group_changes gone; /* the records of members that left, since it was stored */
+    /* Whether the member must wait for a partition although it has no other holder. May be NULL. */
+    bool (*is_blocked)(const struct group_consumer *g, const struct member *m,
+                       const struct topic_partition *p);
 };
 
 static inline struct member *member_at(const struct list_node *n)
@@ -77,6 +81,15 @@ static inline size_t text_size(struct str s)
 
 /* ---- group_consumer.c ---- */
 
+void consumer_mark_changed(struct group_consumer *g, struct member *m);
+/* Takes over `target`, which was made for g->target_epoch. */
+void consumer_set_target(struct group_consumer *g, struct member *m, struct partition_set *target);
+/* The first half of a heartbeat that does not leave: it adds the member, or checks its epoch, and
+ * takes over what it says. */
+MUST_USE enum err consumer_admit(struct group_consumer *g, const struct consumer_heartbeat *h,
+                                 struct member **out, struct consumer_answer *answer);
+MUST_USE enum err consumer_leave(struct group_consumer *g, const struct consumer_heartbeat *h,
+                                 struct consumer_answer *out);
 void consumer_schedule(struct group_consumer *g, struct member *m);
 void consumer_extend(struct group_consumer *g, struct member *m, uint64_t now_ns);
 struct holding *consumer_find_holding(const struct group_consumer *g,

@@ -7,6 +7,7 @@
 #include "meta_group.pb-c.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/groups/partition_records.h"
+#include "raft-meta/groups/streams_member.h"
 
 static ProtobufCBinaryData view(struct str s)
 {
@@ -61,6 +62,7 @@ static void store_member(struct group_consumer *g, struct member *m, struct grou
     r.classic_session_ms = pub->classic_session_ms;
     r.n_protocols = (size_t)pub->protocol_count;
     r.protocols = protocols_store(&g->texts, pub->protocols, pub->protocol_count, c);
+    r.streams = pub->streams != NULL ? pub->streams->record : NULL;
     group_changes_put(c, GROUP_RECORD_CONSUMER_MEMBER, pub->id, &r.base, &m->stored);
     free(r.topics);
     free(r.protocols);
@@ -171,7 +173,7 @@ static struct member *load_said(struct group_consumer *g, const struct group_ima
 }
 
 static bool load_member(struct group_consumer *g, const struct group_image *stored, struct str id,
-                        const MetaConsumerMember *r, uint64_t now_ns)
+                        MetaConsumerMember *r, uint64_t now_ns)
 {
     /* A classic member has at least one protocol, and the downgrade of the group reads it. */
     bool lacks_protocol = r->classic_session_ms != 0 && r->n_protocols == 0;
@@ -179,6 +181,9 @@ static bool load_member(struct group_consumer *g, const struct group_image *stor
 
     if (m == NULL)
         return false;
+    if (r->streams != NULL)
+        m->pub.streams = streams_member_new(r->streams);
+    r->streams = NULL;
     m->pub.epoch = r->epoch;
     m->pub.previous_epoch = r->previous_epoch;
     if (r->state < MEMBER_STABLE || r->state > MEMBER_WAITING ||

@@ -12,7 +12,7 @@ static bool has_record(const struct group_image *stored, enum group_record_kind 
 enum group_kind group_stored_kind(const struct group_image *stored)
 {
     if (has_record(stored, GROUP_RECORD_CONSUMER))
-        return GROUP_CONSUMER;
+        return has_record(stored, GROUP_RECORD_STREAMS) ? GROUP_STREAMS : GROUP_CONSUMER;
     return has_record(stored, GROUP_RECORD_SHARE) ? GROUP_SHARE : GROUP_CLASSIC;
 }
 
@@ -25,6 +25,8 @@ struct str group_kind_name(enum group_kind kind)
         return STR_LIT("consumer");
     case GROUP_SHARE:
         return STR_LIT("share");
+    case GROUP_STREAMS:
+        return STR_LIT("streams");
     }
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
@@ -34,6 +36,7 @@ bool group_kind_commits_offsets(enum group_kind kind)
     switch (kind) {
     case GROUP_CLASSIC:
     case GROUP_CONSUMER:
+    case GROUP_STREAMS:
         return true;
     case GROUP_SHARE:
         return false;

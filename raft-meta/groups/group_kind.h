@@ -12,6 +12,7 @@ enum group_kind {
     GROUP_CLASSIC,
     GROUP_CONSUMER, /* KIP-848 */
     GROUP_SHARE,    /* KIP-932 */
+    GROUP_STREAMS,  /* KIP-1071 */
 };
 
 /* If `stored` is NULL or has only offsets, the kind is GROUP_CLASSIC, as in Kafka. */

@@ -20,6 +20,7 @@ static bool may_end(const struct image *i, const struct group_image *stored, boo
     switch (group_stored_kind(stored)) {
     case GROUP_CLASSIC:
     case GROUP_CONSUMER:
+    case GROUP_STREAMS:
         return true;
     case GROUP_SHARE:
         return is_long_empty &&

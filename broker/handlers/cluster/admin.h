@@ -43,6 +43,16 @@ bool admin_topic_is_reserved(struct str name);
 bool admin_topic_is_export(const struct request *r, struct str name);
 /* A topic of a CreateTopics command with all defaults; NULL when the budget is used up. */
 MetaCreateTopics__Topic *admin_create_topic(struct request *r, struct str name);
+/* Checks the name and the configs of a topic that a client wants to create. */
+MUST_USE enum err admin_check_topic(struct request *r,
+                                    const struct create_topics_request_creatable_topic *in,
+                                    struct errmsg *why);
+/* Appends a checked topic to command->topics. False: the budget is used up. */
+MUST_USE bool admin_add_topic(struct request *r,
+                              const struct create_topics_request_creatable_topic *in,
+                              MetaCreateTopics *command);
+/* Whether a link is about to mirror a topic of that name. It is then not created automatically. */
+bool admin_topic_is_claimed(const struct request *r, const struct image *i, struct str name);
 /* A topic may be created with Create on the cluster or on the topic (KIP-277). */
 MUST_USE enum err admin_authorize_creation(struct request *r, struct str name);
 

@@ -416,13 +416,18 @@ static void on_auto_created(struct request *r)
     transitions_after(r->home->transitions, r->worker->loop, &r->message);
 }
 
+bool admin_topic_is_claimed(const struct request *r, const struct image *i, struct str name)
+{
+    return link_table_count(image_links(i)) > 0 &&
+           link_rounds_claim_topic(r->home->links->rounds, i, name);
+}
+
 static bool may_create(const struct request *r, const struct image *i,
                        const struct metadata_request_metadata_request_topic *t)
 {
     return !str_is_null(t->name) && topic_name_ok(t->name) && image_topic(i, t->name) == NULL &&
            !admin_topic_is_reserved(t->name) && !admin_topic_is_export(r, t->name) &&
-           (link_table_count(image_links(i)) == 0 ||
-            !link_rounds_claim_topic(r->home->links->rounds, i, t->name));
+           !admin_topic_is_claimed(r, i, t->name);
 }
 
 /* NULL: nothing to create, or no memory for it. */

@@ -137,9 +137,9 @@ bool admin_topic_is_export(const struct request *r, struct str name)
 }
 
 /* A topic that cannot be made under its name says so before anything is wrong with its configs. */
-static enum err check_topic(struct request *r,
-                            const struct create_topics_request_creatable_topic *in,
-                            struct errmsg *why)
+enum err admin_check_topic(struct request *r,
+                           const struct create_topics_request_creatable_topic *in,
+                           struct errmsg *why)
 {
     if (admin_topic_is_export(r, in->name) && image_topic(request_image(r), in->name) == NULL) {
         errmsg_set(why,
@@ -232,9 +232,8 @@ MetaCreateTopics__Topic *admin_create_topic(struct request *r, struct str name)
     return t->name != NULL ? t : NULL;
 }
 
-/* False: no memory left in the request's budget. */
-static bool create_one(struct request *r, const struct create_topics_request_creatable_topic *in,
-                       MetaCreateTopics *command)
+bool admin_add_topic(struct request *r, const struct create_topics_request_creatable_topic *in,
+                     MetaCreateTopics *command)
 {
     MetaCreateTopics__Topic *t = admin_create_topic(r, in->name);
 
@@ -382,11 +381,11 @@ void handle_create_topics(struct request *r)
             topic_refuse(r, t, ERR_INVALID_TOPIC_EXCEPTION, "Topic name contains a zero byte");
         } else if (p->count == ADMIN_ITEMS_MAX) {
             topic_refuse(r, t, ERR_POLICY_VIOLATION, ADMIN_ITEMS_MAX_TEXT);
-        } else if ((e = check_topic(r, &in->topics.v[i], &why)) != ERR_NONE) {
+        } else if ((e = admin_check_topic(r, &in->topics.v[i], &why)) != ERR_NONE) {
             topic_refuse(r, t, e, why.text);
         } else if (!is_within_quota(r, partitions_to_create(r, &in->topics.v[i]), 6)) {
             topic_refuse(r, t, ERR_THROTTLING_QUOTA_EXCEEDED, THROTTLED_TEXT);
-        } else if (create->topics == NULL || !create_one(r, &in->topics.v[i], create)) {
+        } else if (create->topics == NULL || !admin_add_topic(r, &in->topics.v[i], create)) {
             request_overflow(r);
             return;
         } else {

@@ -69,9 +69,11 @@ void commit_topic_end(const struct commit_topic *t, MetaCommitOffsets *c)
 
 /* A member commits with the epoch that it knows, while the group may be in the next one already.
  * That is valid for the partitions that the member has held all along. */
-static bool has_held_all(const struct group_consumer *consumer, struct str member_id, int32_t epoch,
+static bool has_held_all(struct live_group *g, struct str member_id, int32_t epoch,
                          const MetaCommitOffsets *c)
 {
+    const struct image *i = group_image_now(g);
+
     for (size_t t = 0; t < c->n_topics; t++) {
         const MetaCommitOffsets__Topic *topic = c->topics[t];
         struct topic_partition at;
@@ -79,7 +81,7 @@ static bool has_held_all(const struct group_consumer *consumer, struct str membe
         memcpy(at.topic.b, topic->topic_id.data, sizeof at.topic.b);
         for (size_t p = 0; p < topic->n_partitions; p++) {
             at.partition = topic->partitions[p];
-            if (!consumer_has_held(consumer, member_id, epoch, &at))
+            if (!group_has_held(group_of(g), i, member_id, epoch, &at))
                 return false;
         }
     }
@@ -92,8 +94,8 @@ enum err commit_check_member(struct live_group *g, struct str member_id, struct 
     struct group *core = group_of(g);
     enum err e = group_on_commit(core, member_id, instance_id, generation, group_now_ns(g));
 
-    if ((e == ERR_STALE_MEMBER_EPOCH || e == ERR_ILLEGAL_GENERATION) && core->consumer != NULL &&
-        has_held_all(core->consumer, member_id, generation, c))
+    if ((e == ERR_STALE_MEMBER_EPOCH || e == ERR_ILLEGAL_GENERATION) &&
+        core->kind != GROUP_CLASSIC && has_held_all(g, member_id, generation, c))
         return ERR_NONE;
     return e;
 }

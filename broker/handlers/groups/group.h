@@ -24,6 +24,15 @@ struct copied_names {
 MUST_USE bool group_copy_names(struct arena *a, const struct str *names, int32_t count,
                                struct copied_names *last);
 
+int32_t group_count_topics(const struct partition_set *s);
+/* Copies the partition numbers of the topic that begins at index `first`. */
+MUST_USE bool group_copy_partitions(struct arena *a, const struct partition_set *s, int32_t first,
+                                    struct int32_array *out);
+
+/* The message of GROUP_ID_NOT_FOUND for a request that needs a group of that kind. */
+struct str group_why_not_found(const struct group_call *call, const struct live_group *g,
+                               enum group_kind wanted);
+
 /* A random UUID in the usual form. */
 struct str group_draw_uuid(struct request *r);
 

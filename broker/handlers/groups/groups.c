@@ -203,6 +203,7 @@ static void run_join(struct group_call *call, struct live_group *g)
         break;
     }
     case GROUP_SHARE:
+    case GROUP_STREAMS:
         group_refuse(call, ERR_INCONSISTENT_GROUP_PROTOCOL);
         break;
     }
@@ -343,6 +344,7 @@ static void run_sync(struct group_call *call, struct live_group *g)
         answer_migrant(call, g, e, &a, fill_synced_migrant);
         break;
     case GROUP_SHARE:
+    case GROUP_STREAMS:
         group_refuse(call, ERR_UNKNOWN_MEMBER_ID);
         break;
     }
@@ -415,6 +417,7 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
                                           in->generation_id, group_now_ns(g));
         break;
     case GROUP_SHARE:
+    case GROUP_STREAMS:
         break;
     }
     refuse_heartbeat(call->request, e);
@@ -462,6 +465,7 @@ static void run_leave(struct group_call *call, struct live_group *g)
     case GROUP_CONSUMER:
         break;
     case GROUP_SHARE:
+    case GROUP_STREAMS:
         group_refuse(call, ERR_UNKNOWN_MEMBER_ID);
         return;
     }

@@ -309,10 +309,7 @@ static void run_describe(struct group_call *call, struct live_group *live)
     if (!found) {
         out->group_state = STR_LIT("Dead");
         if (out->error_code != 0)
-            out->error_message = arena_printf(
-                &r->arena,
-                group_exists(live) ? "Group %.*s is not a classic group." : "Group %.*s not found.",
-                STR_ARG(call->group));
+            out->error_message = group_why_not_found(call, live, GROUP_CLASSIC);
         group_reply(call, false);
         return;
     }

@@ -384,10 +384,7 @@ static void run_describe(struct group_call *call, struct live_group *live)
     }
     refuse_description(r, g != NULL && group_exists(live) ? ERR_NONE : ERR_GROUP_ID_NOT_FOUND);
     if (out->error_code != 0) {
-        out->error_message = arena_printf(&r->arena,
-                                          group_exists(live) ? "Group %.*s is not a consumer group."
-                                                             : "Group %.*s not found.",
-                                          STR_ARG(call->group));
+        out->error_message = group_why_not_found(call, live, GROUP_CONSUMER);
         group_reply(call, false);
         return;
     }

@@ -16,36 +16,6 @@ static bool is_enabled(const struct image *i)
     return image_feature(i, "fluxmq.version") >= SHARE_GROUPS_LEVEL;
 }
 
-static int32_t count_topics(const struct partition_set *s)
-{
-    int32_t count = 0;
-
-    for (int32_t k = 0; k < s->n; k = partition_set_topic_end(s, k))
-        count++;
-    return count;
-}
-
-/* Copies the partition numbers of the topic that begins at index `first`. */
-static bool copy_partitions(struct arena *a, const struct partition_set *s, int32_t first,
-                            struct int32_array *out)
-{
-    int32_t count = partition_set_topic_end(s, first) - first;
-
-    if (!CODEC_ARRAY_PLAIN(a, *out, count))
-        return false;
-    for (int32_t k = 0; k < count; k++)
-        out->v[k] = s->v[first + k].partition;
-    return true;
-}
-
-static struct str why_not_found(const struct group_call *call, const struct live_group *g)
-{
-    return request_text(call->request,
-                        group_exists(g) ? "Group %.*s is not a share group."
-                                        : "Group %.*s not found.",
-                        STR_ARG(call->group));
-}
-
 /* ---- ShareGroupHeartbeat ---- */
 
 struct heartbeat {
@@ -64,14 +34,14 @@ static void refuse_heartbeat(struct request *r, enum err e)
 static bool fill_assignment(struct arena *a, const struct partition_set *s,
                             struct share_group_heartbeat_response_assignment *out)
 {
-    int32_t count = count_topics(s);
+    int32_t count = group_count_topics(s);
 
     if (!CODEC_ARRAY(a, out->topic_partitions, count,
                      share_group_heartbeat_response_topic_partitions))
         return false;
     for (int32_t k = 0, t = 0; k < s->n; k = partition_set_topic_end(s, k), t++) {
         out->topic_partitions.v[t].topic_id = s->v[k].topic;
-        if (!copy_partitions(a, s, k, &out->topic_partitions.v[t].partitions))
+        if (!group_copy_partitions(a, s, k, &out->topic_partitions.v[t].partitions))
             return false;
     }
     return true;
@@ -109,7 +79,7 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
 
     if (e != ERR_NONE) {
         refuse_heartbeat(r, e);
-        out->error_message = e == ERR_GROUP_ID_NOT_FOUND ? why_not_found(call, g)
+        out->error_message = e == ERR_GROUP_ID_NOT_FOUND ? group_why_not_found(call, g, GROUP_SHARE)
                                                          : request_text(r, "%s", result.why.text);
         output->refusal = e == ERR_GROUP_MAX_SIZE_REACHED ? result.why.text : NULL;
     } else {
@@ -219,7 +189,7 @@ static bool describe_assignment(struct arena *a, const struct image *i,
                                 const struct partition_set *s,
                                 struct share_group_describe_response_assignment *out)
 {
-    int32_t count = count_topics(s);
+    int32_t count = group_count_topics(s);
 
     if (!CODEC_ARRAY(a, out->topic_partitions, count,
                      share_group_describe_response_topic_partitions))
@@ -235,7 +205,7 @@ static bool describe_assignment(struct arena *a, const struct image *i,
         out->topic_partitions.n++;
         to->topic_id = topic->id;
         if (!arena_str(a, topic->name, &to->topic_name) ||
-            !copy_partitions(a, s, k, &to->partitions))
+            !group_copy_partitions(a, s, k, &to->partitions))
             return false;
     }
     return true;
@@ -291,7 +261,7 @@ static enum err check_description(struct group_call *call, struct live_group *g,
     if (call->group.len == 0)
         return ERR_INVALID_GROUP_ID;
     if (group_of(g)->kind != GROUP_SHARE || !group_exists(g)) {
-        *why = why_not_found(call, g);
+        *why = group_why_not_found(call, g, GROUP_SHARE);
         return ERR_GROUP_ID_NOT_FOUND;
     }
     if (!group_allow_description(call, g))

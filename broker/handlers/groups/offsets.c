@@ -634,7 +634,7 @@ static void run_offset_delete(struct group_call *call, struct live_group *g)
 
     if (!group_exists(g) || !group_kind_commits_offsets(group_of(g)->kind))
         e = ERR_GROUP_ID_NOT_FOUND;
-    else if (group_member_count(group_of(g)) > 0 &&
+    else if (group_member_count(group_of(g)) > 0 && group_of(g)->kind != GROUP_STREAMS &&
              !str_eq_lit(group_protocol_type(group_of(g)), "consumer"))
         e = ERR_NON_EMPTY_GROUP;
     if (e != ERR_NONE) {

@@ -1,0 +1,361 @@
+#include "raft-meta/groups/streams_assignor.h"
+
+#include <stdlib.h>
+
+#include "protocol/base/check.h"
+#include "protocol/base/heap.h"
+
+#define LOAD_SCALE 1024
+
+struct process {
+    uint64_t id;
+    struct heap threads;   /* by load */
+    struct heap_node node; /* in assignment.processes_by_load */
+    int32_t load;          /* its active and standby tasks */
+};
+
+/* A member, which is one thread of a process. */
+struct thread {
+    struct streams_assignor_member *member;
+    struct process *process;
+    struct heap_node node;
+    int32_t active, standby;
+};
+
+/* A thread whose process has the state of a task. */
+struct holder {
+    struct thread *thread;
+    struct holder *next;
+};
+
+struct slot {
+    struct task task;
+    uint32_t position; /* of the partition within its subtopology, as a fraction */
+    struct thread *previous, *active;
+    struct holder *holders; /* the previous standbys first */
+    int32_t standbys_wanted, standby_count;
+    struct process **standbys;
+};
+
+struct assignment {
+    const struct streams_assignor_subtopology *subtopologies;
+    int32_t subtopology_count;
+    int32_t *first_slot; /* of each subtopology */
+    struct slot *slots;  /* by subtopology and partition */
+    struct slot **mixed; /* by position, so that any first part has its share of each subtopology */
+    int32_t slot_count;
+    struct thread *threads;
+    int32_t thread_count;
+    struct process *processes;
+    int32_t process_count;
+    struct heap processes_by_load;
+    struct holder *holders;
+    size_t holder_count;
+    struct process **standbys;
+    int32_t active_quota, extras; /* so many threads may still get one more than the quota */
+};
+
+/* ---- loads ---- */
+
+static struct thread *idlest_thread(const struct process *p)
+{
+    return CONTAINER_OF(heap_min(&p->threads), struct thread, node);
+}
+
+/* The process with the idlest thread comes first, and then the one with the lowest mean load. */
+static void queue_process(struct assignment *a, struct process *p)
+{
+    uint64_t mean = (uint64_t)p->load * LOAD_SCALE / p->threads.count;
+
+    if (heap_contains(&p->node))
+        heap_remove(&a->processes_by_load, &p->node);
+    heap_push(&a->processes_by_load, &p->node, heap_min(&p->threads)->key << 32 | mean);
+}
+
+static void give(struct assignment *a, struct slot *s, struct thread *t, enum task_role role)
+{
+    struct topic_partition key = task_key(s->task, role, t->process->id);
+
+    partition_set_add(&t->member->target, &key);
+    if (role == TASK_ACTIVE) {
+        if (t->active == a->active_quota)
+            a->extras--;
+        t->active++;
+        s->active = t;
+    } else {
+        t->standby++;
+        s->standbys[s->standby_count++] = t->process;
+    }
+    t->process->load++;
+    heap_remove(&t->process->threads, &t->node);
+    heap_push(&t->process->threads, &t->node, (uint64_t)t->active + (uint64_t)t->standby);
+    queue_process(a, t->process);
+}
+
+/* ---- active tasks ---- */
+
+static bool give_active_if_below(struct assignment *a, struct slot *s, struct thread *t,
+                                 int32_t quota)
+{
+    if (s->active != NULL || t->active >= quota)
+        return false;
+    give(a, s, t, TASK_ACTIVE);
+    return true;
+}
+
+static int32_t quota_with_extra(const struct assignment *a)
+{
+    return a->active_quota + (a->extras > 0 ? 1 : 0);
+}
+
+static bool give_active_in_process(struct assignment *a, struct slot *s, struct thread *t)
+{
+    return give_active_if_below(a, s, t, quota_with_extra(a)) ||
+           give_active_if_below(a, s, idlest_thread(t->process), quota_with_extra(a));
+}
+
+static void give_active_near_state(struct assignment *a, struct slot *s)
+{
+    if (s->previous != NULL)
+        (void)give_active_in_process(a, s, s->previous);
+    for (struct holder *h = s->holders; s->active == NULL && h != NULL; h = h->next)
+        (void)give_active_in_process(a, s, h->thread);
+}
+
+static void assign_active(struct assignment *a)
+{
+    a->active_quota = a->slot_count / a->thread_count;
+    a->extras = a->slot_count % a->thread_count;
+    for (int32_t k = 0; k < a->slot_count; k++) {
+        if (a->mixed[k]->previous != NULL)
+            (void)give_active_if_below(a, a->mixed[k], a->mixed[k]->previous, quota_with_extra(a));
+    }
+    for (int32_t k = 0; k < a->slot_count; k++)
+        give_active_near_state(a, a->mixed[k]);
+    for (int32_t k = 0; k < a->slot_count; k++) {
+        struct process *p = CONTAINER_OF(heap_min(&a->processes_by_load), struct process, node);
+
+        if (a->slots[k].active == NULL)
+            CHECK(give_active_if_below(a, &a->slots[k], idlest_thread(p), quota_with_extra(a)));
+    }
+}
+
+/* ---- standby tasks ---- */
+
+static bool has_task(const struct process *p, const struct slot *s)
+{
+    for (int32_t k = 0; k < s->standby_count; k++) {
+        if (s->standbys[k] == p)
+            return true;
+    }
+    return s->active->process == p;
+}
+
+static void give_standby_in_process(struct assignment *a, struct slot *s, struct thread *t,
+                                    int32_t quota)
+{
+    if (s->standby_count == s->standbys_wanted || has_task(t->process, s))
+        return;
+    if (t->standby >= quota)
+        t = idlest_thread(t->process);
+    if (t->standby < quota)
+        give(a, s, t, TASK_STANDBY);
+}
+
+static void give_standbys_to_idlest(struct assignment *a, struct slot *s)
+{
+    struct process *passed[STREAMS_STANDBY_REPLICAS_MAX + 1];
+    int32_t passed_count = 0;
+
+    while (s->standby_count < s->standbys_wanted) {
+        struct process *p = CONTAINER_OF(heap_min(&a->processes_by_load), struct process, node);
+
+        if (has_task(p, s)) {
+            heap_remove(&a->processes_by_load, &p->node);
+            passed[passed_count++] = p;
+        } else {
+            give(a, s, idlest_thread(p), TASK_STANDBY);
+        }
+    }
+    for (int32_t k = 0; k < passed_count; k++)
+        queue_process(a, passed[k]);
+}
+
+static void assign_standbys(struct assignment *a, int32_t replicas)
+{
+    int32_t total = 0;
+
+    replicas = MIN(MIN(replicas, STREAMS_STANDBY_REPLICAS_MAX), a->process_count - 1);
+    if (replicas <= 0)
+        return;
+    a->standbys = xcalloc((size_t)a->slot_count * (size_t)replicas + 1, sizeof *a->standbys);
+    for (int32_t k = 0; k < a->slot_count; k++) {
+        struct slot *s = &a->slots[k];
+
+        s->standbys_wanted = a->subtopologies[s->task.subtopology].is_stateful ? replicas : 0;
+        s->standbys = a->standbys + total;
+        total += s->standbys_wanted;
+    }
+
+    int32_t quota = (total + a->thread_count - 1) / a->thread_count;
+
+    for (int32_t k = 0; k < a->slot_count; k++) {
+        struct slot *s = a->mixed[k];
+
+        for (struct holder *h = s->holders; h != NULL; h = h->next)
+            give_standby_in_process(a, s, h->thread, quota);
+        if (s->previous != NULL)
+            give_standby_in_process(a, s, s->previous, quota);
+    }
+    for (int32_t k = 0; k < a->slot_count; k++)
+        give_standbys_to_idlest(a, &a->slots[k]);
+}
+
+/* ---- what is there before ---- */
+
+static int by_position(const void *a, const void *b)
+{
+    const struct slot *x = *(struct slot *const *)a;
+    const struct slot *y = *(struct slot *const *)b;
+
+    if (x->position != y->position)
+        return x->position < y->position ? -1 : 1;
+    return (x > y) - (x < y);
+}
+
+static void list_slots(struct assignment *a)
+{
+    a->first_slot = xcalloc((size_t)a->subtopology_count + 1, sizeof *a->first_slot);
+    for (int32_t k = 0; k < a->subtopology_count; k++) {
+        a->first_slot[k] = a->slot_count;
+        a->slot_count += a->subtopologies[k].task_count;
+    }
+    a->slots = xcalloc((size_t)a->slot_count + 1, sizeof *a->slots);
+    a->mixed = xcalloc((size_t)a->slot_count + 1, sizeof *a->mixed);
+    for (int32_t k = 0; k < a->subtopology_count; k++) {
+        int32_t count = a->subtopologies[k].task_count;
+
+        for (int32_t p = 0; p < count; p++) {
+            struct slot *s = &a->slots[a->first_slot[k] + p];
+
+            s->task = (struct task){k, p};
+            s->position = (uint32_t)(((2 * (uint64_t)p + 1) << 31) / (uint64_t)count);
+            a->mixed[a->first_slot[k] + p] = s;
+        }
+    }
+    qsort(a->mixed, (size_t)a->slot_count, sizeof *a->mixed, by_position);
+}
+
+static int by_process(const void *a, const void *b)
+{
+    const struct streams_assignor_member *x = ((const struct thread *)a)->member;
+    const struct streams_assignor_member *y = ((const struct thread *)b)->member;
+
+    if (x->process != y->process)
+        return x->process < y->process ? -1 : 1;
+    return (x > y) - (x < y);
+}
+
+static void list_threads(struct assignment *a, struct streams_assignor_member *members)
+{
+    struct process *p = NULL;
+
+    a->threads = xcalloc((size_t)a->thread_count, sizeof *a->threads);
+    a->processes = xcalloc((size_t)a->thread_count, sizeof *a->processes);
+    for (int32_t k = 0; k < a->thread_count; k++)
+        a->threads[k].member = &members[k];
+    qsort(a->threads, (size_t)a->thread_count, sizeof *a->threads, by_process);
+    for (int32_t k = 0; k < a->thread_count; k++) {
+        struct thread *t = &a->threads[k];
+
+        if (p == NULL || p->id != t->member->process) {
+            p = &a->processes[a->process_count++];
+            p->id = t->member->process;
+            heap_init(&p->threads);
+            heap_node_init(&p->node);
+        }
+        t->process = p;
+        heap_node_init(&t->node);
+        heap_push(&p->threads, &t->node, 0);
+        queue_process(a, p);
+    }
+}
+
+/* NULL: the topology no longer has that task. */
+static struct slot *slot_of(const struct assignment *a, struct task t)
+{
+    if (t.subtopology < 0 || t.subtopology >= a->subtopology_count || t.partition < 0 ||
+        t.partition >= a->subtopologies[t.subtopology].task_count)
+        return NULL;
+    return &a->slots[a->first_slot[t.subtopology] + t.partition];
+}
+
+static void add_holder(struct assignment *a, struct slot *s, struct thread *t)
+{
+    if (s == NULL)
+        return;
+    a->holders[a->holder_count] = (struct holder){t, s->holders};
+    s->holders = &a->holders[a->holder_count++];
+}
+
+static void find_holders(struct assignment *a)
+{
+    size_t count = 0;
+
+    for (int32_t k = 0; k < a->thread_count; k++)
+        count += (size_t)a->threads[k].member->before->n + (size_t)a->threads[k].member->on_disk.n;
+    a->holders = xcalloc(count + 1, sizeof *a->holders);
+    for (int32_t k = 0; k < a->thread_count; k++) {
+        const struct task_offsets *on_disk = &a->threads[k].member->on_disk;
+
+        for (int32_t n = 0; n < on_disk->n; n++)
+            add_holder(a, slot_of(a, on_disk->v[n].task), &a->threads[k]);
+    }
+    for (int32_t k = 0; k < a->thread_count; k++) {
+        const struct partition_set *before = a->threads[k].member->before;
+
+        for (int32_t n = 0; n < before->n; n++) {
+            struct slot *s = slot_of(a, task_of(&before->v[n]));
+
+            if (s != NULL && task_role_of(&before->v[n]) == TASK_ACTIVE)
+                s->previous = &a->threads[k];
+            else
+                add_holder(a, s, &a->threads[k]);
+        }
+    }
+}
+
+static void assignment_deinit(struct assignment *a)
+{
+    for (int32_t k = 0; k < a->process_count; k++)
+        heap_deinit(&a->processes[k].threads);
+    heap_deinit(&a->processes_by_load);
+    free(a->standbys);
+    free(a->holders);
+    free(a->processes);
+    free(a->threads);
+    free(a->mixed);
+    free(a->slots);
+    free(a->first_slot);
+}
+
+void streams_assignor_assign(const struct streams_assignor_subtopology *subtopologies,
+                             int32_t subtopology_count, int32_t standby_replicas,
+                             struct streams_assignor_member *members, int32_t member_count)
+{
+    struct assignment a = {.subtopologies = subtopologies,
+                           .subtopology_count = subtopology_count,
+                           .thread_count = member_count};
+
+    if (member_count <= 0)
+        return;
+    heap_init(&a.processes_by_load);
+    list_slots(&a);
+    list_threads(&a, members);
+    find_holders(&a);
+    assign_active(&a);
+    assign_standbys(&a, standby_replicas);
+    for (int32_t k = 0; k < member_count; k++)
+        partition_set_end(&members[k].target);
+    assignment_deinit(&a);
+}
