@@ -99,25 +99,27 @@ class Queue(contextlib.ExitStack):
 
 
 class Scenarios(list):
+    fixture, properties = Queue, PROPERTIES  # The tests of streams groups replace these.
+
     def add(self, like_kafka=True, **queue_options):
         """Decorates a function of a Queue."""
         return lambda function: self.append((function, like_kafka, queue_options))
 
-    def run(self, options, properties=None):
-        with brokers.Broker(**brokers.broker_choice(options), properties=PROPERTIES | (properties or {})) as broker:
+    def run(self, options, properties=None, node=brokers.Broker):
+        with node(**brokers.broker_choice(options), properties=self.properties | (properties or {})) as broker:
             broker.start(timeout=300)
             for function, like_kafka, queue_options in self:
                 if (like_kafka or broker.binary) and options.only in function.__name__:
-                    failure = _failure_of(function, broker, queue_options)
+                    failure = _failure_of(function, self.fixture, broker, queue_options)
                     check(not failure, function.__name__.replace("_", " "), failure)
             if broker.binary:
                 check(broker.stop() == 0, "the node stops cleanly", broker.log_tail())
 
 
-def _failure_of(function, broker, queue_options):
+def _failure_of(function, fixture, broker, queue_options):
     try:
-        with Queue(broker, **queue_options) as queue:
+        with fixture(broker, **queue_options) as queue:
             function(queue)
-    except (AssertionError, KeyError, TimeoutError, brokers.NotReady):
+    except (AssertionError, KeyError, TimeoutError, brokers.NotReady, wire.KafkaError):
         return traceback.format_exc()
     return None
