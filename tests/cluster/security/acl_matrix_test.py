@@ -23,7 +23,7 @@ from tests.support.harness import checks
 from tests.support.harness.checks import check
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import share
+from tests.support.harness.wire import share, streams
 from tests.support.harness.wire.acls import OPERATIONS, TOPIC_DENIED, UNKNOWN_TOPIC_ID, Acl, SecuredBroker, create_acls
 from tests.support.harness.wire.schema import apis, call
 
@@ -78,6 +78,9 @@ class World:
         self.set_share_offsets("a-queue")
         share.Consumer(broker, "a-sharers", "a-topic")
         share.Consumer(broker, "a-share-spies", "hidden")
+        for group, changelog in (("a-streams", "a-topic"), ("a-streams-spies", "hidden")):
+            plan = streams.topology(streams.subtopology("0", ["a-topic"], changelogs=[streams.internal(changelog)]))
+            streams.settle([streams.Member(broker, group, plan)])
         patiently(lambda: not self.admin("InitProducerId", 4, {"TransactionalId": None})["ErrorCode"],
                   what="a producer id")
         for name in ("a-txn", "hidden"):
@@ -220,7 +223,8 @@ def run_matrix(choice):
     properties = {"auto.create.topics.enable": "true", "offsets.topic.num.partitions": 1,
                   "transaction.state.log.num.partitions": 1, "group.consumer.session.timeout.ms": 900000,
                   "group.consumer.max.session.timeout.ms": 900000, "group.share.session.timeout.ms": 900000,
-                  "group.share.max.session.timeout.ms": 900000, **share.ONE_NODE}
+                  "group.share.max.session.timeout.ms": 900000, "group.streams.session.timeout.ms": 900000,
+                  "group.streams.max.session.timeout.ms": 900000, **share.ONE_NODE, **streams.NO_DELAYS}
     with SecuredBroker(users.values(), properties, **choice) as broker:
         broker.start(timeout=300)
         world = World(broker)

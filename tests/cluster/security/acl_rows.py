@@ -7,6 +7,7 @@ are never granted. `w` is the World of acl_matrix.py, and `v` is the version of 
 from collections import namedtuple
 
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import streams
 from tests.support.harness.wire.acls import Acl
 
 TOPICS = ["a-topic", "a-missing", "hidden", "hidden-missing"]
@@ -208,6 +209,28 @@ row("AlterShareGroupOffsets", "Read Group, Read Topic", lambda w, v: {
     "GroupId": "a-queue", "Topics": each_name("TopicName", Partitions=[{"PartitionIndex": 0}])})
 row("DeleteShareGroupOffsets", "Delete Group, Read Topic", lambda w, v: {
     "GroupId": w.set_share_offsets(w.fresh("a-doomed")), "Topics": each_name("TopicName")})
+
+# ---- streams groups ----
+
+
+def streams_heartbeat(w, sources=(), **topics):
+    """streams/access_test.py checks the right to create internal topics, because no error code shows it."""
+    plan = streams.topology(streams.subtopology("0", ["a-topic", *sources], **topics))
+    return {"GroupId": w.fresh("a-new"), "MemberId": w.fresh("member"), **streams.join_fields(plan, "process")}
+
+
+row("StreamsGroupHeartbeat", "Read Group, Describe Topic", lambda w, v: streams_heartbeat(w))
+for topic in ("hidden", "hidden-missing"):
+    row("StreamsGroupHeartbeat", "Read Group, Describe Topic",
+        lambda w, v, name=topic: streams_heartbeat(w, [name]), topic)
+row("StreamsGroupHeartbeat", "Read Group, Describe Topic",
+    lambda w, v: streams_heartbeat(w, changelogs=[streams.internal("hidden")]), "hidden changelog")
+row("StreamsGroupHeartbeat", "Read Group, Describe Topic",
+    lambda w, v: streams_heartbeat(w, repartition_sinks=["hidden"]), "hidden sink")
+row("StreamsGroupHeartbeat", "Read Group, Describe Topic",
+    lambda w, v: streams_heartbeat(w, repartition_sources=[streams.internal("hidden", 1)]), "hidden repartition")
+row("StreamsGroupDescribe", "Describe Group, Describe Topic", lambda w, v: {
+    "GroupIds": ["a-streams", "a-streams-spies", *GROUPS[1:]], "IncludeAuthorizedOperations": True})
 
 # ---- transactions ----
 
