@@ -32,7 +32,9 @@ def member_of(app: Application, user: str, plan: streams.Fields) -> Member:
 
 
 def await_refusal(app: Application, member: Member, *words: str) -> None:
-    member.until(lambda: all(word in member.statuses.get(MISSING_INTERNAL_TOPICS, "") for word in words))
+    """The refusal must not throttle the member's heartbeats, or its session would end."""
+    response = member.until(lambda: all(word in member.statuses.get(MISSING_INTERNAL_TOPICS, "") for word in words))
+    assert response["ThrottleTimeMs"] == 0
     assert (app.state(), member.active) == ("NotReady", set())
 
 
@@ -106,9 +108,10 @@ def internal_topics_count_against_the_mutation_quota(app: Application) -> None:
 @scenarios.add(like_kafka=False)
 def internal_topics_obey_the_topic_policy(app: Application) -> None:
     member = app.member(stateful(app.name))
-    for key, value in (("topic.policy.max.partitions", "3"), ("topic.policy.name.pattern", "orders.*")):
+    rules = {"topic.policy.name.pattern": "orders.*", "topic.policy.max.partitions": "3"}  # in the order of the checks
+    for key, value in rules.items():
         alter_cluster(app, key, value)
-    for key in ("topic.policy.max.partitions", "topic.policy.name.pattern"):
+    for key in rules:
         await_refusal(app, member, key)
         app.expect_problem(f"{app.name}-changelog", key)
         assert app.partitions(f"{app.name}-changelog") == 0

@@ -146,14 +146,12 @@ def the_first_assignment_is_delayed(app: Application) -> None:
     assert app.state() == "Assigning"
 
 
-# Apache Kafka waits for a heartbeat if the group has had only one.
-@scenarios.add(like_kafka=False, group={"streams.initial.rebalance.delay.ms": 100})
-def the_delay_ends_without_a_heartbeat(app: Application) -> None:
+@scenarios.add(group={"streams.initial.rebalance.delay.ms": 100})
+def the_delay_ends(app: Application) -> None:
     member = app.member()
     member.until()
     assert streams.ASSIGNMENT_DELAYED in member.statuses
-    patiently(lambda: app.state() == "Reconciling", what="an assignment")
-    member.until()
+    member.until(lambda: member.active)
     assert (member.statuses, member.active) == ({}, app.tasks)
 
 

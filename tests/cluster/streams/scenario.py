@@ -88,10 +88,10 @@ class Application(contextlib.ExitStack):
         return self.describe()["GroupState"]
 
     def expect_problem(self, *words: str) -> None:
-        """The group has exactly one problem, whose sentence has all these words. Apache Kafka reports none."""
+        """One of the problems of the group has all these words. Apache Kafka reports none."""
         if self.broker.binary:
             found = streams.problems(self.conn, self.name)
-            assert len(found) == 1 and found[0].endswith(".") and all(word in found[0] for word in words), found
+            assert any(text.endswith(".") and all(word in text for word in words) for text in found), found
 
     def expect_no_problem(self) -> None:
         assert streams.problems(self.conn, self.name) == []

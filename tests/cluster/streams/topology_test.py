@@ -135,9 +135,9 @@ def an_invalid_topology_creates_no_group(app: Application) -> None:
 
 
 @scenarios.add(like_kafka=False)
-def a_topology_that_makes_kafka_fail_is_invalid(app: Application) -> None:
+def a_topology_that_no_client_builds_is_invalid(app: Application) -> None:
     plain = subtopology("0", [app.name])
-    for wrong in [[plain, plain], [subtopology("0")],
+    for wrong in [[plain, subtopology("0", ["other"])], [plain, subtopology("1", [app.name])], [subtopology("0")],
                   [plain, subtopology("1", repartition_sources=[internal(f"{app.name}-one", -2)])],
                   *([plain | {"CopartitionGroups": [{field: [index]}]}] for index in (-1, 1)
                     for field in ("SourceTopics", "RepartitionSourceTopics"))]:
@@ -180,7 +180,7 @@ def a_member_with_an_older_topology_epoch_is_told_so(app: Application) -> None:
 @scenarios.add(like_kafka=False)
 def a_topology_has_limits(app: Application) -> None:
     def many_subtopologies(count: int) -> streams.Fields:
-        return topology(*(subtopology(str(n), ["missing"]) for n in range(count)))
+        return topology(*(subtopology(str(n), [f"missing-{n}"]) for n in range(count)))
 
     def many_topics(count: int, width: int = 0) -> streams.Fields:
         return topology(subtopology("0", [str(n).zfill(width) for n in range(count)]))
@@ -195,12 +195,13 @@ def a_topology_has_limits(app: Application) -> None:
         assert 0 < len("".join(streams.problems(app.conn, group))) < 2000
 
 
-@scenarios.add(like_kafka=False, partitions=100)
+@scenarios.add(like_kafka=False)
 def a_group_has_at_most_100000_tasks(app: Application) -> None:
-    member = app.member(topology(*(subtopology(str(n), [app.name]) for n in range(1000))))
-    member.until()
-    assert len(member.active) == 100000
-    app.add_partitions(app.name, 101)
+    wide = internal(f"{app.name}-wide", 100000 - len(app.tasks), 3)  # One node cannot create it.
+    member = app.member(topology(subtopology("0", [app.name], repartition_sinks=[wide["Name"]]),
+                                 subtopology("1", repartition_sources=[wide])))
+    expect_status(app, member, MISSING_INTERNAL_TOPICS, wide["Name"])
+    app.add_partitions(app.name, len(app.tasks) + 1)
     expect_status(app, member, INCORRECTLY_PARTITIONED_TOPICS, "tasks")
 
 

@@ -106,9 +106,11 @@ def join(conn: wire.Connection, group: str, member_id: str, plan: Fields | None,
 
 
 def describe(conn: wire.Connection, group: str, with_problems: bool = False, version: int = 0) -> Fields:
-    """Returns the DescribedGroup. `conn` must lead to the coordinator."""
+    """Returns the DescribedGroup, with its members sorted by id. `conn` must lead to the coordinator."""
     tags = {schema.TAGS: {PROBLEMS_TAG: b""}} if with_problems else {}
-    return schema.call(conn, "StreamsGroupDescribe", version, {"GroupIds": [group], **tags})["Groups"][0]
+    (described,) = schema.call(conn, "StreamsGroupDescribe", version, {"GroupIds": [group], **tags})["Groups"]
+    described["Members"].sort(key=lambda member: member["MemberId"])
+    return described
 
 
 def problems(conn: wire.Connection, group: str) -> list[str]:
