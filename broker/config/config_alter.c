@@ -206,6 +206,8 @@ static enum err judge(const struct config *c, const struct image *i, enum config
     case CONFIG_GROUP: {
         enum err err = config_check_group(c, i, o->entries, o->count, why);
 
+        if (err == ERR_NONE)
+            err = config_check_streams_group(c, i, name, o->entries, o->count, why);
         return err != ERR_NONE ? err
                                : config_check_share_group(c, i, name, o->entries, o->count, why);
     }

@@ -314,25 +314,51 @@ static bool changes_group_key(const struct image *i, struct str group,
     return e == NULL || !str_eq(e->value, stored);
 }
 
-enum err config_check_share_group(const struct config *c, const struct image *i, struct str group,
-                                  const struct config_entry *entries, int32_t count,
-                                  struct errmsg *why)
+static enum err check_changed_timers(const struct config *c, const struct image *i,
+                                     struct str group, const struct config_entry *entries,
+                                     int32_t count, const char *session, const char *heartbeat,
+                                     struct errmsg *why)
 {
-    const char *session = "share.session.timeout.ms", *heartbeat = "share.heartbeat.interval.ms";
-    const char *topic_key = "errors.deadletterqueue.topic.name";
-    const struct config_entry *topic = find_entry(entries, count, topic_key);
-    struct str name = topic != NULL ? config_trim(topic->value) : STR_EMPTY;
     bool has_timers = find_entry(entries, count, session) != NULL ||
                       find_entry(entries, count, heartbeat) != NULL;
     bool changes_timers = changes_group_key(i, group, entries, count, session) ||
                           changes_group_key(i, group, entries, count, heartbeat);
 
-    if (has_timers && changes_timers &&
-        group_number(c, i, entries, count, session) <=
-            group_number(c, i, entries, count, heartbeat)) {
-        errmsg_set(why, "%s must be greater than %s", session, heartbeat);
+    if (!has_timers || !changes_timers ||
+        group_number(c, i, entries, count, session) > group_number(c, i, entries, count, heartbeat))
+        return ERR_NONE;
+    errmsg_set(why, "%s must be greater than %s", session, heartbeat);
+    return ERR_INVALID_CONFIG;
+}
+
+enum err config_check_streams_group(const struct config *c, const struct image *i, struct str group,
+                                    const struct config_entry *entries, int32_t count,
+                                    struct errmsg *why)
+{
+    const char *key = "streams.num.standby.replicas", *bound = "group.streams.max.standby.replicas";
+
+    if (find_entry(entries, count, key) != NULL &&
+        changes_group_key(i, group, entries, count, key) &&
+        group_number(c, i, entries, count, key) > config_number(c, i, bound)) {
+        errmsg_set(why, "%s must be less than or equal to %s", key, bound);
         return ERR_INVALID_CONFIG;
     }
+    return check_changed_timers(c, i, group, entries, count, "streams.session.timeout.ms",
+                                "streams.heartbeat.interval.ms", why);
+}
+
+enum err config_check_share_group(const struct config *c, const struct image *i, struct str group,
+                                  const struct config_entry *entries, int32_t count,
+                                  struct errmsg *why)
+{
+    const char *topic_key = "errors.deadletterqueue.topic.name";
+    const struct config_entry *topic = find_entry(entries, count, topic_key);
+    struct str name = topic != NULL ? config_trim(topic->value) : STR_EMPTY;
+    enum err err = check_changed_timers(c, i, group, entries, count, "share.session.timeout.ms",
+                                        "share.heartbeat.interval.ms", why);
+
+    if (err != ERR_NONE)
+        return err;
     if (name.len >= 2 && memcmp(name.ptr, "__", 2) == 0 &&
         changes_group_key(i, group, entries, count, topic_key)) {
         errmsg_set(why,

@@ -12,5 +12,9 @@
 MUST_USE enum err config_check_share_group(const struct config *c, const struct image *i,
                                            struct str group, const struct config_entry *entries,
                                            int32_t count, struct errmsg *why);
+/* The same for streams groups. */
+MUST_USE enum err config_check_streams_group(const struct config *c, const struct image *i,
+                                             struct str group, const struct config_entry *entries,
+                                             int32_t count, struct errmsg *why);
 
 #endif

@@ -359,6 +359,9 @@ void group_follow_share_settings(struct live_group *g)
 static struct group_streams_options streams_options_of(const struct live_group *g)
 {
     const struct worker *w = g->owner->worker;
+    int64_t standbys = group_setting(g, "streams.num.standby.replicas");
+    int64_t standbys_max =
+        config_number(w->node->config, NULL, "group.streams.max.standby.replicas");
 
     return (struct group_streams_options){
         .size_max = (int32_t)config_number(w->node->config, NULL, "group.streams.max.size"),
@@ -366,7 +369,7 @@ static struct group_streams_options streams_options_of(const struct live_group *
         .heartbeat_interval_ms = group_setting(g, "streams.heartbeat.interval.ms"),
         .assignment_interval_ms = group_setting(g, "streams.assignment.interval.ms"),
         .initial_delay_ms = group_setting(g, "streams.initial.rebalance.delay.ms"),
-        .standby_replicas = group_setting(g, "streams.num.standby.replicas"),
+        .standby_replicas = (int32_t)MIN(standbys, standbys_max),
         .seed = w->seed,
     };
 }

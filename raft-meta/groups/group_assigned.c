@@ -45,6 +45,25 @@ static void add_classic_member(struct bytes record, const struct image *i,
     meta_classic_member__free_unpacked(m, NULL);
 }
 
+/* The members of a streams group read all inputs of its topology. If the group is not ready, they
+ * have no tasks, but the records wait all the same. */
+static void add_streams_inputs(const struct group_image *g, const struct image *i,
+                               struct partition_set *out)
+{
+    struct streams_topology *t = group_streams_stored_topology(g);
+
+    for (int32_t k = 0; t != NULL && k < t->topic_count; k++) {
+        const struct topic_image *topic = image_topic(i, t->topics[k].name);
+
+        if (topic == NULL || t->topics[k].reader < 0)
+            continue;
+        for (int32_t p = 0; p < topic->partition_count; p++)
+            partition_set_add(out, &(struct topic_partition){topic->id, p});
+    }
+    streams_topology_free(t);
+    partition_set_end(out);
+}
+
 static bool has_consumers(const struct group_image *g)
 {
     enum { ARENA_BYTES_MAX = 1 << 20 };
@@ -65,6 +84,8 @@ struct partition_set group_assigned_partitions(const struct group_image *g, cons
     struct bytes key = BYTES_NULL;
     struct bytes record;
 
+    if (group_stored_kind(g) == GROUP_STREAMS && group_stored_member_count(g) > 0)
+        add_streams_inputs(g, i, &set);
     /* One record is the group's own. */
     if (group_image_record_count(g) < 2 || !has_consumers(g))
         return set;

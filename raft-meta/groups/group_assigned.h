@@ -10,7 +10,7 @@
 #include "raft-meta/image/image.h"
 
 /* The set may name deleted topics, and the caller clears it. It is empty if the group's members are
- * not consumers. */
+ * neither consumers nor members of a streams group. */
 struct partition_set group_assigned_partitions(const struct group_image *g, const struct image *i);
 
 #endif

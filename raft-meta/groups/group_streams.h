@@ -95,6 +95,8 @@ bool group_streams_subscribes(const struct group_streams *g, struct str topic);
 bool group_streams_has_held(const struct group_streams *g, struct str member_id, int32_t epoch,
                             struct str topic, int32_t partition);
 
+/* The caller frees it. NULL: it cannot be read. */
+struct streams_topology *group_streams_stored_topology(const struct group_image *stored);
 /* Whether a stored streams group had all its topics at its last heartbeat. */
 bool group_streams_stored_is_ready(const struct group_image *stored);
 

@@ -34,6 +34,15 @@ static MetaStreamsGroup *unpack_group(const struct group_image *stored)
     return value.len >= 0 ? meta_streams_group__unpack(NULL, (size_t)value.len, value.ptr) : NULL;
 }
 
+struct streams_topology *group_streams_stored_topology(const struct group_image *stored)
+{
+    struct streams_topology *t;
+    struct errmsg why;
+    enum err e = streams_topology_decode(record_of(stored, GROUP_RECORD_TOPOLOGY), &t, &why);
+
+    return e == ERR_NONE ? t : NULL;
+}
+
 bool group_streams_stored_is_ready(const struct group_image *stored)
 {
     MetaStreamsGroup *r = unpack_group(stored);
@@ -91,13 +100,11 @@ enum err group_streams_load(const struct group_streams_options *o, const struct 
                             uint64_t now_ns, struct group_streams **out)
 {
     struct consumer_options member_options = group_streams_member_options(o);
-    struct streams_topology *topology;
+    struct streams_topology *topology = group_streams_stored_topology(stored);
     struct group_consumer *members;
-    struct errmsg why;
 
     *out = NULL;
-    if (streams_topology_decode(record_of(stored, GROUP_RECORD_TOPOLOGY), &topology, &why) !=
-        ERR_NONE)
+    if (topology == NULL)
         return ERR_CORRUPT;
     if (consumer_load(&member_options, stored, now_ns, &members) != ERR_NONE) {
         streams_topology_free(topology);

@@ -95,7 +95,14 @@ static enum err check_commit(const struct commit *c, struct live_group *g)
 
     if (generation >= 0 && !group_exists(g))
         return r->version >= 9 ? ERR_GROUP_ID_NOT_FOUND : ERR_ILLEGAL_GENERATION;
-    return commit_check_member(g, in->member_id, in->group_instance_id, generation, &c->body);
+
+    enum err e = commit_check_member(g, in->member_id, in->group_instance_id, generation, &c->body);
+
+    /* Earlier versions know no member epochs (KIP-1071). */
+    if (group_of(g)->kind == GROUP_STREAMS && r->version < 9 && e != ERR_UNKNOWN_MEMBER_ID &&
+        group_member_count(group_of(g)) > 0)
+        return ERR_UNSUPPORTED_VERSION;
+    return e;
 }
 
 static void run_commit(struct group_call *call, struct live_group *g)

@@ -8,6 +8,7 @@
 #include "raft-meta/fsm/command.h"
 
 #define CREATION_TIMEOUT_MS 5000
+#define DENIED_NAMES_MAX    10
 #define KAFKA_DEFAULT       (-1)
 
 /* ---- on the group's owner ---- */
@@ -17,19 +18,23 @@ static bool may_create(const struct request *r, struct live_group *g, const stru
 {
     const struct streams_topology *t = group_streams_topology(group_of(g)->streams);
     struct worker *w = group_worker(g);
+    struct errmsg names = {""};
+    int32_t denied = 0;
 
     if (authorize_allows_on(w, r, ACL_CREATE, ACL_CLUSTER, ACL_CLUSTER_NAME))
         return true;
-    for (int32_t k = 0; k < t->topic_count; k++) {
+    for (int32_t k = 0; k < t->topic_count && denied < DENIED_NAMES_MAX; k++) {
         struct str name = t->topics[k].name;
 
         if (!streams_plan_lacks(p, t, k) || authorize_allows_on(w, r, ACL_CREATE, ACL_TOPIC, name))
             continue;
         request_audit_denial(r, ACL_CREATE, ACL_TOPIC, name);
-        errmsg_set(why, "Unauthorized to CREATE on topics %.*s.", STR_ARG(name));
-        return false;
+        errmsg_set(why, "%s%s%.*s", names.text, denied++ > 0 ? ", " : "", STR_ARG(name));
+        names = *why;
     }
-    return true;
+    if (denied > 0)
+        errmsg_set(why, "Unauthorized to CREATE on topics %s.", names.text);
+    return denied == 0;
 }
 
 static bool copy_topic(struct arena *a, const struct streams_group_heartbeat_request_topic_info *in,
@@ -139,6 +144,8 @@ static void note_outcome(struct streams_creation *c, struct str name, enum err e
         return;
     if (why.len <= 0)
         why = str_from(err_name(e));
+    if (why.ptr[why.len - 1] == '.')
+        why.len--;
     errmsg_set(&c->failure, "Creation failed: %.*s (%.*s).", STR_ARG(name), STR_ARG(why));
 }
 

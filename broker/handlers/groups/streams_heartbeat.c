@@ -272,19 +272,29 @@ static const char *problem_of_join(const struct streams_group_heartbeat_request 
     return NULL;
 }
 
+/* As Java's String.trim() sees it. A null string is not blank. */
+static bool is_blank(struct str s)
+{
+    for (int32_t k = 0; k < s.len; k++) {
+        if ((unsigned char)s.ptr[k] > ' ')
+            return false;
+    }
+    return !str_is_null(s);
+}
+
 static const char *problem_of(const struct streams_group_heartbeat_request *in)
 {
     if (in->warmup_tasks.n > 0)
         return "WarmupTasks are not supported yet.";
-    if (in->member_id.len <= 0)
+    if (is_blank(in->member_id))
         return "MemberId can't be empty.";
-    if (in->group_id.len <= 0)
+    if (is_blank(in->group_id))
         return "GroupId can't be empty.";
     if (!group_id_is_sound(in->group_id))
         return "GroupId is invalid.";
-    if (in->instance_id.len == 0)
+    if (is_blank(in->instance_id))
         return "InstanceId can't be empty.";
-    if (in->rack_id.len == 0)
+    if (is_blank(in->rack_id))
         return "RackId can't be empty.";
     if (in->member_epoch == CONSUMER_EPOCH_JOIN)
         return problem_of_join(in);
