@@ -117,7 +117,8 @@ static const struct subject ignored_subjects[] = {
     {"Share groups",
      "There is one assignor, and the other keys tune parts of Kafka that fluxmq does not have.",
      "group.share.*,share.*"},
-    {"Streams groups", "This kind of group is not supported.", "group.streams.*"},
+    {"Streams groups", "There is one assignor, and it places standby tasks without client tags.",
+     "group.streams.*"},
     {"The Kafka version", "See [Compatibility](compatibility.md#features).", "inter.broker.*"},
     {"Tiered storage", "Tiered storage is not supported.",
      "remote.*,log.local.*,log.remote.*,follower.fetch.last.*"},
@@ -305,8 +306,9 @@ void config_docs_write_ignored(FILE *out)
     }
     write_ignored(out, "Topic keys", "These keys concern tiered storage and preallocation.",
                   config_topic_keys, config_topic_key_count);
-    write_ignored(out, "Group keys", "These keys concern streams groups.", config_group_keys,
-                  config_group_key_count);
+    write_ignored(out, "Group keys",
+                  "Streams groups have one assignor, which does not use client tags.",
+                  config_group_keys, config_group_key_count);
     write_ignored(out, "Client metrics keys",
                   "A subscription is validated and stored, but clients are not asked for metrics.",
                   config_metrics_keys, config_metrics_key_count);

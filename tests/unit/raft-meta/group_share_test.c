@@ -6,6 +6,7 @@
 #include "raft-meta/groups/share_assignor.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/image/share_table.h"
+#include "tests/support/c/stored_group.h"
 
 #define MS ((uint64_t)1000000)
 #define ID STR_LIT("g")
@@ -157,11 +158,6 @@ static int teardown(void **state)
     return 0;
 }
 
-static struct bytes view(ProtobufCBinaryData b)
-{
-    return (struct bytes){b.data, (int32_t)b.len};
-}
-
 static const struct group_image *stored(const struct fixture *f)
 {
     return group_table_find(&f->table, ID);
@@ -169,18 +165,7 @@ static const struct group_image *stored(const struct fixture *f)
 
 static void store(struct fixture *f)
 {
-    struct group_changes c;
-
-    group_changes_init(&c);
-    group_store(&f->g, (int64_t)(f->now_ns / MS), &c);
-    if (c.change.anew)
-        group_table_clear_records(&f->table, ID);
-    for (size_t k = 0; k < c.change.n_removed; k++)
-        group_table_remove_record(&f->table, ID, view(c.change.removed[k]));
-    for (size_t k = 0; k < c.change.n_records; k++)
-        group_table_put_record(&f->table, ID, view(c.change.records[k]->key),
-                               view(c.change.records[k]->value));
-    group_changes_deinit(&c);
+    stored_group_put(&f->table, ID, &f->g, (int64_t)(f->now_ns / MS));
 }
 
 static void fail_over(struct fixture *f)

@@ -1,0 +1,177 @@
+/* The assignor of streams groups: balance, stickiness and the places of standby tasks. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "protocol/base/check.h"
+#include "raft-meta/groups/streams_assignor.h"
+
+enum { MEMBERS_MAX = 12, SUBTOPOLOGIES = 2 };
+
+struct team {
+    struct streams_assignor_subtopology subtopologies[SUBTOPOLOGIES];
+    struct streams_assignor_member members[MEMBERS_MAX];
+    struct partition_set assigned[MEMBERS_MAX];
+    int threads, standbys;
+    int moved, moved_cold; /* active tasks of the last assignment; cold: without their state */
+};
+
+/* The first subtopology is stateless, and the second is stateful. */
+static void team_init(struct team *t, int32_t stateless, int32_t stateful, int threads,
+                      int standbys)
+{
+    *t = (struct team){.subtopologies = {{stateless, false}, {stateful, true}},
+                       .threads = threads,
+                       .standbys = standbys};
+    for (int m = 0; m < MEMBERS_MAX; m++)
+        t->members[m] = (struct streams_assignor_member){.process = (uint64_t)(m / threads) + 1,
+                                                         .before = &t->assigned[m]};
+}
+
+static void team_deinit(struct team *t)
+{
+    for (int m = 0; m < MEMBERS_MAX; m++)
+        partition_set_clear(&t->assigned[m]);
+}
+
+/* With `process` 0, it counts the holders in all processes. */
+static int holders(const struct team *t, struct task task, enum task_role role, uint64_t process)
+{
+    int count = 0;
+
+    for (int m = 0; m < MEMBERS_MAX; m++) {
+        struct topic_partition key = task_key(task, role, t->members[m].process);
+
+        if (process == 0 || process == t->members[m].process)
+            count += partition_set_has(&t->assigned[m], &key);
+    }
+    return count;
+}
+
+static void check_task(const struct team *t, struct task task, int processes)
+{
+    assert_int_equal(holders(t, task, TASK_ACTIVE, 0), 1);
+    assert_int_equal(holders(t, task, TASK_STANDBY, 0),
+                     task.subtopology == 1 ? MIN(t->standbys, processes - 1) : 0);
+    for (uint64_t p = 1; p <= MEMBERS_MAX; p++)
+        assert_true(holders(t, task, TASK_ACTIVE, p) + holders(t, task, TASK_STANDBY, p) <= 1);
+}
+
+/* Assigns to the members from `first` to below `end`, and checks the result. */
+static void reassign(struct team *t, int first, int end)
+{
+    int quota = (t->subtopologies[0].task_count + t->subtopologies[1].task_count) / (end - first);
+
+    streams_assignor_assign(t->subtopologies, SUBTOPOLOGIES, t->standbys, t->members + first,
+                            end - first);
+    t->moved = t->moved_cold = 0;
+    for (int m = first; m < end; m++) {
+        struct partition_set active = tasks_in_role(&t->members[m].target, TASK_ACTIVE);
+
+        assert_in_range(active.n, quota, quota + 1);
+        for (int32_t k = 0; k < active.n; k++) {
+            struct task task = task_of(&active.v[k]);
+            uint64_t process = t->members[m].process;
+
+            t->moved += !partition_set_has(&t->assigned[m], &active.v[k]);
+            t->moved_cold += task.subtopology == 1 && holders(t, task, TASK_ACTIVE, process) == 0 &&
+                             holders(t, task, TASK_STANDBY, process) == 0;
+        }
+    }
+    for (int m = 0; m < MEMBERS_MAX; m++)
+        partition_set_move(&t->assigned[m], &t->members[m].target);
+    for (int32_t s = 0; s < SUBTOPOLOGIES; s++) {
+        for (int32_t p = 0; p < t->subtopologies[s].task_count; p++)
+            check_task(t, (struct task){s, p}, (end - 1) / t->threads - first / t->threads + 1);
+    }
+}
+
+/* A member that joins takes only its share, and only the tasks of one that leaves move. */
+static void come_and_go(struct team *t)
+{
+    for (int end = 1; end <= MEMBERS_MAX; end++) {
+        reassign(t, 0, end);
+        assert_int_equal(t->moved, tasks_in_role(&t->assigned[end - 1], TASK_ACTIVE).n);
+        reassign(t, 0, end);
+        assert_int_equal(t->moved, 0);
+    }
+    for (int first = 1; first < MEMBERS_MAX; first++) {
+        int orphans = tasks_in_role(&t->assigned[first - 1], TASK_ACTIVE).n;
+
+        reassign(t, first, MEMBERS_MAX);
+        assert_int_equal(t->moved, orphans);
+    }
+}
+
+static void few_tasks_move_while_members_come_and_go(void **state)
+{
+    (void)state;
+    for (int threads = 1; threads <= 3; threads++) {
+        for (int standbys = 0; standbys <= 2; standbys++) {
+            for (int32_t tasks = 1; tasks <= 25; tasks += 3) {
+                struct team t;
+
+                team_init(&t, tasks / 2, tasks, threads, standbys);
+                come_and_go(&t);
+                team_deinit(&t);
+            }
+        }
+    }
+}
+
+static void the_tasks_of_a_lost_process_go_to_their_standbys(void **state)
+{
+    struct team t;
+
+    (void)state;
+    team_init(&t, 12, 12, 2, 1);
+    reassign(&t, 0, 6);
+    reassign(&t, 2, 6);
+    assert_int_equal(t.moved, 8);
+    assert_int_equal(t.moved_cold, 0);
+    team_deinit(&t);
+}
+
+static void a_new_member_gets_its_share_of_each_subtopology(void **state)
+{
+    struct team t;
+    int stateful = 0;
+
+    (void)state;
+    team_init(&t, 4, 12, 1, 0);
+    reassign(&t, 0, 1);
+    reassign(&t, 0, 2);
+    for (int32_t p = 0; p < 12; p++)
+        stateful += holders(&t, (struct task){1, p}, TASK_ACTIVE, 2);
+    assert_int_equal(stateful, 6);
+    team_deinit(&t);
+}
+
+static void a_task_returns_to_the_process_that_has_it_on_disk(void **state)
+{
+    struct task_offset on_disk[] = {{{1, 0}, 5}, {{1, 1}, 5}, {{1, 9}, 5}};
+    struct team t;
+
+    (void)state;
+    team_init(&t, 0, 4, 1, 0);
+    t.members[1].on_disk = (struct task_offsets){on_disk, 3};
+    reassign(&t, 0, 2);
+    assert_int_equal(holders(&t, on_disk[0].task, TASK_ACTIVE, 2), 1);
+    assert_int_equal(holders(&t, on_disk[1].task, TASK_ACTIVE, 2), 1);
+    team_deinit(&t);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(few_tasks_move_while_members_come_and_go),
+        cmocka_unit_test(the_tasks_of_a_lost_process_go_to_their_standbys),
+        cmocka_unit_test(a_new_member_gets_its_share_of_each_subtopology),
+        cmocka_unit_test(a_task_returns_to_the_process_that_has_it_on_disk),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
