@@ -1,6 +1,6 @@
-/* bench/load/group_load.c -- how long a consumer group of many members needs for a rebalance.
+/* bench/load/group_load.c -- how long a group of many members needs for a rebalance.
  *
- *   group_load HOST:PORT TOPIC GROUP classic|consumer MEMBERS start|all
+ *   group_load HOST:PORT TOPIC GROUP classic|consumer|streams MEMBERS start|all
  *
  * One process is all members, each on a connection of its own, and does what Kafka's consumer does
  * with its defaults:
@@ -10,22 +10,31 @@
  *               and joins again
  *     consumer  (KIP-848) ConsumerGroupHeartbeat as often as the broker says; what is to be given
  *               up is given up at once, and a heartbeat says so
+ *     streams   (KIP-1071) the same with StreamsGroupHeartbeat. The topology has one stateless
+ *               task for each partition, and each member is a process of its own.
  *
  * and for what it got OffsetFetch and Fetch. Events:
  *
  *     start     all members at once, as a new group: from the first request to join it
  *     join      one more: from its request
  *     crash     one closes its connection without a word: from there; SESSION_MS later it is out
+ *     leave     one leaves the group: from its request. A streams group has this instead of
+ * `crash`.
  *
  * An event is over when each partition was fetched by one member, and every member has its share.
  * Connections and their first request, FindCoordinator, come before.
  *
  * Most of `join` and `crash` is waiting for the members' next heartbeats. So that luck has no part
  * in it, all heartbeat right before the event, and after it in turns, spread over the interval.
+ * In a streams group the turns are shuffled, so that no assignor gains by choosing the first
+ * members.
  *
  * Prints a line for each event: its name, the milliseconds until it was over, and how many of them
  * had gone by when that heartbeat left that was the last to be told something new, or 0. Exit code
  * 1 when a partition has two owners, a request is refused, or an event does not end.
+ *
+ * After its start, a streams group only sends heartbeats for two intervals. The line `settled` has
+ * the number of entries that the metadata log got meanwhile, and the number of those heartbeats.
  */
 #include <poll.h>
 #include <stdio.h>
@@ -44,11 +53,14 @@
 #define SUBSCRIPTION 3    /* version of what members and leader tell each other */
 #define LEAVING      (-1) /* as an epoch */
 
+enum protocol { CLASSIC, CONSUMER, STREAMS };
+
 struct member {
     int fd;        /* -1: not there */
     int16_t asked; /* the API whose answer it waits for, or NOTHING */
     char id[128];
     int32_t epoch;             /* of KIP-848, or the generation */
+    int32_t endpoint_epoch;    /* of a streams group */
     int owned;                 /* partitions */
     uint64_t beat_us, next_us; /* when its last heartbeat left, and the next one is due */
 };
@@ -63,10 +75,10 @@ struct load {
     int port;
     struct str topic, group;
     struct uuid topic_id;
-    bool classic;
+    enum protocol protocol;
     struct member *members;
     struct pollfd *polls; /* one for each */
-    int member_count, live, asked_count;
+    int member_count, live, asked_count, beat_count;
     struct partition *partitions;
     int partition_count, fetched_count;
     uint64_t interval_us, told_us;
@@ -75,6 +87,8 @@ struct load {
 
 static int16_t version_of(int16_t api_key)
 {
+    if (api_key == API_STREAMS_GROUP_HEARTBEAT)
+        return 0; /* the only version of Apache Kafka 4.3 */
     return api_find(api_key)->version_max_stable;
 }
 
@@ -93,6 +107,7 @@ static void expect_none(const struct member *m, int16_t error, const char *what)
 
 static void say_beat(struct load *l, struct member *m, int16_t api_key, const void *body)
 {
+    l->beat_count++;
     m->beat_us = now_us();
     m->next_us = m->beat_us + l->interval_us;
     say(l, m, api_key, body);
@@ -170,7 +185,7 @@ static bool event_over(const struct load *l)
     return l->fetched_count == l->partition_count;
 }
 
-/* ---- fetching, which is the same in both protocols ---- */
+/* ---- fetching, which is the same in all protocols ---- */
 
 static void fetch_offsets(struct load *l, struct member *m)
 {
@@ -186,7 +201,7 @@ static void fetch_offsets(struct load *l, struct member *m)
     if (t.partition_indexes.n == 0)
         return;
     g.group_id = l->group;
-    if (!l->classic) {
+    if (l->protocol != CLASSIC) {
         g.member_id = str_from(m->id);
         g.member_epoch = m->epoch;
     }
@@ -424,14 +439,69 @@ static void on_beat_consumer(struct load *l, struct member *m,
     }
 }
 
+/* ---- KIP-1071 ---- */
+
+static void beat_streams(struct load *l, struct member *m, bool changed)
+{
+    struct streams_group_heartbeat_request_subtopology subtopology = {
+        .subtopology_id = STR_LIT("0"), .source_topics = {&l->topic, 1}};
+    struct streams_group_heartbeat_request_topology topology = {.subtopologies = {&subtopology, 1}};
+    struct streams_group_heartbeat_request_task_ids tasks = {.subtopology_id = STR_LIT("0")};
+    struct streams_group_heartbeat_request q;
+
+    codec_init(&streams_group_heartbeat_request_desc, &q);
+    q.group_id = l->group;
+    q.member_id = str_from(m->id);
+    q.member_epoch = m->epoch;
+    q.endpoint_information_epoch = m->epoch == 0 ? -1 : m->endpoint_epoch;
+    if (m->epoch == 0) {
+        q.rebalance_timeout_ms = REBALANCE_MS;
+        q.topology = &topology;
+        q.process_id = q.member_id;
+        q.client_tags.n = 0;
+    }
+    if (m->epoch == 0 || changed) {
+        tasks.partitions = partitions_of(l, m, false);
+        q.active_tasks.v = &tasks;
+        q.active_tasks.n = tasks.partitions.n > 0;
+        q.standby_tasks.n = q.warmup_tasks.n = 0;
+    }
+    say_beat(l, m, API_STREAMS_GROUP_HEARTBEAT, &q);
+}
+
+/* Each response has the interval for its member alone. spread() needs the regular one, which is
+ * the longest. */
+static void on_beat_streams(struct load *l, struct member *m,
+                            const struct streams_group_heartbeat_response *a)
+{
+    uint64_t interval_us = (uint64_t)a->heartbeat_interval_ms * 1000;
+    struct int32_array all = {0};
+
+    expect_none(m, a->error_code, "StreamsGroupHeartbeat");
+    m->epoch = a->member_epoch;
+    m->endpoint_epoch = a->endpoint_information_epoch;
+    m->next_us = m->beat_us + interval_us;
+    l->interval_us = MAX(l->interval_us, interval_us);
+    if (a->active_tasks.n > 0)
+        all = a->active_tasks.v[0].partitions;
+    if (a->active_tasks.n >= 0 && own(l, m, all)) {
+        l->told_us = m->beat_us;
+        beat_streams(l, m, true);
+    } else {
+        fetch_offsets(l, m);
+    }
+}
+
 /* ---- what a member does by itself ---- */
 
 static void beat(struct load *l, struct member *m)
 {
-    if (l->classic)
+    if (l->protocol == CLASSIC)
         beat_classic(l, m);
-    else
+    else if (l->protocol == CONSUMER)
         beat_consumer(l, m, false);
+    else
+        beat_streams(l, m, false);
 }
 
 /* FindCoordinator is answered once the broker has accepted the connection. Where many come at once
@@ -453,7 +523,7 @@ static void connect_member(struct load *l, struct member *m)
 
 static void enter(struct load *l, struct member *m)
 {
-    if (l->classic) {
+    if (l->protocol == CLASSIC) {
         join(l, m);
     } else {
         snprintf(m->id, sizeof m->id, "%.*s-%d", STR_ARG(l->group), m->fd);
@@ -466,18 +536,23 @@ static void leave(struct load *l, const struct member *m)
 {
     struct leave_group_request_member_identity who;
     struct consumer_group_heartbeat_request last;
+    struct streams_group_heartbeat_request last_of_streams;
     struct leave_group_request q;
 
     codec_init(&leave_group_request_desc, &q);
     codec_init(&leave_group_request_member_identity_desc, &who);
     codec_init(&consumer_group_heartbeat_request_desc, &last);
-    q.group_id = last.group_id = l->group;
-    who.member_id = last.member_id = str_from(m->id);
+    codec_init(&streams_group_heartbeat_request_desc, &last_of_streams);
+    q.group_id = last.group_id = last_of_streams.group_id = l->group;
+    who.member_id = last.member_id = last_of_streams.member_id = str_from(m->id);
     q.members.v = &who;
     q.members.n = 1;
-    last.member_epoch = LEAVING;
-    if (l->classic)
+    last.member_epoch = last_of_streams.member_epoch = LEAVING;
+    if (l->protocol == CLASSIC)
         ask(&l->arena, m->fd, API_LEAVE_GROUP, version_of(API_LEAVE_GROUP), &q);
+    else if (l->protocol == STREAMS)
+        ask(&l->arena, m->fd, API_STREAMS_GROUP_HEARTBEAT, version_of(API_STREAMS_GROUP_HEARTBEAT),
+            &last_of_streams);
     else
         ask(&l->arena, m->fd, API_CONSUMER_GROUP_HEARTBEAT,
             version_of(API_CONSUMER_GROUP_HEARTBEAT), &last);
@@ -505,6 +580,9 @@ static void on_answer(struct load *l, struct member *m)
         break;
     case API_CONSUMER_GROUP_HEARTBEAT:
         on_beat_consumer(l, m, a);
+        break;
+    case API_STREAMS_GROUP_HEARTBEAT:
+        on_beat_streams(l, m, a);
         break;
     case API_OFFSET_FETCH:
         on_offsets(l, m, a);
@@ -551,12 +629,27 @@ static void settle(struct load *l)
 
 /* ---- events ---- */
 
+/* The indexes of the members, in the order of their turns. */
+static int *order_of_turns(struct load *l)
+{
+    int *order = arena_array(&l->arena, (size_t)l->member_count, sizeof *order);
+
+    for (int i = 0; i < l->member_count; i++) {
+        int other = l->protocol == STREAMS ? (int)(random() % (i + 1)) : i;
+
+        order[i] = other == i ? i : order[other];
+        order[other] = i;
+    }
+    return order;
+}
+
 /* Every member heartbeats now, and next at a place of its own in the interval. Those that have a
  * partition less come last: they get what a crashed one had, so the time for that is no luck. */
 static void spread(struct load *l)
 {
     uint64_t place = 0, now;
     int share = l->partition_count / l->live;
+    const int *order;
 
     settle(l);
     for (int i = 0; i < l->member_count; i++) {
@@ -566,10 +659,11 @@ static void spread(struct load *l)
     settle(l);
     if (!event_over(l))
         fail("partitions move without an event");
+    order = order_of_turns(l);
     now = now_us();
     for (int less = 0; less <= 1; less++) {
         for (int i = 0; i < l->member_count; i++) {
-            struct member *m = &l->members[i];
+            struct member *m = &l->members[order[i]];
 
             if (m->fd >= 0 && (m->owned <= share) == less)
                 m->next_us = now + ++place * l->interval_us / ((uint64_t)l->live + 1);
@@ -612,17 +706,50 @@ static void one_joins(struct load *l, struct member *m)
     measure(l, "join", began);
 }
 
-static void one_crashes(struct load *l, struct member *m)
+static void one_ends(struct load *l, struct member *m, bool crashes)
 {
     uint64_t began;
 
     spread(l);
     began = now_us();
+    if (!crashes)
+        leave(l, m);
     close(m->fd);
     m->fd = -1;
     l->live--;
     give_up_all(l, m);
-    measure(l, "crash", began);
+    measure(l, crashes ? "crash" : "leave", began);
+}
+
+static int64_t metadata_high_watermark(struct load *l)
+{
+    struct describe_quorum_request_partition_data p = {0};
+    struct describe_quorum_request_topic_data t = {.topic_name = STR_LIT("__cluster_metadata"),
+                                                   .partitions = {&p, 1}};
+    struct describe_quorum_request q = {.topics = {&t, 1}};
+    int fd = dial(l->host, l->port);
+    const struct describe_quorum_response *a =
+        ask(&l->arena, fd, API_DESCRIBE_QUORUM, version_of(API_DESCRIBE_QUORUM), &q);
+
+    close(fd);
+    if (a->error_code != ERR_NONE || a->topics.v[0].partitions.v[0].error_code != ERR_NONE)
+        fail("DescribeQuorum was refused");
+    return a->topics.v[0].partitions.v[0].high_watermark;
+}
+
+static void stay_settled(struct load *l)
+{
+    uint64_t end_us;
+    int64_t before;
+
+    spread(l);
+    before = metadata_high_watermark(l);
+    l->beat_count = 0;
+    end_us = now_us() + 2 * l->interval_us;
+    while (now_us() < end_us)
+        turn(l);
+    settle(l);
+    printf("settled %lld %d\n", (long long)(metadata_high_watermark(l) - before), l->beat_count);
 }
 
 static void read_topic(struct load *l)
@@ -653,10 +780,13 @@ int main(int argc, char **argv)
     int count = argc == 7 ? atoi(argv[5]) : 0;
 
     if (count < 2 || sscanf(argv[1], "%63[^:]:%d", l.host, &l.port) != 2)
-        fail("usage: group_load HOST:PORT TOPIC GROUP classic|consumer MEMBERS start|all");
+        fail("usage: group_load HOST:PORT TOPIC GROUP classic|consumer|streams MEMBERS start|all");
     l.topic = str_from(argv[2]);
     l.group = str_from(argv[3]);
-    l.classic = strcmp(argv[4], "classic") == 0;
+    l.protocol = strcmp(argv[4], "classic") == 0   ? CLASSIC
+                 : strcmp(argv[4], "streams") == 0 ? STREAMS
+                                                   : CONSUMER;
+    srandom((unsigned)getpid());
     l.member_count = count + 1;
     l.members = xcalloc((size_t)l.member_count, sizeof *l.members);
     l.polls = xcalloc((size_t)l.member_count, sizeof *l.polls);
@@ -666,8 +796,10 @@ int main(int argc, char **argv)
     read_topic(&l);
     all_start(&l, count);
     if (strcmp(argv[6], "all") == 0) {
+        if (l.protocol == STREAMS)
+            stay_settled(&l);
         one_joins(&l, &l.members[count]);
-        one_crashes(&l, &l.members[0]);
+        one_ends(&l, &l.members[0], l.protocol != STREAMS);
     }
     settle(&l);
     for (int i = 0; i < l.member_count; i++) {
