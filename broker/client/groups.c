@@ -3,9 +3,12 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "broker/client/configs.h"
 #include "broker/client/member.h"
 #include "broker/client/share_offsets.h"
+#include "broker/text/rows.h"
 #include "broker/text/words.h"
+#include "protocol/wire/own_tags.h"
 
 static int by_group_id(const void *left, const void *right)
 {
@@ -177,16 +180,68 @@ static bool describe_share(struct admin *a, struct group_view *g)
     return true;
 }
 
+/* KIP-1071. Apache Kafka ignores the tag. */
+bool groups_describe_streams(struct admin *a, struct str id, struct group_view *out)
+{
+    struct streams_group_describe_request q = {.group_ids = {&id, 1}};
+
+    *out = (struct group_view){.id = id};
+    admin_need_memory(own_tag_add(a->arena, &q.unknown_tags, OWN_TAG_STREAMS_PROBLEMS, "", 0));
+
+    const struct streams_group_describe_response *r =
+        admin_ask(a, TO_GROUP(id), API_STREAMS_GROUP_DESCRIBE, &q);
+
+    if (!is_usable(a, out, API_STREAMS_GROUP_DESCRIBE, r))
+        return false;
+
+    const struct streams_group_describe_response_described_group *found = r->groups.v;
+
+    if (r->groups.n != 1 || found->error_code != 0)
+        return true;
+    out->exists = true;
+    out->streams = found;
+    out->type = STR_LIT("streams");
+    out->state = found->group_state;
+    out->assignor = found->assignor_name;
+    out->member_count = found->members.n;
+    out->members = admin_alloc(a, (size_t)out->member_count, sizeof *out->members);
+    for (int32_t i = 0; i < out->member_count; i++) {
+        const struct streams_group_describe_response_member *m = &found->members.v[i];
+
+        out->members[i] = (struct group_member){m->member_id, m->instance_id, m->client_id,
+                                                .host = m->client_host};
+    }
+    return true;
+}
+
 bool groups_describe(struct admin *a, struct str id, struct group_view *out)
 {
     *out = (struct group_view){.id = id};
     if (!describe_classic(a, out) ||
         (!out->exists && admin_supports(a, API_CONSUMER_GROUP_DESCRIBE) &&
-         !describe_consumer(a, out)))
+         !describe_consumer(a, out)) ||
+        (!out->exists && admin_coordinator_supports(a, API_STREAMS_GROUP_DESCRIBE) &&
+         !groups_describe_streams(a, id, out)))
         return false;
     if (out->exists)
         return partitions_fetch_committed(a, id, &out->committed);
     return !admin_coordinator_supports(a, API_SHARE_GROUP_DESCRIBE) || describe_share(a, out);
+}
+
+json_t *groups_own_settings(struct admin *a, struct str id)
+{
+    json_t *all = configs_describe(a, (struct configs_target){CONFIGS_GROUP, id});
+    json_t *own = all != NULL ? json_array() : json_null();
+
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const json_t *row = json_array_get(all, i);
+
+        if (json_is_true(json_object_get(row, "overridden")))
+            rows_add(own, "{sO sO}", "key", json_object_get(row, "key"), "value",
+                     json_object_get(row, "value"));
+    }
+    json_decref(all);
+    return own;
 }
 
 bool groups_add_start_offsets(struct admin *a, struct group_view *g)

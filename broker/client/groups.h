@@ -1,9 +1,11 @@
-/* broker/client/groups.h -- finds and describes consumer groups and share groups.
+/* broker/client/groups.h -- finds and describes consumer, share and streams groups.
  *
  * Thread: one.
  */
 #ifndef FLUXMQ_BROKER_CLIENT_GROUPS_H
 #define FLUXMQ_BROKER_CLIENT_GROUPS_H
+
+#include <jansson.h>
 
 #include "broker/client/partitions.h"
 
@@ -28,10 +30,19 @@ struct group_view {
     struct group_member *members;
     int32_t member_count;
     struct partition_list committed; /* empty for a share group, which commits no offsets */
+    /* NULL unless it is a streams group. Its members are in the order of `members`. */
+    const struct streams_group_describe_response_described_group *streams;
+    /* Only streams_topics_find_partitions() fills this, and a streams group's `assigned`. */
+    struct partition_list sources;
 };
 
 /* A group that does not exist is no failure. */
 MUST_USE bool groups_describe(struct admin *a, struct str id, struct group_view *out);
+/* The same without the offsets. A group of another type counts as one that does not exist. */
+MUST_USE bool groups_describe_streams(struct admin *a, struct str id, struct group_view *out);
+/* Returns new rows with the keys that are set for the group itself, or JSON's null if the principal
+ * may not read them. */
+json_t *groups_own_settings(struct admin *a, struct str id);
 /* "; did you mean GROUP?", or another end for a message about a group that does not exist. */
 const char *groups_hint(struct admin *a, struct str id);
 /* As groups_describe(), but it fails if the group does not exist. */

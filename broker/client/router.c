@@ -289,7 +289,7 @@ static bool needs_quorum(struct admin_route to, int16_t api_key)
     if (to.kind == ROUTE_GROUP)
         return api_key == API_OFFSET_FETCH || api_key == API_DESCRIBE_GROUPS ||
                api_key == API_CONSUMER_GROUP_DESCRIBE || api_key == API_SHARE_GROUP_DESCRIBE ||
-               api_key == API_DESCRIBE_SHARE_GROUP_OFFSETS;
+               api_key == API_DESCRIBE_SHARE_GROUP_OFFSETS || api_key == API_STREAMS_GROUP_DESCRIBE;
     return api_key == API_LIST_TRANSACTIONS || api_key == API_DESCRIBE_TRANSACTIONS;
 }
 

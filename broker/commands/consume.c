@@ -258,17 +258,32 @@ static struct record_decoder *new_decoder(struct cli *cli, const char *format,
         form != NULL && strcmp(form, "raw") == 0);
 }
 
-/* A share group refuses a classic member with an error that does not name the cause. */
+static void explain_refusal(struct admin *a, struct str group)
+{
+    const struct admin first = *a;
+    struct group_view g;
+
+    if (!groups_describe(a, group, &g) || !(g.is_share || g.streams != NULL)) {
+        admin_fail(a, first.failure, "%s", first.why.text);
+        a->error_code = first.error_code;
+    } else if (g.is_share) {
+        admin_fail(a, EXIT_FINDING, "group %.*s is a share group, so join it with --share-group",
+                   STR_ARG(group));
+    } else {
+        admin_fail(a, EXIT_FINDING,
+                   "group %.*s is a streams group with members, so a consumer cannot join it; "
+                   "choose another id",
+                   STR_ARG(group));
+    }
+}
+
+/* A share or streams group refuses a classic member with an error that does not name the cause. */
 static bool run_consumer(struct admin *a, const struct consumer_options *o)
 {
     if (consumer_run(a, o))
         return true;
-    if (a->error_code == ERR_INCONSISTENT_GROUP_PROTOCOL ||
-        a->error_code == ERR_GROUP_ID_NOT_FOUND) {
-        bool is_other = groups_check_not_share(a, o->group, "so join it with --share-group");
-
-        (void)is_other; /* the first failure then stays recorded */
-    }
+    if (a->error_code == ERR_INCONSISTENT_GROUP_PROTOCOL || a->error_code == ERR_GROUP_ID_NOT_FOUND)
+        explain_refusal(a, o->group);
     return false;
 }
 
@@ -279,6 +294,13 @@ static bool run_share_consumer(struct admin *a, const struct consumer_options *o
 
     if (!share_offsets_check_support(a) || !groups_describe(a, o->group, &g))
         return false;
+    if (g.streams != NULL) {
+        admin_fail(
+            a, EXIT_FINDING,
+            "cannot join share group %.*s, because a streams group has that id; choose another id",
+            STR_ARG(o->group));
+        return false;
+    }
     if (g.exists && !g.is_share) {
         admin_fail(a, EXIT_FINDING,
                    "cannot join share group %.*s, because a consumer group has that id; join it "

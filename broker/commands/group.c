@@ -1,16 +1,18 @@
-/* broker/commands/group.c -- `fluxmq group`: consumer groups and share groups, their lag and their
- * offsets. */
+/* broker/commands/group.c -- `fluxmq group`: consumer, share and streams groups, their lag and
+ * their offsets. */
 #include <ctype.h>
 
 #include "broker/cli/output.h"
 #include "broker/client/groups.h"
 #include "broker/client/share_offsets.h"
+#include "broker/client/streams_topics.h"
 #include "broker/client/subscription.h"
 #include "broker/commands/commands.h"
 #include "broker/commands/group_advice.h"
 #include "broker/commands/group_history.h"
 #include "broker/commands/group_reset.h"
 #include "broker/commands/group_share.h"
+#include "broker/commands/group_streams.h"
 #include "broker/text/rows.h"
 
 static int run_list(struct cli *cli)
@@ -42,22 +44,26 @@ static int run_list(struct cli *cli)
 
 /* ---- describe ---- */
 
-static json_t *members_of(const struct group_view *g)
+static json_t *members_of(struct admin *a, const struct group_view *g)
 {
     json_t *rows = json_array();
 
     for (int32_t i = 0; i < g->member_count; i++) {
         const struct group_member *m = &g->members[i];
+        json_t *row =
+            rows_add(rows, "{so so so so si}", "member_id", json_of_text(m->id), "instance_id",
+                     json_of_text(m->instance_id), "client_id", json_of_text(m->client_id), "host",
+                     json_of_text(m->host), "partition_count", m->assigned.n);
 
-        rows_add(rows, "{so so so so si}", "member_id", json_of_text(m->id), "instance_id",
-                 json_of_text(m->instance_id), "client_id", json_of_text(m->client_id), "host",
-                 json_of_text(m->host), "partition_count", m->assigned.n);
+        if (g->streams != NULL)
+            group_streams_add_to_member(a, g, i, row);
     }
     rows_sort(rows, "member_id");
     return rows;
 }
 
-/* The partitions that have an offset or a member. `*owners` gets the member of each, or NULL. */
+/* The partitions that have an offset or a member, or that a streams group reads. `*owners` gets the
+ * member of each, or NULL. */
 static struct partition_list partitions_of(struct admin *a, const struct group_view *g,
                                            const struct group_member ***owners)
 {
@@ -65,6 +71,8 @@ static struct partition_list partitions_of(struct admin *a, const struct group_v
 
     for (int32_t i = 0; i < g->committed.n; i++)
         (void)partitions_add(a, &l, g->committed.v[i].topic, g->committed.v[i].index);
+    for (int32_t i = 0; i < g->sources.n; i++)
+        (void)partitions_add(a, &l, g->sources.v[i].topic, g->sources.v[i].index);
     for (const struct group_member *m = g->members; m < g->members + g->member_count; m++)
         for (int32_t i = 0; i < m->assigned.n; i++)
             (void)partitions_add(a, &l, m->assigned.v[i].topic, m->assigned.v[i].index);
@@ -112,19 +120,24 @@ static bool add_consumer_group(struct cli *cli, const struct group_view *g)
     }
     if (cli->result == NULL)
         cli->result = json_array();
-    rows_add(cli->result, "{so so so so si so so so so so}", "group", json_of_text(g->id), "state",
-             json_of_text(g->state), "type", json_of_text(g->type), "assignor",
-             json_of_text(g->assignor), "member_count", g->member_count, "lag",
-             json_of_count(is_whole ? known_lag : -1), "known_lag", json_of_count(known_lag),
-             "deleted_unread", json_of_count(knows_logs || deleted > 0 ? deleted : -1), "members",
-             members_of(g), "offsets", offsets);
+
+    json_t *group =
+        rows_add(cli->result, "{so so so so si so so so so so}", "group", json_of_text(g->id),
+                 "state", json_of_text(g->state), "type", json_of_text(g->type), "assignor",
+                 json_of_text(g->assignor), "member_count", g->member_count, "lag",
+                 json_of_count(is_whole ? known_lag : -1), "known_lag", json_of_count(known_lag),
+                 "deleted_unread", json_of_count(knows_logs || deleted > 0 ? deleted : -1),
+                 "members", members_of(cli->admin, g), "offsets", offsets);
+
+    if (g->streams != NULL)
+        group_streams_add_to_group(cli->admin, g, group);
     return true;
 }
 
-static bool add_description(struct cli *cli, const struct group_view *g)
+static bool add_description(struct cli *cli, struct group_view *g)
 {
     if (!g->is_share)
-        return add_consumer_group(cli, g);
+        return streams_topics_find_partitions(cli->admin, g) && add_consumer_group(cli, g);
 
     json_t *group = group_share_describe(cli->admin, g);
 
@@ -132,7 +145,7 @@ static bool add_description(struct cli *cli, const struct group_view *g)
         return false;
     if (cli->result == NULL)
         cli->result = json_array();
-    json_object_set_new(group, "members", members_of(g));
+    json_object_set_new(group, "members", members_of(cli->admin, g));
     json_array_append_new(cli->result, group);
     return true;
 }
@@ -174,12 +187,15 @@ static bool has_known_lag(const json_t *group)
 static void print_description(struct cli *cli, const json_t *group)
 {
     const json_t *members = json_object_get(group, "members");
+    bool is_streams = str_eq_lit(row_text(group, "type"), "streams");
 
     if (str_eq_lit(row_text(group, "type"), "share")) {
         group_share_print(cli, group);
         return;
     }
     cli_print_fields(cli, group, "group state type assignor MEMBERS=member_count lag");
+    if (is_streams)
+        group_streams_print_problems(cli, group);
     if (json_is_null(json_object_get(group, "lag")))
         cli_say(cli,
                 "The lag is not known, because a partition with records has no committed offset or "
@@ -193,7 +209,9 @@ static void print_description(struct cli *cli, const json_t *group)
     cli_say(cli, "%s", "");
     cli_print_table(cli, json_object_get(group, "offsets"),
                     "topic partition offset end_offset lag client_id host");
-    if (json_array_size(members) == 0)
+    if (is_streams)
+        group_streams_print_tables(cli, group);
+    if (is_streams || json_array_size(members) == 0)
         return;
     cli_say(cli, "%s", "");
     cli_print_table(cli, members,
@@ -334,7 +352,8 @@ static int run_delete(struct cli *cli)
 
 static const struct cli_flag list_flags[] = {
     {"--state", "STATE", "only groups in this state",
-     .choices = "Stable Empty PreparingRebalance CompletingRebalance Assigning Reconciling Dead"},
+     .choices =
+         "Stable Empty PreparingRebalance CompletingRebalance Assigning Reconciling NotReady Dead"},
     {"--type", "TYPE", "only groups of this type", .choices = "classic consumer share streams"},
     {0},
 };
@@ -387,14 +406,19 @@ static const struct cli_action actions[] = {
      "for it, the total is not known.\n"
      "For a share group, the lag is the number of unfinished records. It also shows the start "
      "offsets, the member that holds the oldest lock of each partition, and the group's own "
-     "settings. `fluxmq config set --group` changes these.",
+     "settings. `fluxmq config set --group` changes these.\n"
+     "For a streams group, it also shows what keeps the group from working, its topology and its "
+     "own settings, and the process, the endpoint and the tasks of each member. If a member's "
+     "tasks are about to change, it shows the target too.",
      "fluxmq group describe billing\n", describe_flags, .run = run_describe},
     {"reset", "reset-offsets seek", "GROUP", 1, 1, "--group",
      "move the offsets to the start, the end, a time or an offset",
      "Prints the present and the new offsets, and commits them with --yes or after a confirmation "
      "on a terminal. The group must have no members. An offset outside a partition becomes its "
      "start or its end. With --topic, the group need not exist yet.\n"
-     "A share group delivers every record from the new offset on, even if it was accepted before.",
+     "A share group delivers every record from the new offset on, even if it was accepted before.\n"
+     "A streams group keeps its state, and the offsets of its repartition topics unless --topic "
+     "names them.",
      "fluxmq group reset billing --to-earliest --yes\n"
      "fluxmq group reset billing --topic orders:0,1 --to-datetime 2h --dry-run\n"
      "fluxmq group reset workers --type share --topic jobs --to-earliest --yes\n",

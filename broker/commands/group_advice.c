@@ -2,6 +2,7 @@
 
 #include "broker/cli/output.h"
 #include "broker/client/share_offsets.h"
+#include "broker/client/streams_topics.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
 
@@ -89,6 +90,8 @@ void group_advice_add_bound(struct admin *a)
     struct errmsg why = a->why;
     const char *key = strstr(why.text, "group.share.m");
 
+    if (key == NULL)
+        key = strstr(why.text, "group.streams.m");
     if (a->error_code != ERR_INVALID_CONFIG || key == NULL)
         return;
 
@@ -141,9 +144,20 @@ void group_advice_on_dead_letters(struct admin *a, const struct group_view *g,
                    (long long)count, words_plural(count), STR_ARG(g->id));
 }
 
+void group_advice_on_streams_reset(struct cli *cli, const struct group_view *g)
+{
+    if (streams_topics_list(cli->admin, g, STREAMS_TOPICS_CHANGELOG).n > 0)
+        cli_say(cli, "The application keeps its state, so its aggregates count a record again if "
+                     "it reads it again.");
+    if (!cli_has(cli, "--topic") &&
+        streams_topics_list(cli->admin, g, STREAMS_TOPICS_REPARTITION).n > 0)
+        cli_say(cli, "The offsets of its repartition topics stay, unless --topic names them.");
+}
+
 void group_advice_on_deletion(struct cli *cli, const struct group_view *g)
 {
-    json_t *rows = g->is_share
+    struct str_array internal = streams_topics_list(cli->admin, g, STREAMS_TOPICS_INTERNAL);
+    json_t *rows = g->is_share || g->streams != NULL
                        ? configs_describe(cli->admin, (struct configs_target){CONFIGS_GROUP, g->id})
                        : NULL;
     bool has_own = false;
@@ -154,6 +168,13 @@ void group_advice_on_deletion(struct cli *cli, const struct group_view *g)
     if (has_own)
         cli_say(cli, "The configs of group %.*s stay. `fluxmq config delete --group` removes them.",
                 STR_ARG(g->id));
+    if (internal.n > 0)
+        cli_say(
+            cli,
+            "These internal topics of group %.*s stay, unless `fluxmq topic delete` removes them:",
+            STR_ARG(g->id));
+    for (int32_t i = 0; i < internal.n; i++)
+        cli_say(cli, "  %.*s", STR_ARG(internal.v[i]));
 }
 
 static bool say_needs(struct cli *cli, struct str group, const struct metadata_response *doomed)
@@ -192,6 +213,64 @@ static bool say_needs(struct cli *cli, struct str group, const struct metadata_r
     return true;
 }
 
+/* `effect` is a sentence that is printed if a group uses one of them. */
+static void say_streams_uses(struct cli *cli, const struct group_listing *groups, bool is_whole,
+                             struct str_array topics, const char *effect)
+{
+    static const struct {
+        unsigned kind;
+        const char *name;
+    } uses[] = {{STREAMS_TOPICS_SOURCE, "source"},
+                {STREAMS_TOPICS_REPARTITION, "repartition"},
+                {STREAMS_TOPICS_CHANGELOG, "changelog"}};
+    struct admin *a = cli->admin;
+    bool is_used = false;
+    int asked = 0;
+
+    for (int32_t i = 0; i < groups->n; i++) {
+        struct group_view g;
+
+        if (!groups_has_type(groups->v[i], "streams"))
+            continue;
+        if (asked++ == GROUPS_ASKED_MAX ||
+            !groups_describe_streams(a, groups->v[i]->group_id, &g)) {
+            is_whole = false;
+            if (asked > GROUPS_ASKED_MAX || a->error_code != ERR_TOPIC_AUTHORIZATION_FAILED)
+                break; /* the next group might take as long to fail */
+            continue;
+        }
+        for (size_t u = 0; u < ARRAY_COUNT(uses); u++) {
+            struct str_array own = streams_topics_list(a, &g, uses[u].kind);
+
+            for (int32_t t = 0; t < topics.n; t++) {
+                if (!streams_topics_have(own, topics.v[t]))
+                    continue;
+                is_used = true;
+                cli_say(cli, "Streams group %.*s has %.*s as a %s topic.", STR_ARG(g.id),
+                        STR_ARG(topics.v[t]), uses[u].name);
+            }
+        }
+    }
+    if (is_used)
+        cli_say(cli, "%s", effect);
+    if (!is_whole)
+        cli_say(cli, "Not every streams group could be checked for the topics that it uses.");
+}
+
+void group_advice_on_more_partitions(struct cli *cli, struct str topic)
+{
+    struct group_listing groups;
+
+    if (cli->json || !admin_supports(cli->admin, API_STREAMS_GROUP_DESCRIBE))
+        return;
+
+    bool is_whole = groups_list(cli->admin, &groups);
+
+    say_streams_uses(cli, &groups, is_whole, (struct str_array){&topic, 1},
+                     "A streams group stops if its internal topics, or the topics that it joins, "
+                     "no longer have matching partition counts.");
+}
+
 void group_advice_on_topic_deletion(struct cli *cli, const struct metadata_response *doomed)
 {
     struct group_listing groups;
@@ -208,4 +287,14 @@ void group_advice_on_topic_deletion(struct cli *cli, const struct metadata_respo
             goes_on = asked++ < GROUPS_ASKED_MAX && say_needs(cli, groups.v[i]->group_id, doomed);
     if (!is_whole || !goes_on)
         cli_say(cli, "Not every share group could be checked for unfinished records.");
+
+    struct str_array topics = {admin_alloc(cli->admin, (size_t)doomed->topics.n, sizeof *topics.v),
+                               doomed->topics.n};
+
+    for (int32_t t = 0; t < topics.n; t++)
+        topics.v[t] = doomed->topics.v[t].name;
+    if (admin_supports(cli->admin, API_STREAMS_GROUP_DESCRIBE))
+        say_streams_uses(cli, &groups, is_whole, topics,
+                         "A streams group stops without a source topic, and loses the state or the "
+                         "records in an internal topic.");
 }

@@ -1,4 +1,4 @@
-/* broker/commands/group_advice.h -- what the plans of commands say about share groups.
+/* broker/commands/group_advice.h -- what the plans of commands say about share and streams groups.
  *
  * No function here fails. If it cannot read what it needs, it says nothing, unless noted.
  */
@@ -19,9 +19,14 @@ void group_advice_add_own_keys(struct admin *a, json_t *rows);
  */
 void group_advice_on_dead_letters(struct admin *a, const struct group_view *g,
                                   const struct partition_list *l);
-/* Says that a deleted share group's configs stay. */
+/* Says what a reset leaves unchanged in a streams group. */
+void group_advice_on_streams_reset(struct cli *cli, const struct group_view *g);
+/* Says that the configs of a share or streams group stay, and names the internal topics that do. */
 void group_advice_on_deletion(struct cli *cli, const struct group_view *g);
-/* Names the share groups that need these topics. It says so if it could not check one of them. */
+/* Names the share and streams groups that need these topics. It says so if it could not check one
+ * of them. */
 void group_advice_on_topic_deletion(struct cli *cli, const struct metadata_response *doomed);
+/* The same for the streams groups that more partitions of this topic may stop. */
+void group_advice_on_more_partitions(struct cli *cli, struct str topic);
 
 #endif

@@ -6,6 +6,7 @@
 #include "broker/cli/times.h"
 #include "broker/client/groups.h"
 #include "broker/client/share_offsets.h"
+#include "broker/client/streams_topics.h"
 #include "broker/commands/group_advice.h"
 #include "broker/os/clock.h"
 #include "broker/text/rows.h"
@@ -79,10 +80,13 @@ static bool find_group(struct cli *cli, struct group_view *g)
         g->is_share = wants_share;
         return !wants_share || share_offsets_check_support(a);
     }
-    if (type == NULL || g->is_share == wants_share)
+    if (type == NULL || (g->is_share == wants_share && g->streams == NULL))
         return groups_add_start_offsets(a, g);
     admin_fail(a, EXIT_FINDING, "group %.*s is a %s group, and a reset cannot change its type",
-               STR_ARG(g->id), g->is_share ? "share" : "consumer");
+               STR_ARG(g->id),
+               g->is_share          ? "share"
+               : g->streams != NULL ? "streams"
+                                    : "consumer");
     return false;
 }
 
@@ -92,11 +96,18 @@ static bool select_partitions(struct cli *cli, struct group_view *g, struct part
         return false;
     if (cli_has(cli, "--topic"))
         return groups_read_topics(cli, out);
+
+    /* The application writes its repartition topics again from its input. If their offsets went
+     * back too, it would process those records twice. */
+    struct str_array kept = streams_topics_list(cli->admin, g, STREAMS_TOPICS_REPARTITION);
+
     for (int32_t i = 0; i < g->committed.n; i++)
-        (void)partitions_add(cli->admin, out, g->committed.v[i].topic, g->committed.v[i].index);
+        if (!streams_topics_have(kept, g->committed.v[i].topic))
+            (void)partitions_add(cli->admin, out, g->committed.v[i].topic, g->committed.v[i].index);
     if (out->n == 0)
-        admin_fail(cli->admin, EXIT_FINDING, "group %.*s has no offsets; name a topic with --topic",
-                   STR_ARG(g->id));
+        admin_fail(cli->admin, EXIT_FINDING,
+                   "group %.*s has no offsets%s; name a topic with --topic", STR_ARG(g->id),
+                   g->committed.n > 0 ? " in its source topics" : "");
     return out->n > 0;
 }
 
@@ -164,6 +175,7 @@ int groups_run_reset(struct cli *cli)
                    "that were written just now");
     cli_print_table(cli, plan, "topic partition offset new_offset new_lag");
     group_advice_on_dead_letters(cli->admin, &g, &l);
+    group_advice_on_streams_reset(cli, &g);
     if (g.is_share && g.exists)
         cli_say(cli, "The share group will deliver all records from the new offsets on, also those "
                      "that it has accepted or rejected.");

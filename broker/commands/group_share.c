@@ -1,7 +1,6 @@
 #include "broker/commands/group_share.h"
 
 #include "broker/cli/output.h"
-#include "broker/client/configs.h"
 #include "broker/client/share_offsets.h"
 #include "broker/text/rows.h"
 
@@ -89,23 +88,6 @@ static bool add_logs(struct admin *a, json_t *rows, bool *is_whole)
     return starts != NULL;
 }
 
-/* The keys that are set for the group itself, or null if the principal may not read them. */
-static json_t *settings_of(struct admin *a, struct str group)
-{
-    json_t *all = configs_describe(a, (struct configs_target){CONFIGS_GROUP, group});
-    json_t *own = all != NULL ? json_array() : json_null();
-
-    for (size_t i = 0; i < json_array_size(all); i++) {
-        const json_t *row = json_array_get(all, i);
-
-        if (json_is_true(json_object_get(row, "overridden")))
-            rows_add(own, "{sO sO}", "key", json_object_get(row, "key"), "value",
-                     json_object_get(row, "value"));
-    }
-    json_decref(all);
-    return own;
-}
-
 json_t *group_share_describe(struct admin *a, const struct group_view *g)
 {
     json_t *rows = share_offsets_describe(a, g->id);
@@ -128,7 +110,7 @@ json_t *group_share_describe(struct admin *a, const struct group_view *g)
                      json_of_text(g->state), "type", json_of_text(g->type), "assignor",
                      json_of_text(g->assignor), "member_count", g->member_count, "lag",
                      json_of_count(is_whole ? lag : -1), "known_lag", json_of_count(lag),
-                     "deleted_unread", "offsets", rows, "settings", settings_of(a, g->id));
+                     "deleted_unread", "offsets", rows, "settings", groups_own_settings(a, g->id));
 }
 
 /* ---- printing ---- */

@@ -210,8 +210,10 @@ static int alter_in_place(struct cli *cli)
         json_pack("{so so sb}", "topic", json_of_text(name), "changes", plan, "applied", false);
     cli_print_table(cli, plan, "key before after");
     times_say_durations(cli, plan);
-    if (after > before)
+    if (after > before) {
         cli_say(cli, "With more partitions, new records of a key may go to another partition.");
+        group_advice_on_more_partitions(cli, name);
+    }
     if (c.may_delete_records)
         cli_say(cli, "This change can delete records.");
     if (!cli_confirm_if(cli, c.may_delete_records, "make this change") ||
