@@ -20,6 +20,7 @@ enum {
     UNCOMMITTED,
     UNKNOWN,
     DELETED,
+    NOT_READY,
     METRICS
 };
 
@@ -51,6 +52,9 @@ static const struct metric_description descriptions[METRICS] = {
     [DELETED] = {METRIC_GAUGE, "fluxmq_consumergroup_deleted_records",
                  "The part of a group's lag that is below the log start offsets of the partitions "
                  "that this node leads; absent if it is 0"},
+    [NOT_READY] = {METRIC_GAUGE, "fluxmq_streamsgroup_not_ready",
+                   "1 for a streams group whose members get no tasks, because a topic is missing "
+                   "or has a wrong partition count; absent otherwise, and the same on every node"},
 };
 
 /* A metric with a series for each group. The groups beyond the limit share one without labels. */
@@ -66,7 +70,7 @@ struct writing {
     const struct image *image;
     int64_t limit;
     int64_t groups, offsets, expiring; /* the series so far, including omitted ones */
-    struct limited_sum uncommitted, unknown, deleted;
+    struct limited_sum uncommitted, unknown, deleted, not_ready;
     char group[2 * METRIC_LABEL_MAX + 1];
 };
 
@@ -232,7 +236,8 @@ static void write_membership(struct writing *w, const struct group_image *g)
 {
     static const struct group_options any = {.classic = {.size_max = INT32_MAX, .seed = 1},
                                              .consumer = {.seed = 1},
-                                             .share = {.seed = 1}};
+                                             .share = {.seed = 1},
+                                             .streams = {.seed = 1}};
     struct str kind = group_kind_name(group_stored_kind(g));
     struct group_summary s;
     struct group live;
@@ -274,6 +279,8 @@ static void collect(void *ctx, struct metric_lines *const *out)
          g = group_table_next(image_groups(i), group_image_id(g))) {
         (void)metric_label(group_image_id(g), w.group);
         write_offsets(&w, g);
+        if (group_stored_is_not_ready(g))
+            write_limited(&w, NOT_READY, &w.not_ready, 1);
         if (is_ours(&w, g) && w.groups++ < w.limit)
             write_membership(&w, g);
     }
@@ -284,10 +291,13 @@ static void collect(void *ctx, struct metric_lines *const *out)
         metric_value(out[UNKNOWN], w.unknown.rest);
     if (w.deleted.groups > w.limit)
         metric_value(out[DELETED], w.deleted.rest);
+    if (w.not_ready.groups > w.limit)
+        metric_value(out[NOT_READY], w.not_ready.rest);
 
     int64_t with_sums = MAX(w.uncommitted.groups, w.unknown.groups);
 
     with_sums = MAX(with_sums, w.deleted.groups);
+    with_sums = MAX(with_sums, w.not_ready.groups);
     write_omitted_of(n, out[OMITTED], "group", MAX(w.groups, with_sums));
     write_omitted_of(n, out[OMITTED], "partition", w.offsets);
 }

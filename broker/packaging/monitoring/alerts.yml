@@ -381,6 +381,17 @@ groups:
           summary: "Records were deleted before group {{ $labels.consumergroup }} had committed them."
           description: Run fluxmq group describe. Raise the retention, or delete the group if it is no longer used.
 
+      - alert: FluxmqStreamsGroupNotReady
+        expr: >-
+          max by (job, consumergroup) (
+            fluxmq_streamsgroup_not_ready unless on (job, instance) fluxmq_metadata_stale == 1)
+          or on (job, consumergroup) fluxmq:held_for_view{alertname="FluxmqStreamsGroupNotReady"}
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Streams group {{ $labels.consumergroup }} has members, but processes nothing."
+          description: Run fluxmq group describe, which names the topic that is missing or has a wrong partition count.
+
       - alert: FluxmqTransactionHoldsReaders
         expr: >-
           max by (job) (fluxmq_transaction_oldest_open_seconds) > 300

@@ -86,6 +86,10 @@ CASES = {
                                       5, {"consumergroup": "g", "topic": "t"}),
     "FluxmqUnreadRecordsDeleted": Case({'fluxmq_consumergroup_deleted_records{consumergroup="g"}': (None, 9)},
                                        5, {"consumergroup": "g"}),
+    # Node b is out of touch, and still reports a group that has become ready.
+    "FluxmqStreamsGroupNotReady": Case({'fluxmq_streamsgroup_not_ready{consumergroup="g"}': (None, 1),
+                                        'fluxmq_streamsgroup_not_ready{consumergroup="old",instance="b"}': (1, 1),
+                                        'fluxmq_metadata_stale{instance="b"}': (1, 1)}, 3, {"consumergroup": "g"}),
     "FluxmqShareRecordIsOld": Case({'fluxmq_sharegroup_oldest_unfinished_seconds{group="g"}': (900, 901)}, 5, GROUP),
     "FluxmqShareRecordsLost": above_zero('fluxmq_sharegroup_lost_records_total{group="g"}', 0, GROUP),
     "FluxmqDeadLettersStuck": above_zero("fluxmq_share_dead_letters_stuck", 2, NODE),
