@@ -48,13 +48,18 @@ static const struct api_versions_response *ask_versions(struct admin *a, struct 
     return admin_call(a, to, API_API_VERSIONS, &q, "ask for the versions of the APIs");
 }
 
+static int feature_of(const struct api_versions_response *r, const char *name)
+{
+    for (int32_t i = 0; r != NULL && i < r->finalized_features.n; i++)
+        if (str_eq_lit(r->finalized_features.v[i].name, name))
+            return r->finalized_features.v[i].max_version_level;
+    return 0;
+}
+
 /* Returns 0 for a broker that is not fluxmq. */
 static int level_of(const struct api_versions_response *r)
 {
-    for (int32_t i = 0; r != NULL && i < r->finalized_features.n; i++)
-        if (str_eq_lit(r->finalized_features.v[i].name, "fluxmq.version"))
-            return r->finalized_features.v[i].max_version_level;
-    return 0;
+    return feature_of(r, "fluxmq.version");
 }
 
 int link_check_level(struct admin *a)
@@ -127,6 +132,7 @@ static void check_feature_level(struct link_check *c)
     const struct api_versions_response *r = ask_versions(c->here, TO_ANY_NODE);
     int level = level_of(r);
 
+    c->lacks_streams = r != NULL && feature_of(r, "streams.version") == 0;
     if (r == NULL)
         link_check_skip(c, c->here, "the feature level");
     else if (level == 0)
@@ -284,9 +290,7 @@ void link_check_groups(struct link_check *c)
         if (c->group_pattern != NULL && !link_pattern_matches(c->group_pattern, g->group_id))
             continue;
         if (is_of_type(g, "streams"))
-            link_check_add(c, CHECK_WARNING, "streams_group", g->group_id,
-                           "These groups use the Streams rebalance protocol, which fluxmq does not "
-                           "have. Start their applications here with group.protocol=classic.");
+            link_check_streams_group(c, g->group_id);
         if (c->group_pattern == NULL)
             link_check_add(c, CHECK_NOTE, "groups", g->group_id,
                            "Without --groups, a link copies no offsets of these groups.");

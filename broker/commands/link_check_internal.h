@@ -24,6 +24,8 @@ struct link_check {
     bool fetches_by_id, is_fluxmq;     /* the source */
     int64_t batch_bytes_max, replicas; /* of this cluster; -1: unknown */
     int64_t transaction_ms_max;        /* of the source */
+    bool lacks_streams;                /* this cluster has no streams groups */
+    int32_t streams_groups_asked;
 
     struct checked_topic *topics; /* that a link would mirror, sorted by name */
     int32_t topic_count;
@@ -53,5 +55,7 @@ void link_check_topics(struct link_check *c);
 void link_check_records(struct link_check *c);
 void link_check_groups(struct link_check *c);
 void link_check_security(struct link_check *c);
+/* A part of link_check_groups(), for one streams group of the source. */
+void link_check_streams_group(struct link_check *c, struct str id);
 
 #endif
