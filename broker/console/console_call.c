@@ -147,8 +147,8 @@ static bool needs_quorum(int16_t api_key)
 {
     return api_key == API_OFFSET_FETCH || api_key == API_DESCRIBE_GROUPS ||
            api_key == API_CONSUMER_GROUP_DESCRIBE || api_key == API_SHARE_GROUP_DESCRIBE ||
-           api_key == API_DESCRIBE_SHARE_GROUP_OFFSETS || api_key == API_LIST_TRANSACTIONS ||
-           api_key == API_DESCRIBE_TRANSACTIONS;
+           api_key == API_DESCRIBE_SHARE_GROUP_OFFSETS || api_key == API_STREAMS_GROUP_DESCRIBE ||
+           api_key == API_LIST_TRANSACTIONS || api_key == API_DESCRIBE_TRANSACTIONS;
 }
 
 /* C5. Returns false after it has set the call's response. An older release does not report its
@@ -176,12 +176,12 @@ static bool has_quorum(struct console_call *call)
 }
 
 /* Returns NULL after it has set the call's response. */
-static const void *relay(struct console_call *call, const struct console_relayed *r)
+static void *relay(struct console_call *call, const struct console_relayed *r)
 {
     if (needs_quorum(r->api->key) && !has_quorum(call))
         return NULL;
 
-    const void *response = ask(call, r->api->key, r->version_max, r->request);
+    void *response = ask(call, r->api->key, r->version_max, r->request);
     struct console_response failure = call->response;
 
     /* If the quorum was lost during the request, the node is not to blame. */
@@ -236,6 +236,26 @@ void console_call_share_offsets(struct console_call *call)
     call->response = console_json(CONSOLE_OK, json_pack("{so}", "groups", groups));
 }
 
+/* codec_print() omits the tag with a streams group's problems. So the pages get them as the error
+ * message of a group that has no error code. */
+static void *relay_streams_groups(struct console_call *call, const struct console_relayed *r)
+{
+    struct streams_group_describe_request *q = r->request;
+
+    CHECK(own_tag_add(&call->arena, &q->unknown_tags, OWN_TAG_STREAMS_PROBLEMS, "", 0));
+
+    struct streams_group_describe_response *response = relay(call, r);
+
+    for (int32_t i = 0; response != NULL && i < response->groups.n; i++) {
+        struct streams_group_describe_response_described_group *g = &response->groups.v[i];
+        const struct bytes *tag = own_tag_find(g->unknown_tags, OWN_TAG_STREAMS_PROBLEMS);
+
+        if (g->error_code == 0 && tag != NULL)
+            g->error_message = (struct str){(const char *)tag->ptr, tag->len};
+    }
+    return response;
+}
+
 void console_call_kafka(struct console_call *call)
 {
     const char *name = json_string_value(json_object_get(call->arguments, "api"));
@@ -248,7 +268,8 @@ void console_call_kafka(struct console_call *call)
         return;
     }
 
-    const void *response = relay(call, &r);
+    const void *response =
+        r.api->key == API_STREAMS_GROUP_DESCRIBE ? relay_streams_groups(call, &r) : relay(call, &r);
 
     if (response == NULL)
         return;

@@ -1,4 +1,4 @@
-// The table of the configs of a topic, a node or a share group.
+// The table of the configs of a topic, a node or a group.
 
 import {check, kafka} from "./api.js";
 import {badge, h, muted} from "./dom.js";

@@ -1,4 +1,4 @@
-// Consumer groups and share groups with their members, offsets and lag.
+// Consumer, share and streams groups with their members, offsets and lag.
 
 import {batches, check, kafka, optional} from "./api.js";
 import {describeCluster, fromNodes, keyOf} from "./cluster.js";
@@ -7,6 +7,7 @@ import {badge, link, muted, stack, tiles, update} from "./dom.js";
 import {count, decodeBase64, ranges} from "./format.js";
 import {readProgress, totalsOf, totalText} from "./group_lag.js";
 import {fetchShareOffsets, sharePartitionsOf, shareTable, shareTotal} from "./share_groups.js";
+import {describeStreams, problemsNotice, threadsTable, topologyTable} from "./streams_groups.js";
 import {numbers, Table} from "./table.js";
 import {gapOf, view} from "./view.js";
 
@@ -14,7 +15,7 @@ const GROUP_ID_NOT_FOUND = 69;
 
 /** @typedef {{topic: string, partition: number, committed?: number}} Commit */
 /** @typedef {Member & {assigned: Assigned[]}} GroupMember */
-/** @typedef {{errorCode: number, state: string, assignor: string, members: GroupMember[]}} Group */
+/** @typedef {{errorCode: number, state: string, assignor: string, members: GroupMember[], sources?: Commit[]}} Group */
 /** @typedef {ListedGroup & {node: number, topics?: string[]} & Partial<ReturnType<typeof totalsOf>>} Row */
 /** @typedef {Row & {partitions?: Commit[], isComplete?: boolean}} Listed */
 
@@ -40,15 +41,15 @@ async function fetchCommits(ids, node) {
 const isSettled = (state) => state === "Stable" || state === "Empty";
 
 /** @param {ListedGroup} g */
-const isShare = (g) => g.groupType.toLowerCase() === "share";
+const typeOf = (g) => g.groupType.toLowerCase();
 
 /** @param {Set<string>} problems @param {number} node */
 async function groupsOf(problems, node) {
   const r = await kafka("ListGroups", {}, node);
   check(r.errorCode, `list the groups of node ${node}`);
   return (await Promise.all([
-    consumerRows(problems, r.groups.filter((g) => !isShare(g)), node),
-    shareRows(problems, r.groups.filter(isShare), node)])).flat();
+    consumerRows(problems, r.groups.filter((g) => typeOf(g) !== "share"), node),
+    shareRows(problems, r.groups.filter((g) => typeOf(g) === "share"), node)])).flat();
 }
 
 /** @param {Set<string>} problems @param {ListedGroup[]} groups @param {number} node @returns {Promise<Listed[]>} */
@@ -68,15 +69,18 @@ async function shareRows(problems, groups, node) {
 /** @param {Set<string>} problems @param {ListedGroup[]} groups @param {number} node @returns {Promise<Listed[]>} */
 async function consumerRows(problems, groups, node) {
   const commits = await optional(problems, fetchCommits(groups.map((g) => g.groupId), node));
-  const active = groups.filter((g) => g.groupState !== "Empty").map((g) => g.groupId);
-  const described = commits && await optional(problems, describeGroups(active, node));
+  const streams = groups.filter((g) => typeOf(g) === "streams").map((g) => g.groupId);
+  const active = groups.filter((g) => typeOf(g) !== "streams" && g.groupState !== "Empty").map((g) => g.groupId);
+  const [consumers, applications] = await Promise.all([
+    commits && optional(problems, describeGroups(active, node)),
+    commits && optional(problems, describeStreams(streams, node))]);
   return groups.map((g) => {
-    const own = commits?.get(g.groupId), group = described?.get(g.groupId);
+    const own = commits?.get(g.groupId), group = consumers?.get(g.groupId) ?? applications?.get(g.groupId);
     return {
       ...g,
       node,
       groupState: own === undefined && view.stale ? "unknown" : g.groupState,
-      partitions: own && partitionsOf(own, group?.members ?? []),
+      partitions: own && partitionsOf(own, group),
       isComplete: g.groupState === "Empty" || group?.errorCode === 0 && isSettled(group.state),
     };
   });
@@ -166,18 +170,22 @@ async function describeGroups(ids, node) {
   return all;
 }
 
-/** @param {Promise<Map<string, Group>>} described */
+/** @template {Group} G @param {Promise<Map<string, G>>} described */
 async function onlyGroup(described) {
   const [group] = (await described).values();
   check(group.errorCode, "describe the group");
   return group;
 }
 
-/** The partitions that have an offset or a member. @param {Commit[]} commits @param {GroupMember[]} members */
-function partitionsOf(commits, members) {
+/**
+ * The partitions that have an offset or a member, or that a streams group reads.
+ * @param {Commit[]} commits
+ * @param {Group | undefined} group
+ */
+function partitionsOf(commits, group) {
   /** @type {Map<string, Commit & {client?: string}>} */
-  const rows = new Map(commits.map((c) => [keyOf(c.topic, c.partition), c]));
-  for (const member of members) {
+  const rows = new Map([...group?.sources ?? [], ...commits].map((c) => [keyOf(c.topic, c.partition), c]));
+  for (const member of group?.members ?? []) {
     for (const {topicName: topic, partitions} of member.assigned) {
       for (const partition of partitions) {
         const key = keyOf(topic, partition);
@@ -201,9 +209,13 @@ function membersTable() {
 
 /** @typedef {{parts: HTMLElement[], load(problems: Set<string>, node: number): Promise<void>}} Details */
 
-/** @param {string} id @returns {Details} */
-function consumerDetails(id) {
-  const figures = stack(), members = membersTable();
+/**
+ * The tiles and the offsets of a group that commits offsets.
+ * @param {string} id
+ * @param {string} [type] shown in place of the assignor
+ */
+function progressParts(id, type) {
+  const figures = stack();
   /** @type {Table<import("./group_lag.js").Progress>} */
   const offsets = new Table("Offsets", "The group has no offsets that you may see.", [
     {title: "Partition", value: (c) => `${c.topic}-${c.partition}`, style: "wrap", show: (c) =>
@@ -216,12 +228,12 @@ function consumerDetails(id) {
       show: (c) => c.committed === undefined && count(c.waiting)},
   ]);
   return {
-    parts: [figures, members.element, offsets.element],
-    async load(problems, node) {
-      const [group, fetched] = await Promise.all([
-        optional(problems, onlyGroup(describeGroups([id], node))), fetchCommits([id], node)]);
-      const commits = fetched.get(id), partitions = commits ? partitionsOf(commits, group?.members ?? []) : [];
-      members.show(group?.members ?? [], group ? undefined : "The members could not be read.");
+    figures,
+    offsets: offsets.element,
+    /** @param {Set<string>} problems @param {number} node @param {Promise<Group | undefined>} described */
+    async load(problems, node, described) {
+      const [group, fetched] = await Promise.all([described, fetchCommits([id], node)]);
+      const commits = fetched.get(id), partitions = commits ? partitionsOf(commits, group) : [];
       offsets.preview(() => partitions);
       const rows = partitions.map(await readProgress(problems, partitions));
       const {lag, waiting} = totalsOf(rows, commits !== undefined && isSettled(group?.state));
@@ -230,10 +242,41 @@ function consumerDetails(id) {
         ["Members", count(group?.members.length)],
         ["Without a commit", totalText(waiting)],
         ["Lag", totalText(lag)],
-        ["Assignor", group?.assignor || "–"],
+        type ? ["Type", type] : ["Assignor", group?.assignor || "–"],
         ["Coordinator", `node ${node}`],
       ]));
       offsets.show(rows, commits ? undefined : "The offsets could not be read.");
+    },
+  };
+}
+
+/** @param {string} id @returns {Details} */
+function consumerDetails(id) {
+  const progress = progressParts(id), members = membersTable();
+  return {
+    parts: [progress.figures, members.element, progress.offsets],
+    load: (problems, node) => progress.load(problems, node,
+      optional(problems, onlyGroup(describeGroups([id], node))).then((group) => {
+        members.show(group?.members ?? [], group ? undefined : "The members could not be read.");
+        return group;
+      })),
+  };
+}
+
+/** @param {string} id @returns {Details} */
+function streamsDetails(id) {
+  const progress = progressParts(id, "streams"), notices = stack(), members = threadsTable();
+  const topology = topologyTable(), settings = configs(GROUP, id, /^streams\./);
+  return {
+    parts: [notices, progress.figures, members.element, progress.offsets, topology.element, ...settings.parts],
+    async load(problems, node) {
+      const described = optional(problems, onlyGroup(describeStreams([id], node))).then((group) => {
+        update(notices, problemsNotice(group?.problems ?? []));
+        members.show(group?.members ?? [], group ? undefined : "The members could not be read.");
+        topology.show(group?.subtopologies ?? [], group ? undefined : "The topology could not be read.");
+        return group;
+      });
+      await Promise.all([progress.load(problems, node, described), optional(problems, settings.load(problems))]);
     },
   };
 }
@@ -266,7 +309,8 @@ function shareDetails(id) {
 
 /** @param {string} id @returns {Page} */
 export function groupPage(id) {
-  const consumer = consumerDetails(id), share = shareDetails(id), body = stack();
+  const consumer = consumerDetails(id), body = stack();
+  const others = new Map([["share", shareDetails(id)], ["streams", streamsDetails(id)]]);
   let shown = consumer;
   body.replaceChildren(...shown.parts);
   return {
@@ -275,9 +319,10 @@ export function groupPage(id) {
     async load(problems) {
       const [found] = (await kafka("FindCoordinator", {coordinatorKeys: [id]})).coordinators;
       check(found.errorCode, "describe the group");
-      // A node without share groups responds to ListGroups too.
-      const listed = await kafka("ListGroups", {typesFilter: ["share"]}, found.nodeId);
-      const details = listed.groups.some((g) => g.groupId === id) ? share : consumer;
+      // A node without these types of groups responds to ListGroups too.
+      const listed = await kafka("ListGroups", {typesFilter: [...others.keys()]}, found.nodeId);
+      const own = listed.groups.find((g) => g.groupId === id);
+      const details = (own && others.get(typeOf(own))) ?? consumer;
       if (listed.errorCode === 0 && details !== shown) {
         shown = details;
         body.replaceChildren(...shown.parts);

@@ -109,6 +109,16 @@ interface ShareOffset {
   acquired: number | null; dead_letters_pending: number | null;
   oldest_holder: { member_id: string; offset: number; held_ms: number; delivery_count: number } | null;
 }
+interface Tasks { subtopologyId: string; partitions: number[] }
+interface TaskAssignment { activeTasks: Tasks[]; standbyTasks: Tasks[] }
+interface StreamsMember extends Member {
+  processId: string; userEndpoint: { host: string; port: number } | null;
+  assignment: TaskAssignment; targetAssignment: TaskAssignment;
+}
+interface Subtopology {
+  subtopologyId: string; sourceTopics: string[]; repartitionSinkTopics: string[];
+  repartitionSourceTopics: { name: string }[]; stateChangelogTopics: { name: string }[];
+}
 interface Transaction {
   errorCode: number; transactionalId: string; transactionState: string; transactionTimeoutMs: number;
   transactionStartTimeMs: number; producerId: number; producerEpoch: number;
@@ -146,6 +156,12 @@ interface Responses {
     }[];
   };
   ShareGroupDescribe: Responses["ConsumerGroupDescribe"];
+  StreamsGroupDescribe: {
+    groups: {
+      errorCode: number; errorMessage: string | null; groupId: string; groupState: string; assignorName: string | null;
+      topology: { subtopologies: Subtopology[] | null } | null; members: StreamsMember[];
+    }[];
+  };
   OffsetFetch: {
     groups: {
       errorCode: number; groupId: string;
