@@ -106,6 +106,7 @@ debian_library(ssl libssl)
 debian_library(cjose cjose)
 debian_library(jansson jansson)
 debian_library(uring liburing)
+debian_library(expat expat)
 if(FLUXMQ_STATIC)
     target_link_libraries(dep_snappy INTERFACE -l:libstdc++.a m)
     add_link_options(-static-libstdc++ -static-libgcc)
@@ -181,7 +182,7 @@ set(outer_folders "^broker/(cli|commands|console|http|moves|status)/")
 list(FILTER node_sources EXCLUDE REGEX ${outer_folders})
 list(FILTER outer_sources INCLUDE REGEX ${outer_folders})
 library(fluxmq_node "${node_sources}" fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl
-    dep_jansson dep_cjose dep_uring dep_pcre2)
+    dep_jansson dep_cjose dep_uring dep_pcre2 dep_expat)
 library(fluxmq_broker "${outer_sources}" fluxmq_node)
 
 # With a sanitizer, optimizing takes two thirds of the compile time, and the tests spend little of
@@ -190,7 +191,7 @@ if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)
     target_compile_options(fluxmq_node PRIVATE -O0)
     target_compile_options(fluxmq_broker PRIVATE -O0)
     file(GLOB cold_sources CONFIGURE_DEPENDS raft-meta/groups/*.c storage/tools/*.c tests/sim/*.c
-        tests/sim/checkers/*.c tests/sim/workloads/*.c tests/sim/queue/*.c)
+        tests/sim/checkers/*.c tests/sim/workloads/*.c tests/sim/queue/*.c tests/sim/streams/*.c)
     set_property(SOURCE ${cold_sources} APPEND PROPERTY COMPILE_OPTIONS -O0)
 endif()
 
@@ -250,8 +251,10 @@ if(FLUXMQ_TESTS)
 
     target_link_options(raft_guard_test PRIVATE -Wl,--wrap=raft_barrier)
 
-    add_executable(schema_driver tests/support/schema_driver.c)
-    target_link_libraries(schema_driver PRIVATE fluxmq_warnings fluxmq_broker)
+    foreach(driver schema_driver s3_driver)
+        add_executable(${driver} tests/support/${driver}.c)
+        target_link_libraries(${driver} PRIVATE fluxmq_warnings fluxmq_broker)
+    endforeach()
 
     add_library(fuzz_replay OBJECT tests/fuzz/replay_main.c)
     target_link_libraries(fuzz_replay PRIVATE fluxmq_test_support)
@@ -285,7 +288,7 @@ if(FLUXMQ_TESTS)
     set_tests_properties(sim.core PROPERTIES TIMEOUT 120 ENVIRONMENT
         "ASAN_OPTIONS=detect_leaks=0:detect_stack_use_after_return=0")
     file(GLOB SIM CONFIGURE_DEPENDS tests/sim/*.c tests/sim/workloads/*.c tests/sim/checkers/*.c
-        tests/sim/links/*.c tests/sim/recovery/*.c tests/sim/queue/*.c)
+        tests/sim/links/*.c tests/sim/recovery/*.c tests/sim/queue/*.c tests/sim/streams/*.c)
     list(FILTER SIM EXCLUDE REGEX "_check\\.c$")
     if(EXISTS ${CMAKE_SOURCE_DIR}/tests/sim/main.c)
         add_executable(fluxmq_sim ${SIM})

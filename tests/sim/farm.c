@@ -339,7 +339,7 @@ void farm_run(const struct farm_options *o, const struct plan *p, struct seed_re
     farm_free(f);
 }
 
-static void format_without_queue(const struct plan *p, char out[96])
+static void format_without_groups(const struct plan *p, char out[96])
 {
     int clients = 0;
 
@@ -360,9 +360,11 @@ static void format_without_queue(const struct plan *p, char out[96])
 
 void plan_format(const struct plan *p, char out[96])
 {
-    format_without_queue(p, out);
+    format_without_groups(p, out);
     if (p->queue_kinds != 0)
         snprintf(out + strlen(out), 96 - strlen(out), ",q=%x", p->queue_kinds);
+    if (p->streams_kinds != 0)
+        snprintf(out + strlen(out), 96 - strlen(out), ",t=%x", p->streams_kinds);
 }
 
 static void limit_clients(struct plan *p, int most)
@@ -388,6 +390,7 @@ bool plan_apply(struct plan *p, const char *text)
     p->has_link = false;
     p->disasters = 0;
     p->queue_kinds = 0;
+    p->streams_kinds = 0;
     while (*text != '\0') {
         char *end = NULL;
         char key = *text;
@@ -395,7 +398,7 @@ bool plan_apply(struct plan *p, const char *text)
 
         if (text[1] != '=')
             return false;
-        value = strtoull(text + 2, &end, strchr("wfekoq", key) != NULL ? 16 : 10);
+        value = strtoull(text + 2, &end, strchr("wfekoqt", key) != NULL ? 16 : 10);
         if (end == text + 2 || (*end != '\0' && *end != ','))
             return false;
         if (key == 'n' && (value == 1 || value == 3 || value == 5))
@@ -420,6 +423,8 @@ bool plan_apply(struct plan *p, const char *text)
             p->disasters = (int)value;
         else if (key == 'q')
             p->queue_kinds = (uint32_t)value;
+        else if (key == 't')
+            p->streams_kinds = (uint32_t)value;
         else if (key == 'o')
             p->rescue_kinds = (uint32_t)value;
         else

@@ -51,7 +51,8 @@ void farm_run(const struct farm_options *o, const struct plan *p, struct seed_re
 
 /* "n=NODES,w=HEX,f=HEX,s=MILLISECONDS,c=CLIENTS,m=0|1,e=HEX" for --plan: what a plan may differ in
  * from the drawn one; each part may be left out. "l=1,k=HEX" gives it two clusters and a link.
- * "d=DISASTERS,o=HEX" gives it disasters and an operator. */
+ * "d=DISASTERS,o=HEX" gives it disasters and an operator. "q=HEX" adds a share group, and "t=HEX" a
+ * streams group. */
 void plan_format(const struct plan *p, char out[96]);
 bool plan_apply(struct plan *p, const char *text);
 

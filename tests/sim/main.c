@@ -1,7 +1,7 @@
 /* tests/sim/main.c -- fluxmq_sim: many seeds, one seed, the planted bugs, a smaller failing seed.
  *
  *   fluxmq_sim --seeds N [--first S] [--jobs J] [--plan PLAN | --resume LEDGER --tree HASH]
- *   fluxmq_sim --seeds N --queues [--first S] [--jobs J] [--plan PLAN]
+ *   fluxmq_sim --seeds N [--queues] [--streams] [--first S] [--jobs J] [--plan PLAN]
  *   fluxmq_sim SEED [--trace] [--plan PLAN] [--mutant M]
  *   fluxmq_sim --mutants [--seeds N] [--first S] [--only M] [--plan PLAN] [--resume LEDGER ...]
  *   fluxmq_sim --shrink SEED [--mutant M]
@@ -219,6 +219,31 @@ static const char *const expected_of_queues[] = {
 static const char *const checked_of_queues[] = {"SH1",     "SH2",         "SH4",      "SH5",  "SH6",
                                                 "aborted", "dead-letter", "delivery", "drain"};
 
+/* The same for the seeds with a streams group. */
+static const char *const expected_of_streams[] = {
+    "streams: member joined",
+    "streams: member left",
+    "streams: member crashed",
+    "streams: member fenced",
+    "streams: static member joined",
+    "streams: static member left",
+    "streams: process restarted",
+    "streams: response lost",
+    "streams: task revoked",
+    "streams: standby assigned",
+    "streams: number of standbys changed",
+    "streams: offset committed",
+    "streams: former owner's commit refused",
+    "streams: source topic missing",
+    "streams: wrong partition count",
+    "streams: partition added",
+    "streams: internal topic created",
+    "streams: internal topic created again",
+    "streams: refused before the upgrade",
+    "streams: settled",
+};
+static const char *const checked_of_streams[] = {"ST1", "ST2", "ST3"};
+
 struct total {
     char what[72];
     bool is_check;
@@ -234,7 +259,7 @@ struct totals {
 
 struct arguments {
     uint64_t seeds, first, seed;
-    bool has_seed, trace, mutants, shrink, queues;
+    bool has_seed, trace, mutants, shrink, queues, streams;
     int jobs, mutant, only;
     const char *ledger, *tree, *plan, *regressions;
     unsigned limit_s;
@@ -454,6 +479,8 @@ static void run_chunk(struct many *m, struct ledger *l, uint64_t first, uint64_t
             CHECK(plan_apply(&p, m->a->plan));
         if (m->a->queues)
             plan_add_queue(&p);
+        if (m->a->streams)
+            plan_add_streams(&p);
         if (farm_running(m->farm) >= m->a->jobs)
             take_one(m);
         farm_start(m->farm, &p);
@@ -568,6 +595,19 @@ static int check_rare_of_queues(struct totals *t)
     return rare;
 }
 
+static int check_rare_of_streams(struct totals *t)
+{
+    uint64_t all = t->seeds;
+    int rare = 0;
+
+    t->seeds = total_of(t, STREAMS_RUN, false)->seeds;
+    if (t->seeds >= CHUNK)
+        rare = check_all(t, expected_of_streams, ARRAY_COUNT(expected_of_streams), false) +
+               check_all(t, checked_of_streams, ARRAY_COUNT(checked_of_streams), true);
+    t->seeds = all;
+    return rare;
+}
+
 static int compare_totals(const void *a, const void *b)
 {
     return strcmp(((const struct total *)a)->what, ((const struct total *)b)->what);
@@ -621,7 +661,7 @@ static int run_many(const struct arguments *a)
         rare = check_rare(t, a->plan);
     rare += check_rare_of_links(t) + check_rare_of_rescues(t);
     if (a->plan == NULL)
-        rare += check_rare_of_queues(t);
+        rare += check_rare_of_queues(t) + check_rare_of_streams(t);
     ledger_close(&l);
     farm_free(farm);
 
@@ -640,7 +680,7 @@ static bool draw_plan(const struct arguments *a, uint64_t seed, struct plan *p)
         return true;
     fprintf(stderr,
             "--plan: expected n=NODES,w=HEX,f=HEX,s=MILLISECONDS,c=CLIENTS,m=0|1,e=HEX,"
-            "l=0|1,k=HEX,d=DISASTERS,o=HEX,q=HEX, found %s\n",
+            "l=0|1,k=HEX,d=DISASTERS,o=HEX,q=HEX,t=HEX, found %s\n",
             a->plan);
     return false;
 }
@@ -654,6 +694,9 @@ static void print_plan(const struct plan *p)
     for (int i = 0; i < QUEUE_KIND_COUNT; i++)
         if (plan_queue_has(p, (enum queue_kind)i))
             printf(" [%s]", queue_kind_name((enum queue_kind)i));
+    for (int i = 0; i < STREAMS_KIND_COUNT; i++)
+        if ((p->streams_kinds & 1u << i) != 0)
+            printf(" [%s]", streams_kind_name((enum streams_kind)i));
     if (p->disasters > 0) {
         for (int i = 0; i < RESCUE_KIND_COUNT; i++)
             if ((p->rescue_kinds & 1u << i) != 0)
@@ -743,6 +786,7 @@ static int run_regressions(const struct arguments *a)
         p.has_link = false;
         p.disasters = 0;
         p.queue_kinds = 0;
+        p.streams_kinds = 0;
         if (fields == 2 && !plan_apply(&p, plan)) {
             fprintf(stderr, "%s: not a plan: %s\n", a->regressions, plan);
             fclose(f);
@@ -877,14 +921,15 @@ static int run_mutants(const struct arguments *a)
 
 static int usage(void)
 {
-    fprintf(stderr,
-            "usage: fluxmq_sim --seeds N [--first S] [--jobs J] [--plan PLAN | --resume LEDGER "
-            "--tree HASH]\n"
-            "       fluxmq_sim --seeds N --queues [--first S] [--jobs J] [--plan PLAN]\n"
-            "       fluxmq_sim SEED [--trace] [--plan PLAN] [--mutant M]\n"
-            "       fluxmq_sim --mutants [--seeds N] [--only M] [--resume LEDGER --tree HASH]\n"
-            "       fluxmq_sim --shrink SEED [--plan PLAN] [--mutant M]\n"
-            "       fluxmq_sim --regressions FILE\n");
+    fprintf(
+        stderr,
+        "usage: fluxmq_sim --seeds N [--first S] [--jobs J] [--plan PLAN | --resume LEDGER "
+        "--tree HASH]\n"
+        "       fluxmq_sim --seeds N [--queues] [--streams] [--first S] [--jobs J] [--plan PLAN]\n"
+        "       fluxmq_sim SEED [--trace] [--plan PLAN] [--mutant M]\n"
+        "       fluxmq_sim --mutants [--seeds N] [--only M] [--resume LEDGER --tree HASH]\n"
+        "       fluxmq_sim --shrink SEED [--plan PLAN] [--mutant M]\n"
+        "       fluxmq_sim --regressions FILE\n");
     return 2;
 }
 
@@ -942,6 +987,8 @@ static bool parse_arguments(struct arguments *a, int argc, char **argv)
             a->shrink = true;
         } else if (strcmp(argv[i], "--queues") == 0) {
             a->queues = true;
+        } else if (strcmp(argv[i], "--streams") == 0) {
+            a->streams = true;
         } else if (argv[i][0] != '-') {
             if (a->has_seed || !parse_number(argv[i], &a->seed))
                 return false;
@@ -960,7 +1007,7 @@ int main(int argc, char **argv)
     struct arguments a;
 
     if (!parse_arguments(&a, argc, argv) || (a.ledger != NULL && a.plan != NULL) ||
-        (a.queues && (a.ledger != NULL || a.mutants || a.seeds == 0)))
+        ((a.queues || a.streams) && (a.ledger != NULL || a.mutants || a.seeds == 0)))
         return usage();
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (a.mutants) {

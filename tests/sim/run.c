@@ -15,6 +15,7 @@
 #include "tests/sim/queue/queue_run.h"
 #include "tests/sim/recovery/rescue.h"
 #include "tests/sim/retirement.h"
+#include "tests/sim/streams/streams.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/checkers/schema_history.h"
@@ -88,6 +89,17 @@ const char *queue_kind_name(enum queue_kind k)
 #define QUEUE_KIND_TEXT_(name, text) text,
         QUEUE_KINDS(QUEUE_KIND_TEXT_)
 #undef QUEUE_KIND_TEXT_
+    };
+
+    return names[k];
+}
+
+const char *streams_kind_name(enum streams_kind k)
+{
+    static const char *const names[] = {
+#define STREAMS_KIND_TEXT_(name, text) text,
+        STREAMS_KINDS(STREAMS_KIND_TEXT_)
+#undef STREAMS_KIND_TEXT_
     };
 
     return names[k];
@@ -297,6 +309,26 @@ static void draw_queue(struct plan *p)
         plan_add_queue(p);
 }
 
+void plan_add_streams(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0xeb44accab455d165) + 14;
+
+    p->has_link = false;
+    p->disasters = 0;
+    p->streams_kinds = 1u << STREAMS_PLAIN;
+    for (int i = 0; i < STREAMS_KIND_COUNT; i++)
+        if (draw_chance(&x, i == STREAMS_TOPIC_CHANGES ? 40 : 70))
+            p->streams_kinds |= 1u << i;
+}
+
+static void draw_streams(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x2d358dccaa6c78a5) + 15;
+
+    if (draw_chance(&x, 32) && p->seed > 100 && !p->has_link && p->disasters == 0)
+        plan_add_streams(p);
+}
+
 void plan_draw(struct plan *p, uint64_t seed)
 {
     static const int64_t index_bytes[] = {8, 16, 24, 64, 400, 1 << 20};
@@ -331,6 +363,7 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_link(p);
     draw_disasters(p);
     draw_queue(p);
+    draw_streams(p);
 }
 
 int32_t plan_first_partitions(const struct plan *p, int topic)
@@ -347,7 +380,7 @@ bool plan_has_outages(const struct plan *p, enum extra e)
 
 /* ---- the nodes ---- */
 
-#define OVERRIDES_MAX 40
+#define OVERRIDES_MAX 48
 
 struct overrides {
     char text[OVERRIDES_MAX][96];
@@ -459,8 +492,9 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
         override_timers(o);
     if ((p->workloads & (1u << WORKLOAD_KEYED)) != 0 || p->queue_kinds != 0)
         override_cleaner(o, p);
-    CHECK(o->count + QUEUE_SETTINGS_MAX <= OVERRIDES_MAX);
+    CHECK(o->count + QUEUE_SETTINGS_MAX + STREAMS_SETTINGS_MAX <= OVERRIDES_MAX);
     o->count += queue_broker_settings(p, o->v + o->count);
+    o->count += streams_broker_settings(p, o->v + o->count);
     return machine_new(
         r->sim, &(struct machine_options){
                     .number = node,
@@ -656,6 +690,8 @@ static void start_work(struct run *r, struct client *c)
         keyed_miss_tombstones(c);
     if (r->plan.queue_kinds != 0)
         queue_run_begin(c);
+    if (r->plan.streams_kinds != 0)
+        streams_begin(c);
     client_close(c);
     start_clients(r, ~later);
     if (has_strikes)
@@ -790,6 +826,8 @@ static void serve(struct run *r, struct client *c)
             await_cluster(r, watch_is_whole, CONVERGE_NS);
         }
     }
+    if (r->streams != NULL)
+        streams_audit(r->streams);
     if (r->queue != NULL)
         queue_audit(r->queue);
     if (r->txns != NULL) {
@@ -827,6 +865,8 @@ static void drive(void *arg)
         fiber_sleep(r->sim, SIM_MS(20));
     end = sim_now(r->sim);
     sim_trace(r->sim, "healing");
+    if (r->streams != NULL)
+        streams_calm(r->streams);
     faults_heal(r->faults);
     fiber_sleep(r->sim, run_has(r, EXTRA_PEACE) ? LONG_PEACE_NS : PEACE_NS);
     /* Where most of the time was an outage the clients get some more. */

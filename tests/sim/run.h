@@ -207,6 +207,23 @@ enum queue_kind {
 const char *queue_kind_name(enum queue_kind k);
 #define QUEUE_RUN "queue: share group" /* is counted once in each such run */
 
+/* What a run with a streams group may have (tests/sim/streams/streams.h). */
+#define STREAMS_KINDS(X)                                                                           \
+    X(PLAIN, "a streams group")                                                                    \
+    X(STANDBYS, "standby tasks")                                                                   \
+    X(STATIC, "static stream threads")                                                             \
+    X(UNRULY, "unruly stream threads")                                                             \
+    X(TOPIC_CHANGES, "changes of a topology's topics")
+
+enum streams_kind {
+#define STREAMS_KIND_ENUM_(name, text) STREAMS_##name,
+    STREAMS_KINDS(STREAMS_KIND_ENUM_)
+#undef STREAMS_KIND_ENUM_
+        STREAMS_KIND_COUNT
+};
+const char *streams_kind_name(enum streams_kind k);
+#define STREAMS_RUN "streams: group" /* is counted once in each such run */
+
 #define SCHEMA_CLIENTS 4
 
 #define NODES_MAX ORACLE_NODES_MAX
@@ -241,7 +258,8 @@ struct plan {
      */
     int disasters;
     uint32_t rescue_kinds;
-    uint32_t queue_kinds; /* 0: the run has no share group */
+    uint32_t queue_kinds;   /* 0: the run has no share group */
+    uint32_t streams_kinds; /* 0: it has no streams group; ignored with a link or disasters */
 };
 /* The kinds from WORKLOAD_LATER and FAULT_LATER on are drawn apart, so that what older seeds and
  * plans do stays as it was: a plan that is written down has only those of them that it names. So it
@@ -250,6 +268,8 @@ void plan_draw(struct plan *p, uint64_t seed);
 /* Gives the plan a share group, and takes away what cannot have one: a link, or level 13. */
 void plan_add_queue(struct plan *p);
 bool plan_queue_has(const struct plan *p, enum queue_kind k);
+/* Gives the plan a streams group, and takes away its link and its disasters. */
+void plan_add_streams(struct plan *p);
 /* How many partitions one of the plan's first topics is created with. */
 int32_t plan_first_partitions(const struct plan *p, int topic);
 /* Whether the run has the single outages of this extra. */
@@ -261,6 +281,7 @@ struct group_oracle;
 struct keyed;
 struct queue;
 struct schema_history;
+struct streams;
 struct txn_oracle;
 struct watch;
 
@@ -273,6 +294,7 @@ struct run {
     struct txn_oracle *txns;             /* NULL without WORKLOAD_TRANSACTIONS */
     struct schema_history *schemas;      /* NULL without WORKLOAD_SCHEMAS */
     struct queue *queue;                 /* NULL without a share group */
+    struct streams *streams;             /* NULL without a streams group */
     struct machine *machines[NODES_MAX]; /* [i]: node i + 1 */
     int node_count;
     struct faults *faults;

@@ -33,6 +33,15 @@ def test_seeds_with_a_share_group(plan):
     assert subprocess.call([SIMULATOR, "--seeds", "3", "--first", "1", "--plan", plan]) == 0
 
 
+@pytest.mark.parametrize(
+    ("seeds", "plan"),
+    [("8", "n=1,w=1,t=1f"), ("6", "n=3,w=1,f=180013,s=20000,t=1f"), ("2", "n=3,w=1001,f=3,s=20000,t=f")],
+    ids=["one_node", "failovers", "upgrade"],
+)
+def test_seeds_with_a_streams_group(seeds, plan):
+    assert subprocess.call([SIMULATOR, "--seeds", seeds, "--first", "1", "--plan", plan]) == 0
+
+
 @pytest.mark.build("asan", "fluxmq_sim")
 @pytest.mark.parametrize(
     "seeds",
@@ -42,6 +51,7 @@ def test_seeds_with_a_share_group(plan):
         pytest.param("10 --plan l=1", marks=pytest.mark.slow, id="links"),
         pytest.param("20 --plan d=3", marks=pytest.mark.slow, id="disasters"),
         pytest.param("10 --queues", marks=pytest.mark.slow, id="queues"),
+        pytest.param("10 --streams", marks=pytest.mark.slow, id="streams"),
     ],
 )
 def test_gcc_and_clang_give_the_same_trace(seeds):

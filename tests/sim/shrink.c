@@ -57,6 +57,17 @@ static void drop_queue_kinds(struct shrinking *s, struct plan *p)
     }
 }
 
+static void drop_streams_kinds(struct shrinking *s, struct plan *p)
+{
+    for (int i = STREAMS_KIND_COUNT - 1; i >= 0; i--) {
+        struct plan smaller = *p;
+
+        smaller.streams_kinds &= i == STREAMS_PLAIN ? 0 : ~(1u << i);
+        if (smaller.streams_kinds != p->streams_kinds)
+            keep_if_fails(s, p, &smaller, streams_kind_name((enum streams_kind)i));
+    }
+}
+
 static void drop_kinds(struct shrinking *s, struct plan *p)
 {
     for (int i = 0; i < FAULT_COUNT; i++) {
@@ -106,6 +117,7 @@ void shrink(const struct farm_options *o, struct plan *p)
         return;
     }
     drop_queue_kinds(&s, p);
+    drop_streams_kinds(&s, p);
     if (p->disasters > 0) {
         drop_rescue_kinds(&s, p);
         return;

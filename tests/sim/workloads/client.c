@@ -844,7 +844,7 @@ static bool is_too_new(const struct client *c, int16_t api_key)
     return (c->run->plan.workloads & (1u << WORKLOAD_UPGRADE)) != 0 &&
            (api_key == API_ALTER_PARTITION_REASSIGNMENTS || api_key == API_ADD_RAFT_VOTER ||
             api_key == API_REMOVE_RAFT_VOTER || api_key == API_SHARE_GROUP_HEARTBEAT ||
-            api_key == API_SHARE_FETCH);
+            api_key == API_SHARE_FETCH || api_key == API_STREAMS_GROUP_HEARTBEAT);
 }
 
 static bool is_of_groups(int16_t api_key)
@@ -859,6 +859,7 @@ static bool is_of_groups(int16_t api_key)
     case API_SYNC_GROUP:
     case API_CONSUMER_GROUP_HEARTBEAT:
     case API_SHARE_GROUP_HEARTBEAT:
+    case API_STREAMS_GROUP_HEARTBEAT:
         return true;
     default:
         return false;

@@ -136,6 +136,8 @@ bool client_ask_metadata(struct client *c, const char *name, void **answer);
 int client_leader(const struct client *c, int topic, int32_t partition, int32_t *epoch);
 /* Asks for it; over the link to any node. */
 bool client_find_leader(struct client *c, int topic, int32_t partition);
+/* Asks any node for the coordinator of the group. Returns 0 if that fails. */
+int client_find_coordinator(struct client *c, const char *group);
 /* Whoever was asked does not lead; who does, if that was told (leader -1: not). */
 void client_leader_moved(struct client *c, int topic, int32_t partition, int32_t leader,
                          int32_t epoch);
@@ -201,8 +203,11 @@ struct topic_setting {
  * it. The settings replace those that are drawn. */
 int workload_create_apart(struct client *c, const char *name, int partitions,
                           const struct topic_setting *settings, int count);
-/* These two ask once, and return whether the change was acknowledged. */
+/* These ask once, and return whether the change was acknowledged. */
 bool client_set_config(struct client *c, int topic, const struct topic_setting *s);
+bool client_set_group_config(struct client *c, const char *group, const struct topic_setting *s);
+/* It also returns true if the topic has so many partitions already. */
+bool client_add_partitions(struct client *c, int topic, int count);
 bool client_reassign(struct client *c, int topic, int32_t partition, uint32_t nodes);
 
 #endif

@@ -173,3 +173,35 @@ bool client_find_leader(struct client *c, int topic, int32_t partition)
     return client_ask_metadata(c, oracle_topic_name(oracle_of(c), topic), &answer) &&
            client_leader(c, topic, partition, NULL) > 0;
 }
+
+/* ---- FindCoordinator ---- */
+
+int client_find_coordinator(struct client *c, const char *group)
+{
+    struct find_coordinator_request q;
+    const struct find_coordinator_response *a;
+    struct str key = str_from(group);
+    void *answer = NULL;
+    int16_t code;
+
+    if (!client_connect(c, SIM_S(2)))
+        return 0;
+    codec_init(&find_coordinator_request_desc, &q);
+    if (client_version(c, API_FIND_COORDINATOR) < 4) {
+        q.key = key;
+    } else {
+        q.coordinator_keys.v = &key;
+        q.coordinator_keys.n = 1;
+    }
+    if (client_call(c, API_FIND_COORDINATOR, &q, 0, &answer) != ERR_NONE)
+        return 0;
+    a = answer;
+    if (client_version(c, API_FIND_COORDINATOR) >= 4 && a->coordinators.n != 1)
+        sim_violation(c->run->sim, "P9", "FindCoordinator of one group is answered with %d",
+                      a->coordinators.n);
+    code = a->coordinators.n == 1 ? a->coordinators.v[0].error_code : a->error_code;
+    client_check_error(c, API_FIND_COORDINATOR, code);
+    if (code != ERR_NONE)
+        return 0;
+    return a->coordinators.n == 1 ? a->coordinators.v[0].node_id : a->node_id;
+}

@@ -314,6 +314,15 @@ static int add_once(struct client *c, int topic, int count)
     return a->results.v[0].error_code;
 }
 
+bool client_add_partitions(struct client *c, int topic, int count)
+{
+    arena_reset(&c->arena);
+
+    int code = client_connect(c, SIM_S(5)) ? add_once(c, topic, count) : -1000;
+
+    return code == ERR_NONE || code == ERR_INVALID_PARTITIONS;
+}
+
 void workload_partitions(struct client *c)
 {
     while (!c->run->stopping) {
@@ -375,7 +384,8 @@ static const struct change changes[] = {
     {"segment.ms", "60000", -1, false},
 };
 
-static int alter_once(struct client *c, int topic, const struct change *g)
+static int alter_resource(struct client *c, enum config_resource type, struct str name,
+                          const struct change *g)
 {
     struct incremental_alter_configs_request q;
     struct incremental_alter_configs_request_alter_configs_resource r;
@@ -389,8 +399,8 @@ static int alter_once(struct client *c, int topic, const struct change *g)
     e.name = str_from(g->key);
     e.value = str_from(g->value);
     e.config_operation = g->value != NULL ? 0 : 1;
-    r.resource_type = 2;
-    r.resource_name = client_topic_name(c, topic);
+    r.resource_type = (int8_t)type;
+    r.resource_name = name;
     r.configs.v = &e;
     r.configs.n = 1;
     q.resources.v = &r;
@@ -403,6 +413,20 @@ static int alter_once(struct client *c, int topic, const struct change *g)
                       a->responses.n);
     client_check_error(c, API_INCREMENTAL_ALTER_CONFIGS, a->responses.v[0].error_code);
     return a->responses.v[0].error_code;
+}
+
+static int alter_once(struct client *c, int topic, const struct change *g)
+{
+    return alter_resource(c, CONFIG_TOPIC, client_topic_name(c, topic), g);
+}
+
+bool client_set_group_config(struct client *c, const char *group, const struct topic_setting *s)
+{
+    const struct change change = {.key = s->key, .value = s->value};
+
+    arena_reset(&c->arena);
+    return client_connect(c, SIM_S(5)) &&
+           alter_resource(c, CONFIG_GROUP, str_from(group), &change) == ERR_NONE;
 }
 
 bool client_set_config(struct client *c, int topic, const struct topic_setting *s)

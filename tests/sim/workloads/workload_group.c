@@ -65,44 +65,12 @@ static struct str instance_of(const struct member *m)
 
 /* ---- the coordinator ---- */
 
-static bool find_coordinator(struct member *m)
-{
-    struct client *c = m->c;
-    struct find_coordinator_request q;
-    const struct find_coordinator_response *a;
-    struct str key = str_from(m->name);
-    void *answer = NULL;
-    int16_t code;
-
-    if (!client_connect(c, SIM_S(2)))
-        return false;
-    codec_init(&find_coordinator_request_desc, &q);
-    if (client_version(c, API_FIND_COORDINATOR) < 4) {
-        q.key = key;
-    } else {
-        q.coordinator_keys.v = &key;
-        q.coordinator_keys.n = 1;
-    }
-    if (client_call(c, API_FIND_COORDINATOR, &q, 0, &answer) != ERR_NONE)
-        return false;
-    a = answer;
-    if (client_version(c, API_FIND_COORDINATOR) >= 4 && a->coordinators.n != 1)
-        sim_violation(c->run->sim, "P9", "FindCoordinator of one group is answered with %d",
-                      a->coordinators.n);
-    code = a->coordinators.n == 1 ? a->coordinators.v[0].error_code : a->error_code;
-    client_check_error(c, API_FIND_COORDINATOR, code);
-    m->coordinator = a->coordinators.n == 1 ? a->coordinators.v[0].node_id : a->node_id;
-    return code == ERR_NONE;
-}
-
 /* To the coordinator; false: not now. */
 static bool turn_to_coordinator(struct member *m)
 {
-    if (m->coordinator <= 0 && !find_coordinator(m)) {
-        m->coordinator = 0;
-        return false;
-    }
-    if (client_connect_node(m->c, m->coordinator))
+    if (m->coordinator <= 0)
+        m->coordinator = client_find_coordinator(m->c, m->name);
+    if (m->coordinator > 0 && client_connect_node(m->c, m->coordinator))
         return true;
     m->coordinator = 0;
     return false;
