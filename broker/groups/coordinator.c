@@ -233,7 +233,8 @@ void group_refuse(struct group_call *call, enum err e)
 static size_t listing_bytes(const struct live_group *g)
 {
     return group_said_bytes(&g->core) +
-           (g->core.classic != NULL ? classic_assignment_bytes(g->core.classic) : 0);
+           (g->core.classic != NULL ? classic_assignment_bytes(g->core.classic) : 0) +
+           (g->core.streams != NULL ? group_streams_description_bytes(g->core.streams) : 0);
 }
 
 void group_allow_listing(struct group_call *call, struct live_group *g)

@@ -373,6 +373,15 @@ bool client_quota_admit_partitions(struct request *r, int64_t count, bool may_re
     return !may_refuse || wait_ns == 0;
 }
 
+bool client_quota_admit_unthrottled(struct request *r, int64_t count)
+{
+    const struct client_quotas *q = r->quotas;
+
+    return q == NULL || q->buckets[QUOTA_MUTATION] == NULL ||
+           quota_bucket_admit(q->buckets[QUOTA_MUTATION], &q->rates[QUOTA_MUTATION], (double)count,
+                              request_now_ns(r)) == 0;
+}
+
 void client_quota_refund_partitions(struct request *r, int64_t count)
 {
     if (r->quotas != NULL && count > 0)

@@ -41,6 +41,9 @@ void client_quota_run_on_pool(struct request *r, void (*work)(struct request *r)
 /* Charges the creation or deletion of partitions to controller_mutation_rate. If the quota is used
  * up and `may_refuse` is true, it charges nothing and returns false (KIP-599). */
 MUST_USE bool client_quota_admit_partitions(struct request *r, int64_t count, bool may_refuse);
+/* The same with `may_refuse`, but the connection is not throttled. Use it on a group member's
+ * connection, where a throttle would hold up the heartbeats and end the session. */
+MUST_USE bool client_quota_admit_unthrottled(struct request *r, int64_t count);
 /* Takes such a charge back. A throttle that has begun is not shortened. */
 void client_quota_refund_partitions(struct request *r, int64_t count);
 /* Before the response is encoded: charges a Fetch, mutes the connection and sets r->throttle_ms. */

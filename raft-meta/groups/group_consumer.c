@@ -48,7 +48,7 @@ struct holding *consumer_find_holding(const struct group_consumer *g,
     return n != NULL ? CONTAINER_OF(n, struct holding, node) : NULL;
 }
 
-static void release(struct group_consumer *g, const struct partition_set *s)
+void consumer_release(struct group_consumer *g, const struct partition_set *s)
 {
     for (int32_t i = 0; i < s->n; i++) {
         struct holding *h = consumer_find_holding(g, &s->v[i]);
@@ -61,8 +61,8 @@ static void release(struct group_consumer *g, const struct partition_set *s)
 
 static void release_all(struct group_consumer *g, struct member *m)
 {
-    release(g, &m->pub.assigned);
-    release(g, &m->pub.revoking);
+    consumer_release(g, &m->pub.assigned);
+    consumer_release(g, &m->pub.revoking);
 }
 
 bool consumer_hold(struct group_consumer *g, struct member *m, const struct partition_set *s)
@@ -596,9 +596,12 @@ static void step(struct group_consumer *g, struct member *m, int32_t epoch,
     struct consumer_member *p = &m->pub;
     struct partition_set keep = partition_set_both(&p->assigned, &p->target);
     struct partition_set revoke = partition_set_without(&p->assigned, &p->target);
-    struct partition_set wanted = partition_set_without(&p->target, &keep), gets;
     struct partition_set before = partition_set_either(&p->assigned, &p->revoking), gone, held;
+    struct partition_set wanted, gets;
 
+    if (g->adjust_step != NULL)
+        g->adjust_step(m, &keep, &revoke);
+    wanted = partition_set_without(&p->target, &keep);
     if (revoke.n > 0 && (owned == NULL || partition_set_meets(owned, &revoke))) {
         enter_epoch(g, m, epoch);
         p->state = MEMBER_REVOKING;
@@ -619,7 +622,7 @@ static void step(struct group_consumer *g, struct member *m, int32_t epoch,
     consumer_count_settled(g, m);
     held = partition_set_either(&p->assigned, &p->revoking);
     gone = partition_set_without(&before, &held);
-    release(g, &gone);
+    consumer_release(g, &gone);
     CHECK(consumer_hold(g, m, &held));
     partition_set_clear(&held);
     partition_set_clear(&gone);
@@ -803,7 +806,7 @@ enum err consumer_leave(struct group_consumer *g, const struct consumer_heartbea
         consumer_member_remove(g, m);
         return ERR_NONE;
     }
-    release(g, &m->pub.revoking);
+    consumer_release(g, &m->pub.revoking);
     partition_set_clear(&m->pub.revoking);
     m->rebalance_ns = NEVER;
     m->pub.state = MEMBER_STABLE;

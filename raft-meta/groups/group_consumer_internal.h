@@ -67,6 +67,9 @@ struct group_consumer {
     /* Whether the member must wait for a partition although it has no other holder. May be NULL. */
     bool (*is_blocked)(const struct group_consumer *g, const struct member *m,
                        const struct topic_partition *p);
+    /* Before a step, it may change what the member keeps and what it must give up. May be NULL. */
+    void (*adjust_step)(const struct member *m, struct partition_set *keep,
+                        struct partition_set *revoke);
 };
 
 static inline struct member *member_at(const struct list_node *n)
@@ -96,6 +99,7 @@ struct holding *consumer_find_holding(const struct group_consumer *g,
                                       const struct topic_partition *p);
 /* What it holds already stays as it is. False: somebody else holds one of them. */
 bool consumer_hold(struct group_consumer *g, struct member *m, const struct partition_set *s);
+void consumer_release(struct group_consumer *g, const struct partition_set *s);
 /* Must follow each change of the member's state or epoch, and of the target epoch. */
 void consumer_count_settled(struct group_consumer *g, struct member *m);
 struct member *consumer_find(const struct group_consumer *g, struct str id);

@@ -11,6 +11,13 @@
 #define POLLS_PER_INTERVAL 10
 /* In a large group it asks less often, so that all members together keep to this rate. */
 #define GROUP_POLLS_PER_MS 2
+/* A task that is the only one of its subtopology in an assignment and in a target. */
+#define DESCRIBED_TASK_BYTES   160
+#define DESCRIBED_MEMBER_BYTES 1024
+/* Every member gets the list of all endpoints, so a large group could keep its worker busy with
+ * them. Beyond this rate, a member gets the list with a later heartbeat. */
+#define LISTING_NS_PER_BYTE 8
+#define LISTING_BURST_NS    UINT64_C(1000000000)
 
 struct consumer_options group_streams_member_options(const struct group_streams_options *o)
 {
@@ -30,6 +37,7 @@ struct group_streams *group_streams_wrap(const struct group_streams_options *o,
     g->members = members;
     g->topology = topology;
     members->is_blocked = group_streams_is_blocked;
+    members->adjust_step = group_streams_adjust_step;
     /* While the first targets are delayed, members have this epoch. Epoch 0 would mean a join. */
     members->target_epoch = MAX(members->target_epoch, 1);
     return g;
@@ -136,8 +144,9 @@ static enum err restate(const struct member *known, const struct group_streams_h
 
     if (!streams_member_restate(before, h->request, out)) {
         errmsg_set(why,
-                   "The process id, the endpoint and the client tags may have %d KiB together.",
-                   STREAMS_MEMBER_BYTES_MAX >> 10);
+                   "A member may have %d client tags. With its "
+                   "process id and its endpoint, they may have %d KiB.",
+                   STREAMS_MEMBER_TAGS_MAX, STREAMS_MEMBER_BYTES_MAX >> 10);
         return ERR_INVALID_REQUEST;
     }
     /* Its standby tasks are held in the name of its process (ST2). */
@@ -179,6 +188,12 @@ static void on_joined(struct group_streams *g, const struct streams_topology *t,
     note_refusal(g, "");
 }
 
+/* The tasks that a heartbeat reports. */
+struct report {
+    struct partition_set owned;
+    bool has_missed_promotion;
+};
+
 static struct consumer_heartbeat as_consumer(const struct group_streams_heartbeat *h,
                                              const struct partition_set *owned)
 {
@@ -196,12 +211,12 @@ static struct consumer_heartbeat as_consumer(const struct group_streams_heartbea
     };
 }
 
-/* Finds, creates or updates the member, and fills `owned`. */
+/* Finds, creates or updates the member, and fills `report`. */
 static enum err admit(struct group_streams *g, const struct group_streams_heartbeat *h,
-                      uint64_t now_ns, struct partition_set *owned, struct member **out,
+                      uint64_t now_ns, struct report *report, struct member **out,
                       struct errmsg *why)
 {
-    struct consumer_heartbeat common = as_consumer(h, owned);
+    struct consumer_heartbeat common = as_consumer(h, &report->owned);
     struct consumer_answer answer = {.member = NULL};
     struct streams_member *restated = NULL;
     bool was_empty = g->members->member_count == 0;
@@ -211,7 +226,9 @@ static enum err admit(struct group_streams *g, const struct group_streams_heartb
     if (h->topology != NULL)
         e = check_join(g, h->topology, known == NULL, why);
     else if (e == ERR_NONE)
-        e = group_streams_read_owned(g, known, h->request, owned, why);
+        e = group_streams_read_owned(g, known, h->request, &report->owned, why);
+    if (e == ERR_NONE && known != NULL)
+        report->has_missed_promotion = group_streams_count_promotions(known, &report->owned);
     if (e == ERR_NONE)
         e = restate(known, h, &restated, why);
     if (e == ERR_NONE && (e = consumer_admit(g->members, &common, out, &answer)) != ERR_NONE)
@@ -265,31 +282,48 @@ static enum streams_delay delay_of(const struct group_streams *g, uint64_t now_n
     return now_ns < g->delayed_until_ns ? STREAMS_INITIAL_DELAY : STREAMS_INTERVAL_DELAY;
 }
 
+/* Until the next targets are made, the tasks of a member that has left belong to no endpoint. The
+ * client takes a topic's partition count from the list, and would map keys to wrong partitions. */
+static bool may_list_endpoints(const struct group_streams *g, uint64_t now_ns)
+{
+    return delay_of(g, now_ns) != STREAMS_INTERVAL_DELAY &&
+           g->listed_until_ns <= now_ns + LISTING_BURST_NS;
+}
+
+void group_streams_on_listed(struct group_streams *g, size_t bytes, uint64_t now_ns)
+{
+    g->listed_until_ns = MAX(g->listed_until_ns, now_ns) + bytes * LISTING_NS_PER_BYTE;
+}
+
 static void advance(struct group_streams *g, struct member *m,
-                    const struct streams_group_heartbeat_request *h,
-                    const struct partition_set *owned, const struct image *i, uint64_t now_ns,
-                    struct group_streams_result *out)
+                    const struct streams_group_heartbeat_request *h, const struct report *report,
+                    const struct image *i, uint64_t now_ns, struct group_streams_result *out)
 {
     const struct partition_set nothing = {.v = NULL};
+    const struct partition_set *owned = h->active_tasks.n >= 0 ? &report->owned : NULL;
+    int32_t revoking_before = m->pub.revoking.n;
     struct partition_set before = partition_set_copy(&m->pub.assigned);
     bool has_joined = h->member_epoch == CONSUMER_EPOCH_JOIN;
 
     consumer_reconcile(g->members, m, MUTANT(311) ? &nothing : owned, i, now_ns);
+    group_streams_finish_promotions(g->members, m);
     consumer_extend(g->members, m, now_ns);
 
     bool is_changed = has_joined || !partition_set_eq(&before, &m->pub.assigned);
 
-    if (is_changed && m->pub.streams->record->has_endpoint) {
+    if ((is_changed || m->pub.revoking.n != revoking_before) &&
+        m->pub.streams->record->has_endpoint) {
         g->endpoint_changes++;
         g->is_changed = true;
     }
     out->member = &m->pub;
     out->delay = delay_of(g, now_ns);
     /* After a lost response, the client reports its tasks again. */
-    out->sends_assignment =
-        is_changed || (owned != NULL && !partition_set_eq(owned, &m->pub.assigned));
+    out->sends_assignment = is_changed || report->has_missed_promotion ||
+                            (owned != NULL && !partition_set_eq(owned, &m->pub.assigned));
     out->sends_endpoints =
-        has_joined || h->endpoint_information_epoch != group_streams_endpoint_epoch(g);
+        (has_joined || h->endpoint_information_epoch != group_streams_endpoint_epoch(g)) &&
+        may_list_endpoints(g, now_ns);
     /* The client reports at once when it has taken new tasks. An earlier heartbeat could revoke one
      * of them before that, and the client would then never report the revocation. */
     out->heartbeat_interval_ms = out->sends_assignment && m->pub.assigned.n > 0
@@ -312,20 +346,20 @@ static enum err leave(struct group_streams *g, const struct group_streams_heartb
 static enum err stay(struct group_streams *g, const struct group_streams_heartbeat *h,
                      const struct image *i, uint64_t now_ns, struct group_streams_result *out)
 {
-    struct partition_set owned = {.v = NULL};
+    struct report report = {.has_missed_promotion = false};
     struct member *m = NULL;
 
     (void)group_streams_plan(g, i);
 
-    enum err e = admit(g, h, now_ns, &owned, &m, &out->why);
+    enum err e = admit(g, h, now_ns, &report, &m, &out->why);
 
     if (e == ERR_NONE) {
         (void)group_streams_plan(g, i); /* the member may have brought a new topology */
         group_streams_keep_offsets(g, m->pub.streams, h->request);
         group_streams_follow_plan(g, now_ns);
-        advance(g, m, h->request, h->request->active_tasks.n >= 0 ? &owned : NULL, i, now_ns, out);
+        advance(g, m, h->request, &report, i, now_ns, out);
     }
-    partition_set_clear(&owned);
+    partition_set_clear(&report.owned);
     return e;
 }
 
@@ -402,11 +436,35 @@ const struct streams_notes *group_streams_notes(const struct group_streams *g)
     return &g->notes;
 }
 
-/* ST3. Each change of the members, their endpoints or the topics begins a group epoch. Both numbers
+/* ST3. Each change of the members, their endpoints or the topics begins a group epoch. The numbers
  * are stored, so a new coordinator does not repeat an epoch. A new client begins with -1. */
 int32_t group_streams_endpoint_epoch(const struct group_streams *g)
 {
-    return (int32_t)((g->endpoint_changes + (uint32_t)g->members->epoch) & INT32_MAX);
+    uint32_t epochs = (uint32_t)g->members->epoch + (uint32_t)g->members->target_epoch;
+
+    return (int32_t)((g->endpoint_changes + epochs) & INT32_MAX);
+}
+
+void group_streams_add_served(const struct group_streams *g, const struct consumer_member *m,
+                              struct partition_set *out)
+{
+    struct partition_set revoking = tasks_in_role(&m->revoking, TASK_ACTIVE);
+    struct partition_set target = tasks_in_role(&m->target, TASK_ACTIVE);
+
+    for (int32_t k = 0; k < m->assigned.n; k++)
+        partition_set_add(out, &m->assigned.v[k]);
+    for (int32_t k = 0; k < revoking.n; k++)
+        partition_set_add(out, &revoking.v[k]);
+    for (int32_t k = 0; k < target.n; k++) {
+        if (consumer_find_holding(g->members, &target.v[k]) == NULL)
+            partition_set_add(out, &target.v[k]);
+    }
+}
+
+size_t group_streams_description_bytes(const struct group_streams *g)
+{
+    return g->topology->arena.bytes_used + g->members->holdings.count * DESCRIBED_TASK_BYTES +
+           (size_t)g->members->member_count * DESCRIBED_MEMBER_BYTES;
 }
 
 struct str group_streams_state_name(const struct group_streams *g)

@@ -88,6 +88,14 @@ const struct streams_topology *group_streams_topology(const struct group_streams
 const struct streams_plan *group_streams_plan(struct group_streams *g, const struct image *i);
 const struct streams_notes *group_streams_notes(const struct group_streams *g);
 int32_t group_streams_endpoint_epoch(const struct group_streams *g);
+/* Adds the tasks that are listed under the member's endpoint. An active task is listed under its
+ * owner until that has released it, and then under its next owner. So none is ever missing. */
+void group_streams_add_served(const struct group_streams *g, const struct consumer_member *m,
+                              struct partition_set *out);
+/* A response has listed the endpoints, which took that much memory. */
+void group_streams_on_listed(struct group_streams *g, size_t bytes, uint64_t now_ns);
+/* About how much memory a description needs beyond what the members have said. */
+size_t group_streams_description_bytes(const struct group_streams *g);
 struct str group_streams_state_name(const struct group_streams *g); /* Kafka's */
 /* Whether the group has members, and a task of its topology reads the topic. */
 bool group_streams_subscribes(const struct group_streams *g, struct str topic);

@@ -2,6 +2,7 @@
  *
  *     group_streams.c        heartbeats
  *     group_streams_tasks.c  targets, and the tasks that members report
+ *     group_streams_roles.c  active and standby tasks within a process
  *     group_streams_store.c  the group as records
  */
 #ifndef FLUXMQ_RAFT_META_GROUP_STREAMS_INTERNAL_H
@@ -22,6 +23,7 @@ struct group_streams {
     uint32_t endpoint_changes;
     uint64_t delayed_until_ns; /* the end of the initial delay */
     uint64_t creation_due_ns;
+    uint64_t listed_until_ns; /* until when the endpoint lists so far use up their rate */
     uint64_t stored_hash;
     bool is_changed, is_topology_stored;
 };
@@ -33,10 +35,20 @@ struct group_streams *group_streams_wrap(const struct group_streams_options *o,
 struct consumer_options group_streams_member_options(const struct group_streams_options *o);
 void group_streams_set_shutdown(struct group_streams *g, struct str member_id);
 
-/* ---- group_streams_tasks.c ---- */
+/* ---- group_streams_roles.c ---- */
 
 bool group_streams_is_blocked(const struct group_consumer *g, const struct member *m,
                               const struct topic_partition *key);
+void group_streams_adjust_step(const struct member *m, struct partition_set *keep,
+                               struct partition_set *revoke);
+/* After a step, it drops the standbys whose active tasks the member has got. */
+void group_streams_finish_promotions(struct group_consumer *g, struct member *m);
+/* If the member reports a standby that has been promoted, it still occupies that task (ST2). So
+ * this puts the active task into `owned` instead. True: there was such a standby. */
+bool group_streams_count_promotions(const struct member *m, struct partition_set *owned);
+
+/* ---- group_streams_tasks.c ---- */
+
 /* The earliest time at which the next targets may be made. */
 uint64_t group_streams_targets_due_ns(const struct group_streams *g);
 /* Begins an epoch if the plan or the settings have changed, and makes the targets if they are due.

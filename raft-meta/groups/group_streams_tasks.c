@@ -4,25 +4,11 @@
 
 #include <stdlib.h>
 
-#include "protocol/base/mutant.h"
 #include "raft-meta/groups/streams_assignor.h"
 
 /* Each member reports the offsets of its whole process, which has several members and standbys. */
 #define OFFSETS_PER_TASK 32
 #define OFFSETS_MAX      10000
-
-/* ST2. A member's own holding does not block it, because its step releases that. */
-bool group_streams_is_blocked(const struct group_consumer *g, const struct member *m,
-                              const struct topic_partition *key)
-{
-    uint64_t process = m->pub.streams->process;
-    enum task_role other_role = task_role_of(key) == TASK_ACTIVE ? TASK_STANDBY : TASK_ACTIVE;
-    struct topic_partition other = task_key(task_of(key), other_role, process);
-    const struct holding *h = consumer_find_holding(g, &other);
-
-    return h != NULL && h->holder != m && h->holder->pub.streams->process == process &&
-           !MUTANT(312);
-}
 
 /* ---- targets ---- */
 

@@ -5,13 +5,19 @@
 #include "protocol/base/check.h"
 #include "protocol/base/heap.h"
 
-#define LOAD_SCALE 1024
+#define LOAD_SCALE      1024
+#define RING_PROBES_MAX 64 /* for one task */
+/* A client reports this instead of an offset while it runs the active task. */
+#define OFFSET_RUNNING (-2)
+/* A standby that a member has in its target ranks above all state on disk. */
+#define PROGRESS_STANDBY INT64_MAX
 
 struct process {
     uint64_t id;
     struct heap threads;   /* by load */
     struct heap_node node; /* in assignment.processes_by_load */
     int32_t load;          /* its active and standby tasks */
+    int32_t ring_at;       /* where the next standby of its active tasks goes */
 };
 
 /* A member, which is one thread of a process. */
@@ -20,11 +26,14 @@ struct thread {
     struct process *process;
     struct heap_node node;
     int32_t active, standby;
+    int32_t rank; /* within its process */
 };
 
 /* A thread whose process has the state of a task. */
 struct holder {
     struct thread *thread;
+    struct slot *slot;
+    int64_t progress; /* greater for more recent state */
     struct holder *next;
 };
 
@@ -32,9 +41,9 @@ struct slot {
     struct task task;
     uint32_t position; /* of the partition within its subtopology, as a fraction */
     struct thread *previous, *active;
-    struct holder *holders; /* the previous standbys first */
+    struct holder *holders; /* by progress, the greatest first */
     int32_t standbys_wanted, standby_count;
-    struct process **standbys;
+    struct thread **standbys;
 };
 
 struct assignment {
@@ -45,13 +54,14 @@ struct assignment {
     struct slot **mixed; /* by position, so that any first part has its share of each subtopology */
     int32_t slot_count;
     struct thread *threads;
+    struct thread **ring; /* by rank, so that neighbours belong to different processes */
     int32_t thread_count;
     struct process *processes;
     int32_t process_count;
     struct heap processes_by_load;
     struct holder *holders;
     size_t holder_count;
-    struct process **standbys;
+    struct thread **standbys;
     int32_t active_quota, extras; /* so many threads may still get one more than the quota */
 };
 
@@ -74,9 +84,6 @@ static void queue_process(struct assignment *a, struct process *p)
 
 static void give(struct assignment *a, struct slot *s, struct thread *t, enum task_role role)
 {
-    struct topic_partition key = task_key(s->task, role, t->process->id);
-
-    partition_set_add(&t->member->target, &key);
     if (role == TASK_ACTIVE) {
         if (t->active == a->active_quota)
             a->extras--;
@@ -84,7 +91,7 @@ static void give(struct assignment *a, struct slot *s, struct thread *t, enum ta
         s->active = t;
     } else {
         t->standby++;
-        s->standbys[s->standby_count++] = t->process;
+        s->standbys[s->standby_count++] = t;
     }
     t->process->load++;
     heap_remove(&t->process->threads, &t->node);
@@ -122,20 +129,42 @@ static void give_active_near_state(struct assignment *a, struct slot *s)
         (void)give_active_in_process(a, s, h->thread);
 }
 
-static void assign_active(struct assignment *a)
+static bool is_stateful(const struct assignment *a, const struct slot *s)
 {
-    a->active_quota = a->slot_count / a->thread_count;
-    a->extras = a->slot_count % a->thread_count;
-    for (int32_t k = 0; k < a->slot_count; k++) {
-        if (a->mixed[k]->previous != NULL)
-            (void)give_active_if_below(a, a->mixed[k], a->mixed[k]->previous, quota_with_extra(a));
-    }
+    return a->subtopologies[s->task.subtopology].is_stateful;
+}
+
+/* Sets the quota for the tasks that are assigned already, together with those of this kind. */
+static void set_active_quota(struct assignment *a, bool stateful)
+{
+    int32_t total = 0;
+
     for (int32_t k = 0; k < a->slot_count; k++)
-        give_active_near_state(a, a->mixed[k]);
+        total += a->slots[k].active != NULL || is_stateful(a, &a->slots[k]) == stateful;
+    a->active_quota = total / a->thread_count;
+    a->extras = total % a->thread_count;
+    for (int32_t k = 0; k < a->thread_count; k++)
+        a->extras -= a->threads[k].active > a->active_quota;
+    CHECK(a->extras >= 0);
+}
+
+static void assign_active(struct assignment *a, bool stateful)
+{
+    set_active_quota(a, stateful);
+    for (int32_t k = 0; k < a->slot_count; k++) {
+        struct slot *s = a->mixed[k];
+
+        if (is_stateful(a, s) == stateful && s->previous != NULL)
+            (void)give_active_if_below(a, s, s->previous, quota_with_extra(a));
+    }
+    for (int32_t k = 0; k < a->slot_count; k++) {
+        if (is_stateful(a, a->mixed[k]) == stateful)
+            give_active_near_state(a, a->mixed[k]);
+    }
     for (int32_t k = 0; k < a->slot_count; k++) {
         struct process *p = CONTAINER_OF(heap_min(&a->processes_by_load), struct process, node);
 
-        if (a->slots[k].active == NULL)
+        if (is_stateful(a, &a->slots[k]) == stateful && a->slots[k].active == NULL)
             CHECK(give_active_if_below(a, &a->slots[k], idlest_thread(p), quota_with_extra(a)));
     }
 }
@@ -145,7 +174,7 @@ static void assign_active(struct assignment *a)
 static bool has_task(const struct process *p, const struct slot *s)
 {
     for (int32_t k = 0; k < s->standby_count; k++) {
-        if (s->standbys[k] == p)
+        if (s->standbys[k]->process == p)
             return true;
     }
     return s->active->process == p;
@@ -160,6 +189,21 @@ static void give_standby_in_process(struct assignment *a, struct slot *s, struct
         t = idlest_thread(t->process);
     if (t->standby < quota)
         give(a, s, t, TASK_STANDBY);
+}
+
+/* The standbys of one process's tasks go to the other threads in turn. If that process is lost,
+ * each thread can then take its share of the tasks from its own standbys. */
+static void give_standbys_in_turn(struct assignment *a, struct slot *s, int32_t quota)
+{
+    struct process *owner = s->active->process;
+
+    for (int32_t k = 0; k < RING_PROBES_MAX && s->standby_count < s->standbys_wanted; k++) {
+        struct thread *t = a->ring[owner->ring_at];
+
+        owner->ring_at = (owner->ring_at + 1) % a->thread_count;
+        if (t->standby < quota && !has_task(t->process, s))
+            give(a, s, t, TASK_STANDBY);
+    }
 }
 
 static void give_standbys_to_idlest(struct assignment *a, struct slot *s)
@@ -181,6 +225,44 @@ static void give_standbys_to_idlest(struct assignment *a, struct slot *s)
         queue_process(a, passed[k]);
 }
 
+static bool move_standby(struct slot *s, struct thread *to, int32_t level)
+{
+    for (int32_t k = 0; k < s->standby_count; k++) {
+        struct thread *from = s->standbys[k];
+
+        if (from->standby > level && (from->process == to->process || !has_task(to->process, s))) {
+            from->standby--;
+            to->standby++;
+            s->standbys[k] = to;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Moves standbys from the threads that have more than `level` to those that have fewer. */
+static void level_standbys(struct assignment *a, int32_t level)
+{
+    struct thread **takers = xcalloc((size_t)a->thread_count, sizeof *takers);
+    int32_t count = 0;
+    int32_t at = 0;
+
+    for (int32_t k = 0; k < a->thread_count; k++) {
+        if (a->ring[k]->standby < level)
+            takers[count++] = a->ring[k];
+    }
+    for (int32_t k = 0; k < a->slot_count; k++) {
+        struct slot *s = a->mixed[k];
+
+        for (int32_t probe = 0; probe < MIN(count, RING_PROBES_MAX); probe++) {
+            at = (at + 1) % count;
+            if (move_standby(s, takers[at], level) && takers[at]->standby == level)
+                takers[at] = takers[--count];
+        }
+    }
+    free(takers);
+}
+
 static void assign_standbys(struct assignment *a, int32_t replicas)
 {
     int32_t total = 0;
@@ -192,14 +274,15 @@ static void assign_standbys(struct assignment *a, int32_t replicas)
     for (int32_t k = 0; k < a->slot_count; k++) {
         struct slot *s = &a->slots[k];
 
-        s->standbys_wanted = a->subtopologies[s->task.subtopology].is_stateful ? replicas : 0;
+        s->standbys_wanted = is_stateful(a, s) ? replicas : 0;
         s->standbys = a->standbys + total;
         total += s->standbys_wanted;
     }
 
     int32_t quota = (total + a->thread_count - 1) / a->thread_count;
 
-    for (int32_t k = 0; k < a->slot_count; k++) {
+    /* A new process has got the last active tasks, so it can only take standbys of the first. */
+    for (int32_t k = a->slot_count - 1; k >= 0; k--) {
         struct slot *s = a->mixed[k];
 
         for (struct holder *h = s->holders; h != NULL; h = h->next)
@@ -208,7 +291,11 @@ static void assign_standbys(struct assignment *a, int32_t replicas)
             give_standby_in_process(a, s, s->previous, quota);
     }
     for (int32_t k = 0; k < a->slot_count; k++)
+        give_standbys_in_turn(a, &a->slots[k], total / a->thread_count);
+    for (int32_t k = 0; k < a->slot_count; k++)
         give_standbys_to_idlest(a, &a->slots[k]);
+    level_standbys(a, quota);
+    level_standbys(a, total / a->thread_count);
 }
 
 /* ---- what is there before ---- */
@@ -275,10 +362,31 @@ static void list_threads(struct assignment *a, struct streams_assignor_member *m
             heap_node_init(&p->node);
         }
         t->process = p;
+        t->rank = (int32_t)p->threads.count;
         heap_node_init(&t->node);
         heap_push(&p->threads, &t->node, 0);
         queue_process(a, p);
     }
+}
+
+static int by_rank(const void *a, const void *b)
+{
+    const struct thread *x = *(struct thread *const *)a;
+    const struct thread *y = *(struct thread *const *)b;
+
+    if (x->rank != y->rank)
+        return x->rank < y->rank ? -1 : 1;
+    return (x > y) - (x < y);
+}
+
+static void list_ring(struct assignment *a)
+{
+    a->ring = xcalloc((size_t)a->thread_count, sizeof *a->ring);
+    for (int32_t k = 0; k < a->thread_count; k++)
+        a->ring[k] = &a->threads[k];
+    qsort(a->ring, (size_t)a->thread_count, sizeof *a->ring, by_rank);
+    for (int32_t k = 0; k < a->process_count; k++)
+        a->processes[k].ring_at = k;
 }
 
 /* NULL: the topology no longer has that task. */
@@ -290,12 +398,29 @@ static struct slot *slot_of(const struct assignment *a, struct task t)
     return &a->slots[a->first_slot[t.subtopology] + t.partition];
 }
 
-static void add_holder(struct assignment *a, struct slot *s, struct thread *t)
+static void add_holder(struct assignment *a, struct slot *s, struct thread *t, int64_t progress)
 {
-    if (s == NULL)
-        return;
-    a->holders[a->holder_count] = (struct holder){t, s->holders};
-    s->holders = &a->holders[a->holder_count++];
+    if (s != NULL)
+        a->holders[a->holder_count++] = (struct holder){t, s, progress, NULL};
+}
+
+static int by_progress(const void *a, const void *b)
+{
+    const struct holder *x = a;
+    const struct holder *y = b;
+
+    if (x->progress != y->progress)
+        return x->progress < y->progress ? -1 : 1;
+    return (x->thread > y->thread) - (x->thread < y->thread);
+}
+
+static void link_holders(struct assignment *a)
+{
+    qsort(a->holders, a->holder_count, sizeof *a->holders, by_progress);
+    for (size_t k = 0; k < a->holder_count; k++) {
+        a->holders[k].next = a->holders[k].slot->holders;
+        a->holders[k].slot->holders = &a->holders[k];
+    }
 }
 
 static void find_holders(struct assignment *a)
@@ -308,8 +433,12 @@ static void find_holders(struct assignment *a)
     for (int32_t k = 0; k < a->thread_count; k++) {
         const struct task_offsets *on_disk = &a->threads[k].member->on_disk;
 
-        for (int32_t n = 0; n < on_disk->n; n++)
-            add_holder(a, slot_of(a, on_disk->v[n].task), &a->threads[k]);
+        for (int32_t n = 0; n < on_disk->n; n++) {
+            int64_t offset = on_disk->v[n].offset;
+
+            add_holder(a, slot_of(a, on_disk->v[n].task), &a->threads[k],
+                       offset == OFFSET_RUNNING ? PROGRESS_STANDBY - 1 : offset);
+        }
     }
     for (int32_t k = 0; k < a->thread_count; k++) {
         const struct partition_set *before = a->threads[k].member->before;
@@ -320,9 +449,29 @@ static void find_holders(struct assignment *a)
             if (s != NULL && task_role_of(&before->v[n]) == TASK_ACTIVE)
                 s->previous = &a->threads[k];
             else
-                add_holder(a, s, &a->threads[k]);
+                add_holder(a, s, &a->threads[k], PROGRESS_STANDBY);
         }
     }
+}
+
+static void add_to_target(struct thread *t, struct task task, enum task_role role)
+{
+    struct topic_partition key = task_key(task, role, t->process->id);
+
+    partition_set_add(&t->member->target, &key);
+}
+
+static void write_targets(const struct assignment *a)
+{
+    for (int32_t k = 0; k < a->slot_count; k++) {
+        const struct slot *s = &a->slots[k];
+
+        add_to_target(s->active, s->task, TASK_ACTIVE);
+        for (int32_t n = 0; n < s->standby_count; n++)
+            add_to_target(s->standbys[n], s->task, TASK_STANDBY);
+    }
+    for (int32_t k = 0; k < a->thread_count; k++)
+        partition_set_end(&a->threads[k].member->target);
 }
 
 static void assignment_deinit(struct assignment *a)
@@ -333,6 +482,7 @@ static void assignment_deinit(struct assignment *a)
     free(a->standbys);
     free(a->holders);
     free(a->processes);
+    free(a->ring);
     free(a->threads);
     free(a->mixed);
     free(a->slots);
@@ -352,10 +502,12 @@ void streams_assignor_assign(const struct streams_assignor_subtopology *subtopol
     heap_init(&a.processes_by_load);
     list_slots(&a);
     list_threads(&a, members);
+    list_ring(&a);
     find_holders(&a);
-    assign_active(&a);
+    link_holders(&a);
+    assign_active(&a, true);
+    assign_active(&a, false);
     assign_standbys(&a, standby_replicas);
-    for (int32_t k = 0; k < member_count; k++)
-        partition_set_end(&members[k].target);
+    write_targets(&a);
     assignment_deinit(&a);
 }

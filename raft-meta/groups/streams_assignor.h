@@ -1,9 +1,9 @@
 /* raft-meta/groups/streams_assignor.h -- assigns the tasks of a streams group to its members.
  *
- * - Each task has one active member, and the members' numbers of active tasks differ by at most
- * one.
+ * - Each task has one active member. The members' numbers of active tasks differ by at most one,
+ *   and so do their numbers of stateful active tasks.
  * - Within that balance, a task stays with its member. If it must move, it goes to a process that
- *   has its state: as a standby task, or on disk.
+ *   has its state: as a standby task, or else the most recent state on disk.
  * - Each stateful task gets its standby tasks in other processes, as far as there are any.
  *
  * This is a pure function of its arguments.

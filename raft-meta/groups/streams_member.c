@@ -6,8 +6,6 @@
 
 /* The hash is stored as a part of standby tasks. */
 #define PROCESS_SEED 0x70726f63657373ull
-/* An encoded tag takes at least two bytes. */
-#define TAGS_MAX (STREAMS_MEMBER_BYTES_MAX / 2)
 
 struct streams_member *streams_member_new(MetaStreamsMember *record)
 {
@@ -93,7 +91,7 @@ bool streams_member_restate(const struct streams_member *before,
     MetaStreamsMember__Tag **tags = NULL;
 
     *out = NULL;
-    if (h->client_tags.n > TAGS_MAX)
+    if (h->client_tags.n > STREAMS_MEMBER_TAGS_MAX)
         return false;
     /* A member that joins states everything. Later, a null field is one that has not changed. */
     if (h->topology != NULL) {

@@ -11,6 +11,7 @@
 
 /* A member's process id, endpoint and client tags together. */
 #define STREAMS_MEMBER_BYTES_MAX 16384
+#define STREAMS_MEMBER_TAGS_MAX  32
 
 struct streams_member {
     MetaStreamsMember *record;
@@ -24,7 +25,7 @@ struct streams_member *streams_member_new(MetaStreamsMember *record);
 void streams_member_free(struct streams_member *m); /* NULL: nothing happens */
 
 /* Sets `*out` to the member as the heartbeat describes it, or to NULL if that equals `before`.
- * `before` is NULL for a new member. False: it exceeds STREAMS_MEMBER_BYTES_MAX. */
+ * `before` is NULL for a new member. False: it exceeds a limit. */
 MUST_USE bool streams_member_restate(const struct streams_member *before,
                                      const struct streams_group_heartbeat_request *h,
                                      struct streams_member **out);

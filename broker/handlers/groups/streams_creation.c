@@ -177,7 +177,7 @@ static enum err admit(struct request *r, const struct create_topics_request_crea
         errmsg_set(why, "A cluster link is about to mirror this topic.");
         return ERR_POLICY_VIOLATION;
     }
-    if (!client_quota_admit_partitions(r, MIN(t->num_partitions, COMMAND_PARTITIONS_MAX), true)) {
+    if (!client_quota_admit_unthrottled(r, MIN(t->num_partitions, COMMAND_PARTITIONS_MAX))) {
         errmsg_set(why, "The throttling quota has been exceeded.");
         return ERR_THROTTLING_QUOTA_EXCEEDED;
     }

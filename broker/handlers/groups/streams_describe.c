@@ -11,12 +11,14 @@
 
 /* Kafka's status of a topology description if the cluster has no plug-in that stores them. */
 #define TOPOLOGY_DESCRIPTION_NOT_STORED 1
+#define OFFSETS_MAX                     50000 /* of all members together */
 #define PROBLEMS_BYTES_MAX              4096
 
 struct description {
     struct arena *arena;
     const struct streams_topology *topology;
     const struct streams_plan *plan;
+    int32_t offsets_max; /* in each of a member's two lists */
 };
 
 static struct streams_group_describe_response_described_group *described(const struct request *r)
@@ -136,9 +138,9 @@ static bool describe_offsets(const struct description *d, const struct task_offs
                              struct streams_group_describe_response_task_offset **out,
                              int32_t *count)
 {
-    *count = offsets->n;
-    *out = arena_array(d->arena, (size_t)offsets->n + 1, sizeof **out);
-    for (int32_t k = 0; *out != NULL && k < offsets->n; k++) {
+    *count = MIN(offsets->n, d->offsets_max);
+    *out = arena_array(d->arena, (size_t)*count + 1, sizeof **out);
+    for (int32_t k = 0; *out != NULL && k < *count; k++) {
         struct task t = offsets->v[k].task;
 
         (*out)[k].partition = t.partition;
@@ -303,7 +305,8 @@ static bool describe_group(struct group_call *call, struct live_group *live,
     struct group_streams *g = group_of(live)->streams;
     const struct group_consumer *members = group_streams_members(g);
     const struct image *i = group_image_now(live);
-    const struct description d = {&r->arena, group_streams_topology(g), group_streams_plan(g, i)};
+    const struct description d = {&r->arena, group_streams_topology(g), group_streams_plan(g, i),
+                                  OFFSETS_MAX / MAX(consumer_member_count(members), 1)};
 
     if (in->include_authorized_operations)
         out->authorized_operations = authorize_operations(r, i, ACL_GROUP, call->group);

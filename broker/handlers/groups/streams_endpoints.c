@@ -6,6 +6,7 @@
 
 struct listing {
     struct arena *arena;
+    const struct group_streams *group;
     const struct streams_topology *topology;
     const struct streams_plan *plan;
 };
@@ -22,20 +23,15 @@ static int by_endpoint(const void *a, const void *b)
 }
 
 /* The threads of an instance share its endpoint, so their tasks are listed together. */
-static struct partition_set tasks_of(const struct consumer_member *const *members, int32_t count)
+static struct partition_set tasks_of(const struct listing *l,
+                                     const struct consumer_member *const *members, int32_t count)
 {
     struct partition_set all = {.v = NULL};
 
-    for (int32_t m = 0; m < count; m++) {
-        const struct partition_set *assigned = &members[m]->assigned;
-
-        for (int32_t k = 0; k < assigned->n; k++) {
-            struct topic_partition key =
-                task_key(task_of(&assigned->v[k]), task_role_of(&assigned->v[k]), 0);
-
-            partition_set_add(&all, &key);
-        }
-    }
+    for (int32_t m = 0; m < count; m++)
+        group_streams_add_served(l->group, members[m], &all);
+    for (int32_t k = 0; k < all.n; k++) /* several processes may name the same endpoint */
+        all.v[k] = task_key(task_of(&all.v[k]), task_role_of(&all.v[k]), 0);
     partition_set_end(&all);
     return all;
 }
@@ -50,13 +46,19 @@ static const struct int32_array *inputs_of(const struct listing *l,
 static bool fill_topic(const struct listing *l, const struct partition_set *tasks, int32_t first,
                        int32_t topic, struct streams_group_heartbeat_response_topic_partition *out)
 {
-    if (!arena_str(l->arena, l->topology->topics[topic].name, &out->topic) ||
-        !group_copy_partitions(l->arena, tasks, first, &out->partitions))
-        return false;
-    while (out->partitions.n > 0 &&
-           out->partitions.v[out->partitions.n - 1] >= l->plan->existing[topic])
-        out->partitions.n--;
-    return true;
+    struct partition_set read = {.v = tasks->v + first};
+
+    while (first + read.n < tasks->n && uuid_eq(&read.v[read.n].topic, &read.v[0].topic) &&
+           read.v[read.n].partition < l->plan->existing[topic])
+        read.n++;
+    return arena_str(l->arena, l->topology->topics[topic].name, &out->topic) &&
+           group_copy_partitions(l->arena, &read, 0, &out->partitions);
+}
+
+/* Whether any of the tasks of one subtopology, which begin at `first`, reads the topic. */
+static bool reads(const struct listing *l, const struct topic_partition *first, int32_t topic)
+{
+    return first->partition < l->plan->existing[topic];
 }
 
 static bool fill_role(const struct listing *l, struct partition_set tasks,
@@ -64,8 +66,12 @@ static bool fill_role(const struct listing *l, struct partition_set tasks,
 {
     size_t topics = 0;
 
-    for (int32_t k = 0; k < tasks.n; k = partition_set_topic_end(&tasks, k))
-        topics += (size_t)inputs_of(l, &tasks.v[k])->n;
+    for (int32_t k = 0; k < tasks.n; k = partition_set_topic_end(&tasks, k)) {
+        const struct int32_array *inputs = inputs_of(l, &tasks.v[k]);
+
+        for (int32_t n = 0; n < inputs->n; n++)
+            topics += reads(l, &tasks.v[k], inputs->v[n]);
+    }
     *out = arena_array(l->arena, topics + 1, sizeof **out);
     *count = 0;
     if (*out == NULL)
@@ -74,7 +80,8 @@ static bool fill_role(const struct listing *l, struct partition_set tasks,
         const struct int32_array *inputs = inputs_of(l, &tasks.v[k]);
 
         for (int32_t n = 0; n < inputs->n; n++) {
-            if (!fill_topic(l, &tasks, k, inputs->v[n], &(*out)[(*count)++]))
+            if (reads(l, &tasks.v[k], inputs->v[n]) &&
+                !fill_topic(l, &tasks, k, inputs->v[n], &(*out)[(*count)++]))
                 return false;
         }
     }
@@ -86,7 +93,7 @@ static bool fill_endpoint(const struct listing *l, const struct consumer_member 
                           struct streams_group_heartbeat_response_endpoint_to_partitions *out)
 {
     const MetaStreamsMember *record = members[0]->streams->record;
-    struct partition_set tasks = tasks_of(members, count);
+    struct partition_set tasks = tasks_of(l, members, count);
     bool ok = arena_str(l->arena, streams_text(record->endpoint_host), &out->user_endpoint.host) &&
               fill_role(l, tasks_in_role(&tasks, TASK_ACTIVE), &out->active_partitions.v,
                         &out->active_partitions.n) &&
@@ -102,7 +109,7 @@ bool streams_fill_endpoints(struct arena *a, const struct group_streams *g,
                             const struct streams_plan *plan,
                             struct streams_group_heartbeat_response *out)
 {
-    const struct listing l = {a, group_streams_topology(g), plan};
+    const struct listing l = {a, g, group_streams_topology(g), plan};
     const struct group_consumer *group = group_streams_members(g);
     const struct consumer_member **members =
         arena_array(a, (size_t)consumer_member_count(group) + 1, sizeof *members);

@@ -1,4 +1,5 @@
 /* broker/handlers/groups/streams_heartbeat.c -- StreamsGroupHeartbeat (KIP-1071). */
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/groups/streams_creation.h"
 #include "broker/handlers/groups/streams_request.h"
@@ -6,6 +7,7 @@
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
 #include "broker/network/request_audit.h"
+#include "broker/network/worker.h"
 #include "raft-meta/fsm/fsm.h"
 
 /* One for the topology's epoch, one for a delay, one for the topics and one for a shutdown. */
@@ -131,18 +133,31 @@ static bool fill_statuses(struct heartbeat *h, struct live_group *g,
     return true;
 }
 
-/* If the principal has lost the right to describe a topic, the member keeps its old endpoint epoch.
- * So it gets the endpoints when the right is granted again. */
-static bool fill_endpoints(struct request *r, struct live_group *g, const struct streams_plan *plan)
+/* If the principal has lost the right to describe a topic, or if the list is too large, the member
+ * keeps its old list and its old endpoint epoch. Its tasks run all the same. */
+static void add_endpoints(struct request *r, struct live_group *g, const struct streams_plan *plan)
 {
-    const struct streams_group_heartbeat_request *in = r->body;
     struct streams_group_heartbeat_response *out = r->response;
-    const struct group_streams *group = group_of(g)->streams;
+    struct group_streams *group = group_of(g)->streams;
+    size_t used = r->arena.bytes_used;
 
-    if (!streams_hides_any(r, g, group_streams_topology(group)))
-        return streams_fill_endpoints(&r->arena, group, plan, out);
-    out->endpoint_information_epoch = in->endpoint_information_epoch;
-    return true;
+    if (streams_hides_any(r, g, group_streams_topology(group)))
+        return;
+
+    bool fits = streams_fill_endpoints(&r->arena, group, plan, out);
+
+    r->arena.bytes_max += r->arena.bytes_used - used; /* the rest of the response must still fit */
+    if (fits) {
+        out->endpoint_information_epoch = group_streams_endpoint_epoch(group);
+    } else {
+        out->partitions_by_user_endpoint.n = -1;
+        if (worker_first_offence(group_worker(g), "", "streams endpoints"))
+            log_warn(r->home->logger, "group",
+                     "%.*s: the list of endpoints needs more memory than a request may have, so "
+                     "interactive queries get no new list. Split the application.",
+                     STR_ARG(((const struct streams_group_heartbeat_request *)r->body)->group_id));
+    }
+    group_streams_on_listed(group, r->arena.bytes_used - used, group_now_ns(g));
 }
 
 static bool fill_response(struct heartbeat *h, struct live_group *g, const struct image *i,
@@ -159,7 +174,9 @@ static bool fill_response(struct heartbeat *h, struct live_group *g, const struc
         return true;
     out->member_epoch = result->member->epoch;
     out->heartbeat_interval_ms = result->heartbeat_interval_ms;
-    out->endpoint_information_epoch = group_streams_endpoint_epoch(group);
+    /* A member that joins may have its epoch from an earlier group with this id. */
+    out->endpoint_information_epoch =
+        in->member_epoch == CONSUMER_EPOCH_JOIN ? -1 : in->endpoint_information_epoch;
     if (r->version >= 1) {
         out->task_offset_interval_ms = TASK_OFFSET_INTERVAL_MS;
         out->acceptable_recovery_lag = ACCEPTABLE_RECOVERY_LAG;
@@ -167,10 +184,12 @@ static bool fill_response(struct heartbeat *h, struct live_group *g, const struc
 
     const struct streams_plan *plan = group_streams_plan(group, i);
 
-    return (!result->sends_assignment || fill_assignment(&r->arena, group_streams_topology(group),
-                                                         &result->member->assigned, out)) &&
-           (!result->sends_endpoints || fill_endpoints(r, g, plan)) &&
-           fill_statuses(h, g, plan, result);
+    if (result->sends_assignment &&
+        !fill_assignment(&r->arena, group_streams_topology(group), &result->member->assigned, out))
+        return false;
+    if (result->sends_endpoints)
+        add_endpoints(r, g, plan);
+    return fill_statuses(h, g, plan, result);
 }
 
 /* ---- on the group's owner ---- */

@@ -187,6 +187,61 @@ static void a_standby_waits_until_its_process_has_released_the_active_task(void 
     assert_state(f, "Stable");
 }
 
+static void a_task_changes_its_role_in_one_assignment(void **state)
+{
+    struct fixture *f = *state;
+    struct client x = {.id = "x", .process = "p"};
+    struct client y = {.id = "y", .process = "q"};
+
+    f->options.streams.standby_replicas = 1;
+    beat(f, &x);
+    beat(f, &y);
+    beat(f, &x);
+    assert_true(x.active_count == 1 && x.standby_count == 1);
+    fail_over(f);
+    beat(f, &x);
+    beat(f, &y);
+    stop(f, &y);
+    /* The response with the promotion is lost, and the member still reports its standby. */
+    assert_int_equal(send_only(f, &x), ERR_NONE);
+    assert_int_equal(tasks_in_role(&f->result.member->assigned, TASK_ACTIVE).n, 2);
+    beat(f, &x);
+    assert_true(x.active_count == 2 && x.standby_count == 0);
+    assert_state(f, "Stable");
+}
+
+static int32_t served_count(const struct fixture *f)
+{
+    const struct group_consumer *members = group_streams_members(f->g.streams);
+    const struct consumer_member *m = NULL;
+    struct partition_set served = {.v = NULL};
+
+    while ((m = consumer_member_next(members, m)) != NULL)
+        group_streams_add_served(f->g.streams, m, &served);
+
+    int32_t count = served.n;
+
+    partition_set_clear(&served);
+    return count;
+}
+
+static void the_endpoints_cover_each_task_once_during_a_handover(void **state)
+{
+    struct fixture *f = *state;
+    struct client x = {.id = "x", .process = "p"};
+    struct client y = {.id = "y", .process = "q"};
+    struct client *turns[] = {&x, &y, &x, &x, &y};
+
+    for (size_t k = 0; k < ARRAY_COUNT(turns); k++) {
+        beat(f, turns[k]);
+        assert_int_equal(served_count(f), 2);
+    }
+    f->options.streams.assignment_interval_ms = 1000;
+    stop(f, &y);
+    beat(f, &x);
+    assert_false(f->result.sends_endpoints);
+}
+
 /* ST3 */
 static void a_new_coordinator_continues_the_endpoint_epoch(void **state)
 {
@@ -197,6 +252,7 @@ static void a_new_coordinator_continues_the_endpoint_epoch(void **state)
 
     beat(f, &x);
     beat(f, &y);
+    beat(f, &x);
     beat(f, &x);
     fail_over(f);
     beat(f, &x);
@@ -336,6 +392,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_task_moves_only_after_its_release_even_across_a_failover),
         T(a_standby_waits_until_its_process_has_released_the_active_task),
+        T(a_task_changes_its_role_in_one_assignment),
+        T(the_endpoints_cover_each_task_once_during_a_handover),
         T(a_new_coordinator_continues_the_endpoint_epoch),
         T(a_lost_assignment_is_sent_again),
         T(tasks_are_revoked_while_a_source_topic_is_missing),

@@ -16,7 +16,7 @@ struct team {
     struct streams_assignor_member members[MEMBERS_MAX];
     struct partition_set assigned[MEMBERS_MAX];
     int threads, standbys;
-    int moved, moved_cold; /* active tasks of the last assignment; cold: without their state */
+    int moved, moved_cold; /* stateful active tasks; cold: without their state */
 };
 
 /* The first subtopology is stateless, and the second is stateful. */
@@ -51,6 +51,15 @@ static int holders(const struct team *t, struct task task, enum task_role role, 
     return count;
 }
 
+static int stateful_tasks(const struct partition_set *s)
+{
+    int count = 0;
+
+    for (int32_t k = 0; k < s->n; k++)
+        count += task_role_of(&s->v[k]) == TASK_ACTIVE && task_of(&s->v[k]).subtopology == 1;
+    return count;
+}
+
 static void check_task(const struct team *t, struct task task, int processes)
 {
     assert_int_equal(holders(t, task, TASK_ACTIVE, 0), 1);
@@ -64,6 +73,7 @@ static void check_task(const struct team *t, struct task task, int processes)
 static void reassign(struct team *t, int first, int end)
 {
     int quota = (t->subtopologies[0].task_count + t->subtopologies[1].task_count) / (end - first);
+    int stateful_quota = t->subtopologies[1].task_count / (end - first);
 
     streams_assignor_assign(t->subtopologies, SUBTOPOLOGIES, t->standbys, t->members + first,
                             end - first);
@@ -72,11 +82,12 @@ static void reassign(struct team *t, int first, int end)
         struct partition_set active = tasks_in_role(&t->members[m].target, TASK_ACTIVE);
 
         assert_in_range(active.n, quota, quota + 1);
+        assert_in_range(stateful_tasks(&active), stateful_quota, stateful_quota + 1);
         for (int32_t k = 0; k < active.n; k++) {
             struct task task = task_of(&active.v[k]);
             uint64_t process = t->members[m].process;
 
-            t->moved += !partition_set_has(&t->assigned[m], &active.v[k]);
+            t->moved += task.subtopology == 1 && !partition_set_has(&t->assigned[m], &active.v[k]);
             t->moved_cold += task.subtopology == 1 && holders(t, task, TASK_ACTIVE, process) == 0 &&
                              holders(t, task, TASK_STANDBY, process) == 0;
         }
@@ -89,17 +100,17 @@ static void reassign(struct team *t, int first, int end)
     }
 }
 
-/* A member that joins takes only its share, and only the tasks of one that leaves move. */
+/* A member that joins takes only its share, and only the state of one that leaves moves. */
 static void come_and_go(struct team *t)
 {
     for (int end = 1; end <= MEMBERS_MAX; end++) {
         reassign(t, 0, end);
-        assert_int_equal(t->moved, tasks_in_role(&t->assigned[end - 1], TASK_ACTIVE).n);
+        assert_int_equal(t->moved, stateful_tasks(&t->assigned[end - 1]));
         reassign(t, 0, end);
         assert_int_equal(t->moved, 0);
     }
     for (int first = 1; first < MEMBERS_MAX; first++) {
-        int orphans = tasks_in_role(&t->assigned[first - 1], TASK_ACTIVE).n;
+        int orphans = stateful_tasks(&t->assigned[first - 1]);
 
         reassign(t, first, MEMBERS_MAX);
         assert_int_equal(t->moved, orphans);
@@ -130,7 +141,7 @@ static void the_tasks_of_a_lost_process_go_to_their_standbys(void **state)
     team_init(&t, 12, 12, 2, 1);
     reassign(&t, 0, 6);
     reassign(&t, 2, 6);
-    assert_int_equal(t.moved, 8);
+    assert_int_equal(t.moved, 4);
     assert_int_equal(t.moved_cold, 0);
     team_deinit(&t);
 }
@@ -148,6 +159,36 @@ static void a_new_member_gets_its_share_of_each_subtopology(void **state)
         stateful += holders(&t, (struct task){1, p}, TASK_ACTIVE, 2);
     assert_int_equal(stateful, 6);
     team_deinit(&t);
+}
+
+static void the_last_process_to_join_gets_its_share_of_the_standbys(void **state)
+{
+    struct team t;
+
+    (void)state;
+    team_init(&t, 0, 30, 2, 2);
+    for (int end = 2; end <= 8; end += 2)
+        reassign(&t, 0, end);
+    for (int m = 0; m < 8; m++)
+        assert_in_range(tasks_in_role(&t.assigned[m], TASK_STANDBY).n, 6, 8);
+    team_deinit(&t);
+}
+
+static void the_most_recent_state_wins(void **state)
+{
+    (void)state;
+    for (int32_t p = 0; p < 2; p++) {
+        struct task_offset first[] = {{{1, p}, 5}, {{1, 1 - p}, 900}};
+        struct task_offset second[] = {{{1, p}, 900}, {{1, 1 - p}, 5}};
+        struct team t;
+
+        team_init(&t, 0, 2, 1, 0);
+        t.members[0].on_disk = (struct task_offsets){first, 2};
+        t.members[1].on_disk = (struct task_offsets){second, 2};
+        reassign(&t, 0, 2);
+        assert_int_equal(holders(&t, second[0].task, TASK_ACTIVE, 2), 1);
+        team_deinit(&t);
+    }
 }
 
 static void a_task_returns_to_the_process_that_has_it_on_disk(void **state)
@@ -170,6 +211,8 @@ int main(void)
         cmocka_unit_test(few_tasks_move_while_members_come_and_go),
         cmocka_unit_test(the_tasks_of_a_lost_process_go_to_their_standbys),
         cmocka_unit_test(a_new_member_gets_its_share_of_each_subtopology),
+        cmocka_unit_test(the_last_process_to_join_gets_its_share_of_the_standbys),
+        cmocka_unit_test(the_most_recent_state_wins),
         cmocka_unit_test(a_task_returns_to_the_process_that_has_it_on_disk),
     };
 
