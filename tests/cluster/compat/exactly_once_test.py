@@ -43,16 +43,16 @@ LIST_TRANSACTIONS = 66
 
 
 class Feed(threading.Thread):
-    """Writes about 500 numbered lines a second to a file object, and remembers them."""
+    """Writes numbered lines to a file object about 50 times a second, and remembers them."""
 
-    def __init__(self, out, line_of):
+    def __init__(self, out, line_of, lines_at_once=10):
         super().__init__(daemon=True)
-        self.out, self.line_of, self.lines = out, line_of, []
+        self.out, self.line_of, self.lines_at_once, self.lines = out, line_of, lines_at_once, []
         self.stopping = threading.Event()
 
     def run(self):
         while not self.stopping.wait(0.02):
-            new = [self.line_of(len(self.lines) + i) for i in range(10)]
+            new = [self.line_of(len(self.lines) + i) for i in range(self.lines_at_once)]
             self.lines += new
             self.out.write("".join(line + "\n" for line in new))
             self.out.flush()
