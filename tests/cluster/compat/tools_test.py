@@ -49,7 +49,7 @@ APIS = os.path.join(HERE, "kafka-4.4.0-apis.txt")
 ENDLESS = {"replica-verification": 3}  # runs until it is ended: that many lines are looked at
 
 # name: unique, names the golden section. tool: of TOOLS, or "nodes": see act(), or "members": members
-# of groups that live while other cases run, see attend().
+# of groups that live while other cases run, see attend(), or a function that takes the cluster.
 # args: {bs} is the bootstrap server, {dir} a directory.
 # compare False: its output is looked at in another way (check_apis), or differs by its nature.
 # eventually: Kafka lets a changed broker configuration be seen a moment later: asked again for 2 s.
@@ -500,6 +500,8 @@ NORMAL = [
     # members of groups: the id is drawn by the broker (after the client's id), or by the member
     (r"-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b", "-ID"),
     (r"(?<=\s)[\w-]{22}(?= +/)", "ID"),
+    # members of streams groups: the member's id, and after it the id of its process
+    (r"(?<=\s)[\w-]{22}( +(?:streams +\d+ +)?)[0-9a-f-]{36}\b", r"ID\1ID"),
 ]
 
 Suite = namedtuple("Suite", "cases files topics golden differences")
@@ -607,6 +609,9 @@ def run_cases(cluster, suite, jars, only, golden, seconds):
             act(cluster, *c.args)
             continue
         if only and not fnmatch.fnmatch(c.name, only):
+            continue
+        if callable(c.tool):
+            c.tool(cluster)
             continue
         if c.tool == "members":
             attend(members, jars, cluster.bootstrap, *c.args)

@@ -31,6 +31,8 @@ TOOLS = {
     "groups": ("org.apache.kafka.tools.GroupsCommand", "--bootstrap-server"),
     "share-groups": ("org.apache.kafka.tools.consumer.group.ShareGroupCommand", "--bootstrap-server"),
     "console-share-consumer": ("org.apache.kafka.tools.consumer.ConsoleShareConsumer", "--bootstrap-server"),
+    "streams-groups": ("org.apache.kafka.tools.streams.StreamsGroupCommand", "--bootstrap-server"),
+    "streams-application-reset": ("org.apache.kafka.tools.StreamsResetter", "--bootstrap-server"),
     "consumer-perf": ("org.apache.kafka.tools.ConsumerPerformance", "--bootstrap-server"),
     "verifiable-consumer": ("org.apache.kafka.tools.VerifiableConsumer", "--bootstrap-server"),
     "reassign": ("org.apache.kafka.tools.reassign.ReassignPartitionsCommand", "--bootstrap-server"),
