@@ -43,7 +43,8 @@ if(FLUXMQ_STATIC)
     string(REGEX MATCH "^[0-9]+" gcc_major ${CMAKE_CXX_COMPILER_VERSION})
     foreach(package libuv1-dev libevent-dev libssl-dev libzstd-dev liblz4-dev libsnappy-dev zlib1g-dev
             libxxhash-dev libprotobuf-c-dev libre2-dev libabsl-dev libstdc++-${gcc_major}-dev libraft-dev
-            libjansson-dev libcjose-dev liburing-dev libpcre2-dev libprotobuf-dev libjsoncons-dev)
+            libjansson-dev libcjose-dev liburing-dev libpcre2-dev libprotobuf-dev libjsoncons-dev
+            libexpat1-dev)
         set(notice /usr/share/doc/${package}/copyright)
         if(package STREQUAL libraft-dev AND EXISTS ${raft_PREFIX}/copyright)
             set(notice ${raft_PREFIX}/copyright)
