@@ -37,11 +37,13 @@ PROTO_ROOMS = {"raft-meta", "broker"}
 # The doors to the system. Everything else goes through protocol/base/env.h.
 SYSTEM_FILES = {
     "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/commands/server_process.c",
-    "broker/http/http_connections.c", "broker/os/http_client.c", "broker/os/audit_file.c",
+    "broker/http/http_connections.c", "broker/os/http_connection.c", "broker/os/audit_file.c",
+    "broker/os/s3_client.c", "broker/os/s3_credentials.c", "broker/os/s3_key_source.c",
     "broker/security/ip_address.c", "broker/os/process_metrics.c", "broker/cli/terminal.c", "broker/text/units.c",
     "broker/os/clock.c", "broker/os/interrupt.c", "broker/client/connection.c", "broker/client/security.c",
     "broker/client/settings.c", "broker/cli/profiles.c",
-    "broker/cli/times.c", "broker/schemas/avro_time.c",  # for the calendar of <time.h>, and not for its clocks
+    # These three use the calendar of <time.h>, and not its clocks.
+    "broker/cli/times.c", "broker/schemas/avro_time.c", "broker/os/http_time.c",
     "broker/status/gather.c", "broker/status/transactions.c",
     "broker/commands/archive.c", "broker/commands/backup.c", "broker/commands/dump.c",
     "broker/commands/files.c", "broker/commands/format.c",

@@ -37,8 +37,8 @@ static void assert_body(const char *text, bool ends_with_connection)
             fail_msg("%s: %s", text, r.failure);
         assert_int_equal(r.status, 200);
         assert_null(r.location);
-        assert_int_equal(evbuffer_get_length(r.body), 4);
-        assert_memory_equal(evbuffer_pullup(r.body, -1), "body", 4);
+        assert_int_equal(r.body_size, 4);
+        assert_string_equal(r.body, "body");
         http_reader_deinit(&r);
     }
 }
@@ -104,12 +104,93 @@ static void the_size_is_bounded(void **state)
     assert_repeats_fail(CHUNKED "1;", "extension", "64 KiB");
 }
 
+/* Returns whether the reader needs more. It must have taken the whole text, unless it has failed.
+ */
+static bool read_kept(struct http_reader *r, const char *text)
+{
+    struct evbuffer *in = evbuffer_new();
+
+    http_reader_init(r);
+    r->is_connection_kept = true;
+    assert_int_equal(evbuffer_add(in, text, strlen(text)), 0);
+
+    bool needs_more = http_reader_feed(r, in);
+
+    assert_true(r->stage == HTTP_READER_FAILED || evbuffer_get_length(in) == 0);
+    evbuffer_free(in);
+    return needs_more;
+}
+
+static void a_kept_connection_ends_unless_the_response_has_a_clear_end(void **state)
+{
+    static const struct {
+        const char *text;
+        enum http_reader_stage stage;
+        bool ends_connection;
+    } cases[] = {
+        {OK "Content-Length: 1\r\n\r\nb", HTTP_READER_DONE, false},
+        {"HTTP/1.1 204 No Content\r\n\r\n", HTTP_READER_DONE, false},
+        {CHUNKED "1\r\nb\r\n0\r\nTrailer: x\r\n\r\n", HTTP_READER_DONE, false},
+        {CHUNKED "1\r\nb\r\n0\r\n", HTTP_READER_TRAILER, false},
+        {OK "Connection: x, Close\r\nContent-Length: 0\r\n\r\n", HTTP_READER_DONE, true},
+        {"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n", HTTP_READER_DONE, true},
+        {OK "Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", HTTP_READER_DONE,
+         true},
+        {OK "\r\nb", HTTP_READER_CONTENT, true},
+        {OK "Content-Length: 1\r\nContent-Length: 2\r\n\r\nbb", HTTP_READER_FAILED, false},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct http_reader r;
+
+        (void)read_kept(&r, cases[i].text);
+        if (r.stage != cases[i].stage || r.ends_connection != cases[i].ends_connection)
+            fail_msg("%s", cases[i].text);
+        http_reader_deinit(&r);
+    }
+}
+
+static void the_headers_are_those_of_the_final_response(void **state)
+{
+    struct http_reader r;
+
+    (void)state;
+    (void)read_kept(&r,
+                    "HTTP/1.1 100 Continue\r\nDate: x\r\n\r\n" OK "ETags: a\r\netag:  b \r\n\r\n");
+    assert_string_equal(http_reader_header(&r, "ETag"), "b");
+    assert_null(http_reader_header(&r, "Date"));
+    http_reader_deinit(&r);
+}
+
+static void content_of_a_known_length_is_received_in_place(void **state)
+{
+    struct http_reader r;
+    size_t size = 0;
+
+    (void)state;
+    assert_true(read_kept(&r, OK "Content-Length: 4\r\n\r\nb"));
+
+    char *space = http_reader_space(&r, &size);
+
+    assert_int_equal(size, 3);
+    memset(space, 'x', size);
+    assert_false(http_reader_filled(&r, size));
+    assert_null(http_reader_space(&r, &size));
+    assert_ptr_equal(r.body + 1, space);
+    assert_string_equal(r.body, "bxxx");
+    http_reader_deinit(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_form_gives_the_same_body),
         cmocka_unit_test(a_malformed_or_truncated_response_fails),
         cmocka_unit_test(the_size_is_bounded),
+        cmocka_unit_test(a_kept_connection_ends_unless_the_response_has_a_clear_end),
+        cmocka_unit_test(the_headers_are_those_of_the_final_response),
+        cmocka_unit_test(content_of_a_known_length_is_received_in_place),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
