@@ -41,7 +41,8 @@ struct slot {
     struct task task;
     uint32_t position; /* of the partition within its subtopology, as a fraction */
     struct thread *previous, *active;
-    struct holder *holders; /* by progress, the greatest first */
+    struct holder *holders;     /* by progress, the greatest first */
+    struct holder *last_holder; /* that was added */
     int32_t standbys_wanted, standby_count;
     struct thread **standbys;
 };
@@ -398,10 +399,16 @@ static struct slot *slot_of(const struct assignment *a, struct task t)
     return &a->slots[a->first_slot[t.subtopology] + t.partition];
 }
 
+/* The threads of a process report the same state, and follow each other. So only one is kept. */
 static void add_holder(struct assignment *a, struct slot *s, struct thread *t, int64_t progress)
 {
-    if (s != NULL)
-        a->holders[a->holder_count++] = (struct holder){t, s, progress, NULL};
+    if (s == NULL)
+        return;
+    if (s->last_holder == NULL || s->last_holder->thread->process != t->process)
+        s->last_holder = &a->holders[a->holder_count++];
+    else if (s->last_holder->progress >= progress)
+        return;
+    *s->last_holder = (struct holder){t, s, progress, NULL};
 }
 
 static int by_progress(const void *a, const void *b)
@@ -432,6 +439,7 @@ static void find_holders(struct assignment *a)
     a->holders = xcalloc(count + 1, sizeof *a->holders);
     for (int32_t k = 0; k < a->thread_count; k++) {
         const struct task_offsets *on_disk = &a->threads[k].member->on_disk;
+        const struct partition_set *before = a->threads[k].member->before;
 
         for (int32_t n = 0; n < on_disk->n; n++) {
             int64_t offset = on_disk->v[n].offset;
@@ -439,10 +447,6 @@ static void find_holders(struct assignment *a)
             add_holder(a, slot_of(a, on_disk->v[n].task), &a->threads[k],
                        offset == OFFSET_RUNNING ? PROGRESS_STANDBY - 1 : offset);
         }
-    }
-    for (int32_t k = 0; k < a->thread_count; k++) {
-        const struct partition_set *before = a->threads[k].member->before;
-
         for (int32_t n = 0; n < before->n; n++) {
             struct slot *s = slot_of(a, task_of(&before->v[n]));
 
