@@ -268,6 +268,7 @@ enum s3_status s3_key_source_fetch(struct s3_key_source *s, struct http_limit *l
 
     http_reader_init(&fetch.response);
     fetch.response.body_bytes_max = RESPONSE_BYTES_MAX;
+    CHECK(kinds[s->kind].fetch != NULL);
 
     bool has_keys = kinds[s->kind].fetch(&fetch, out);
 

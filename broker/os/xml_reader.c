@@ -55,13 +55,18 @@ static void on_end(void *ctx, const char *name)
     buffer_truncate(&r->text, 0);
 }
 
+static bool is_blank(char c)
+{
+    return c == ' ' || c == '\t' || c == '\r' || c == '\n';
+}
+
 const char *xml_reader_read(struct str document, xml_visitor *visit, void *ctx)
 {
     struct reading r = {.parser = XML_ParserCreate("UTF-8"), .visit = visit, .ctx = ctx};
 
     CHECK(r.parser != NULL);
     /* S3 sends blanks before the declaration, to keep the connection of a slow request alive. */
-    while (document.len > 0 && memchr(" \t\r\n", document.ptr[0], 4) != NULL)
+    while (document.len > 0 && is_blank(document.ptr[0]))
         document = (struct str){document.ptr + 1, document.len - 1};
     buffer_init(&r.path, XML_READER_PATH_BYTES_MAX);
     buffer_init(&r.text, INT32_MAX);

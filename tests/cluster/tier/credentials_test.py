@@ -87,7 +87,8 @@ def test_container(store: MockStore, s3: Driver, service: KeyService, tmp_path: 
     for settings, header in cases:
         s3.open(store.url, credentials="container", url=f"{service.url}/v2/keys?id=1", **settings)
         assert key_in_use(store, s3) == f"KEY{service.issued}"
-        assert (service.requests[-1].target, service.requests[-1].headers.get("authorization")) == ("/v2/keys?id=1", header)
+        request = service.requests[-1]
+        assert request.target == "/v2/keys?id=1" and request.headers.get("authorization") == header
 
     # The settings also have static keys that the store would accept.
     store.requests.clear()

@@ -65,7 +65,8 @@ class MockStore(ScriptedServer):
             return error(400, "InvalidToken")
         if found[4] != signature_of(request, secret, found[2], found[3]):
             return error(403, "SignatureDoesNotMatch")
-        if request.headers["x-amz-content-sha256"] not in ("UNSIGNED-PAYLOAD", hashlib.sha256(request.body).hexdigest()):
+        digest = hashlib.sha256(request.body).hexdigest()
+        if request.headers["x-amz-content-sha256"] not in ("UNSIGNED-PAYLOAD", digest):
             return error(400, "XAmzContentSHA256Mismatch")
         return None
 
