@@ -5,6 +5,9 @@
 
 The first use installs it from conda-forge into the cache, which needs micromamba. $FLUXMQ_WEED names a `weed` program
 that was installed in another way.
+
+SeaweedFS differs from S3 in three ways. It sorts the names in each folder, so it lists "x/1" before "x.data", which the
+client refuses. It lists an emptied folder as a prefix for a while. It answers a GET of a folder's name with success.
 """
 
 import json
@@ -74,6 +77,8 @@ class ObjectStore:
         if self.process:
             self.process.kill()
             self.process.wait()
+        for server in SERVERS:  # No option moves these sockets.
+            Path(f"/tmp/seaweedfs-{server}-grpc-{self.ports[f'{server}.port.grpc']}.sock").unlink(missing_ok=True)
 
     def is_ready(self) -> bool:
         """A file that is written through the filer also creates the bucket. Its size takes it to a volume."""
