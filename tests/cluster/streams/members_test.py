@@ -96,12 +96,12 @@ def members_keep_their_tasks_when_another_joins_or_leaves(app: Application) -> N
     members = app.settled(3)
     before, last = [member.active for member in members], app.member()
     settle([*members, last])
-    assert all(len(member.active) == 3 and member.active < had for member, had in zip(members, before))
+    assert all(len(m.active) == 3 and m.active < had for m, had in zip(members, before, strict=True))
     assert app.join()["ErrorCode"] == FULL
     before = [member.active for member in members]
     last.leave()
     settle(members)
-    assert all(len(member.active) == 4 and member.active > had for member, had in zip(members, before))
+    assert all(len(m.active) == 4 and m.active > had for m, had in zip(members, before, strict=True))
 
 
 @scenarios.add()
@@ -208,22 +208,21 @@ def members_learn_the_partitions_of_each_endpoint(app: Application) -> None:
     one, two = (app.member(stateful(app.name), UserEndpoint={"Host": "example", "Port": port}) for port in (1, 2))
     settle([one, two])
     for member in (one, two):
-        member.until()
-        assert endpoints_of(member, "ActivePartitions") == {1: one.active, 2: two.active}
-        assert endpoints_of(member, "StandbyPartitions") == {1: one.standby, 2: two.standby}
+        member.until(lambda m=member: endpoints_of(m, "ActivePartitions") == {1: one.active, 2: two.active}
+                     and endpoints_of(m, "StandbyPartitions") == {1: one.standby, 2: two.standby})
     assert {topic["Topic"] for entry in one.endpoints for topic in entry["ActivePartitions"]} == {app.name}
-    assert isinstance(one.until()["PartitionsByUserEndpoint"], schema.NullArray)
+    patiently(lambda: isinstance(one.until()["PartitionsByUserEndpoint"], schema.NullArray), what="no repeated list")
     two.leave()
     settle([one])
-    assert endpoints_of(one, "ActivePartitions") == {1: app.tasks}
+    one.until(lambda: endpoints_of(one, "ActivePartitions") == {1: app.tasks})
 
 
 @scenarios.add(like_kafka=False)
 def the_threads_of_one_endpoint_are_merged(app: Application) -> None:
     members = [app.member(ProcessId="p", UserEndpoint={"Host": "example", "Port": 1}) for _ in range(2)]
     settle(members)
-    members[0].until()
-    assert len(members[0].endpoints) == 1 and endpoints_of(members[0], "ActivePartitions") == {1: app.tasks}
+    members[0].until(lambda: endpoints_of(members[0], "ActivePartitions") == {1: app.tasks})
+    assert len(members[0].endpoints) == 1
 
 
 @scenarios.add()

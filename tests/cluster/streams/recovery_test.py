@@ -56,7 +56,7 @@ def test_a_failover_in_the_middle_of_a_revocation(fluxmq: str) -> None:
         before = [streams.describe(owner.connection(), owner.group) for owner, _ in pairs]
 
         cluster.kill(coordinator(cluster, "g0"))
-        for (owner, newcomer), described in zip(pairs, before):
+        for (owner, newcomer), described in zip(pairs, before, strict=True):
             for member in (newcomer, owner, newcomer):
                 member.until()
             assert streams.describe(owner.connection(), owner.group) == described
@@ -65,8 +65,8 @@ def test_a_failover_in_the_middle_of_a_revocation(fluxmq: str) -> None:
             settle([owner, newcomer])
             assert (owner.active, newcomer.active) == (kept, TASKS - kept)
             assert owner.times_fenced == newcomer.times_fenced == 0
-            owner.until()
-            assert sorted(len(entry["ActivePartitions"][0]["Partitions"]) for entry in owner.endpoints) == [2, 2]
+            owner.until(lambda m=owner: [len(topic["Partitions"]) for entry in m.endpoints
+                                         for topic in entry["ActivePartitions"]] == [2, 2])
             assert (streams.SHUTDOWN_APPLICATION in owner.statuses) == (newcomer is stopping)
 
 

@@ -78,7 +78,7 @@ def internal_topics_get_their_partitions_and_configs(app: Application) -> None:
     assert list(member.statuses) == [MISSING_INTERNAL_TOPICS] and not member.active
     described = {s["SubtopologyId"]: s for s in settle([member])["Topology"]["Subtopologies"]}
     assert [app.partitions(topic) for topic in (derived, fixed, joined, log)] == [4, 2, 6, 4]
-    assert member.active == {(name, p) for name, count in zip("0123", (4, 4, 2, 6)) for p in range(count)}
+    assert member.active == {(str(n), p) for n, count in enumerate((4, 4, 2, 6)) for p in range(count)}
     assert configs.items() <= scenario.configs_of(app.conn, scenario.TOPIC_RESOURCE, log).items()
     assert scenario.configs_of(app.conn, scenario.TOPIC_RESOURCE, derived)["retention.ms"] == "-1"
     (changelog,) = described["1"]["StateChangelogTopics"]

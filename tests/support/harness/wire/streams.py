@@ -190,7 +190,7 @@ class Member:
             self.owned = self.assigned
         if self.owned != self._reported:
             self._reported = self.owned
-            fields |= dict(zip(ROLES, map(tasks_field, self.owned)))
+            fields |= dict(zip(ROLES, map(tasks_field, self.owned), strict=True))
         return fields
 
     def _on_response(self, response: Fields) -> None:
