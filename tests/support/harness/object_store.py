@@ -85,6 +85,7 @@ class ObjectStore:
         assert self.process and self.process.poll() is None, (self.directory / "log").read_text()[-2000:]
         filer, s3 = (HTTPConnection("127.0.0.1", self.ports[port], timeout=60) for port in ("filer.port", "s3.port"))
         if self.identity:
+            assert self.identity.authority
             context = ssl.create_default_context(cafile=self.identity.authority.certificate)
             s3 = HTTPSConnection(s3.host, s3.port, timeout=60, context=context)
         path = f"/buckets/{BUCKET}/ready"
