@@ -535,6 +535,8 @@ static enum err sim_sync_from(struct file *file, uint64_t offset, struct errmsg 
     env_sim_block(file->env, disk_speed_sync(&d->speed, h->inode));
     if (!early)
         inode_commit_from(h->inode, offset);
+    if (h->inode->size == 0 && !h->inode->is_segment)
+        h->inode->reserved_bytes = h->inode->allocated;
     sim_trace(d->sim, "sync %s from %llu", h->path, (unsigned long long)offset);
     return ERR_NONE;
 }

@@ -130,6 +130,7 @@ void inode_give_back(struct inode *i, uint64_t end)
         i->volume->used -= i->allocated - keep;
         i->allocated = keep;
     }
+    i->reserved_bytes = MIN(i->reserved_bytes, keep);
 }
 
 /* ---- pages ---- */
@@ -674,7 +675,7 @@ static void power_fail_file(struct inode *i)
         i->size = low + sim_below(s, DICE_DISK, high - low + 1);
     inode_cut(i, i->size);
     inode_commit(i);
-    inode_give_back(i, i->size);
+    inode_give_back(i, MAX(i->size, i->reserved_bytes));
     inode_evict(i);
 }
 
@@ -717,7 +718,9 @@ static void rebuild_names(struct volume *v)
             i->now = grown(i->now, k, sizeof *i->now);
             i->now[i->now_count++] = i->durable[k];
         }
-        i->allocated = i->live > 0 && !i->is_dir ? (i->size + PAGE - 1) / PAGE * PAGE : 0;
+        i->allocated = i->live > 0 && !i->is_dir
+                           ? MAX((i->size + PAGE - 1) / PAGE * PAGE, i->reserved_bytes)
+                           : 0;
         v->used += i->allocated;
     }
     list_for_each_safe (n, &v->inodes) {

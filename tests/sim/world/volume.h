@@ -45,6 +45,7 @@ struct inode {
     size_t page_count;                 /* of both arrays */
     size_t changed_first, changed_end; /* all pages that the disk has not lie in between */
     uint64_t size, durable_size, allocated, evicted_at;
+    uint64_t reserved_bytes; /* of a synced reserve file; they survive a power failure */
     uint64_t unsynced_bytes; /* for disk_speed.h */
     int64_t modified_unix_ms;
     /* a directory: sorted by name */
