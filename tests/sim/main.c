@@ -231,6 +231,7 @@ static const char *const expected_of_streams[] = {
     "streams: response lost",
     "streams: task revoked",
     "streams: standby assigned",
+    "streams: standby promoted",
     "streams: number of standbys changed",
     "streams: offset committed",
     "streams: former owner's commit refused",

@@ -171,7 +171,8 @@ static uint32_t read_tasks(struct member *m,
     return tasks;
 }
 
-/* New tasks start at once. The others run until `release_ns`, unless they change their role. */
+/* If the member loses no task, it takes the assignment at once. Otherwise it keeps its old tasks
+ * until `release_ns`, and starts the new ones only then. */
 static void take_assignment(struct member *m, const struct streams_group_heartbeat_response *r)
 {
     struct tasks *held = &m->view->held;
@@ -179,11 +180,14 @@ static void take_assignment(struct member *m, const struct streams_group_heartbe
                        read_tasks(m, r->standby_tasks.v, r->standby_tasks.n)};
     bool was_revoking = is_revoking(m);
 
+    streams_oracle_assigned(m->streams->oracle, m->view, to);
     if ((to.standby & ~held->standby) != 0)
         streams_count(m->streams, "standby assigned");
+    if ((to.active & held->standby) != 0)
+        streams_count(m->streams, "standby promoted");
     m->now.assigned = to;
-    *held = (struct tasks){to.active | (held->active & ~to.standby),
-                           to.standby | (held->standby & ~to.active)};
+    if ((held->active & ~to.active) == 0 && (held->standby & ~(to.standby | to.active)) == 0)
+        *held = to;
     if (was_revoking || !is_revoking(m))
         return;
     streams_count(m->streams, "task revoked");
@@ -428,6 +432,7 @@ static void step(struct member *m)
     if (is_revoking(m) && now_ns(m) >= m->now.release_ns) {
         commit(m);
         m->view->held = m->now.assigned;
+        streams_oracle_holds(m->streams->oracle, m->view);
     } else if (!m->streams->is_calm && client_chance(&m->client, 0.1)) {
         commit(m);
     }
@@ -468,7 +473,8 @@ static void start_member(struct member *m, int number)
     *m->view = (struct member_view){
         .is_running = true, .process = m->host->process, .endpoint = m->host->endpoint};
     snprintf(m->view->id, sizeof m->view->id, "%s.%d", m->instance, number);
-    m->now = (struct membership){.restarts = m->host->restarts, .endpoint_epoch = -1};
+    m->now =
+        (struct membership){.restarts = m->host->restarts, .endpoint_epoch = NO_ENDPOINT_EPOCH};
     m->now.version = (int16_t)client_below(c, 2);
     /* It is no shorter than the session, which therefore bounds a revocation that the member has
      * not heard of. */

@@ -61,14 +61,20 @@ static void check_pair(struct streams_oracle *o, const struct member_view *m,
                       role_of(other, both), lease_left_ms(o, other));
 }
 
-void streams_oracle_holds(struct streams_oracle *o, const struct member_view *m)
+void streams_oracle_assigned(struct streams_oracle *o, const struct member_view *m,
+                             struct tasks assigned)
 {
-    const struct streams *s = o->streams;
-    uint32_t twice = m->held.active & m->held.standby;
+    uint32_t twice = assigned.active & assigned.standby;
 
     if (twice != 0)
         sim_violation(o->sim, "ST2", "%s gets %d_%d both as an active task and as a standby", m->id,
                       TASK_ARG(twice));
+}
+
+void streams_oracle_holds(struct streams_oracle *o, const struct member_view *m)
+{
+    const struct streams *s = o->streams;
+
     for (int i = 0; i < s->member_count && has_lease(o, m); i++)
         if (&s->members[i] != m && has_lease(o, &s->members[i]))
             check_pair(o, m, &s->members[i]);
@@ -106,7 +112,7 @@ int endpoint_map_difference(const struct endpoint_map *a, const struct endpoint_
 void streams_oracle_map(struct streams_oracle *o, const struct member_view *m,
                         int32_t endpoint_epoch, uint64_t sent_ns)
 {
-    if (sent_ns < o->kept_ns)
+    if (endpoint_epoch == NO_ENDPOINT_EPOCH || sent_ns < o->kept_ns)
         return;
     for (size_t i = o->map_count; i-- > 0;) {
         const struct endpoint_map *known = &o->maps[i].map;

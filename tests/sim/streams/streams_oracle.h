@@ -12,10 +12,16 @@
 
 #include "tests/sim/streams/streams.h"
 
+/* A member has this until its first map. It may get it again when it joins. */
+#define NO_ENDPOINT_EPOCH (-1)
+
 /* `may_expire`: until the group has an offset, it may be forgotten whenever it is empty. */
 struct streams_oracle *streams_oracle_new(struct streams *s, bool may_expire);
 
-/* The member has got tasks, or a new lease. */
+/* A response has brought the member this assignment. */
+void streams_oracle_assigned(struct streams_oracle *o, const struct member_view *m,
+                             struct tasks assigned);
+/* The member has started tasks, or has a new lease. */
 void streams_oracle_holds(struct streams_oracle *o, const struct member_view *m);
 /* Whether another member has the active task by now. Then a commit of `m` must be refused. */
 bool streams_oracle_is_superseded(const struct streams_oracle *o, const struct member_view *m,
