@@ -102,6 +102,6 @@ LINES["groups-streams"] = Line(
     "{members:,} members with default timers share {partitions:,} stateless tasks. A rebalance lasts until every "
     "member has fetched its share. The writes are the entries that the metadata log gets while the settled group sends "
     "heartbeats for two intervals.",
-    measure_streams, {"rounds": 5, "warm": 200, "members": 100, "partitions": 1000},
+    measure_streams, {"rounds": 5, "warm": 20, "members": 100, "partitions": 1000},
     ["all_start_s", "join_s", "leave_s", "max_writes"],
     [*no_slower("all_start", "join", "leave"), Target("max_writes", None, 0)])
