@@ -172,6 +172,8 @@ const struct config_key config_group_keys[] = {
              "Client tags by which standby tasks are spread."),
     WORKS("streams.session.timeout.ms", INT, "45000", "[1,]", NULL, DYNAMIC,
           "A member of this streams group that sends no heartbeat for this long is removed."),
+    WORKS("streams.topology.update.enable", BOOLEAN, "false", "", NULL, DYNAMIC | OURS | UNLISTED,
+          "Whether this streams group takes a changed topology while it has no members."),
 };
 
 const int config_group_key_count = (int)ARRAY_COUNT(config_group_keys);

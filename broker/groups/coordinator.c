@@ -33,6 +33,7 @@
 #define DESCRIBED_NS_PER_BYTE 4 /* 250 MB a second */
 #define DESCRIBED_BURST_NS    (1000ull * 1000 * 1000)
 #define REFUSALS_LOGGED_NS    (1000ull * 1000 * 1000) /* at most one line in this time */
+#define WARNINGS_WINDOW_NS    (60ull * 1000 * 1000 * 1000)
 
 struct coordinator {
     struct worker *worker;
@@ -47,7 +48,9 @@ struct coordinator {
     uint64_t trusted_until_ns;
     uint64_t described_until_ns; /* until when the large descriptions so far use up their rate */
     uint64_t refusal_quiet_ns;   /* no refusal is logged before then */
-    char *walked;                /* the last id */
+    uint64_t warnings_end_ns;    /* of the window in which group_warn() counts */
+    int64_t warning_count;
+    char *walked; /* the last id */
     int32_t walked_size;
     bool expiring; /* this look is for offsets that nobody needs any more, too */
     int warned;    /* in it, of what retention takes from groups */
@@ -360,6 +363,9 @@ void group_follow_share_settings(struct live_group *g)
 static struct group_streams_options streams_options_of(const struct live_group *g)
 {
     const struct worker *w = g->owner->worker;
+    struct str allows_update =
+        config_own_value(group_image_now(g), CONFIG_GROUP, (struct str){g->id, g->id_size},
+                         "streams.topology.update.enable");
     int64_t standbys = group_setting(g, "streams.num.standby.replicas");
     int64_t standbys_max =
         config_number(w->node->config, NULL, "group.streams.max.standby.replicas");
@@ -371,6 +377,7 @@ static struct group_streams_options streams_options_of(const struct live_group *
         .assignment_interval_ms = group_setting(g, "streams.assignment.interval.ms"),
         .initial_delay_ms = group_setting(g, "streams.initial.rebalance.delay.ms"),
         .standby_replicas = (int32_t)MIN(standbys, standbys_max),
+        .allows_topology_update = str_eq_lit(allows_update, "true"),
         .seed = w->seed,
     };
 }
@@ -623,6 +630,18 @@ static void send_part(struct decision *d)
                      is_wide(group_image_now(g)) ? part_bytes : SIZE_MAX);
     group_ticket_change(&d->ticket, &d->parts.part);
     group_batch_add(g->owner->batch, &d->ticket);
+}
+
+void group_warn(const struct live_group *g, const char *what, const char *why)
+{
+    struct coordinator *c = g->owner;
+
+    if (group_now_ns(g) >= c->warnings_end_ns) {
+        c->warnings_end_ns = group_now_ns(g) + WARNINGS_WINDOW_NS;
+        c->warning_count = 0;
+    }
+    if (c->warning_count++ < WARNINGS_MAX)
+        log_warn(c->worker->node->logger, "group", "%.*s: %s %s", g->id_size, g->id, what, why);
 }
 
 static void log_refusal(const struct live_group *g, const char *why)

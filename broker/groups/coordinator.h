@@ -108,6 +108,9 @@ void group_refresh_pattern(struct live_group *g, struct str text, const struct p
 void group_note_withheld(struct live_group *g);
 bool group_has_withheld(const struct live_group *g);
 
+/* Logs two sentences about the group, unless this worker has logged many such lines lately. */
+void group_warn(const struct live_group *g, const char *what, const char *why);
+
 /* The group's number, as config_group_number() gives it. */
 int32_t group_setting(const struct live_group *g, const char *key);
 

@@ -117,6 +117,11 @@ static void note_refusal(struct group_streams *g, const char *difference)
     g->is_changed = true;
 }
 
+static bool takes_any_topology(const struct group_streams *g, bool is_empty)
+{
+    return is_empty && (g->may_replace_topology || g->options.allows_topology_update);
+}
+
 static enum err check_join(struct group_streams *g, const struct streams_topology *t, bool is_new,
                            struct errmsg *why)
 {
@@ -128,7 +133,7 @@ static enum err check_join(struct group_streams *g, const struct streams_topolog
         return ERR_GROUP_MAX_SIZE_REACHED;
     }
     /* A member with an older topology epoch may join, and gets the status STALE_TOPOLOGY. */
-    if (g->may_replace_topology || t->epoch < g->topology->epoch ||
+    if (takes_any_topology(g, g->members->member_count == 0) || t->epoch < g->topology->epoch ||
         !streams_topology_differs(g->topology, t, &how))
         return ERR_NONE;
     note_refusal(g, how.text);
@@ -175,16 +180,17 @@ static void replace_details(struct group_streams *g, struct member *m,
 static void on_joined(struct group_streams *g, const struct streams_topology *t, bool was_empty,
                       uint64_t now_ns)
 {
+    struct errmsg how;
+
     if (was_empty)
         g->delayed_until_ns = after_ms(now_ns, g->options.initial_delay_ms);
-    if (g->may_replace_topology) {
-        CHECK(was_empty);
+    if (takes_any_topology(g, was_empty) && streams_topology_differs(g->topology, t, &how)) {
         streams_plan_clear(&g->plan);
         streams_topology_free(g->topology);
         g->topology = copy_topology(t);
-        g->may_replace_topology = g->is_topology_stored = false;
-        g->is_changed = true;
+        g->is_ready = g->is_topology_stored = false;
     }
+    g->may_replace_topology = false;
     note_refusal(g, "");
 }
 
@@ -356,7 +362,7 @@ static enum err stay(struct group_streams *g, const struct group_streams_heartbe
     if (e == ERR_NONE) {
         (void)group_streams_plan(g, i); /* the member may have brought a new topology */
         group_streams_keep_offsets(g, m->pub.streams, h->request);
-        group_streams_follow_plan(g, now_ns);
+        out->news = group_streams_follow_plan(g, now_ns);
         advance(g, m, h->request, &report, i, now_ns, out);
     }
     partition_set_clear(&report.owned);
@@ -369,6 +375,7 @@ enum err group_streams_on_heartbeat(struct group_streams *g,
 {
     const struct streams_group_heartbeat_request *in = h->request;
     int32_t epoch = g->members->epoch;
+    bool was_changed = g->is_changed;
 
     CHECK((h->topology != NULL) == (in->member_epoch == CONSUMER_EPOCH_JOIN));
     *out = (struct group_streams_result){.member = NULL};
@@ -381,6 +388,8 @@ enum err group_streams_on_heartbeat(struct group_streams *g,
     if (e == ERR_UNKNOWN_MEMBER_ID)
         errmsg_set(&out->why, "Member %.*s is not a member of group %.*s.", STR_ARG(in->member_id),
                    STR_ARG(in->group_id));
+    if (e != ERR_NONE && !was_changed && g->is_changed) /* no other refusal changes the group */
+        out->news = STREAMS_NEWS_REFUSED_TOPOLOGY;
     out->must_store = g->is_changed || (e == ERR_NONE && consumer_is_changed(g->members, epoch));
     return e;
 }
@@ -403,14 +412,16 @@ bool group_streams_take_creation_turn(struct group_streams *g, uint64_t now_ns)
     return true;
 }
 
-void group_streams_on_creation(struct group_streams *g, const char *failure)
+bool group_streams_on_creation(struct group_streams *g, const char *failure)
 {
-    if (failure[0] == '\0') {
-        g->notes.creation_failure.text[0] = '\0';
-        g->creation_due_ns = 0;
-    } else {
+    bool has_failed = failure[0] != '\0';
+    bool is_new = strcmp(g->notes.creation_failure.text, failure) != 0;
+
+    if (is_new)
         errmsg_set(&g->notes.creation_failure, "%s", failure);
-    }
+    if (!has_failed)
+        g->creation_due_ns = 0;
+    return has_failed && is_new;
 }
 
 /* ---- descriptions ---- */

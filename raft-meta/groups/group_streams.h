@@ -28,6 +28,7 @@ struct group_streams_options {
     int32_t size_max; /* group.streams.max.size */
     int32_t session_timeout_ms, heartbeat_interval_ms, assignment_interval_ms;
     int32_t initial_delay_ms, standby_replicas;
+    bool allows_topology_update; /* while the group has no members */
     uint64_t seed;
 };
 
@@ -41,10 +42,19 @@ struct group_streams_heartbeat {
 
 enum streams_delay { STREAMS_NO_DELAY, STREAMS_INITIAL_DELAY, STREAMS_INTERVAL_DELAY };
 
+/* What a heartbeat has found out for the first time, and an operator should know. */
+enum streams_news {
+    STREAMS_NO_NEWS,
+    STREAMS_NEWS_WRONG_TOPICS, /* a source topic is missing, or a partition count is wrong */
+    STREAMS_NEWS_LOST_TOPICS,  /* the group was ready, and an internal topic has been deleted */
+    STREAMS_NEWS_REFUSED_TOPOLOGY,
+};
+
 struct group_streams_result {
     const struct consumer_member *member; /* NULL: it has left */
     int32_t heartbeat_interval_ms;
     enum streams_delay delay; /* why the targets of the group's epoch are not made yet */
+    enum streams_news news;   /* also after an error */
     bool sends_assignment, sends_endpoints;
     bool must_store;   /* also after an error */
     struct errmsg why; /* after an error */
@@ -79,8 +89,8 @@ void group_streams_store(struct group_streams *g, int64_t now_ms, struct group_c
 /* True: the caller shall create the missing internal topics. Unless it reports a success, the next
  * turn comes a heartbeat interval later. */
 bool group_streams_take_creation_turn(struct group_streams *g, uint64_t now_ns);
-/* `failure` is empty after a success. */
-void group_streams_on_creation(struct group_streams *g, const char *failure);
+/* `failure` is empty after a success. True: it is a failure, and not the same as the last one. */
+bool group_streams_on_creation(struct group_streams *g, const char *failure);
 
 struct group_consumer *group_streams_members(const struct group_streams *g);
 const struct streams_topology *group_streams_topology(const struct group_streams *g);

@@ -53,7 +53,7 @@ bool group_streams_count_promotions(const struct member *m, struct partition_set
 uint64_t group_streams_targets_due_ns(const struct group_streams *g);
 /* Begins an epoch if the plan or the settings have changed, and makes the targets if they are due.
  */
-void group_streams_follow_plan(struct group_streams *g, uint64_t now_ns);
+enum streams_news group_streams_follow_plan(struct group_streams *g, uint64_t now_ns);
 /* Adds the tasks that the member reports to `owned`. ERR_INVALID_REQUEST: one does not exist. */
 MUST_USE enum err group_streams_read_owned(const struct group_streams *g, const struct member *m,
                                            const struct streams_group_heartbeat_request *h,

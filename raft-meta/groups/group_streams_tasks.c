@@ -56,10 +56,20 @@ uint64_t group_streams_targets_due_ns(const struct group_streams *g)
     return after_ms(g->members->assigned_ns, g->options.assignment_interval_ms);
 }
 
-void group_streams_follow_plan(struct group_streams *g, uint64_t now_ns)
+static enum streams_news news_of_plan(const struct group_streams *g)
+{
+    if (g->members->topics_hash == g->plan.topics_hash || g->plan.status == STREAMS_READY)
+        return STREAMS_NO_NEWS;
+    if (g->plan.status != STREAMS_MISSING_INTERNAL_TOPICS)
+        return STREAMS_NEWS_WRONG_TOPICS;
+    return g->is_ready ? STREAMS_NEWS_LOST_TOPICS : STREAMS_NO_NEWS;
+}
+
+enum streams_news group_streams_follow_plan(struct group_streams *g, uint64_t now_ns)
 {
     struct group_consumer *c = g->members;
     bool is_ready = g->plan.status == STREAMS_READY;
+    enum streams_news news = news_of_plan(g);
 
     if (c->topics_hash != g->plan.topics_hash || g->is_ready != is_ready ||
         g->standby_replicas != g->options.standby_replicas) {
@@ -72,11 +82,12 @@ void group_streams_follow_plan(struct group_streams *g, uint64_t now_ns)
         g->is_changed = true;
     }
     if (g->plan.status != STREAMS_MISSING_INTERNAL_TOPICS)
-        group_streams_on_creation(g, "");
+        (void)group_streams_on_creation(g, "");
     if (c->epoch > c->target_epoch && now_ns >= group_streams_targets_due_ns(g)) {
         make_targets(g);
         c->assigned_ns = now_ns;
     }
+    return news;
 }
 
 /* ---- what members report ---- */

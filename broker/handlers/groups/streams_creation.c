@@ -79,6 +79,12 @@ static bool list_topics(struct streams_creation *c, const struct streams_topolog
     return true;
 }
 
+static void tell_group(const struct streams_creation *c, struct live_group *g)
+{
+    if (group_streams_on_creation(group_of(g)->streams, c->failure.text))
+        group_warn(g, "the streams group cannot run without its internal topics.", c->failure.text);
+}
+
 bool streams_creation_prepare(struct streams_creation *c, const struct group_call *heartbeat,
                               struct live_group *g)
 {
@@ -91,7 +97,7 @@ bool streams_creation_prepare(struct streams_creation *c, const struct group_cal
         return true;
     /* A member without the right takes no turn, so that it cannot delay one that has it. */
     if (!may_create(c->call.request, g, p, &c->failure)) {
-        group_streams_on_creation(group, c->failure.text);
+        tell_group(c, g);
         return true;
     }
     if (group_streams_take_creation_turn(group, group_now_ns(g)))
@@ -105,7 +111,7 @@ static void run_report(struct group_call *call, struct live_group *g)
     const struct streams_creation *c = CONTAINER_OF(call, struct streams_creation, call);
 
     if (group_of(g)->kind == GROUP_STREAMS)
-        group_streams_on_creation(group_of(g)->streams, c->failure.text);
+        tell_group(c, g);
     group_reply(call, false);
 }
 

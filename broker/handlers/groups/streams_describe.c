@@ -240,17 +240,23 @@ static void list_topic_problem(const struct group_streams *g, const struct strea
     struct str detail = str_from(plan->detail.text);
 
     if (plan->status == STREAMS_MISSING_SOURCE_TOPICS)
-        add_problem(p, "", detail, ". No task is assigned until you create them.");
+        add_problem(p, "", detail, ". The group cannot run until you create them.");
     if (plan->status == STREAMS_INCORRECTLY_PARTITIONED_TOPICS)
-        add_problem(p, "No task is assigned, because a partition count is wrong. ", detail, ".");
+        add_problem(p, "The group cannot run, because a partition count is wrong. ", detail,
+                    ". Joined topics need equal counts. If a source topic has grown, reset the "
+                    "application instead of altering its internal topics.");
     if (plan->status != STREAMS_MISSING_INTERNAL_TOPICS)
         return;
     if (notes->creation_failure.text[0] != '\0') {
-        add_problem(p, "", detail, ". No task is assigned until they exist.");
+        add_problem(p, "", detail, ". The group cannot run until they exist.");
         add_problem(p, "The coordinator cannot create the internal topics. ",
                     str_from(notes->creation_failure.text), ".");
     } else if (consumer_member_count(group_streams_members(g)) > 0) {
         add_problem(p, "", detail, ". The coordinator is creating them.");
+    } else {
+        add_problem(p, "", detail,
+                    ". They are created without records when a member joins. If that has failed "
+                    "before, the coordinator's log says why.");
     }
 }
 
@@ -264,7 +270,8 @@ static bool tag_problems(const struct description *d, const struct group_streams
     if (notes->refused_difference.text[0] != '\0')
         add_problem(&p, "The last member that tried to join was refused for a changed topology: ",
                     str_from(notes->refused_difference.text),
-                    ". A streams group keeps its topology until the group is deleted.");
+                    ". To change the topology, stop all members and set the group config "
+                    "streams.topology.update.enable=true.");
     if (notes->shutdown_member.len > 0)
         add_problem(&p, "Member ", notes->shutdown_member,
                     " has requested a shutdown of the application. Every member that joins is told "

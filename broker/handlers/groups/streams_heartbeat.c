@@ -215,6 +215,29 @@ static struct str why_refused(const struct group_call *call, const struct live_g
     return request_text(call->request, "Streams group %.*s not found.", STR_ARG(call->group));
 }
 
+static void log_news(struct live_group *g, const struct image *i, enum streams_news news)
+{
+    struct group_streams *group = group_of(g)->streams;
+
+    switch (news) {
+    case STREAMS_NO_NEWS:
+        break;
+    case STREAMS_NEWS_WRONG_TOPICS:
+        group_warn(g, "the streams group cannot run.", group_streams_plan(group, i)->detail.text);
+        break;
+    case STREAMS_NEWS_LOST_TOPICS:
+        group_warn(g,
+                   "topics of the streams group were deleted, and are created again without "
+                   "their records.",
+                   group_streams_plan(group, i)->detail.text);
+        break;
+    case STREAMS_NEWS_REFUSED_TOPOLOGY:
+        group_warn(g, "a member is refused for a changed topology:",
+                   group_streams_notes(group)->refused_difference.text);
+        break;
+    }
+}
+
 static void run(struct group_call *call, struct live_group *g)
 {
     struct heartbeat *h = CONTAINER_OF(call, struct heartbeat, call);
@@ -232,6 +255,7 @@ static void run(struct group_call *call, struct live_group *g)
     enum err e =
         group_on_streams_heartbeat(group_of(g), &h->body, image, group_now_ns(g), output, &result);
 
+    log_news(g, image, result.news);
     if (e != ERR_NONE)
         refuse_because(call->request, e, why_refused(call, g, e, &result.why));
     else

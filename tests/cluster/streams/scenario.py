@@ -93,6 +93,15 @@ class Application(contextlib.ExitStack):
             found = streams.problems(self.conn, self.name)
             assert any(text.endswith(".") and all(word in text for word in words) for text in found), found
 
+    def expect_warning(self, *words: str) -> None:
+        """A line of the node's log has the group's id and all these words."""
+        def is_logged() -> bool:
+            lines = self.broker.log_since_start().splitlines()
+            return any(f"{self.name}: " in line and all(word in line for word in words) for line in lines)
+
+        if self.broker.binary:
+            patiently(is_logged, what="the warning")
+
     def expect_no_problem(self) -> None:
         assert streams.problems(self.conn, self.name) == []
 

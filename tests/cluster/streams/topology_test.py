@@ -94,6 +94,7 @@ def a_deleted_internal_topic_is_created_again(app: Application) -> None:
     wire.delete_topics(app.conn, [f"{app.name}-changelog"])
     member.until(lambda: member.epoch > epoch and member.active == app.tasks)
     assert app.partitions(f"{app.name}-changelog") == 4
+    app.expect_warning("were deleted", f"{app.name}-changelog")
 
 
 @scenarios.add()
@@ -106,6 +107,7 @@ def a_source_topic_can_be_its_own_changelog(app: Application) -> None:
 def too_many_replicas_are_reported(app: Application) -> None:
     member = app.member(stateful(app.name, replication_factor=3))
     expect_status(app, member, MISSING_INTERNAL_TOPICS, f"{app.name}-changelog", "eplication factor")
+    app.expect_warning("internal topics", "eplication factor")
 
 
 @scenarios.add()
@@ -156,6 +158,19 @@ def a_changed_topology_is_refused_until_the_group_is_deleted(app: Application) -
         member.close()
     assert groups.delete(app.conn, app.name) == 0
     app.settled(1, stateful(app.name))
+    app.expect_no_problem()
+
+
+@scenarios.add(like_kafka=False, group={"streams.topology.update.enable": "true"})
+def a_group_config_lets_an_empty_group_take_a_changed_topology(app: Application) -> None:
+    (member,) = app.settled()
+    assert app.join(stateful(app.name))["ErrorCode"] == INVALID_REQUEST
+    app.expect_warning("changed topology")
+    member.close()
+    assert groups.commit(app.conn, app.name, {(app.name, 0): 7}) == {(app.name, 0): 0}
+    (member,) = app.settled(1, stateful(app.name))
+    assert (member.active, app.partitions(f"{app.name}-changelog")) == (app.tasks, 4)
+    assert groups.fetch(app.conn, app.name)[1][app.name, 0][1] == 7
     app.expect_no_problem()
 
 

@@ -2012,9 +2012,10 @@ static void groups_and_metrics_are_described_as_kafka_does(void **state)
     struct description *d = *state;
 
     assert_int_equal(describe(d, CONFIG_GROUP, "g1"), ERR_NONE);
-    assert_int_equal(d->count, 21 + 2); /* Kafka's keys, and these of our own */
+    assert_int_equal(d->count, 21 + 3); /* Kafka's keys, and these of our own */
     assert_true(entry(d, "share.retry.backoff.ms")->is_unlisted);
     assert_true(entry(d, "share.retry.backoff.max.ms")->is_unlisted);
+    assert_true(entry(d, "streams.topology.update.enable")->is_unlisted);
     assert_entry(d, "consumer.session.timeout.ms",
                  "50000 8 [consumer.session.timeout.ms=50000@8 "
                  "group.consumer.session.timeout.ms=45000@5]");

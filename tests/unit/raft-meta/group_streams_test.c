@@ -345,6 +345,37 @@ static void a_changed_topology_is_refused_until_a_recovery(void **state)
     assert_int_equal(x.active_count, 2);
 }
 
+static void an_empty_group_takes_a_changed_topology_if_its_config_allows_that(void **state)
+{
+    struct fixture *f = *state;
+    struct client x = {.id = "x", .process = "p"};
+    struct client y = {.id = "y", .process = "q"};
+
+    f->options.streams.allows_topology_update = true;
+    beat(f, &x);
+    f->topology = "a | c";
+    assert_int_equal(send_only(f, &y), ERR_INVALID_REQUEST);
+    assert_int_equal(f->result.news, STREAMS_NEWS_REFUSED_TOPOLOGY);
+    stop(f, &x);
+    assert_int_equal(send_only(f, &y), ERR_NONE);
+    assert_int_equal(f->result.member->assigned.n, 4);
+    fail_over(f);
+    assert_int_equal(group_streams_topology(f->g.streams)->subtopology_count, 2);
+}
+
+static void a_deleted_changelog_is_news_once(void **state)
+{
+    struct fixture *f = *state;
+    struct client x = {.id = "x", .process = "p"};
+
+    beat(f, &x);
+    assert_int_equal(meta_do(f->m, delete_topic("c")), ERR_NONE);
+    beat(f, &x);
+    assert_int_equal(f->result.news, STREAMS_NEWS_LOST_TOPICS);
+    beat(f, &x);
+    assert_int_equal(f->result.news, STREAMS_NO_NEWS);
+}
+
 static void a_shutdown_lasts_until_all_members_have_stopped(void **state)
 {
     struct fixture *f = *state;
@@ -399,6 +430,8 @@ int main(void)
         T(tasks_are_revoked_while_a_source_topic_is_missing),
         T(the_inputs_of_a_group_with_members_count_as_assigned),
         T(a_changed_topology_is_refused_until_a_recovery),
+        T(an_empty_group_takes_a_changed_topology_if_its_config_allows_that),
+        T(a_deleted_changelog_is_news_once),
         T(a_shutdown_lasts_until_all_members_have_stopped),
         T(a_static_member_returns_from_another_process),
     };
