@@ -13,7 +13,7 @@ from tests.support.harness.wire import schema, streams
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire.streams import Member, internal, settle, subtopology, topology
 
-OPTIONS = {"only": scenario.OPTIONS["only"]}
+OPTIONS = scenario.OPTIONS
 scenarios = scenario.Scenarios()
 
 
