@@ -82,8 +82,10 @@ static void look_at(struct streams *s, int node)
     for (enum app_topic i = 0; i < APP_TOPICS; i++) {
         const struct topic_image *t = image_topic(image, str_from(app_topic_name(i)));
 
-        if (app_topic_is_internal(i) && t != NULL && !is_known(s->run->oracle, &t->id))
+        if (app_topic_is_internal(i) && t != NULL && !is_known(s->run->oracle, &t->id)) {
             adopt_topic(s, i, node, t);
+            s->topics_index = MAX(s->topics_index, image_index(image));
+        }
     }
     image_unref(image);
 }

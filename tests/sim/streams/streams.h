@@ -52,6 +52,7 @@ struct streams {
     struct sim *sim;
     struct streams_oracle *oracle;
     int topics[APP_TOPICS]; /* the newest of each name in the run's oracle; -1: none yet */
+    uint64_t topics_index;  /* of an image that has applied the creation of the internal ones */
     int32_t partitions_least, partitions_most; /* that s.events has had, or may have */
     int16_t replication_factor;                /* of the internal topics */
     struct streams_host hosts[STREAMS_HOSTS_MAX];

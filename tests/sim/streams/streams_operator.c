@@ -83,15 +83,29 @@ static bool is_there(const struct streams *s, enum app_topic t)
     return s->topics[t] >= 0 && oracle_topic_state(s->run->oracle, s->topics[t]) == TOPIC_THERE;
 }
 
-/* A node that has not applied the creation yet would report the topic as unknown too. So without
- * an acknowledgement, only a successor proves that the topic is gone. */
+/* A node that has not applied the creation yet would report the topic as unknown too. So if the
+ * response to the deletion is lost, the metadata must show that the topic is gone. */
+static bool is_gone(const struct streams *s, int topic)
+{
+    struct image *image = run_newest_image(s->run);
+
+    if (image == NULL)
+        return false;
+
+    bool is_missing = image_index(image) >= s->topics_index &&
+                      image_topic_by_id(image, oracle_topic_id(s->run->oracle, topic)) == NULL;
+
+    image_unref(image);
+    return is_missing;
+}
+
 static void delete_internal(struct streams_operator *o, enum app_topic t)
 {
     struct streams *s = o->streams;
     int topic = s->topics[t];
 
     oracle_topic_deleting(s->run->oracle, topic);
-    for (; s->topics[t] == topic; fiber_sleep(s->sim, RETRY_NS)) {
+    for (; !is_gone(s, topic); fiber_sleep(s->sim, RETRY_NS)) {
         if (try_to_delete(&o->client, topic)) {
             oracle_topic_deleted(s->run->oracle, topic, o->client.link->node);
             return;
