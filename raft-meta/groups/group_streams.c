@@ -8,7 +8,7 @@
 
 #define NS_PER_MS 1000000
 /* A member that waits for tasks asks this many times in a heartbeat interval. */
-#define POLLS_PER_INTERVAL 10
+#define POLLS_PER_INTERVAL 50
 /* In a large group it asks less often, so that all members together keep to this rate. */
 #define GROUP_POLLS_PER_MS 2
 /* A task that is the only one of its subtopology in an assignment and in a target. */
@@ -301,6 +301,14 @@ void group_streams_on_listed(struct group_streams *g, size_t bytes, uint64_t now
     g->listed_until_ns = MAX(g->listed_until_ns, now_ns) + bytes * LISTING_NS_PER_BYTE;
 }
 
+/* ST3. Even a member without an endpoint changes the list, because a task that it releases is
+ * listed under its next owner. */
+static void note_moved_tasks(struct group_streams *g)
+{
+    g->endpoint_changes++;
+    g->is_changed = true;
+}
+
 static void advance(struct group_streams *g, struct member *m,
                     const struct streams_group_heartbeat_request *h, const struct report *report,
                     const struct image *i, uint64_t now_ns, struct group_streams_result *out)
@@ -317,11 +325,8 @@ static void advance(struct group_streams *g, struct member *m,
 
     bool is_changed = has_joined || !partition_set_eq(&before, &m->pub.assigned);
 
-    if ((is_changed || m->pub.revoking.n != revoking_before) &&
-        m->pub.streams->record->has_endpoint) {
-        g->endpoint_changes++;
-        g->is_changed = true;
-    }
+    if (is_changed || m->pub.revoking.n != revoking_before)
+        note_moved_tasks(g);
     out->member = &m->pub;
     out->delay = delay_of(g, now_ns);
     /* After a lost response, the client reports its tasks again. */
@@ -345,6 +350,8 @@ static enum err leave(struct group_streams *g, const struct group_streams_heartb
     struct consumer_answer answer = {.member = NULL};
     enum err e = consumer_leave(g->members, &common, &answer);
 
+    if (e == ERR_NONE)
+        note_moved_tasks(g);
     *why = answer.why;
     return e;
 }

@@ -148,7 +148,7 @@ static void a_task_moves_only_after_its_release_even_across_a_failover(void **st
     beat(f, &x);
     assert_int_equal(x.active_count, 2);
     beat(f, &y);
-    assert_int_equal(f->result.heartbeat_interval_ms, 500);
+    assert_int_equal(f->result.heartbeat_interval_ms, 100);
     beat(f, &x);
     assert_int_equal(x.active_count, 1);
     fail_over(f);
