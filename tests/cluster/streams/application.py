@@ -182,9 +182,9 @@ class Application:
             subprocess.run(self.producer_command(topic), input="".join(line + "\n" for line in lines), text=True,
                            timeout=PATIENCE_S, check=True)
 
-    def read(self, isolation: str = "read_committed") -> list[str]:
+    def read(self, isolation: str = "read_committed", topic: str = "totals", form: str = "%k %s") -> list[str]:
         return subprocess.run(
-            ["kcat", "-q", "-b", self.cluster.bootstrap, "-C", "-e", "-E", "-t", "totals", "-f", "%k %s\n",
+            ["kcat", "-q", "-b", self.cluster.bootstrap, "-C", "-e", "-E", "-t", topic, "-f", form + "\n",
              "-X", f"isolation.level={isolation}", "-X", "fetch.wait.max.ms=10"],
             stdout=subprocess.PIPE, text=True, timeout=PATIENCE_S, check=False).stdout.splitlines()
 
@@ -196,8 +196,9 @@ class Application:
             customer, count, amount = line.split()
             counts[customer].append(int(count))
             last[customer] = f"{count} {amount}"
-        assert last == totals_of(orders)
-        assert not [customer for customer, seen in counts.items() if seen != list(range(1, len(seen) + 1))]
+        assert last == totals_of(orders), f"the totals are {last}, and should be {totals_of(orders)}"
+        irregular = [customer for customer, seen in counts.items() if seen != list(range(1, len(seen) + 1))]
+        assert not irregular, f"the counts of {irregular} have a gap or a repeat"
 
 
 @contextlib.contextmanager

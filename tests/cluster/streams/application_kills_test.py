@@ -27,6 +27,7 @@ OPTIONS = {"kills": Option(12, "rounds of kills"), "seed": Option(1, "chooses th
            "plant": Option(False, "turn exactly-once off: must fail"), "kafka_broker": KAFKA_BROKER}
 GROUP_RESOURCE = 32
 GROUP_CONFIGS = {"streams.num.standby.replicas": "1", "streams.session.timeout.ms": "10000"}
+EXTRA_ROUNDS_MAX = 20
 VICTIMS = [("instance",), ("coordinator",), ("instance", "coordinator"), ("Raft leader",)]
 
 
@@ -43,6 +44,17 @@ def wait_for_processing(app: Application) -> None:
     before = app.statuses()
     app.wait(lambda: all(status["processed"] > before[name]["processed"] for name, status in app.statuses().items()),
              "records in every instance")
+
+
+def count_aborted(app: Application) -> int:
+    """Counts the records that read_committed skips, in the output and in a changelog of the join."""
+    count = 0
+    for topic in ("totals", "shop-pairs-this-join-store-changelog"):
+        written, committed = ({tuple(map(int, line.split())) for line in app.read(isolation, topic, "%p %o")}
+                              for isolation in ("read_uncommitted", "read_committed"))
+        last = dict(sorted(committed))
+        count += sum(offset < last.get(partition, 0) for partition, offset in written - committed)
+    return count
 
 
 def kill_once(app: Application, victims: tuple[str, ...], name: str, properties: dict[str, Any]) -> None:
@@ -82,8 +94,12 @@ def test_exact_totals(options: Namespace, tmp_path: Path) -> None:
             app.start(name, properties, own_jvm=True)
         for feed in feeds:
             feed.start()
-        for number in range(options.kills):
-            kill_once(app, VICTIMS[number % len(VICTIMS)], rng.choice("abc"), properties)
+        rounds = 0
+        # A kill can fall between two transactions, so the rounds go on until one has been interrupted.
+        while rounds < options.kills or not (options.plant or count_aborted(app)):
+            assert rounds < options.kills + EXTRA_ROUNDS_MAX, "no kill has interrupted a transaction"
+            kill_once(app, VICTIMS[rounds % len(VICTIMS)], rng.choice("abc"), properties)
+            rounds += 1
         app.wait_settled(standbys=1)
         wait_for_processing(app)
         for feed in feeds:
@@ -96,6 +112,4 @@ def test_exact_totals(options: Namespace, tmp_path: Path) -> None:
         for name in "abc":
             app.stop(name)
         app.assert_exact(paid)  # A duplicate could have followed the last expected record.
-        aborted = len(app.read("read_uncommitted")) - paid
-        say(f"{paid} totals are exact after {options.kills} rounds of kills, and {aborted} were aborted")
-        assert aborted > 0, "no kill has interrupted a transaction"
+        say(f"{paid} totals are exact after {rounds} rounds of kills, and {count_aborted(app)} records were aborted")
