@@ -51,8 +51,8 @@ class Shop:
         self.app.wait(lambda: self.app.describe()["state"] == "Empty", "an empty group")
 
 
-def groups(name: str, args: str) -> Case:
-    return case(name, "streams-groups", args + " --timeout 30000")
+def groups(name: str, args: str, sort_rows: bool = False) -> Case:
+    return case(name, "streams-groups", args + " --timeout 30000", sort_rows=sort_rows)
 
 
 def reset(name: str, how: str, group: str = "shop") -> Case:
@@ -73,7 +73,8 @@ def topics(name: str) -> Case:
 
 
 def descriptions(name: str) -> list[Case]:
-    return [groups(f"{what} {name} {verbose}".strip(), f"--describe --group shop --{what} {verbose}")
+    return [groups(f"{what} {name} {verbose}".strip(), f"--describe --group shop --{what} {verbose}",
+                   sort_rows=what == "offsets")
             for what in ("members", "state", "offsets") for verbose in ("", "--verbose")]
 
 
@@ -97,7 +98,7 @@ def cases(shop: Shop) -> list[Case]:
         case("prepare", shop.prepare, ""),
         start,
         *descriptions("live"),
-        groups("describe all", "--describe --all-groups"),
+        groups("describe all", "--describe --all-groups", sort_rows=True),
         case("internal topics", "topics", "--describe --topic shop-.*"),
         # A streams group beside a consumer group.
         case("consumer group", "consumer-groups",

@@ -53,12 +53,13 @@ ENDLESS = {"replica-verification": 3}  # runs until it is ended: that many lines
 # args: {bs} is the bootstrap server, {dir} a directory.
 # compare False: its output is looked at in another way (check_apis), or differs by its nature.
 # eventually: Kafka lets a changed broker configuration be seen a moment later: asked again for 2 s.
-Case = namedtuple("Case", "name tool args stdin compare eventually")
+# sort_rows: the tool prints the rows of its one table in a random order, so they are sorted.
+Case = namedtuple("Case", "name tool args stdin compare eventually sort_rows")
 
 
-def case(name, tool, args, stdin="", compare=True, eventually=False):
+def case(name, tool, args, stdin="", compare=True, eventually=False, sort_rows=False):
     return Case(name, tool, args.split() if isinstance(args, str) else args, stdin, compare,
-                eventually)
+                eventually, sort_rows)
 
 
 READ = "--timeout-ms 20000 "
@@ -629,6 +630,8 @@ def run_cases(cluster, suite, jars, only, golden, seconds):
                 else runner.run(class_name, c.stdin, args))
             out[c.name] = ["exit %d" % code] + split_json(normalise(stdout, cluster)) + [
                 "! " + line for line in normalise(stderr, cluster).splitlines()]
+            if c.sort_rows:
+                out[c.name][2:] = sorted(out[c.name][2:])  # after the exit code and the heading
             if (not c.eventually or golden is None or out[c.name] == golden.get(c.name)
                     or time.monotonic() > began + 2):
                 break
