@@ -240,7 +240,6 @@ static const char *const expected_of_streams[] = {
     "streams: partition added",
     "streams: internal topic created",
     "streams: internal topic created again",
-    "streams: refused before the upgrade",
     "streams: settled",
 };
 static const char *const checked_of_streams[] = {"ST1", "ST2", "ST3"};

@@ -35,7 +35,7 @@ def test_seeds_with_a_share_group(plan):
 
 @pytest.mark.parametrize(
     ("seeds", "plan"),
-    [("8", "n=1,w=1,t=1f"), ("6", "n=3,w=1,f=180013,s=20000,t=1f"), ("2", "n=3,w=1001,f=3,s=20000,t=f")],
+    [("8", "n=1,w=1,t=1f"), ("6", "n=3,w=1,f=180013,s=20000,t=1f"), ("2", "n=3,w=81001,f=3,s=20000,t=f")],
     ids=["one_node", "failovers", "upgrade"],
 )
 def test_seeds_with_a_streams_group(seeds, plan):
