@@ -110,6 +110,8 @@ struct cluster_status {
     int32_t unreplicated_count;
     /* The fewest replicas of a partition of the share groups' state topic; 0: it does not exist. */
     int32_t share_replicas, share_replicas_wanted;
+    struct str *unready_groups; /* sorted; see streams_groups.h */
+    int32_t unready_group_count;
     struct status_voter *voters, *observers;
     int32_t voter_count, observer_count;
     struct status_node *nodes;

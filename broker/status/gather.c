@@ -21,6 +21,7 @@
 #include "broker/status/salvage.h"
 #include "broker/status/share_topic.h"
 #include "broker/status/slow_nodes.h"
+#include "broker/status/streams_groups.h"
 #include "broker/status/transactions.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
@@ -33,6 +34,7 @@
 #define IDENTITY_MS       2000 /* a node that hangs delays the report by this much */
 #define GRACE_MS          4000 /* the same for an unfenced node, at the default timeout */
 #define FENCED_MS         1000 /* and for one that is fenced */
+#define GROUPS_MS         2000 /* for a node's list of streams groups */
 #define SECOND_LOOK_US    500000
 
 struct gathering {
@@ -45,7 +47,7 @@ struct gathering {
     struct status_error error;
     enum quorum_knowledge knowledge; /* of the node that `s` is from */
     struct peer_view view;           /* likewise */
-    bool skips_transactions, knows_transaction_rights;
+    bool skips_transactions, knows_transaction_rights, skips_groups;
     struct cluster_status s;
     int64_t partition_capacity;
     int32_t trouble_capacity;
@@ -613,7 +615,7 @@ static void check_address(struct gathering *g, struct status_node *n, int32_t re
             n->id);
 }
 
-/* It comes last, because it needs the quorum, and a timeout leaves the connection unusable. */
+/* It comes late, because it needs the quorum, and a timeout leaves the connection unusable. */
 static void ask_transactions(struct gathering *g, struct connection *c, int32_t node)
 {
     if (g->skips_transactions || status_problems_has(&g->s, node, "cut_off")) {
@@ -633,6 +635,15 @@ static void ask_transactions(struct gathering *g, struct connection *c, int32_t 
         if (g->s.may_lack_transactions)
             warn(g, g->error.why.text);
     }
+}
+
+/* The groups only give a note, so they come last, and cost at most one short timeout in all. */
+static void ask_streams_groups(struct gathering *g, struct connection *c, int32_t node)
+{
+    if (g->skips_groups || g->skips_transactions || status_problems_has(&g->s, node, "cut_off"))
+        return;
+    connection_set_timeout(c, MIN(GROUPS_MS, g->query.answer_ms));
+    g->skips_groups = !status_streams_ask(c, &g->a, &g->s);
 }
 
 /* Returns false if the node did not respond. */
@@ -702,6 +713,7 @@ static void ask_node(struct gathering *g, struct connection *witness, struct sta
     if (r != NULL && str_is_null(n->silence)) {
         status_links_ask(c, &g->a, &g->s);
         ask_transactions(g, c, n->id);
+        ask_streams_groups(g, c, n->id);
     } else {
         g->s.silent_leaders += n->leader_count;
         g->s.lacks_transactions = true;
@@ -851,6 +863,7 @@ void status_free(struct cluster_status *s)
     free(s->troubles);
     free(s->problems);
     free(s->unreplicated);
+    free(s->unready_groups);
     free(s->cleaning);
     free(s->transactions);
     free(s->foreign);

@@ -5,6 +5,7 @@
 #include "broker/status/print.h"
 #include "broker/status/salvage.h"
 #include "broker/status/share_topic.h"
+#include "broker/status/streams_groups.h"
 #include "broker/text/rows.h"
 
 static void put(json_t *object, const char *key, json_t *value)
@@ -198,6 +199,7 @@ json_t *status_json(const struct cluster_status *s, int limit)
     put(report, "salvage", status_salvage_json(s, limit));
     put(report, "salvage_unknown_nodes", status_salvage_unknown_nodes(s));
     put(report, "share_group_state", status_share_json(s));
+    put(report, "unready_streams_groups", status_streams_json(s, limit));
     status_notes_put(s, limit, report);
     return report;
 }

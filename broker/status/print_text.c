@@ -6,6 +6,7 @@
 #include "broker/status/print.h"
 #include "broker/status/salvage.h"
 #include "broker/status/share_topic.h"
+#include "broker/status/streams_groups.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/feature_levels.h"
 
@@ -263,6 +264,7 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
     status_links_print(s, limit, out);
     status_salvage_print(s, limit, out);
     status_share_print(s, out);
+    status_streams_print(s, limit, out);
     status_notes_print(s, limit, out);
     if (n.well)
         text_add(out, "all is well\n");
