@@ -114,6 +114,27 @@ static bool is_key_of_topics(struct admin *a, struct str key)
     return of_brokers != NULL;
 }
 
+/* If `key` is the name that a group's key has on a client or a broker, this records that failure.
+ */
+static bool is_other_name_of_group_key(struct admin *a, struct str key)
+{
+    struct str meant = STR_EMPTY;
+
+    for (int i = 0; i < config_group_key_count; i++) {
+        const char *name = config_group_keys[i].name, *dot = strchr(name, '.');
+
+        if (str_eq(str_from(name), key))
+            return false;
+        if ((dot != NULL && str_eq(str_from(dot + 1), key)) ||
+            str_eq(admin_printf(a, "group.%s", name), key))
+            meant = admin_printf(a, "%.*s%s%s", STR_ARG(meant), meant.len > 0 ? " or " : "", name);
+    }
+    if (meant.len > 0)
+        admin_fail(a, EXIT_FINDING, "a group has no configuration key %.*s; did you mean %.*s?",
+                   STR_ARG(key), STR_ARG(meant));
+    return meant.len > 0;
+}
+
 bool configs_is_misspelt(struct admin *a, enum configs_kind kind, const json_t *rows,
                          struct str key)
 {
@@ -126,6 +147,9 @@ bool configs_is_misspelt(struct admin *a, enum configs_kind kind, const json_t *
     struct nearest nearest = {.typed = key};
 
     if (kind == CONFIGS_BROKER && is_key_of_topics(a, key))
+        return true;
+    if (kind == CONFIGS_GROUP && configs_row(rows, key) == NULL &&
+        is_other_name_of_group_key(a, key))
         return true;
     for (size_t i = 0; i < json_array_size(rows); i++)
         nearest_offer(&nearest, row_text(json_array_get(rows, i), "key"));

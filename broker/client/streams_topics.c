@@ -58,6 +58,19 @@ bool streams_topics_have(struct str_array topics, struct str topic)
            bsearch(&topic, topics.v, (size_t)topics.n, sizeof topic, by_name) != NULL;
 }
 
+struct str_array streams_topics_unread(struct admin *a, const struct group_view *g)
+{
+    struct str_array read =
+        streams_topics_list(a, g, STREAMS_TOPICS_SOURCE | STREAMS_TOPICS_REPARTITION);
+    struct partition_list unread = {0};
+
+    for (int32_t i = 0; read.n > 0 && i < g->committed.n; i++)
+        if (!streams_topics_have(read, g->committed.v[i].topic))
+            (void)partitions_add(a, &unread, g->committed.v[i].topic, 0);
+    partitions_sort(&unread);
+    return subscription_topics(a, &unread);
+}
+
 /* A subtopology has as many tasks as its largest topic has partitions, so a task need not have a
  * partition in each topic. */
 static void add_existing(struct admin *a, const struct group_view *g, struct str topic,

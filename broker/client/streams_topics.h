@@ -24,6 +24,9 @@ int32_t streams_topics_subtopologies(
 struct str_array streams_topics_list(struct admin *a, const struct group_view *g, unsigned kinds);
 /* Whether a result of streams_topics_list() has the topic. */
 bool streams_topics_have(struct str_array topics, struct str topic);
+/* The sorted topics in which the group has offsets, but that its topology does not read. There are
+ * none if the topology is not known. */
+struct str_array streams_topics_unread(struct admin *a, const struct group_view *g);
 /* Puts the existing partitions of the source and repartition topics into `g->sources`, and gives
  * each member those of its active tasks. It does nothing for a group of another type. */
 MUST_USE bool streams_topics_find_partitions(struct admin *a, struct group_view *g);

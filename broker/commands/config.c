@@ -201,7 +201,7 @@ static const struct cli_flag flags[] = {
     {"--all", NULL, "also show the keys that have their default value", .aliases = "-a"},
     {"--topic", "TOPIC", "the configuration of this topic", .aliases = "-t"},
     {"--broker", "ID", "that of one broker", .aliases = "--node"},
-    {"--group", "GROUP", "that of a consumer group or a share group", .aliases = "-g"},
+    {"--group", "GROUP", "that of a consumer, share or streams group", .aliases = "-g"},
     {"--cluster", NULL, "that of all brokers (the default)",
      .aliases = "--broker-defaults --entity-default"},
     {"--entity-type", "TYPE", "as for kafka-configs.sh", .choices = "topics brokers groups"},

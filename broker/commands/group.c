@@ -417,8 +417,8 @@ static const struct cli_action actions[] = {
      "on a terminal. The group must have no members. An offset outside a partition becomes its "
      "start or its end. With --topic, the group need not exist yet.\n"
      "A share group delivers every record from the new offset on, even if it was accepted before.\n"
-     "A streams group keeps its state, and the offsets of its repartition topics unless --topic "
-     "names them.",
+     "A streams group keeps its state, and only the offsets of its source topics move, unless "
+     "--topic names others.",
      "fluxmq group reset billing --to-earliest --yes\n"
      "fluxmq group reset billing --topic orders:0,1 --to-datetime 2h --dry-run\n"
      "fluxmq group reset workers --type share --topic jobs --to-earliest --yes\n",

@@ -3,6 +3,8 @@
 #include "broker/cli/output.h"
 #include "broker/client/share_offsets.h"
 #include "broker/client/streams_topics.h"
+#include "broker/client/subscription.h"
+#include "broker/config/config_keys.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
 
@@ -65,6 +67,14 @@ static bool has_started(struct admin *a, struct str group)
            g.committed.n > 0;
 }
 
+static bool is_ignored(struct str key)
+{
+    for (int i = 0; i < config_group_key_count; i++)
+        if (str_eq(str_from(config_group_keys[i].name), key))
+            return config_group_keys[i].effect == CONFIG_ACCEPTED;
+    return false;
+}
+
 void group_advice_on_configs(struct admin *a, const struct configs_change *c)
 {
     for (int32_t i = 0; c->target.kind == CONFIGS_GROUP && i < c->n; i++) {
@@ -78,6 +88,8 @@ void group_advice_on_configs(struct admin *a, const struct configs_change *c)
                        "warning: the dead-letter topic %.*s %s, so failed records stay unfinished "
                        "until you correct that",
                        STR_ARG(value), fault);
+        if (!str_is_null(value) && is_ignored(key))
+            admin_warn(a, "note: fluxmq accepts %.*s, but ignores it", STR_ARG(key));
         if (str_eq_lit(key, "share.auto.offset.reset") && has_started(a, c->target.name))
             admin_warn(a, "note: share.auto.offset.reset applies only to topics that are new to "
                           "the group; `fluxmq group reset` moves its existing start offsets");
@@ -149,14 +161,40 @@ void group_advice_on_streams_reset(struct cli *cli, const struct group_view *g)
     if (streams_topics_list(cli->admin, g, STREAMS_TOPICS_CHANGELOG).n > 0)
         cli_say(cli, "The application keeps its state, so its aggregates count a record again if "
                      "it reads it again.");
-    if (!cli_has(cli, "--topic") &&
-        streams_topics_list(cli->admin, g, STREAMS_TOPICS_REPARTITION).n > 0)
+    if (cli_has(cli, "--topic"))
+        return;
+    if (streams_topics_list(cli->admin, g, STREAMS_TOPICS_REPARTITION).n > 0)
         cli_say(cli, "The offsets of its repartition topics stay, unless --topic names them.");
+
+    struct str_array unread = streams_topics_unread(cli->admin, g);
+
+    if (unread.n > 0)
+        cli_say(cli, "Its topology does not read these topics, so their offsets stay, unless "
+                     "--topic names them:");
+    for (int32_t i = 0; i < unread.n; i++)
+        cli_say(cli, "  %.*s", STR_ARG(unread.v[i]));
+}
+
+/* A topic counts as existing unless the cluster says that it does not. */
+static struct str_array existing_internal_topics(struct admin *a, const struct group_view *g)
+{
+    struct str_array all = streams_topics_list(a, g, STREAMS_TOPICS_INTERNAL);
+    const struct metadata_response *m = all.n > 0 ? admin_metadata(a, all.v, all.n) : NULL;
+    struct partition_list existing = {0};
+
+    if (m == NULL)
+        return all;
+    for (int32_t i = 0; i < m->topics.n; i++)
+        if (m->topics.v[i].error_code != ERR_UNKNOWN_TOPIC_OR_PARTITION &&
+            m->topics.v[i].error_code != ERR_INVALID_TOPIC_EXCEPTION)
+            (void)partitions_add(a, &existing, m->topics.v[i].name, 0);
+    partitions_sort(&existing);
+    return subscription_topics(a, &existing);
 }
 
 void group_advice_on_deletion(struct cli *cli, const struct group_view *g)
 {
-    struct str_array internal = streams_topics_list(cli->admin, g, STREAMS_TOPICS_INTERNAL);
+    struct str_array internal = existing_internal_topics(cli->admin, g);
     json_t *rows = g->is_share || g->streams != NULL
                        ? configs_describe(cli->admin, (struct configs_target){CONFIGS_GROUP, g->id})
                        : NULL;
@@ -165,6 +203,13 @@ void group_advice_on_deletion(struct cli *cli, const struct group_view *g)
     for (size_t i = 0; i < json_array_size(rows); i++)
         has_own |= json_is_true(json_object_get(json_array_get(rows, i), "overridden"));
     json_decref(rows);
+    if (g->streams != NULL)
+        cli_say(cli,
+                "If application %.*s starts again without its offsets, it counts its input again "
+                "on top of its state. "
+                "To change its topology on fluxmq, keep the group and set "
+                "streams.topology.update.enable=true.",
+                STR_ARG(g->id));
     if (has_own)
         cli_say(cli, "The configs of group %.*s stay. `fluxmq config delete --group` removes them.",
                 STR_ARG(g->id));

@@ -21,7 +21,8 @@ void group_advice_on_dead_letters(struct admin *a, const struct group_view *g,
                                   const struct partition_list *l);
 /* Says what a reset leaves unchanged in a streams group. */
 void group_advice_on_streams_reset(struct cli *cli, const struct group_view *g);
-/* Says that the configs of a share or streams group stay, and names the internal topics that do. */
+/* Says that the configs of a share or streams group stay. For a streams group, it also warns that
+ * the state stays, and names the internal topics that exist. */
 void group_advice_on_deletion(struct cli *cli, const struct group_view *g);
 /* Names the share and streams groups that need these topics. It says so if it could not check one
  * of them. */

@@ -100,9 +100,11 @@ static bool select_partitions(struct cli *cli, struct group_view *g, struct part
     /* The application writes its repartition topics again from its input. If their offsets went
      * back too, it would process those records twice. */
     struct str_array kept = streams_topics_list(cli->admin, g, STREAMS_TOPICS_REPARTITION);
+    struct str_array unread = streams_topics_unread(cli->admin, g);
 
     for (int32_t i = 0; i < g->committed.n; i++)
-        if (!streams_topics_have(kept, g->committed.v[i].topic))
+        if (!streams_topics_have(kept, g->committed.v[i].topic) &&
+            !streams_topics_have(unread, g->committed.v[i].topic))
             (void)partitions_add(cli->admin, out, g->committed.v[i].topic, g->committed.v[i].index);
     if (out->n == 0)
         admin_fail(cli->admin, EXIT_FINDING,

@@ -132,10 +132,11 @@ void group_streams_print_problems(struct cli *cli, const json_t *group)
 
     for (size_t i = 0; i < json_array_size(problems); i++)
         cli_say(cli, "%.*s", STR_ARG(row_value_text(json_array_get(problems, i))));
-    /* Apache Kafka gives the cause only to the members. */
+    /* Apache Kafka gives the cause only to the members. On fluxmq, the cause has just ended. */
     if (json_array_size(problems) == 0 && str_eq_lit(row_text(group, "state"), "NotReady"))
         cli_say(cli, "The group gets no tasks until all topics of its topology exist with the "
-                     "right partition counts. The application's log names the topic.");
+                     "right partition counts. If they do now, it goes on at a member's next "
+                     "heartbeat. Otherwise the application's log names the topic.");
 }
 
 /* Kafka Streams calls the task of subtopology 1 and partition 4 "1_4". A run is "1_4-7". */

@@ -1,4 +1,4 @@
-"""Streams groups in `fluxmq group`, `fluxmq topic`, `fluxmq consume` and the metrics."""
+"""Streams groups in the commands of `fluxmq` and in the metrics."""
 
 import re
 from collections.abc import Iterator
@@ -19,6 +19,7 @@ CHANGELOG, REPARTITION = "app-totals-changelog", "app-by-user-repartition"
 PLAN = topology(subtopology("0", ["orders", "refunds"], repartition_sinks=[REPARTITION]),
                 subtopology("1", repartition_sources=[internal(REPARTITION)], changelogs=[internal(CHANGELOG)]))
 NOT_READY = 'fluxmq_streamsgroup_not_ready{consumergroup="app"}'
+NO_KNOWN_CAUSE = "If they do now, it goes on at a member's next heartbeat. Otherwise the application's log names"
 
 
 @pytest.fixture(name="broker")
@@ -141,6 +142,8 @@ def lifecycle(t: Tool, broker: Broker) -> None:
     t.refuses(1, "no offsets in its source topics", "group", "reset", "app", "--to-earliest", "--yes")
     plan = text(t, "group", "delete", "app", "--yes")
     assert f" {REPARTITION}\n {CHANGELOG}\n" in plan and "The configs of group app stay" in plan
+    assert "counts its input again on top of its state" in plan
+    assert "its state" not in text(t, "group", "delete", "plain", "--dry-run")
     assert [g["group"] for g in t.json("group", "list")] == ["plain"]
 
 
@@ -157,7 +160,8 @@ def test_lifecycle_against_kafka(fluxmq: str, kafka: str) -> None:
         with Member(broker, "app", topology(subtopology("0", ["missing"]))) as member:
             member.until(lambda: streams.MISSING_SOURCE_TOPICS in member.statuses)
             assert (describe(t)["state"], describe(t)["problems"]) == ("NotReady", [])
-            assert "The application's log names the topic." in text(t, "group", "describe", "app")
+            assert NO_KNOWN_CAUSE in text(t, "group", "describe", "app")
+            assert "note: 1 streams group is not ready: app\n" in text(t, "status")
 
 
 def test_rewind(t: Tool, broker: Broker) -> None:
@@ -172,6 +176,65 @@ def test_rewind(t: Tool, broker: Broker) -> None:
         assert offsets_of(t) == {("orders", 0): 10}
     t.out("group", "rewind", "app", "--to", "1", "--yes")
     assert offsets_of(t) == {("orders", 0): 4} and describe(t)["type"] == "streams"
+
+
+def test_plans_name_only_the_right_topics(t: Tool, broker: Broker) -> None:
+    former = "app-former-repartition"
+    create_sources(t)
+    t.out("topic", "create", former, "-p", "1")
+    t.out("produce", former, given=numbered(0, 1))
+    with Member(broker, "app", PLAN) as member:
+        settle([member])
+        commit(member, {("orders", 0): 4, (former, 0): 2})
+
+    plan = text(t, "group", "reset", "app", "--to-earliest", "--yes")
+    assert offsets_of(t) == {("orders", 0): 0, (former, 0): 2}
+    assert f"does not read these topics, so their offsets stay, unless --topic names them:\n {former}\n" in plan
+    assert "does not read" not in text(t, "group", "reset", "app", "--topic", former, "--to-earliest", "--yes")
+    assert offsets_of(t) == {("orders", 0): 0, (former, 0): 0}
+
+    t.out("topic", "delete", REPARTITION, "--yes")
+    plan = text(t, "group", "delete", "app", "--dry-run")
+    assert f"removes them:\n {CHANGELOG}\n" in plan and REPARTITION not in plan
+    t.out("topic", "delete", CHANGELOG, "--yes")
+    assert "internal topics" not in text(t, "group", "delete", "app", "--dry-run")
+
+
+def test_config_hints(t: Tool) -> None:
+    set_config = ("config", "set", "--group", "app")
+    for key in ("streams.assignor.name", "streams.rack.aware.assignment.tags"):
+        done = t.run(*set_config, f"{key}=sticky")
+        assert (done.returncode, done.stderr.count(f"fluxmq accepts {key}, but ignores it".encode())) == (0, 1)
+        assert t.run("config", "delete", "--group", "app", key).stderr == b""
+    assert t.run(*set_config, "streams.num.standby.replicas=1").stderr == b""
+    for key in ("num.standby.replicas", "group.streams.num.standby.replicas"):
+        t.refuses(1, "did you mean streams.num.standby.replicas?", *set_config, f"{key}=1")
+    t.refuses(1, "did you mean consumer.session.timeout.ms or share.session.timeout.ms or streams.session.timeout.ms?",
+              *set_config, "session.timeout.ms=50000")
+
+
+def test_status_names_groups_that_are_not_ready(t: Tool, broker: Broker) -> None:
+    def unready(*options: str) -> tuple[int, list[str]]:
+        note = t.json("status", *options)["unready_streams_groups"]
+        return note["count"], note["groups"]
+
+    odd = "b\x1b[2J"
+    with (Member(broker, "app", topology(subtopology("0", ["orders"]))) as first,
+          Member(broker, odd, topology(subtopology("0", ["missing"]))) as second):
+        for member in (first, second):
+            member.until(lambda member=member: streams.MISSING_SOURCE_TOPICS in member.statuses)
+        report = text(t, "status")
+        assert "note: 2 streams groups are not ready: app, b" in report and "\x1b" not in report
+        assert report.endswith("`fluxmq group describe GROUP` says why\nall is well\n")
+        assert "not ready: app and 1 more\n" in text(t, "status", "--limit", "1")
+        assert (unready(), unready("--limit", "1")) == ((2, ["app", odd]), (2, ["app"]))
+
+        second.leave()
+        assert "note: 1 streams group is not ready: app\n" in text(t, "status")
+        t.out("topic", "create", "orders", "-p", "1")
+        assert NO_KNOWN_CAUSE in text(t, "group", "describe", "app")
+        settle([first])
+        assert unready() == (0, []) and "streams" not in text(t, "status")
 
 
 def test_problems_and_metrics(t: Tool, broker: Broker) -> None:
