@@ -309,6 +309,23 @@ static void note_moved_tasks(struct group_streams *g)
     g->is_changed = true;
 }
 
+/* If a task is demoted before its member has heard of the promotion, the member has nothing to give
+ * up, and would never report again. So its report is compared with the new assignment too. */
+static void reconcile_again(struct group_streams *g, struct member *m,
+                            const struct streams_group_heartbeat_request *h, const struct image *i,
+                            uint64_t now_ns)
+{
+    struct partition_set owned = {.v = NULL};
+    struct errmsg why;
+
+    if (group_streams_read_owned(g, m, h, &owned, &why) == ERR_NONE) {
+        (void)group_streams_count_promotions(m, &owned);
+        consumer_reconcile(g->members, m, &owned, i, now_ns);
+        group_streams_finish_promotions(g->members, m);
+    }
+    partition_set_clear(&owned);
+}
+
 static void advance(struct group_streams *g, struct member *m,
                     const struct streams_group_heartbeat_request *h, const struct report *report,
                     const struct image *i, uint64_t now_ns, struct group_streams_result *out)
@@ -321,6 +338,8 @@ static void advance(struct group_streams *g, struct member *m,
 
     consumer_reconcile(g->members, m, MUTANT(311) ? &nothing : owned, i, now_ns);
     group_streams_finish_promotions(g->members, m);
+    if (report->has_missed_promotion && m->pub.state == MEMBER_REVOKING)
+        reconcile_again(g, m, h, i, now_ns);
     consumer_extend(g->members, m, now_ns);
 
     bool is_changed = has_joined || !partition_set_eq(&before, &m->pub.assigned);

@@ -210,6 +210,26 @@ static void a_task_changes_its_role_in_one_assignment(void **state)
     assert_state(f, "Stable");
 }
 
+/* The client would have nothing new to report, so the group must not wait for a report. */
+static void a_demotion_after_a_missed_promotion_needs_no_report(void **state)
+{
+    struct fixture *f = *state;
+    struct client x = {.id = "x", .process = "p"};
+    struct client y = {.id = "y", .process = "q"};
+
+    f->options.streams.standby_replicas = 1;
+    beat(f, &x);
+    beat(f, &y);
+    beat(f, &x);
+    beat(f, &x);
+    stop(f, &y);
+    assert_int_equal(send_only(f, &x), ERR_NONE);
+    beat(f, &y);
+    beat(f, &x);
+    assert_int_equal(f->result.member->state, MEMBER_STABLE);
+    assert_true(x.active_count == 1 && x.standby_count == 1);
+}
+
 static int32_t served_count(const struct fixture *f)
 {
     const struct group_consumer *members = group_streams_members(f->g.streams);
@@ -424,6 +444,7 @@ int main(void)
         T(a_task_moves_only_after_its_release_even_across_a_failover),
         T(a_standby_waits_until_its_process_has_released_the_active_task),
         T(a_task_changes_its_role_in_one_assignment),
+        T(a_demotion_after_a_missed_promotion_needs_no_report),
         T(the_endpoints_cover_each_task_once_during_a_handover),
         T(a_new_coordinator_continues_the_endpoint_epoch),
         T(a_lost_assignment_is_sent_again),
