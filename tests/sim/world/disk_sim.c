@@ -1046,6 +1046,7 @@ void disk_on_crash(struct disk *d)
     struct list_node *n;
 
     list_init(&d->stalled);
+    d->speed.background = NULL;
     while ((n = list_pop_front(&d->handles)) != NULL) {
         struct handle *h = list_entry(n, struct handle, node);
 

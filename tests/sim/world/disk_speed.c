@@ -23,7 +23,9 @@ uint64_t disk_speed_write_back(struct disk_speed *s, struct inode *i, uint64_t b
 
 uint64_t disk_speed_sync(struct disk_speed *s, struct inode *i)
 {
-    return disk_speed_write_back(s, i, UINT64_MAX) + s->sync_ns;
+    bool is_background = s->background != NULL && s->background == fiber_current(i->volume->sim);
+
+    return disk_speed_write_back(s, i, UINT64_MAX) + (is_background ? 0 : s->sync_ns);
 }
 
 uint64_t disk_speed_sync_all(struct disk_speed *s, struct volume *v)

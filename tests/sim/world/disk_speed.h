@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct fiber;
 struct inode;
 struct volume;
 
@@ -19,6 +20,9 @@ struct disk_speed {
     uint64_t bytes_per_s;   /* 0: no limit */
     uint64_t written_bytes; /* for a caller that measures the load */
     uint64_t busy_until_ns;
+    /* This fiber now does work that the real code leaves to a background thread, so it does not
+     * wait for `sync_ns`. NULL: none. */
+    const struct fiber *background;
 };
 
 void disk_speed_written(struct disk_speed *s, struct inode *i, size_t bytes);

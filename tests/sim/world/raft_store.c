@@ -9,6 +9,8 @@
 
 #include "protocol/base/bytes.h"
 #include "raft-meta/libraft/raft_space.h"
+#include "tests/sim/world/disk_sim.h"
+#include "tests/sim/world/env_sim.h"
 
 #define DISK_FORMAT    1
 #define SEGMENT_BYTES  ((uint64_t)128 << 10)
@@ -552,6 +554,14 @@ int raft_store_load(struct raft_store *d, raft_term *term, raft_id *voted_for,
 
 /* ---- segments ---- */
 
+/* raft_uv closes segments and prepares new ones on its pool, while appends go on in a segment that
+ * is ready. Here the log's fiber does all of it in turn. If it waited for those six syncs on a slow
+ * disk, a leader would take its disk for stalled, and would hand over [H14 b]. */
+static void set_background(struct raft_store *d, bool on)
+{
+    disk_speed(env_sim_disk(d->env))->background = on ? fiber_current(env_sim_sim(d->env)) : NULL;
+}
+
 static enum err close_file(struct raft_store *d, const char *from, uint64_t used, uint64_t first,
                            uint64_t last, struct errmsg *why)
 {
@@ -603,8 +613,11 @@ static enum err prepare_next(struct raft_store *d, struct errmsg *why)
 {
     struct file *f;
     uint64_t counter = d->counter_next++;
-    enum err e = prepare(d, counter, SEGMENT_BYTES, &f, why);
+    enum err e;
 
+    set_background(d, true);
+    e = prepare(d, counter, SEGMENT_BYTES, &f, why);
+    set_background(d, false);
     if (e != ERR_NONE)
         return e;
     file_unref(f);
@@ -617,9 +630,11 @@ static enum err open_segment(struct raft_store *d, uint64_t bytes, struct errmsg
     uint64_t counter = d->prepared != 0 ? d->prepared : d->counter_next++;
     enum err e;
 
+    set_background(d, d->prepared != 0); /* raft_uv, too, waits for its first segment */
     d->prepared = 0;
     d->room = MAX(bytes, SEGMENT_BYTES);
     e = prepare(d, counter, d->room, &d->open, why);
+    set_background(d, false);
     if (e != ERR_NONE)
         return e;
     d->open_counter = counter;
@@ -641,6 +656,16 @@ static enum err finish_segment(struct raft_store *d, struct errmsg *why)
     if (d->next_index == d->first_index)
         return remove_file(d, name, why);
     return close_file(d, name, d->used, d->first_index, d->next_index - 1, why);
+}
+
+static enum err finish_in_background(struct raft_store *d, struct errmsg *why)
+{
+    set_background(d, true);
+
+    enum err e = finish_segment(d, why);
+
+    set_background(d, false);
+    return e;
 }
 
 static size_t batch_bytes(const struct raft_entry *entries, unsigned count)
@@ -711,7 +736,7 @@ static enum err write_batches(struct raft_store *d, const struct raft_store_appe
     for (size_t i = 0; i < n; i++)
         size += batch_bytes(v[i].entries, v[i].count);
     if (d->open != NULL && d->used + size > d->room)
-        e = finish_segment(d, why);
+        e = finish_in_background(d, why);
     if (e == ERR_NONE && d->open == NULL)
         e = open_segment(d, size + 8, why);
     if (e != ERR_NONE)
@@ -809,7 +834,8 @@ int raft_store_truncate(struct raft_store *d, raft_index index)
 int raft_store_finish(struct raft_store *d, raft_index next)
 {
     struct errmsg why = {""};
-    enum err e = finish_segment(d, &why);
+    /* Appends wait for a snapshot that is installed, but not for the voter's own. */
+    enum err e = next != 0 ? finish_segment(d, &why) : finish_in_background(d, &why);
 
     if (next != 0)
         d->next_index = next;
