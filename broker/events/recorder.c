@@ -30,6 +30,7 @@ struct recorder {
     struct job job;
     struct journal_file file;
     struct journal_mark saved_mark;
+    uint64_t saved_sequence; /* of the last event when that mark was taken */
     enum err error;
     struct errmsg why;
 };
@@ -42,8 +43,28 @@ static void save_journal(struct job *j)
     struct journal_view v;
 
     journal_read(r->node->journal, &(struct journal_query){0}, &v);
-    r->error = journal_file_save(&r->file, &v, &r->saved_mark, &r->why);
+
+    /* After a crash, the entries behind the mark give their events again. So later events must
+     * wait for the next save, or the timeline would have them twice (E2). */
+    struct journal_view marked = v;
+
+    marked.last_sequence = r->saved_sequence;
+    while (marked.count > 0 && marked.events[marked.count - 1]->sequence > r->saved_sequence)
+        marked.count--;
+    r->error = journal_file_save(&r->file, &marked, &r->saved_mark, &r->why);
     journal_view_release(&v);
+}
+
+static uint64_t last_sequence(struct journal *j)
+{
+    struct journal_view v;
+
+    journal_read(j, &(struct journal_query){.after_sequence = UINT64_MAX}, &v);
+
+    uint64_t sequence = v.last_sequence;
+
+    journal_view_release(&v);
+    return sequence;
 }
 
 /* A directory that has never been part of a cluster gets no file, so it can still be formatted. */
@@ -72,6 +93,7 @@ static void save_if_due(struct recorder *r)
     r->saves_in_tick++;
     r->saved_ns = now_ns;
     r->saved_mark = r->mark;
+    r->saved_sequence = last_sequence(r->node->journal);
     r->saved_mark.time_ms = env_unix_ms(r->node->env);
     r->job.report_to = r->node->meta_loop;
     env_pool_submit(r->node->env, JOB_SYNC, &r->job);

@@ -30,9 +30,13 @@ static void check_topic_events(struct sim *sim, int32_t node, const struct journ
         sim_count(sim, "events of an outage checked");
     if (sums[EVENT_PARTITION_OFFLINE] - sums[EVENT_PARTITION_ONLINE] != leaderless ||
         sums[EVENT_MIN_ISR_LOST] - sums[EVENT_MIN_ISR_REGAINED] != under_min_isr ||
-        sums[EVENT_TOPIC_CREATED] + sums[EVENT_PARTITIONS_ADDED] != t->partition_count)
+        sums[EVENT_TOPIC_CREATED] + sums[EVENT_PARTITIONS_ADDED] != t->partition_count) {
+        for (size_t i = 0; i < v->count; i++)
+            sim_trace(sim, "event at index %llu: %.*s", (unsigned long long)v->events[i]->index,
+                      STR_ARG(v->events[i]->text));
         sim_violation(sim, "E2", "the events of node %d disagree with its image of topic %.*s",
                       node, STR_ARG(t->name));
+    }
 }
 
 void events_watch_look(struct sim *sim, struct node *n, const struct image *image)
