@@ -3,8 +3,9 @@
 
 #include "tests/sim/streams/streams_oracle.h"
 
-#define SETTLE_NS SIM_S(30)
-#define LOOK_NS   SIM_MS(100)
+#define SETTLE_NS       SIM_S(30)
+#define IMAGE_LOOKS_MAX 1000
+#define LOOK_NS         SIM_MS(100)
 /* A member that the coordinator should have removed, or a timer that is left over, shows by then.
  */
 #define STEADY_NS SIM_MS(STREAMS_SESSION_MS + 500)
@@ -50,6 +51,12 @@ static bool read_metadata(struct audit *a)
     struct image *image = run_newest_image(r);
     struct str value;
 
+    /* A node cannot be looked at while one of its threads holds a short lock. That says nothing
+     * about the group, so it must not end the time in which the group has been settled. */
+    for (int looks = 0; image == NULL && looks < IMAGE_LOOKS_MAX; looks++) {
+        fiber_sleep(r->sim, SIM_MS(1));
+        image = run_newest_image(r);
+    }
     if (image == NULL)
         return complain(a, "no node shows its metadata");
 
