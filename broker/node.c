@@ -603,7 +603,9 @@ static void start_fetchers(struct node *n)
         .loops = loops,
         .loop_count = count,
         .shards = (int)config_number(c, NULL, "num.replica.fetchers"),
-        .fetch = {.max_wait_ms = (int32_t)config_number(c, NULL, "replica.fetch.wait.max.ms"),
+        .fetch = {.max_wait_ms =
+                      fetchers_wait_ms((int32_t)config_number(c, NULL, "replica.fetch.wait.max.ms"),
+                                       config_number(c, NULL, "replica.lag.time.max.ms")),
                   .min_bytes = (int32_t)config_number(c, NULL, "replica.fetch.min.bytes"),
                   .response_bytes_max =
                       (int32_t)config_number(c, NULL, "replica.fetch.response.max.bytes"),

@@ -357,6 +357,14 @@ static void on_log(void *ctx, struct replica *r)
 
 /* ---- life ---- */
 
+/* F16: a leader counts a follower as caught up when its Fetch arrives, and not while it waits. If a
+ * record ends the wait, the rest of the lag time must suffice to fetch and report that record. */
+int32_t fetchers_wait_ms(int32_t wait_max_ms, int64_t lag_max_ms)
+{
+    /* A wait of 0 would make an idle follower poll without a pause. */
+    return (int32_t)MIN((int64_t)wait_max_ms, MAX(lag_max_ms / 2, (int64_t)1));
+}
+
 struct fetchers *fetchers_new(const struct fetchers_options *o)
 {
     struct fetchers *f = xcalloc(1, sizeof *f);

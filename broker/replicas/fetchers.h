@@ -35,6 +35,9 @@ struct fetchers_options {
     struct lost_links *lost_links; /* learns of lost connections to leaders; may be NULL */
 };
 
+/* Returns how long a Fetch waits, given replica.fetch.wait.max.ms and replica.lag.time.max.ms. */
+int32_t fetchers_wait_ms(int32_t wait_max_ms, int64_t lag_max_ms);
+
 /* Before the first replica is added. */
 struct fetchers *fetchers_new(const struct fetchers_options *o);
 void fetchers_register_metrics(struct fetchers *f, struct metrics *m);
