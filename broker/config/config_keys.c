@@ -670,7 +670,7 @@ const struct config_key config_broker_keys[] = {
     WORKS("replica.fetch.response.max.bytes", INT, "10485760", "[0,]", NULL, 0,
           "Maximum size of the response to a follower's fetch."),
     WORKS("replica.fetch.wait.max.ms", INT, "500", "", NULL, 0,
-          "How long a follower's fetch waits for data."),
+          "How long a follower's fetch waits for data, up to half of replica.lag.time.max.ms."),
     ACCEPTED(
         "replica.high.watermark.checkpoint.interval.ms", LONG, "5000", "", NULL, 0,
         "How often high watermarks are checkpointed; fluxmq writes them with the recovery points."),
