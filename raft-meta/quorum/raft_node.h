@@ -186,7 +186,7 @@ void raft_node_begin_no_more(struct raft_node *n);
 void raft_node_end_waits(struct raft_node *n);
 
 /* For DescribeQuorum and metrics; any thread. What the leader knows, as it tells it to all: on
- * another node up to VIEW_MS old. */
+ * another node up to VIEW_MS old. On the leader, the high watermark covers every applied entry. */
 #define VIEW_MS 500
 struct quorum_voter_view {
     int32_t node_id;

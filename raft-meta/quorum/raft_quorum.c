@@ -397,11 +397,26 @@ static void make_view(const struct raft_node *n, struct quorum_view *v)
         v->high_watermark = MAX(v->high_watermark, (int64_t)n->raft.commit_index + 1);
 }
 
+/* The meta loop acknowledges an entry when it applies it, and publishes the view later. A client
+ * that asks the leader in between must still find its write below the high watermark. */
+static void include_applied_entries(const struct raft_node *n, struct quorum_view *v)
+{
+    int64_t applied_end = (int64_t)counter_get(&n->applied_index) + 1;
+
+    v->high_watermark = MAX(v->high_watermark, applied_end);
+    for (int i = 0; i < v->voter_count; i++) {
+        if (v->voters[i].node_id == n->o.node_id)
+            v->voters[i].log_end_offset = MAX(v->voters[i].log_end_offset, applied_end);
+    }
+}
+
 void raft_node_quorum(struct raft_node *n, struct quorum_view *out)
 {
     mutex_lock(&n->view_lock);
     copy_view(out, &n->view);
     mutex_unlock(&n->view_lock);
+    if (out->leader_id == n->o.node_id)
+        include_applied_entries(n, out);
 }
 
 static void encode_views(const struct quorum_voter_view *from, int count,

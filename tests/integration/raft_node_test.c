@@ -79,6 +79,7 @@ struct fixture {
     struct errmsg why;
     enum err start_err;
     int deltas, fatals;
+    struct quorum_view *view_at_delta; /* If it is set, on_delta() fills it. */
     pthread_mutex_t lock;
     pthread_cond_t moved;
     int ready, closed;
@@ -115,8 +116,12 @@ static void on_loop_start(struct loop *loop, void *ctx)
 
 static void on_delta(void *ctx, const struct image_delta *delta)
 {
+    struct fixture *f = ctx;
+
     (void)delta;
-    ((struct fixture *)ctx)->deltas++;
+    f->deltas++;
+    if (f->view_at_delta != NULL)
+        raft_node_quorum(f->raft, f->view_at_delta);
 }
 
 static enum err on_note(void *ctx, struct errmsg *why)
@@ -473,6 +478,30 @@ static void a_flood_of_admin_commands_leaves_room_for_the_nodes_own(void **state
     assert_true(refused > 0);
     stop(f);
     free(x);
+}
+
+/* As soon as a worker can see a change, the leader's view of the quorum includes its entry. */
+static void the_leaders_view_includes_every_applied_entry(void **state)
+{
+    struct fixture *f = *state;
+    struct quorum_view view = {0};
+    struct create create;
+    struct call call;
+
+    assert_int_equal(start(f), ERR_NONE);
+    (void)register_and_unfence(f, 1);
+    f->view_at_delta = &view;
+    call_begin(f, &call, create_topic(&create, "orders", 1), META_LANE_WORKER_FIRST);
+    assert_int_equal(call_wait(&call), ERR_NONE);
+    proposal_release(&call.proposal);
+
+    struct image *i = image_slot_acquire(&f->slot);
+    uint64_t applied = image_index(i);
+
+    image_unref(i);
+    stop(f);
+    assert_int_equal(view.high_watermark, applied + 1);
+    assert_int_equal(view.voters[0].log_end_offset, applied + 1);
 }
 
 /* Many proposals at once share entries, and each gets its own outcome. */
@@ -1287,6 +1316,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(forms_a_cluster, setup, teardown),
         cmocka_unit_test_setup_teardown(state_survives_restart, setup, teardown),
         cmocka_unit_test_setup_teardown(restart_supersedes, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_leaders_view_includes_every_applied_entry, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(concurrent_proposals_are_packed, setup, teardown),
         cmocka_unit_test_setup_teardown(a_flood_of_admin_commands_leaves_room_for_the_nodes_own,
                                         setup, teardown),
