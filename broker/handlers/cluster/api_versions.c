@@ -4,15 +4,6 @@
 #include "broker/context/features.h"
 #include "broker/handlers/handlers.h"
 
-static int32_t advertised_count(const struct worker *w)
-{
-    int32_t n = 0;
-
-    for (size_t i = 0; i < api_count; i++)
-        n += dispatch_has(w, api_at(i));
-    return n;
-}
-
 static void fill_range(struct api_versions_response_api_version *out, const struct api_desc *a)
 {
     out->api_key = a->key;
@@ -130,9 +121,13 @@ void handle_api_versions(struct request *r)
         request_send(r);
         return;
     }
-    REQUEST_ARRAY(r, out->api_keys, advertised_count(r->worker), api_versions_response_api_version);
-    for (size_t i = 0; i < api_count; i++)
-        if (dispatch_has(r->worker, api_at(i)))
-            fill_range(&out->api_keys.v[n++], api_at(i));
+    REQUEST_ARRAY(r, out->api_keys, (int32_t)api_count, api_versions_response_api_version);
+    for (size_t i = 0; i < api_count; i++) {
+        const struct api_desc *api = api_at(i);
+
+        if (dispatch_has(r->worker, api))
+            fill_range(&out->api_keys.v[n++], api);
+    }
+    out->api_keys.n = n;
     fill_features(r, out);
 }
