@@ -23,6 +23,7 @@ enum node_lane {
     NODE_LANE_SELF = 1,           /* registration, leaving */
     NODE_LANE_REPLICAS = 2,       /* ISR proposals, replicas gone offline; unfencing, behind them */
     NODE_LANE_MARKERS = 4,        /* markers that are written or can be retired */
+    NODE_LANE_TIER = 5,           /* uploads, retention and folders of tiered storage */
     NODE_LANE_REMOVAL = 8,        /* removal offsets of compacted partitions */
     NODE_LANE_EXPORT = 9,         /* creation of offsets.export.topic */
     NODE_LANE_SCHEMAS = 10,       /* changes of the schema registry */
@@ -52,6 +53,7 @@ struct share_sessions;
 struct share_stores;
 struct stream_layer;
 struct supported_feature;
+struct tier;
 struct tls_listeners;
 struct transitions;
 struct worker;
@@ -78,6 +80,7 @@ struct node {
     struct registry *registry;
     struct schema_cache *schemas;
     struct links *links;
+    struct tier *tier; /* NULL without remote.log.storage.system.enable */
     _Atomic(struct share_stores *) share_stores; /* NULL until its first use */
     _Atomic int64_t share_sequence;              /* the last one of share_client_send() */
     _Atomic(struct share_leader *) share_leader; /* NULL until a share group is used */

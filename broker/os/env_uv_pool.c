@@ -29,6 +29,15 @@ static const struct pool_kind KINDS[JOB_CLASSES] = {
     /* With extra threads, a few large schemas leave a thread for the small ones. */
     [JOB_SCHEMA] = {.name = "fluxmq-schema", .extra_threads = 2, .nice = 5, .serves_clients = true},
     [JOB_COSTLY] = {.name = "fluxmq-costly", .nice = 10, .serves_clients = true},
+    /* broker/tier/ limits how many of these jobs run, by the configured numbers of threads. */
+    [JOB_TIER_READ] = {.name = "fluxmq-tier-get",
+                       .extra_threads = 64,
+                       .nice = 5,
+                       .serves_clients = true},
+    [JOB_TIER_COPY] = {.name = "fluxmq-tier-put",
+                       .extra_threads = 64,
+                       .nice = 10,
+                       .serves_clients = true},
     [JOB_SHORT] = {.name = "fluxmq-pool"},
 };
 

@@ -151,6 +151,9 @@ enum job_class {
     JOB_VALIDATE, /* large record batches, and the tokens of logins */
     JOB_SCHEMA,   /* the routes of the schema registry, and validation by schemas */
     JOB_COSTLY,   /* validation of records that take far more work than their size suggests */
+    /* These two wait for the bucket of tiered storage. They too take jobs only from loops. */
+    JOB_TIER_READ, /* downloads */
+    JOB_TIER_COPY, /* uploads, sweeps and an operator's calls */
     /* What appends and leadership changes wait for: preallocation, rolls and image deltas. */
     JOB_SHORT,
     JOB_CLASSES

@@ -61,6 +61,7 @@ enum own_tag {
     /* StreamsGroupDescribe, without a value. A group of the response that has problems then has the
      * tag too, with one sentence for each problem. A newline separates the sentences. */
     OWN_TAG_STREAMS_PROBLEMS = 28080,
+    OWN_TAG_TIER = 28090, /* DescribeCluster: broker/handlers/cluster/tier_admin.h */
 };
 #define OWN_TAG_NODE_BYTES 28
 

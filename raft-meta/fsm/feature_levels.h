@@ -156,4 +156,9 @@
 /* Coordinators store streams groups (raft-meta/groups/group_streams.h). */
 #define STREAMS_GROUPS_LEVEL 18
 
+/* ---- level 19 ---- */
+
+/* Topics can be tiered (raft-meta/image/tier_table.h). */
+#define TIERED_STORAGE_LEVEL 19
+
 #endif

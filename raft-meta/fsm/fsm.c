@@ -114,6 +114,10 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
         return fsm_alter_shares(s, c->alter_shares);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
+    case META_COMMAND__BODY_TIER_ADVANCE: /* they have no row in the table, so none gets here */
+    case META_COMMAND__BODY_TIER_OWNER:
+    case META_COMMAND__BODY_TIER_ADOPT:
+    case META_COMMAND__BODY_TIER_FOLDER:
     case META_COMMAND__BODY__NOT_SET:
     case INT_MAX: /* protobuf-c ends each enum with it; a `default` would hide a missing case */
         break;

@@ -1137,5 +1137,7 @@ struct env *env_sim_new(const struct env_sim_options *o)
     pool_start(e, JOB_VALIDATE, "validate", 0);
     pool_start(e, JOB_SCHEMA, "schema", 0);
     pool_start(e, JOB_COSTLY, "costly", 0);
+    pool_start(e, JOB_TIER_READ, "tier-read", 0);
+    pool_start(e, JOB_TIER_COPY, "tier-copy", 0);
     return &e->env;
 }

@@ -1,0 +1,23 @@
+/* broker/config/config_tier.h -- the keys of tiered storage.
+ *
+ * Thread: any.
+ */
+#ifndef FLUXMQ_BROKER_CONFIG_TIER_H
+#define FLUXMQ_BROKER_CONFIG_TIER_H
+
+#include "broker/config/config.h"
+
+/* remote.log.storage.system.enable */
+bool config_has_tier(const struct config *c);
+
+/* A tiered topic's settings, resolved as in config_topic_settings(). */
+struct tier_settings {
+    int64_t retention_ms, retention_bytes; /* of the bucket and the local log together; -1: none */
+    int64_t local_retention_ms, local_retention_bytes; /* -2 is resolved; -1: no limit */
+    int64_t segment_ms;
+    bool is_copy_disabled; /* remote.log.copy.disable */
+};
+void config_tier_settings(const struct config *c, const struct image *i, struct str topic,
+                          struct tier_settings *out);
+
+#endif

@@ -1,0 +1,27 @@
+/* broker/tier/tier.h -- the parts of tiered storage on one node.
+ *
+ * docs/internals/tiered-storage.md explains the design, and has the invariants TS1 to TS11.
+ *
+ * Thread: the meta thread. Any thread may read the fields, which do not change.
+ */
+#ifndef FLUXMQ_BROKER_TIER_H
+#define FLUXMQ_BROKER_TIER_H
+
+#include "broker/context/node_context.h"
+#include "broker/tier/tier_bucket.h"
+
+struct tier {
+    struct tier_bucket *bucket;
+    struct tier_keeper *keeper;
+};
+
+/* It owns the store from then on, and contacts nothing. The workers and the meta loop exist. */
+struct tier *tier_new(struct node *n, struct object_store *store, const char *prefix);
+/* These four accept NULL. */
+void tier_start(struct tier *t);
+void tier_on_delta(struct tier *t, const struct image_delta *delta);
+/* Cancels all requests. Posts `over` to `n`'s meta thread when no job and no proposal is left. */
+void tier_end(struct node *n, struct tier *t, struct message *over);
+void tier_free(struct tier *t);
+
+#endif

@@ -1,0 +1,83 @@
+/* raft-meta/image/tier_table.h -- what the bucket of tiered storage holds, as a part of the image.
+ *
+ * A topic is tiered if and only if it has an entry here. The state machine keeps the entry in step
+ * with the topic's remote.storage.enable (TS11). proto/meta_tier.proto has the commands.
+ *
+ * If a topic's entry or one of its partitions changes, the topic is among the delta's `topics`, and
+ * the delta's two images have different `partition_image`s for each partition that changed.
+ *
+ * Thread:    as the image. Lookups neither allocate nor lock.
+ * Ownership: what is looked up is borrowed from the table.
+ */
+#ifndef FLUXMQ_RAFT_META_TIER_TABLE_H
+#define FLUXMQ_RAFT_META_TIER_TABLE_H
+
+#include "protocol/base/bytes.h"
+
+struct image;
+struct tier_table;
+
+struct tier_topic {
+    struct uuid topic_id;
+    struct uuid folder; /* never zero; a topic that is tiered again gets another one */
+};
+
+struct tier_partition {
+    /* The log start offset that clients see. Only a command raises it (TS6). */
+    int64_t start_offset;
+    /* The tiered end: the bucket has the records from the start offset up to here. DeleteRecords
+     * and retention can raise the start offset above it. */
+    int64_t end_offset;
+    int64_t size_bytes;   /* of the batches in the manifest's objects */
+    uint64_t generation;  /* of the current manifest; 0: there is none yet */
+    uint64_t manifest_id; /* random */
+    int32_t end_epoch;    /* the leader epoch of the batch before the tiered end; -1: none */
+    /* How many transactions have records below the tiered end, and their markers above it. */
+    int32_t open_transactions;
+};
+
+/* TS3: a replica may delete its records below this offset. */
+static inline int64_t tier_partition_limit(const struct tier_partition *p)
+{
+    return MAX(p->start_offset, p->end_offset);
+}
+
+/* The folder of a topic that was deleted, or whose tiering has ended (TS8). */
+struct tier_retired {
+    struct uuid folder;
+    struct str topic;
+    int32_t partition_count;
+    int64_t retired_ms; /* by image_time_ms() */
+    bool is_being_emptied;
+};
+
+/* TS9. A recovery of the metadata drops the token, and keeps `is_stored`. */
+struct tier_owner {
+    struct uuid token; /* zero: none */
+    bool is_stored;    /* the bucket has had an owner object, so a node must not create one */
+};
+
+const struct tier_table *image_tiers(const struct image *i);
+
+/* Returns NULL if the topic is not tiered. */
+const struct tier_topic *tier_table_topic(const struct tier_table *t, const struct uuid *topic_id);
+/* The next tiered topic, by id. Start with NULL. NULL ends. */
+const struct tier_topic *tier_table_topic_next(const struct tier_table *t,
+                                               const struct uuid *after_id);
+int32_t tier_table_topic_count(const struct tier_table *t);
+/* If no command has named the partition, all fields are 0, and `end_epoch` is -1. */
+struct tier_partition tier_table_partition(const struct tier_table *t, const struct uuid *topic_id,
+                                           int32_t partition);
+
+const struct tier_retired *tier_table_retired(const struct tier_table *t,
+                                              const struct uuid *folder);
+/* The next retired folder, by id. Start with NULL. NULL ends. */
+const struct tier_retired *tier_table_retired_next(const struct tier_table *t,
+                                                   const struct uuid *after);
+struct tier_owner tier_table_owner(const struct tier_table *t);
+
+/* A checksum of the dynamic configs that can decide the topic's retention on that node: the
+ * topic's, the node's and the cluster's. Every node computes the same sum for the same image. */
+uint64_t tier_configs_sum(const struct image *i, struct str topic, int32_t node_id);
+
+#endif
