@@ -126,15 +126,15 @@
     X(306, "n=3,w=1,f=1,s=3000,q=801", "share state is kept after a truncation")                   \
     X(311, "n=1,w=1,f=1,t=f", "an active task is given away before its owner has released it")     \
     X(312, "n=1,w=1,f=1,t=f", "a standby is given to a process that still runs the task")          \
-    X(313, "n=3,w=1,f=1,t=f", "a new coordinator forgets the endpoint epoch") \
-    X(321, "n=1,w=5,f=1,b=3", "a manifest is proposed although a PUT has failed") \
-    X(322, "n=3,w=5,f=180010,b=3", "a former leader's manifest is accepted") \
-    X(323, "n=1,w=5,f=1,b=3", "a replica deletes records above the tiered end") \
-    X(324, "n=1,w=40004,f=1,b=1", "a footer omits transactions that are aborted above it") \
-    X(325, "n=3,w=5,f=1,b=81", "a new leader keeps a log that ends below the tiered end") \
-    X(326, "n=3,w=5,f=1,b=81", "a new leader keeps another epoch below the tiered end") \
-    X(327, "n=3,w=5,f=180010,b=7", "a sweep deletes the keys of later generations") \
-    X(328, "n=1,w=5,f=1,b=101", "a node writes although another cluster owns the prefix") \
+    X(313, "n=3,w=1,f=1,t=f", "a new coordinator forgets the endpoint epoch")                      \
+    X(321, "n=1,w=5,f=1,b=3", "a manifest is proposed although a PUT has failed")                  \
+    X(322, "n=3,w=5,f=180010,b=3", "a former leader's manifest is accepted")                       \
+    X(323, "n=1,w=5,f=1,b=3", "a replica deletes records above the tiered end")                    \
+    X(324, "n=1,w=40004,f=1,b=1", "a footer omits transactions that are aborted above it")         \
+    X(325, "n=3,w=5,f=1,b=81", "a new leader keeps a log that ends below the tiered end")          \
+    X(326, "n=3,w=5,f=1,b=81", "a new leader keeps another epoch below the tiered end")            \
+    X(327, "n=3,w=5,f=180010,b=7", "a sweep deletes the keys of later generations")                \
+    X(328, "n=1,w=5,f=1,b=101", "a node writes although another cluster owns the prefix")          \
     X(329, "n=1,w=5,f=1,b=3", "a failed read of the bucket gives OFFSET_OUT_OF_RANGE")
 
 #ifdef FLUXMQ_MUTANTS
