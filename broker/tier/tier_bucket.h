@@ -22,7 +22,7 @@
 struct tier_bucket;
 
 /* Any thread. It owns the store from then on, and copies the prefix. */
-struct tier_bucket *tier_bucket_new(struct env *env, struct object_store *store, const char *prefix,
+struct tier_bucket *tier_bucket_new(struct object_store *store, const char *prefix,
                                     struct metrics *metrics);
 void tier_bucket_free(struct tier_bucket *b);
 /* Any thread. All running and later requests end with S3_CANCELLED. */
@@ -41,6 +41,12 @@ MUST_USE enum s3_status tier_bucket_manifest(struct tier_bucket *b, const struct
                                              struct s3_failure *f);
 MUST_USE enum s3_status tier_bucket_page(struct tier_bucket *b, const struct tier_place *place,
                                          const struct tier_entry *page, struct tier_page *out,
+                                         struct s3_failure *f);
+/* Shows the manifest's objects that end above `from`, in order, until `visit` returns false. It
+ * reads the pages that it needs. */
+typedef bool tier_visitor(void *ctx, const struct tier_entry *object);
+MUST_USE enum s3_status tier_bucket_walk(struct tier_bucket *b, const struct tier_manifest *m,
+                                         int64_t from, tier_visitor *visit, void *ctx,
                                          struct s3_failure *f);
 MUST_USE enum s3_status tier_bucket_footer(struct tier_bucket *b, const struct tier_place *place,
                                            const struct tier_entry *object, struct tier_footer *out,

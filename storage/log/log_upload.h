@@ -1,0 +1,26 @@
+/* storage/log/log_upload.h -- what the leader of a tiered partition asks of its log.
+ *
+ * Thread: any. Each call takes the log's short lock.
+ */
+#ifndef FLUXMQ_STORAGE_LOG_UPLOAD_H
+#define FLUXMQ_STORAGE_LOG_UPLOAD_H
+
+#include "storage/log/log.h"
+
+/* The highest offset up to `limit` at which a segment begins, or 0. */
+int64_t log_upload_rolled_end(struct log *l, int64_t limit);
+
+struct log_piece {
+    int64_t end_offset, size_bytes, youngest_ms;
+};
+/* The segments that have records at or above `from`; malloc'ed. A segment that begins below `from`
+ * has the size 0, so that no byte of the bucket counts a second time. */
+size_t log_upload_pieces(struct log *l, int64_t from, struct log_piece **out);
+
+/* The aborted transactions that overlap [from, to), in the order of their markers; malloc'ed. The
+ * list is final if `to` is at most the last stable offset. Returns false if the log does not reach
+ * back to `from` any more. */
+MUST_USE bool log_upload_aborted(struct log *l, int64_t from, int64_t to,
+                                 struct completed_transaction **out, size_t *count);
+
+#endif
