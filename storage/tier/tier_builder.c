@@ -13,15 +13,8 @@ void tier_builder_init(struct tier_builder *b, struct tier_manifest *draft, uint
                        int64_t base_offset)
 {
     const struct tier_name name = {draft->name.generation, id};
-    int64_t next_offset = tier_draft_next_offset(draft);
 
-    CHECK(base_offset >= next_offset);
-    if (base_offset > next_offset) {
-        draft->gap_offset = next_offset;
-        draft->gap_end_offset = base_offset;
-    }
-    if (base_offset > draft->end_offset) /* their markers may lie in what is skipped */
-        draft->open_count = 0;
+    CHECK(base_offset >= tier_draft_next_offset(draft));
     *b = (struct tier_builder){
         .draft = draft,
         .entry = {.name = name,
@@ -115,8 +108,21 @@ static struct tier_block *block_for(struct tier_builder *b, const struct record_
     return &f->blocks[f->block_count - 1];
 }
 
+static void skip_to(struct tier_manifest *m, int64_t base_offset)
+{
+    if (base_offset > tier_draft_next_offset(m)) {
+        m->gap_offset = tier_draft_next_offset(m);
+        m->gap_end_offset = base_offset;
+    }
+    if (base_offset > m->end_offset) /* their markers may lie in what is skipped */
+        m->open_count = 0;
+}
+
 static void add_batch(struct tier_builder *b, const struct record_batch *batch)
 {
+    if (b->size == 0)
+        skip_to(b->draft, b->entry.base_offset);
+
     struct tier_block *block = block_for(b, batch);
 
     if (batch->partition_leader_epoch >= 0) {

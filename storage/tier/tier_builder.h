@@ -20,7 +20,7 @@ struct tier_builder {
 };
 
 /* The object begins at `base_offset`, which is at least tier_draft_next_offset(). If it is higher,
- * the draft records a gap. If the object is not finished and stored, discard the draft. */
+ * the draft records a gap. If the object gets a batch but is not stored, discard the draft. */
 void tier_builder_init(struct tier_builder *b, struct tier_manifest *draft, uint64_t id,
                        int64_t base_offset);
 void tier_builder_deinit(struct tier_builder *b);

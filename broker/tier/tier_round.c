@@ -1,0 +1,439 @@
+#include "broker/tier/tier_round.h"
+
+#include <stdlib.h>
+
+#include "broker/config/config_tier.h"
+#include "broker/tier/tier_upload.h"
+#include "protocol/base/elapsed.h"
+#include "raft-meta/image/link_table.h"
+#include "storage/log/log_upload.h"
+#include "storage/tier/tier_draft.h"
+#include "storage/tier/tier_retention.h"
+
+/* The partition as a round finds it. The replica led in the task's epoch at that time. If its log
+ * is truncated later, the epoch has ended, and the quorum refuses the result (TS1). */
+struct situation {
+    const struct image *image;
+    const struct topic_image *topic;
+    struct tier_partition tiered;
+    struct tier_settings settings;
+    uint64_t configs_sum;
+    struct log *log;
+    struct replica_view replica;
+    struct log_piece *pieces; /* the local segments above the tiered end */
+    size_t piece_count;
+    int64_t upload_limit;
+};
+
+/* ---- what is due ---- */
+
+static int64_t upload_start(const struct tier_partition *p, const struct replica_view *v)
+{
+    return MAX(tier_partition_limit(p), v->log_start_offset);
+}
+
+/* TS2 */
+static int64_t upload_limit(struct log *log, const struct replica_view *v, bool is_flush_due)
+{
+    return is_flush_due ? v->last_stable_offset : log_upload_rolled_end(log, v->last_stable_offset);
+}
+
+int64_t tier_round_backlog(struct node *n, const struct image *i, const struct uuid *topic_id,
+                           int32_t partition, bool is_flush_due)
+{
+    const struct topic_image *topic = image_topic_by_id(i, topic_id);
+    struct replica *r =
+        topic != NULL ? replica_manager_find(n->replicas, topic_id, partition) : NULL;
+    struct tier_partition p = tier_table_partition(image_tiers(i), topic_id, partition);
+    struct tier_settings settings;
+    struct replica_view v;
+
+    if (r == NULL)
+        return 0;
+    replica_look(r, &v);
+
+    int64_t bytes = log_bytes_between(replica_log(r), upload_start(&p, &v),
+                                      upload_limit(replica_log(r), &v, is_flush_due));
+
+    replica_unref(r);
+    if (bytes > 0)
+        config_tier_settings(n->config, i, topic->name, &settings);
+    return bytes > 0 && !settings.is_copy_disabled ? bytes : 0;
+}
+
+/* Records that are only local are lost with the cluster, so the active segment's do not wait for
+ * ever. Producers choose the timestamps, so the leader measures the wait itself. */
+static void time_active_segment(struct tier_round *r, const struct situation *s)
+{
+    struct tier_memory *m = &r->memory;
+    int64_t wait_ms = s->settings.segment_ms;
+    uint64_t now_ns = env_now_ns(r->task.node->env);
+
+    if (s->settings.local_retention_ms >= 0)
+        wait_ms = MIN(wait_ms, s->settings.local_retention_ms);
+    if (upload_start(&s->tiered, &s->replica) >= s->replica.last_stable_offset)
+        m->waiting_since_ns = 0;
+    else if (m->waiting_since_ns == 0)
+        m->waiting_since_ns = now_ns;
+    m->is_flush_due =
+        m->waiting_since_ns != 0 && elapsed_ns(now_ns, m->waiting_since_ns) > ns_of_ms(wait_ms);
+}
+
+static void look(struct tier_round *r, struct situation *s)
+{
+    const struct tier_task *t = &r->task;
+    const struct config *c = t->node->config;
+
+    s->topic = image_topic_by_id(s->image, &t->topic_id);
+    s->tiered = tier_table_partition(image_tiers(s->image), &t->topic_id, t->place.partition);
+    s->configs_sum = tier_configs_sum(s->image, s->topic->name, c->node_id);
+    config_tier_settings(c, s->image, s->topic->name, &s->settings);
+    if (tier_task_is_paused(t->node, s->image) ||
+        mirror_is_read_only(link_table_mirror(image_links(s->image), &t->topic_id))) /* N5 */
+        s->settings.retention_ms = s->settings.retention_bytes = -1;
+    s->piece_count = log_upload_pieces(s->log, tier_partition_limit(&s->tiered), &s->pieces);
+    time_active_segment(r, s);
+    s->upload_limit = s->settings.is_copy_disabled
+                          ? 0
+                          : upload_limit(s->log, &s->replica, r->memory.is_flush_due);
+    r->task.current = (struct tier_name){s->tiered.generation, s->tiered.manifest_id};
+}
+
+static struct tier_retention begin_retention(const struct tier_round *r, const struct situation *s)
+{
+    struct tier_retention retention = {.retention_ms = s->settings.retention_ms,
+                                       .retention_bytes = s->settings.retention_bytes,
+                                       .now_ms = env_unix_ms(r->task.node->env),
+                                       .size_bytes = s->tiered.size_bytes,
+                                       .start_offset = s->tiered.start_offset};
+
+    for (size_t i = 0; i < s->piece_count; i++)
+        retention.size_bytes += s->pieces[i].size_bytes;
+    return retention;
+}
+
+static void retain_local_pieces(struct tier_retention *retention, const struct situation *s)
+{
+    for (size_t i = 0; i < s->piece_count; i++) {
+        const struct log_piece *p = &s->pieces[i];
+        const struct tier_entry piece = {.end_offset = p->end_offset,
+                                         .size_bytes = p->size_bytes,
+                                         .youngest_ms = MAX(p->youngest_ms, (int64_t)0)};
+
+        if (piece.end_offset > s->replica.high_watermark ||
+            !tier_retention_drops(retention, &piece))
+            return;
+    }
+}
+
+static bool is_retention_due(const struct tier_round *r, const struct situation *s)
+{
+    struct tier_retention retention = begin_retention(r, s);
+
+    if (s->tiered.generation > 0 && r->memory.summary.oldest.size_bytes > 0)
+        return tier_retention_drops(&retention, &r->memory.summary.oldest);
+    retain_local_pieces(&retention, s);
+    return retention.start_offset > s->tiered.start_offset;
+}
+
+static bool is_anything_due(const struct tier_round *r, const struct situation *s)
+{
+    const struct tier_summary *m = &r->memory.summary;
+
+    if (s->tiered.generation > 0 &&
+        (!m->is_known || !tier_name_eq(m->name, r->task.current) || !m->has_head ||
+         m->start_offset < s->tiered.start_offset || m->configs_sum != s->configs_sum ||
+         m->partition_count != s->topic->partition_count))
+        return true;
+    return r->wants_manifest || upload_start(&s->tiered, &s->replica) < s->upload_limit ||
+           is_retention_due(r, s);
+}
+
+/* ---- the committed manifest ---- */
+
+static bool store(struct tier_task *t, enum tier_kind kind, struct tier_name name,
+                  const uint8_t *bytes, size_t size)
+{
+    struct tier_key key = tier_key_of(tier_bucket_prefix(t->bucket), &t->place, kind, name);
+    struct s3_failure f;
+
+    return tier_task_succeeds(
+        t, tier_bucket_put(t->bucket, &key, (struct bytes){bytes, (int32_t)size}, &f), &f);
+}
+
+static bool store_head(struct tier_task *t)
+{
+    return store(t, TIER_HEAD, t->current, (const uint8_t *)"", 0);
+}
+
+/* TS9. This leader stores a head only after its image has the manifest, so it never finds a newer
+ * one of its own. */
+static bool check_heads(struct tier_task *t, bool *has_head)
+{
+    struct tier_newest_heads newest;
+    struct s3_failure f;
+
+    if (!tier_task_succeeds(t, tier_bucket_newest_heads(t->bucket, &t->place, &newest, &f), &f))
+        return false;
+    *has_head = newest.count == 1 && tier_name_eq(newest.v[0], t->current);
+    return *has_head || newest.count == 0 ||
+           (newest.count == 1 && newest.v[0].generation < t->current.generation) ||
+           tier_task_fail_on_foreign_head(t);
+}
+
+/* Reads the manifest, and stores its head if an earlier leader has not (TS1). */
+static bool load_manifest(struct tier_task *t, struct tier_manifest *out)
+{
+    struct s3_failure f;
+    bool has_head;
+
+    if (!check_heads(t, &has_head))
+        return false;
+    if (t->current.generation == 0) {
+        tier_draft_init_empty(out, &t->place);
+        return true;
+    }
+    return tier_task_succeeds(t, tier_bucket_manifest(t->bucket, &t->place, t->current, out, &f),
+                              &f) &&
+           (has_head || store_head(t));
+}
+
+/* ---- the next manifest ---- */
+
+struct retention_walk {
+    struct tier_retention retention;
+    int64_t dropped_bytes;
+    struct tier_entry oldest; /* that stays */
+};
+
+static bool visit_for_retention(void *ctx, const struct tier_entry *object)
+{
+    struct retention_walk *w = ctx;
+    bool is_dropped = tier_retention_drops(&w->retention, object);
+
+    if (is_dropped)
+        w->dropped_bytes += object->size_bytes;
+    else
+        w->oldest = *object;
+    return is_dropped;
+}
+
+/* TS6. It runs before the uploads, so that only committed objects count. */
+static bool apply_retention(struct tier_round *r, const struct situation *s,
+                            struct tier_manifest *m)
+{
+    struct retention_walk w = {.retention = begin_retention(r, s)};
+    struct s3_failure f;
+
+    if (!tier_task_succeeds(
+            &r->task, tier_bucket_walk(r->task.bucket, m, 0, visit_for_retention, &w, &f), &f))
+        return false;
+    if (w.oldest.size_bytes == 0)
+        retain_local_pieces(&w.retention, s);
+    r->item.has_configs_sum = w.retention.start_offset > s->tiered.start_offset;
+    r->item.configs_sum = s->configs_sum;
+    r->item.start_offset = w.retention.start_offset;
+    r->next.oldest = w.oldest;
+    /* Before the first manifest, the local start is the start that clients see. */
+    if (s->tiered.generation == 0)
+        w.retention.start_offset = MAX(w.retention.start_offset, s->replica.log_start_offset);
+    tier_draft_raise_start(m, w.retention.start_offset, w.dropped_bytes);
+    return true;
+}
+
+static char *copy_text(struct str s)
+{
+    char *text = xcalloc(1, (size_t)MAX(s.len, 0) + 1);
+
+    if (s.len > 0)
+        memcpy(text, s.ptr, (size_t)s.len);
+    return text;
+}
+
+/* Gives the manifest what a restore needs. Returns whether that has changed it. */
+static bool describe_topic(struct tier_manifest *m, const struct situation *s)
+{
+    const struct config_entry *entries = NULL;
+    int32_t count = 0;
+
+    if (!image_config_entries(s->image, CONFIG_TOPIC, s->topic->name, &entries, &count))
+        count = 0;
+
+    bool is_same = str_eq_lit(s->topic->name, m->topic) && count == m->config_count &&
+                   m->partition_count == s->topic->partition_count;
+
+    for (int32_t i = 0; i < m->config_count; i++) {
+        is_same = is_same && str_eq_lit(entries[i].key, m->configs[i].key) &&
+                  str_eq_lit(entries[i].value, m->configs[i].value);
+        free(m->configs[i].key);
+        free(m->configs[i].value);
+    }
+    m->configs = xrealloc(m->configs, ((size_t)count + 1) * sizeof *m->configs);
+    m->config_count = count;
+    for (int32_t i = 0; i < count; i++)
+        m->configs[i] =
+            (struct tier_config){copy_text(entries[i].key), copy_text(entries[i].value)};
+    free(m->topic);
+    m->topic = copy_text(s->topic->name);
+    m->partition_count = s->topic->partition_count;
+    return !is_same;
+}
+
+/* If the local start is above the tiered end, the draft records the gap. */
+static bool upload(struct tier_round *r, const struct situation *s, struct tier_manifest *m)
+{
+    struct env *env = r->task.node->env;
+    uint64_t until_ns = env_now_ns(env) + TIER_TASK_SLICE_NS;
+
+    for (int count = 0;; count++) {
+        int64_t from = MAX(tier_draft_next_offset(m), s->replica.log_start_offset);
+        uint64_t now_ns = env_now_ns(env);
+        size_t bytes;
+
+        r->has_more = from < s->upload_limit;
+        if (!r->has_more || count == TIER_ROUND_OBJECTS_MAX ||
+            (count > 0 && (now_ns >= until_ns || throttle_until_ns(r->throttle, now_ns) != 0)))
+            return true;
+        if (!tier_upload(&r->task, s->log, from, s->upload_limit, m, &bytes))
+            return false;
+        r->has_more = bytes > 0;
+        if (!r->has_more)
+            return true;
+        throttle_count(r->throttle, bytes, env_now_ns(env));
+        if (r->next.oldest.size_bytes == 0)
+            r->next.oldest = m->objects.v[m->objects.count - 1];
+    }
+}
+
+static bool store_manifest(struct tier_task *t, struct tier_manifest *m)
+{
+    struct tier_page page;
+    uint8_t *bytes;
+    size_t size;
+    bool ok = true;
+
+    if (tier_draft_take_page(m, env_random_u64(t->node->env), &page)) {
+        bytes = tier_page_encode(&page, &size);
+        ok = store(t, TIER_PAGE, page.name, bytes, size);
+        free(bytes);
+        tier_page_deinit(&page);
+    }
+    if (!ok)
+        return false;
+    bytes = tier_manifest_encode(m, &size);
+    ok = bytes != NULL ? store(t, TIER_MANIFEST, m->name, bytes, size)
+                       : tier_task_fail(t, TIER_PROBLEM_LOCAL_READ,
+                                        "the manifest would be larger than %zu bytes. Lower the "
+                                        "topic's retention",
+                                        TIER_MANIFEST_BYTES_MAX);
+    free(bytes);
+    return ok;
+}
+
+static ProtobufCBinaryData binary(struct uuid *id)
+{
+    return (ProtobufCBinaryData){.len = sizeof id->b, .data = id->b};
+}
+
+static void add_manifest_to_item(struct tier_round *r, const struct situation *s,
+                                 const struct tier_manifest *m)
+{
+    meta_tier_state__init(&r->state);
+    r->state.start_offset = m->start_offset;
+    r->state.end_offset = m->end_offset;
+    r->state.end_epoch = m->end_epoch;
+    r->state.size_bytes = m->size_bytes;
+    r->state.generation = m->name.generation;
+    r->state.manifest_id = m->name.id;
+    r->state.open_transactions = m->open_count;
+    r->owner = tier_table_owner(image_tiers(s->image)).token;
+    r->item.manifest = &r->state;
+    r->item.owner = binary(&r->owner);
+}
+
+static void summarize(struct tier_summary *out, const struct situation *s,
+                      const struct tier_manifest *m)
+{
+    out->name = m->name;
+    out->start_offset = m->start_offset;
+    out->gap_offset = m->gap_offset;
+    out->gap_end_offset = m->gap_end_offset;
+    out->configs_sum = s->configs_sum;
+    out->partition_count = m->partition_count;
+    out->is_known = true;
+}
+
+static void advance(struct tier_round *r, const struct situation *s, struct tier_manifest *m)
+{
+    struct tier_task *t = &r->task;
+    int64_t start_before = m->start_offset, end_before = m->end_offset;
+    uint64_t id = env_random_u64(t->node->env);
+
+    r->memory.summary.gap_offset = m->gap_offset; /* it is reported even if this round fails */
+    r->memory.summary.gap_end_offset = m->gap_end_offset;
+    tier_draft_begin(m, id, env_unix_ms(t->node->env));
+    if (!apply_retention(r, s, m) || !upload(r, s, m))
+        return;
+
+    bool is_changed = describe_topic(m, s) || m->start_offset > start_before;
+
+    summarize(&r->next, s, m);
+    if (r->wants_manifest || m->end_offset > end_before ||
+        (is_changed && s->tiered.generation > 0)) {
+        r->has_item = store_manifest(t, m);
+        add_manifest_to_item(r, s, m);
+        return;
+    }
+    r->has_item = r->item.has_configs_sum;
+    r->memory.summary = r->next;
+    r->memory.summary.name = t->current;
+    r->memory.summary.has_head = true;
+}
+
+static void run(struct tier_round *r, struct situation *s)
+{
+    struct tier_task *t = &r->task;
+    struct tier_manifest manifest = {.topic = NULL};
+
+    look(r, s);
+    if (r->is_only_head && tier_name_eq(r->memory.summary.name, t->current)) {
+        r->memory.summary.has_head = tier_task_is_owner(t, s->image) && store_head(t);
+        r->has_more = upload_start(&s->tiered, &s->replica) < s->upload_limit;
+    } else if (is_anything_due(r, s) && tier_task_is_owner(t, s->image) &&
+               load_manifest(t, &manifest)) {
+        advance(r, s, &manifest);
+    }
+    /* The records that have arrived since the last look begin a new wait. */
+    if (r->has_item && !r->has_more && r->memory.is_flush_due)
+        r->memory.waiting_since_ns = 0;
+    tier_manifest_deinit(&manifest);
+    free(s->pieces);
+}
+
+void tier_round_run(struct tier_round *r)
+{
+    struct tier_task *t = &r->task;
+    struct replica *replica =
+        replica_manager_find(t->node->replicas, &t->topic_id, t->place.partition);
+    struct situation s = {.log = replica != NULL ? replica_log(replica) : NULL};
+
+    /* The replica comes first, so that its local start is not newer than the image's offsets. */
+    if (replica != NULL)
+        replica_look(replica, &s.replica);
+
+    struct image *image = image_slot_acquire(&t->node->images);
+
+    s.image = image;
+    meta_tier_advance__item__init(&r->item);
+    r->item.topic_id = binary(&t->topic_id);
+    r->item.folder = binary(&t->place.folder);
+    r->item.partition = t->place.partition;
+    r->item.leader_epoch = t->leader_epoch;
+    t->is_outdated = replica == NULL || s.replica.role != PARTITION_LEADER ||
+                     s.replica.leader_epoch != t->leader_epoch ||
+                     s.replica.offline_reason != NULL || !tier_task_still_leads(t, image);
+    if (!t->is_outdated)
+        run(r, &s);
+    replica_unref(replica);
+    image_unref(image);
+}

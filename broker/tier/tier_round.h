@@ -1,0 +1,56 @@
+/* broker/tier/tier_round.h -- one round of a leader's work on a tiered partition.
+ *
+ * A round applies retention, uploads records and stores the next manifest. The keeper then proposes
+ * the result, and only its commit makes it count (TS1). If nothing is due, a round sends no
+ * request.
+ *
+ * Thread: a job of the class JOB_TIER_COPY. A partition has one round at a time.
+ */
+#ifndef FLUXMQ_BROKER_TIER_ROUND_H
+#define FLUXMQ_BROKER_TIER_ROUND_H
+
+#include "broker/tier/tier_task.h"
+
+#define TIER_ROUND_OBJECTS_MAX 8
+
+/* What a leader remembers of a manifest, so that it need not read it to know that nothing is due.
+ */
+struct tier_summary {
+    struct tier_name name;
+    int64_t start_offset;
+    int64_t gap_offset, gap_end_offset;
+    struct tier_entry oldest; /* its size is 0 if the manifest has no object */
+    uint64_t configs_sum;     /* of an image with whose configs the manifest agrees */
+    int32_t partition_count;
+    bool is_known, has_head;
+};
+
+/* It passes from each round to the next. It is all zeros before a leader's first round. */
+struct tier_memory {
+    struct tier_summary summary;
+    /* Since when the active segment has records above the tiered end. 0: it has none. */
+    uint64_t waiting_since_ns;
+    bool is_flush_due; /* they have waited long enough to be uploaded without a roll */
+};
+
+struct tier_round {
+    struct tier_task task;
+    struct throttle *throttle;
+    struct tier_memory memory; /* in and out */
+    bool wants_manifest;       /* even if nothing has changed, so that a sweep can find orphans */
+    bool is_only_head;         /* the last round has just been committed */
+    /* The results. The item points into this struct. */
+    bool has_item, has_more; /* further records are due */
+    MetaTierAdvance__Item item;
+    MetaTierState state;
+    struct uuid owner;
+    struct tier_summary next; /* for `memory`, if the quorum commits the item's manifest */
+};
+
+void tier_round_run(struct tier_round *r);
+
+/* Any thread. The bytes of the local log that are due for an upload. */
+int64_t tier_round_backlog(struct node *n, const struct image *i, const struct uuid *topic_id,
+                           int32_t partition, bool is_flush_due);
+
+#endif

@@ -1,0 +1,150 @@
+#include "broker/tier/tier_sweep.h"
+
+#include "storage/tier/tier_garbage.h"
+
+struct progress {
+    struct tier_sweep *sweep;
+    struct tier_garbage garbage;
+    uint64_t until_ns;
+    bool has_deleted;
+};
+
+static bool list(struct tier_task *t, struct tier_key prefix, struct s3_listing *out)
+{
+    const struct s3_query query = {.prefix = prefix.text, .entries_max = TIER_LISTING_KEYS_MAX};
+    struct s3_failure f;
+
+    return tier_task_succeeds(t, tier_bucket_list(t->bucket, &query, out, &f), &f);
+}
+
+/* A key that fluxmq cannot have written is left alone. */
+static bool parse(const struct tier_task *t, const struct s3_entry *e, struct tier_name *name)
+{
+    struct tier_place place;
+    enum tier_kind kind;
+
+    return tier_key_parse(tier_bucket_prefix(t->bucket), e->key, &place, &kind, name);
+}
+
+static void note_due(struct tier_sweep *s, int64_t in_ms)
+{
+    s->due_in_ms = MIN(s->due_in_ms, in_ms);
+}
+
+static bool keep_object(void *garbage, const struct tier_entry *object)
+{
+    tier_garbage_keep(garbage, object->name);
+    return true;
+}
+
+static bool keep_manifest(struct progress *p, struct tier_name name)
+{
+    struct tier_task *t = &p->sweep->task;
+    struct tier_manifest m;
+    struct s3_failure f;
+    enum s3_status status = tier_bucket_manifest(t->bucket, &t->place, name, &m, &f);
+
+    tier_garbage_keep(&p->garbage, name);
+    for (int32_t i = 0; i < m.pages.count; i++)
+        tier_garbage_keep(&p->garbage, m.pages.v[i].name);
+    if (status == S3_OK)
+        status = tier_bucket_walk(t->bucket, &m, 0, keep_object, &p->garbage, &f);
+    tier_manifest_deinit(&m);
+    return tier_task_succeeds(t, status, &f);
+}
+
+/* Returns false if the sweep must end. Each sweep deletes at least one key, however slow it is. */
+static bool delete_key(struct progress *p, const char *key)
+{
+    struct tier_task *t = &p->sweep->task;
+    struct s3_failure f;
+
+    p->sweep->has_more = p->has_deleted && env_now_ns(t->node->env) >= p->until_ns;
+    p->has_deleted = true;
+    return !p->sweep->has_more && tier_task_succeeds(t, tier_bucket_remove(t->bucket, key, &f), &f);
+}
+
+/* The oldest head goes first. Heads go before the keys that their manifests need. */
+static bool sweep_heads(struct progress *p, const struct s3_listing *heads)
+{
+    struct tier_name name;
+
+    for (size_t i = heads->count; i-- > 0;)
+        if (parse(&p->sweep->task, &heads->entries[i], &name) &&
+            name.generation < p->garbage.generation && !delete_key(p, heads->entries[i].key))
+            return false;
+    return true;
+}
+
+static bool sweep_chunk(struct progress *p, uint64_t chunk)
+{
+    struct tier_sweep *s = p->sweep;
+    struct tier_task *t = &s->task;
+    struct s3_listing keys;
+    bool ok = list(t, tier_key_of_chunk(tier_bucket_prefix(t->bucket), &t->place, chunk), &keys);
+
+    for (size_t i = 0; ok && i < keys.count; i++) {
+        int64_t young_ms = s->delay_ms - (keys.date_ms - keys.entries[i].modified_ms);
+        struct tier_name name;
+
+        if (!parse(t, &keys.entries[i], &name))
+            continue;
+        if (tier_garbage_has(&p->garbage, name))
+            ok = delete_key(p, keys.entries[i].key);
+        else if (name.generation > t->current.generation && young_ms > 0)
+            note_due(s, young_ms);
+        else if (name.generation > t->current.generation)
+            s->wants_manifest = true;
+    }
+    s3_listing_deinit(&keys);
+    return ok;
+}
+
+/* The image is taken after the listing, so it has the manifest of every head of this cluster. */
+static bool choose_manifest(struct tier_sweep *s, const struct s3_listing *listing,
+                            struct tier_heads *heads)
+{
+    struct tier_task *t = &s->task;
+    struct image *i = image_slot_acquire(&t->node->images);
+    struct tier_partition p =
+        tier_table_partition(image_tiers(i), &t->topic_id, t->place.partition);
+    struct tier_name name;
+
+    t->current = (struct tier_name){p.generation, p.manifest_id};
+    t->is_outdated = !tier_task_still_leads(t, i) || tier_task_is_paused(t->node, i);
+
+    bool ok = !t->is_outdated && tier_task_is_owner(t, i);
+
+    image_unref(i);
+    *heads = (struct tier_heads){
+        .current = t->current, .now_ms = listing->date_ms, .delay_ms = s->delay_ms};
+    for (size_t k = 0; k < listing->count; k++)
+        if (parse(t, &listing->entries[k], &name))
+            tier_heads_add(heads, name, listing->entries[k].modified_ms);
+    if (heads->next_aged_ms != 0)
+        note_due(s, heads->next_aged_ms - heads->now_ms);
+    return ok && (!heads->is_foreign || tier_task_fail_on_foreign_head(t));
+}
+
+void tier_sweep_run(struct tier_sweep *s)
+{
+    struct tier_task *t = &s->task;
+    struct progress p = {.sweep = s};
+    struct s3_listing listing;
+    struct tier_heads heads;
+    bool ok = list(t, tier_key_of_heads(tier_bucket_prefix(t->bucket), &t->place), &listing) &&
+              choose_manifest(s, &listing, &heads);
+
+    if (ok && heads.aged.generation > 0) {
+        p.garbage.generation = heads.aged.generation;
+        ok = keep_manifest(&p, heads.aged) &&
+             (tier_name_eq(heads.aged, t->current) || keep_manifest(&p, t->current));
+    }
+    p.until_ns = env_now_ns(t->node->env) + TIER_TASK_SLICE_NS;
+    ok = ok && sweep_heads(&p, &listing);
+    s3_listing_deinit(&listing);
+    /* No leader can have written a generation beyond the next one. */
+    for (uint64_t c = 0; ok && c <= (t->current.generation + 1) / TIER_CHUNK_GENERATIONS; c++)
+        ok = sweep_chunk(&p, c);
+    tier_garbage_deinit(&p.garbage);
+}
