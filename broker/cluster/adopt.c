@@ -9,6 +9,7 @@
 #include "protocol/base/list.h"
 #include "protocol/records/record_batch.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm_tier_topic.h"
 #include "storage/format/share_topic_id.h"
 
 #define METADATA_FOLDER  "__cluster_metadata-0"
@@ -324,8 +325,9 @@ static void on_config(struct adoption *a, struct byte_reader *c)
             ? NULL
             : find_topic(a, name);
 
+    /* Kafka's objects cannot be read, so a topic that Kafka has tiered keeps only its local log. */
     if (t != NULL)
-        set_config(t, key, value);
+        set_config(t, key, tier_config_enables(key, value) ? STR_NULL : value);
 }
 
 static void on_metadata(void *ctx, const struct record_batch *b, const struct record *r)

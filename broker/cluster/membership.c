@@ -14,6 +14,7 @@
 #include "broker/replicas/transitions.h"
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/fsm/fsm_tier_topic.h"
 
 #define LEAVE_NS      5000000000ull
 #define LEADERLESS_NS 1000000000u /* nobody can carry out a shutdown */
@@ -106,9 +107,11 @@ static void add_feature(struct own_proposal *o, MetaRegisterBroker *r, struct su
 
 static void fill_features(struct membership *m, struct own_proposal *o, MetaRegisterBroker *r)
 {
-    r->features = own_array(o, (size_t)SUPPORTED_FEATURE_COUNT + 1, sizeof *r->features);
+    r->features = own_array(o, (size_t)SUPPORTED_FEATURE_COUNT + 2, sizeof *r->features);
     for (int32_t i = 0; i < SUPPORTED_FEATURE_COUNT; i++)
         add_feature(o, r, m->node->features[i]);
+    if (m->node->tier != NULL)
+        add_feature(o, r, (struct supported_feature){.name = TIER_FEATURE});
     if (m->options.software == NULL)
         return;
 

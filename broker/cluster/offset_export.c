@@ -6,7 +6,7 @@
 #include "broker/cluster/own_proposal.h"
 #include "protocol/base/ioqueue_copy.h"
 #include "raft-meta/fsm/feature_levels.h"
-#include "storage/format/export_topic_id.h"
+#include "protocol/base/export_topic_id.h"
 
 #define KEY                "offsets.export.topic"
 #define BARRIER_TIMEOUT_NS 5000000000u

@@ -1,6 +1,7 @@
 #include "raft-meta/fsm/command_table.h"
 
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm_tier_topic.h"
 #include "raft-meta/fsm/group_change.h"
 #include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/image.h"
@@ -29,6 +30,13 @@ static int16_t create_topics_level(const MetaCommand *c)
 
         if (topic->follows_policy)
             need(&level, TOPIC_POLICY_LEVEL);
+        if (topic->restore != NULL)
+            need(&level, TIERED_STORAGE_LEVEL);
+        for (size_t e = 0; e < topic->n_configs; e++) {
+            if (tier_config_enables(proto_view(topic->configs[e]->key),
+                                    proto_view(topic->configs[e]->value)))
+                need(&level, TIERED_STORAGE_LEVEL);
+        }
         for (size_t m = 0; m < topic->n_manual; m++) {
             if (topic->manual[m]->leader_epoch > 0)
                 need(&level, ADOPTION_LEVEL);
@@ -46,6 +54,12 @@ static int16_t set_configs_level(const MetaCommand *c)
 
         if (r->type == CONFIG_QUOTA)
             need(&level, SECURITY_LEVEL);
+        for (size_t e = 0; r->type == CONFIG_TOPIC && e < r->n_entries; e++) {
+            if (r->entries[e]->op != META_SET_CONFIGS__OP__DELETE &&
+                tier_config_enables(proto_view(r->entries[e]->key),
+                                    proto_view(r->entries[e]->value)))
+                need(&level, TIERED_STORAGE_LEVEL);
+        }
         for (size_t e = 0; r->type == CONFIG_BROKER && e < r->n_entries; e++) {
             if (r->entries[e]->op != META_SET_CONFIGS__OP__DELETE &&
                 str_eq_lit(proto_view(r->entries[e]->key), MAINTENANCE_KEY))
@@ -241,6 +255,10 @@ static const struct command_kind kinds[] = {
     ROW(REVERSE_MIRRORS, "ReverseMirrors", LINKS_LEVEL, 0, reverse_mirrors_level),
     ROW(LINK_FINDINGS, "LinkFindings", SAFE_LINKS_LEVEL, COMMAND_LINK_MAY_SEND, NULL),
     ROW(ACKNOWLEDGE_FINDINGS, "AcknowledgeFindings", SAFE_LINKS_LEVEL, 0, NULL),
+    ROW(TIER_ADVANCE, "TierAdvance", TIERED_STORAGE_LEVEL, COMMAND_MAKES_ROOM, NULL),
+    ROW(TIER_OWNER, "TierOwner", TIERED_STORAGE_LEVEL, COMMAND_MAKES_ROOM, NULL),
+    ROW(TIER_ADOPT, "TierAdopt", TIERED_STORAGE_LEVEL, 0, NULL),
+    ROW(TIER_FOLDER, "TierFolder", TIERED_STORAGE_LEVEL, COMMAND_MAKES_ROOM, NULL),
 };
 
 const struct command_kind *command_kind(uint32_t type)

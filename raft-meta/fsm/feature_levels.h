@@ -86,7 +86,7 @@
 
 /* The image holds SCRAM credentials, ACLs and client quotas. */
 #define SECURITY_LEVEL 10
-/* Every node knows offsets.export.topic by its id (storage/format/export_topic_id.h). */
+/* Every node knows offsets.export.topic by its id (protocol/base/export_topic_id.h). */
 #define OFFSET_EXPORT_LEVEL 10
 
 /* ---- level 11 ---- */

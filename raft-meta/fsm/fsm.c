@@ -13,6 +13,7 @@
 #include "raft-meta/fsm/fsm_reverse.h"
 #include "raft-meta/fsm/fsm_schema.h"
 #include "raft-meta/fsm/fsm_share.h"
+#include "raft-meta/fsm/fsm_tier.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
 static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
@@ -112,12 +113,16 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
         return fsm_advance_shares(s, c->node, c->advance_shares);
     case META_COMMAND__BODY_ALTER_SHARES:
         return fsm_alter_shares(s, c->alter_shares);
+    case META_COMMAND__BODY_TIER_ADVANCE:
+        return fsm_tier_advance(s, c->node, c->broker_epoch, c->tier_advance);
+    case META_COMMAND__BODY_TIER_OWNER:
+        return fsm_tier_owner(s, c->tier_owner);
+    case META_COMMAND__BODY_TIER_ADOPT:
+        return fsm_tier_adopt(s, c->tier_adopt);
+    case META_COMMAND__BODY_TIER_FOLDER:
+        return fsm_tier_folder(s, c->tier_folder);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
-    case META_COMMAND__BODY_TIER_ADVANCE: /* they have no row in the table, so none gets here */
-    case META_COMMAND__BODY_TIER_OWNER:
-    case META_COMMAND__BODY_TIER_ADOPT:
-    case META_COMMAND__BODY_TIER_FOLDER:
     case META_COMMAND__BODY__NOT_SET:
     case INT_MAX: /* protobuf-c ends each enum with it; a `default` would hide a missing case */
         break;

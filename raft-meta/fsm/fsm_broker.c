@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_tier_topic.h"
 #include "raft-meta/fsm/recovery.h"
 
 #define DIRECTORIES_MAX 256
@@ -337,6 +338,7 @@ static MetaOutcome *register_broker(struct fsm_step *s, const MetaRegisterBroker
     }
     if ((o = check_directories(s, c, r->directories)) != NULL ||
         (o = check_features(s, c)) != NULL || (o = check_role(s, c)) != NULL ||
+        (o = fsm_tier_check_registration(s, c)) != NULL ||
         (o = check_incarnation(s, c, &b.incarnation, &b.metadata_directory)) != NULL)
         return o;
 

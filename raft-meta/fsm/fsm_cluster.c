@@ -1,5 +1,6 @@
 /* raft-meta/fsm/fsm_cluster.c -- the cluster itself: its formation, features and producer ids. */
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_tier_topic.h"
 
 #include "raft-meta/fsm/fsm_schema.h"
 #include "raft-meta/image/txn_table.h"
@@ -141,6 +142,7 @@ MetaOutcome *fsm_update_features(struct fsm_step *s, int32_t node, const MetaUpd
     const struct feature_image *finalized;
     MetaOutcome *o;
     bool refused = false, changed = false;
+    int16_t old_level = image_feature(s->after, "fluxmq.version");
 
     if (c->n_updates > FEATURES_FINALIZED_MAX ||
         image_features(s->after, &finalized) + (int32_t)c->n_updates > 2 * FEATURES_FINALIZED_MAX)
@@ -169,6 +171,7 @@ MetaOutcome *fsm_update_features(struct fsm_step *s, int32_t node, const MetaUpd
         image_set_features_epoch(s->after, (int64_t)s->index);
         s->features_changed = true;
         settle_coordinators(s);
+        fsm_tier_on_features(s, old_level);
     }
     o->value = image_features_epoch(s->after);
     return o;

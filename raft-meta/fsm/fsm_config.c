@@ -5,6 +5,7 @@
  */
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_link.h"
+#include "raft-meta/fsm/fsm_tier_topic.h"
 #include "raft-meta/fsm/mirror_configs.h"
 #include "raft-meta/fsm/topic_policy.h"
 
@@ -233,7 +234,7 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
     struct str name = proto_view(r->name);
     const struct config_entry *before, *entries;
     struct image *scratch;
-    bool min_isr = r->replace_all, maintenance;
+    bool min_isr = r->replace_all, maintenance, changes_tiering = false;
     struct errmsg why;
     int32_t count;
 
@@ -269,6 +270,9 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
         item_set(item, ERR_POLICY_VIOLATION, "%s", why.text);
         goto fail;
     }
+    if (r->type == CONFIG_TOPIC &&
+        !fsm_tier_follow_configs(s, scratch, name, &changes_tiering, item))
+        goto fail;
     maintenance = !str_eq(maintenance_nodes(s->after), maintenance_nodes(scratch));
     (void)image_config_entries(scratch, (enum config_resource)r->type, name, &entries, &count);
     if (count > CONFIG_ENTRIES_MAX) {
@@ -283,6 +287,8 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
         step_config_changed(s, (enum config_resource)r->type, name);
     image_unref(s->after);
     s->after = scratch;
+    if (changes_tiering)
+        step_topic_changed(s, &image_topic(s->after, name)->id);
     if (maintenance)
         move_leaders_for_maintenance(s);
     if (!min_isr)

@@ -11,9 +11,11 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/fsm/fsm_link_deletions.h"
+#include "raft-meta/fsm/fsm_tier_topic.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/fsm/topic_policy.h"
 #include "raft-meta/image/share_table.h"
+#include "raft-meta/image/tier_table_edit.h"
 #include "raft-meta/image/txn_table.h"
 
 #define TOPIC_NAME_MAX        249
@@ -341,7 +343,10 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
         item_set(item, ERR_POLICY_VIOLATION, "%s", why.text);
         return;
     }
-    if (!check_budget(s, new_topic_usage(t, partitions, factor), item))
+    if (!fsm_tier_admits_topic(s, t, &id, partitions, item) ||
+        !check_budget(
+            s, new_topic_usage(t, partitions, factor) + fsm_tier_topic_usage(s, t, partitions),
+            item))
         return;
 
     image_put_topic(s->after, &id, name, s->index);
@@ -353,12 +358,16 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
         step_config_changed(s, CONFIG_TOPIC, name);
     min_isr = effective_min_isr(s->after, name, factor);
     manual = manual_by_partition(t);
-    for (size_t p = 0; p < partitions; p++)
+    for (size_t p = 0; p < partitions; p++) {
+        int32_t epoch = t->n_manual > 0 ? MAX(manual[p]->leader_epoch, 0) : 0;
+
         add_partition(s, &id, t->n_manual > 0 ? manual[p]->replicas : t->assignments[p]->replicas,
-                      (size_t)factor, t->n_manual > 0 ? MAX(manual[p]->leader_epoch, 0) : 0,
-                      min_isr, topic_is_durable(s->after, name));
+                      (size_t)factor, fsm_tier_first_epoch(t, p, epoch), min_isr,
+                      topic_is_durable(s->after, name));
+    }
     free(manual);
     fsm_link_on_topic(s, t, &id);
+    fsm_tier_on_topic(s, t, &id);
     proto_set_bytes(&item->topic_id, id.b, sizeof id.b);
     item->partition_count = (int32_t)partitions;
     item->replication_factor = factor;
@@ -426,6 +435,7 @@ static void delete_topic(struct fsm_step *s, const MetaDeleteTopics__Topic *in,
     fsm_link_on_topic_deletion(s, t);
     link_table_remove_mirror(image_edit_links(s->after), &id);
     share_table_remove_topic(image_edit_shares(s->after), id);
+    fsm_tier_on_topic_deletion(s, t);
     image_remove_topic(s->after, &id);
     if (image_feature(s->after, "fluxmq.version") >= DELETED_TOPICS_LEVEL)
         image_add_deleted_topic(s->after, &id);
@@ -521,6 +531,13 @@ static bool check_growth_replicas(struct fsm_step *s, const struct topic_image *
     return true;
 }
 
+static int64_t new_partition_usage(const struct fsm_step *s, const struct uuid *id, int32_t factor)
+{
+    bool is_tiered = tier_table_topic(image_tiers(s->after), id) != NULL;
+
+    return usage_of_partition(factor) + (is_tiered ? TIER_PARTITION_BYTES : 0);
+}
+
 static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__Topic *in,
                               MetaItemOutcome *item)
 {
@@ -548,7 +565,7 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
     CHECK(now > 0);
     factor = partition_replication_factor(topic_partition(t, 0));
     if (!check_growth_replicas(s, t, in, factor, item) ||
-        !check_budget(s, (in->count - now) * usage_of_partition(factor), item))
+        !check_budget(s, (in->count - now) * new_partition_usage(s, &id, factor), item))
         return;
     min_isr = effective_min_isr(s->after, name, factor);
 

@@ -5,6 +5,7 @@
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/fsm/fsm_schema.h"
+#include "raft-meta/fsm/fsm_tier.h"
 #include "raft-meta/fsm/fsm_txn.h"
 #include "raft-meta/fsm/unclean_hold.h"
 #include "raft-meta/groups/group_reset.h"
@@ -460,6 +461,7 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
     replace_producers(&r, s);
     raise_schema_ids(&r);
     fsm_stop_recovered_mirrors(s);
+    fsm_tier_recover(base, r.image);
     if (o->pauses_cleanup)
         image_put_config(r.image, CONFIG_BROKER, STR_EMPTY, STR_LIT("log.cleanup.paused"),
                          STR_LIT("true"));

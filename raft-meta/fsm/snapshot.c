@@ -11,6 +11,7 @@
 #include "raft-meta/fsm/snapshot_schemas.h"
 #include "raft-meta/fsm/snapshot_security.h"
 #include "raft-meta/fsm/snapshot_shares.h"
+#include "raft-meta/fsm/snapshot_tiers.h"
 #include "raft-meta/fsm/snapshot_txn.h"
 #include "raft-meta/image/deleted_topics.h"
 #include "raft-meta/image/image_edit.h"
@@ -516,6 +517,7 @@ static void put_before_groups(struct encoder *e, const struct image *i)
     snapshot_schemas_put(i, put_for_module, e);
     snapshot_links_put(i, put_for_module, e);
     snapshot_shares_put(i, put_for_module, e);
+    snapshot_tiers_put(i, put_for_module, e);
     put_lanes(e, i);
     put_coordinators(e, i);
 }
@@ -880,6 +882,12 @@ static bool take_record(struct snapshot_records *d, const uint8_t *bytes, size_t
     case META_SNAPSHOT_RECORD__BODY_SHARES:
     case META_SNAPSHOT_RECORD__BODY_LOST_EPOCHS:
         d->problem = snapshot_shares_take(d->image, r);
+        ok = d->problem == NULL;
+        break;
+    case META_SNAPSHOT_RECORD__BODY_TIER_OWNER:
+    case META_SNAPSHOT_RECORD__BODY_TIER_TOPIC:
+    case META_SNAPSHOT_RECORD__BODY_TIER_RETIRED:
+        d->problem = snapshot_tiers_take(d->image, r);
         ok = d->problem == NULL;
         break;
     case META_SNAPSHOT_RECORD__BODY_LANE:

@@ -18,6 +18,7 @@
 #include "raft-meta/image/link_table.h"
 #include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/share_table.h"
+#include "raft-meta/image/tier_table_edit.h"
 #include "raft-meta/image/user_table.h"
 
 #define PARTITIONS_PER_CHUNK 64
@@ -50,6 +51,7 @@ struct image {
     struct schema_table schemas;
     struct link_table links;
     struct share_table shares;
+    struct tier_table tiers;
     struct acl_table acls;
     struct txn_table txns;
     struct pmap features; /* name; flattened for image_features() */
@@ -644,6 +646,7 @@ void image_add_partition(struct image *i, const struct uuid *id, const struct pa
     (*c)->partitions[at] = partition_item_for(*c, at, p);
     (*c)->count = at + 1;
     t->pub.partition_count++;
+    tier_table_grow_topic(&i->tiers, id, t->pub.partition_count);
     i->topics_index = 0;
     i->partition_count++;
     count_partition(i, p, 1);
@@ -662,6 +665,21 @@ void image_put_partition(struct image *i, const struct uuid *id, int32_t partiti
 
     count_partition(i, topic_partition(&t->pub, partition), -1);
     count_partition(i, p, 1);
+    *c = chunk_own(*c);
+    partition_item_unref((*c)->partitions[partition % PARTITIONS_PER_CHUNK]);
+    (*c)->partitions[partition % PARTITIONS_PER_CHUNK] = n;
+}
+
+/* It shares no item. Two changes in a row could otherwise lead back to the first address. */
+void image_renew_partition(struct image *i, const struct uuid *topic_id, int32_t partition)
+{
+    struct topic_item *t = topic_modify(i, topic_id);
+
+    CHECK(partition >= 0 && partition < t->pub.partition_count);
+
+    struct partition_chunk **c = &t->chunks[partition / PARTITIONS_PER_CHUNK];
+    struct partition_item *n = partition_item_new(topic_partition(&t->pub, partition));
+
     *c = chunk_own(*c);
     partition_item_unref((*c)->partitions[partition % PARTITIONS_PER_CHUNK]);
     (*c)->partitions[partition % PARTITIONS_PER_CHUNK] = n;
@@ -1106,6 +1124,7 @@ struct image *image_edit(const struct image *base)
         .schemas = schema_table_share(&base->schemas),
         .links = link_table_share(&base->links),
         .shares = share_table_share(&base->shares),
+        .tiers = tier_table_share(&base->tiers),
         .acls = acl_table_share(&base->acls),
         .txns = txn_table_share(&base->txns),
         .features = pmap_share(&base->features),
@@ -1124,7 +1143,7 @@ struct image_usage image_usage(const struct image *i)
     u.client_bytes += i->groups.bytes + i->groups.framing_bytes + i->txns.bytes + i->users.bytes +
                       i->acls.text_bytes + (int64_t)ACL_BYTES * acl_table_count(&i->acls);
     u.client_bytes += i->schemas.bytes + i->shares.bytes;
-    u.topic_bytes += i->links.bytes + link_deletions_bytes(&i->links.deletions);
+    u.topic_bytes += i->links.bytes + link_deletions_bytes(&i->links.deletions) + i->tiers.bytes;
     u.node_bytes += FIXED_BYTES + (int64_t)sizeof(struct uuid) * deleted_topics_count(&i->deleted);
     return u;
 }
@@ -1152,6 +1171,7 @@ void image_unref(struct image *i)
     schema_table_drop(&i->schemas);
     link_table_drop(&i->links);
     share_table_drop(&i->shares);
+    tier_table_drop(&i->tiers);
     acl_table_drop(&i->acls);
     txn_table_drop(&i->txns);
     pmap_drop(&i->features);
@@ -1183,6 +1203,16 @@ const struct share_table *image_shares(const struct image *i)
 struct share_table *image_edit_shares(struct image *i)
 {
     return &i->shares;
+}
+
+const struct tier_table *image_tiers(const struct image *i)
+{
+    return &i->tiers;
+}
+
+struct tier_table *image_edit_tiers(struct image *i)
+{
+    return &i->tiers;
 }
 
 const struct link_table *image_links(const struct image *i)

@@ -110,7 +110,9 @@ static bool only_sets_retention(const MetaCommand *c)
 
         for (size_t e = 0; e < to->n_entries; e++) {
             if (strcmp(to->entries[e]->key, "retention.ms") != 0 &&
-                strcmp(to->entries[e]->key, "retention.bytes") != 0)
+                strcmp(to->entries[e]->key, "retention.bytes") != 0 &&
+                strcmp(to->entries[e]->key, "local.retention.ms") != 0 &&
+                strcmp(to->entries[e]->key, "local.retention.bytes") != 0)
                 return false;
         }
     }

@@ -7,7 +7,7 @@
 #include "protocol/base/elapsed.h"
 #include "storage/dir/clean_state.h"
 #include "storage/dir/log_manager.h"
-#include "storage/format/export_topic_id.h"
+#include "protocol/base/export_topic_id.h"
 #include "storage/format/share_topic_id.h"
 
 #define CLEAN_STATE_BYTES_MAX ((size_t)1 << 30)

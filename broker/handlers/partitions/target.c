@@ -7,7 +7,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/image/link_table.h"
-#include "storage/format/export_topic_id.h"
+#include "protocol/base/export_topic_id.h"
 
 const struct topic_image *target_topic(const struct request *r, struct str name,
                                        const struct uuid *id)

@@ -5,7 +5,7 @@
 
 #include "broker/cluster/offset_diff.h"
 #include "raft-meta/image/image_edit.h"
-#include "storage/format/export_topic_id.h"
+#include "protocol/base/export_topic_id.h"
 
 #define BATCHES_MAX 16
 #define CLUSTER_MS  5000

@@ -1,11 +1,11 @@
-/* storage/format/export_topic_id.h -- the id of a topic that holds exported offsets.
+/* protocol/base/export_topic_id.h -- the id of a topic that holds exported offsets.
  *
  * Its second half is a hash of its first half, which a random id is with a chance of 2^-64. So the
  * id alone shows that a topic is the export, whatever its name and whatever the node's settings.
  * That matters most for the name __consumer_offsets, which an adopted directory may also contain.
  */
-#ifndef FLUXMQ_STORAGE_EXPORT_TOPIC_ID_H
-#define FLUXMQ_STORAGE_EXPORT_TOPIC_ID_H
+#ifndef FLUXMQ_PROTOCOL_EXPORT_TOPIC_ID_H
+#define FLUXMQ_PROTOCOL_EXPORT_TOPIC_ID_H
 
 #include "protocol/base/hmap.h"
 

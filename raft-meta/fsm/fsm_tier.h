@@ -1,0 +1,27 @@
+/* raft-meta/fsm/fsm_tier.h -- the commands of tiered storage (proto/meta_tier.proto).
+ *
+ * TierOwner and TierFolder make no image delta.
+ *
+ * Thread: as fsm.h.
+ */
+#ifndef FLUXMQ_RAFT_META_FSM_TIER_H
+#define FLUXMQ_RAFT_META_FSM_TIER_H
+
+#include "raft-meta/fsm/fsm.h"
+
+/* The most items of one TierAdvance or TierAdopt. */
+#define TIER_ITEMS_MAX 10000
+/* The highest `end_epoch` that can be adopted or restored. recovery_epoch_above() takes no more. */
+#define TIER_FOREIGN_EPOCH_MAX (1 << 30)
+
+/* `node` proposes the command, in its registration `broker_epoch`. */
+MetaOutcome *fsm_tier_advance(struct fsm_step *s, int32_t node, int64_t broker_epoch,
+                              const MetaTierAdvance *c);
+MetaOutcome *fsm_tier_owner(struct fsm_step *s, const MetaTierOwner *c);
+MetaOutcome *fsm_tier_adopt(struct fsm_step *s, const MetaTierAdopt *c);
+MetaOutcome *fsm_tier_folder(struct fsm_step *s, const MetaTierFolder *c);
+
+/* TS8 and TS9: resets what a recovered image must not rely on. `i` is an edit of `base`. */
+void fsm_tier_recover(const struct image *base, struct image *i);
+
+#endif
