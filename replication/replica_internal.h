@@ -75,6 +75,7 @@ struct replica {
     unsigned counted_in GUARDED_BY(lock);          /* one bit for each enum replica_total */
     int64_t delete_retention_ms GUARDED_BY(lock);
     bool is_electable GUARDED_BY(lock); /* in the ISR or the ELR */
+    bool is_tiered GUARDED_BY(lock);
     /* A consumer's read sets it, and each advance of a follower's high watermark lowers it (F15).
      */
     uint8_t consumer_credit GUARDED_BY(lock);
@@ -190,6 +191,11 @@ enum err replica_admit_sequence(struct replica *r, const struct replica_append *
 void replica_tick_txns(struct replica *r);
 /* For log_observer.keeps_producer. */
 bool replica_manager_keeps_producer(void *manager, int64_t producer_id);
+/* Of replica_tier_trim.c. The first follows log_configure(), and takes the start offset that the log's
+ * earlier config had. The second deletes what a tiered log need not keep. */
+void replica_tier_configure(struct replica *r, const struct log_config *config, int64_t old_start)
+    REQUIRES(r->lock);
+void replica_tier_trim(struct replica *r) REQUIRES(r->lock);
 /* Of replica_traffic.c. */
 void replica_count_fetches(struct replica *r, uint64_t count);
 /* The replica has changed: see replica_moves(). */
@@ -207,6 +213,8 @@ void replica_fire_follower_watches(struct replica *r) REQUIRES(r->lock);
 void replica_fire_watches_of(struct replica *r, int32_t follower) REQUIRES(r->lock);
 /* Updates `ticked`, and returns whether it has changed. */
 bool replica_note_unlocked_facts(struct replica *r) REQUIRES(r->lock);
+/* The start offset that clients see has changed, so every waiting request looks again (R9). */
+void replica_wake_for_start(struct replica *r) REQUIRES(r->lock);
 /* Everyone looks again. */
 void replica_wake_all(struct replica *r) REQUIRES(r->lock);
 /* Takes a state in; not while the log is being cut. */

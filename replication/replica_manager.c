@@ -7,6 +7,7 @@
 #include "replication/first_sequences.h"
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_consumer.h"
+#include "storage/log/log_tier.h"
 
 #define FOLLOWER_SEGMENTS_MAX 16 /* of one partition in one Fetch response */
 
@@ -174,6 +175,12 @@ static void wake_reached(struct replica *r) REQUIRES(r->lock)
             w->offset <= (w->durable ? durable_end : high_watermark))
             wake(w, REPLICA_ADVANCED);
     }
+}
+
+void replica_wake_for_start(struct replica *r)
+{
+    r->woken_start_offset = -1;
+    wake_reached(r);
 }
 
 void replica_apply(struct replica *r, const struct effects *effects)
@@ -517,10 +524,13 @@ void replica_configure(struct replica *r, const struct log_config *config)
 {
     const struct replica_follower_observer *observer = &r->manager->follower;
     bool durable = config->flush_messages == 1, follows;
+    int64_t tier_start = log_tier_start_offset(r->log);
     struct effects effects;
 
     log_configure(r->log, config);
     mutex_lock(&r->lock);
+    if (r->is_tiered || config->is_tiered)
+        replica_tier_configure(r, config, tier_start);
     r->compacted_only = config->cleanup_compact && !config->cleanup_delete;
     r->compacted = config->cleanup_compact;
     r->delete_retention_ms = config->delete_retention_ms;

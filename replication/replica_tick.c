@@ -178,6 +178,8 @@ static void tick_one(struct replica_manager *m, struct replica *r, uint64_t lag_
     struct effects effects;
 
     mutex_lock(&r->lock);
+    if (r->is_tiered)
+        replica_tier_trim(r);
     if (replica_note_unlocked_facts(r))
         replica_count_move(r);
 

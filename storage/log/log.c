@@ -151,12 +151,20 @@ void log_name(const struct log *l, char out[288])
 void log_configure(struct log *l, const struct log_config *config)
 {
     mutex_lock(&l->lock);
+
+    /* Each upload configures a tiered log. If each drew a jitter, the greatest would decide. */
+    bool keeps_jitter = config->is_tiered && l->config != NULL &&
+                        l->config->segment_jitter_ms == config->segment_jitter_ms &&
+                        l->config->segment_ms == config->segment_ms;
+
     l->config = log_configs_exchange(&l->dir->shared->configs, l->config, config);
 
     /* Logs that began together do not roll together; something is left of segment.ms. */
     int64_t jitter_ms = MIN(config->segment_jitter_ms, config->segment_ms);
 
-    l->roll_jitter_ms = jitter_ms > 0 ? (int64_t)(env_random_u64(l->env) % (uint64_t)jitter_ms) : 0;
+    if (!keeps_jitter)
+        l->roll_jitter_ms =
+            jitter_ms > 0 ? (int64_t)(env_random_u64(l->env) % (uint64_t)jitter_ms) : 0;
     mutex_unlock(&l->lock);
 }
 

@@ -45,9 +45,12 @@ struct log_config {
     int64_t file_delete_delay_ms;
     int64_t producer_id_expiration_ms;
     bool cleanup_delete, cleanup_compact; /* retention applies only with cleanup_delete [H26] */
+    bool is_tiered;                       /* log_tier.h explains it, and the fields `tier_*` */
+    int32_t tier_recovering_epoch;
     double min_cleanable_dirty_ratio;
     int64_t delete_retention_ms, min_compaction_lag_ms;
     int64_t max_compaction_lag_ms; /* 0 and INT64_MAX: no limit */
+    int64_t tier_start_offset, tier_limit_offset;
 };
 
 #define LOG_TOPIC_SIZE 250
@@ -207,7 +210,8 @@ MUST_USE enum err log_sum(struct log *l, int64_t from, int64_t limit, int64_t by
 
 /* ---- trimming ---- */
 
-/* Where retention will have the log begin when another tenth of retention.ms is over. */
+/* Where retention will have the log begin when another tenth of retention.ms is over. A tiered
+ * log gives the image's start offset, because its own retention takes no record from a client. */
 int64_t log_start_soon(struct log *l, int64_t now_unix_ms);
 
 /* DeleteRecords [H34]: moves the start to `offset` (<= log_end_offset; segments that lie wholly

@@ -5,9 +5,9 @@
 
 #include "storage/format/segment.h"
 
-#define PADDING_BEGIN (offsetof(struct log_config, cleanup_compact) + sizeof(bool))
-#define PADDING_END   offsetof(struct log_config, min_cleanable_dirty_ratio)
-_Static_assert(sizeof(struct log_config) == 128, "a new field may change the padding");
+#define PADDING_BEGIN (offsetof(struct log_config, is_tiered) + sizeof(bool))
+#define PADDING_END   offsetof(struct log_config, tier_recovering_epoch)
+_Static_assert(sizeof(struct log_config) == 144, "a new field may change the padding");
 
 struct copy {
     struct text_node node; /* its text is the bytes of `config` */
@@ -65,6 +65,7 @@ const struct log_config *log_configs_exchange(struct log_configs *all, const str
         key = *wanted;
         key.segment_bytes = MIN(MAX(key.segment_bytes, (int64_t)1), (int64_t)SEGMENT_BYTES_MAX);
         key.index_interval_bytes = MAX(key.index_interval_bytes, (int64_t)0);
+        key.cleanup_compact = key.cleanup_compact && !key.is_tiered; /* TS11 */
         memset((char *)&key + PADDING_BEGIN, 0, PADDING_END - PADDING_BEGIN);
         if (old != NULL && str_eq(bytes_of_config(old), bytes_of_config(&key)))
             return old;

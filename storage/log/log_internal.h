@@ -475,6 +475,11 @@ MUST_USE enum err log_remove_segments(struct log *l, struct segment **gone, int 
                                       enum order order, int64_t spared, struct errmsg *why);
 /* Under `structure`, or during recovery. */
 MUST_USE enum err log_sync_folder(struct log *l, struct errmsg *why);
+/* Where the log should begin by time and by size; never beyond `limit`. */
+int64_t log_retained_start(const struct log *l, int64_t limit, int64_t now_unix_ms)
+    REQUIRES(l->lock);
+/* log_tier.c: the offset below which a tiered log may delete now (TS3). */
+int64_t log_tier_limit(const struct log *l) REQUIRES(l->lock);
 
 /* ---- log_cleaning.c: those that can fail are [pool], under `structure` and without `lock` ---- */
 

@@ -267,9 +267,7 @@ static int64_t youngest_ms(const struct segment *s)
     return s->max_timestamp_ms >= 0 ? s->max_timestamp_ms : s->modified_ms;
 }
 
-/* Where the log should begin by time and by size; never beyond `limit`. */
-static int64_t retained_start(const struct log *l, int64_t limit, int64_t now_unix_ms)
-    REQUIRES(l->lock)
+int64_t log_retained_start(const struct log *l, int64_t limit, int64_t now_unix_ms)
 {
     const struct log_config *c = l->config;
     int64_t start = l->start_offset, size = 0;
@@ -277,6 +275,8 @@ static int64_t retained_start(const struct log *l, int64_t limit, int64_t now_un
 
     if (!c->cleanup_delete) /* cleanup.policy=compact alone keeps every key [H26] */
         return start;
+    if (c->is_tiered)
+        limit = MIN(limit, log_tier_limit(l));
     for (int k = 0; k < l->segment_count; k++)
         size += (int64_t)l->segments[k]->size_bytes;
     for (; i < l->segment_count; i++) {
@@ -302,7 +302,11 @@ int64_t log_start_soon(struct log *l, int64_t now_unix_ms)
     int64_t start;
 
     mutex_lock(&l->lock);
-    start = retained_start(l, INT64_MAX, now_unix_ms + MAX(l->config->retention_ms, 0) / 10);
+    if (l->config->is_tiered)
+        start = l->config->tier_start_offset;
+    else
+        start =
+            log_retained_start(l, INT64_MAX, now_unix_ms + MAX(l->config->retention_ms, 0) / 10);
     mutex_unlock(&l->lock);
     return start;
 }
@@ -314,7 +318,7 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
     log_lock_upkeep(l);
     if (log_offline_reason(l) == NULL && !l->closed && !l->stopping) {
         mutex_lock(&l->lock);
-        int64_t start = retained_start(l, offset_limit, now_unix_ms);
+        int64_t start = log_retained_start(l, offset_limit, now_unix_ms);
         bool moved = start > l->start_offset;
 
         if (moved)

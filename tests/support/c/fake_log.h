@@ -8,6 +8,7 @@
 #define FLUXMQ_TESTS_FAKE_LOG_H
 
 #include "storage/log/log.h"
+#include "storage/log/log_tier.h"
 #include "storage/log/log_txn.h"
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_consumer.h"
@@ -453,6 +454,19 @@ enum err log_link_append_skip(struct log *l, int64_t end_offset, int32_t leader_
     (void)leader_epoch;
     (void)now_unix_ms;
     return ERR_KAFKA_STORAGE_ERROR;
+}
+
+int64_t log_tier_start_offset(struct log *l)
+{
+    (void)l;
+    return 0;
+}
+
+int64_t log_tier_due_start(struct log *l, int64_t high_watermark, int64_t now_unix_ms)
+{
+    (void)high_watermark;
+    (void)now_unix_ms;
+    return log_start_offset(l);
 }
 
 int64_t log_link_skip_end(struct log *l)

@@ -1,0 +1,25 @@
+/* storage/log/log_tier.h -- what differs in the log of a tiered partition.
+ *
+ * Its start offset is the local start, and its retention is the local retention. The cleaner skips
+ * it. These fields of its log_config come from one image, together with that retention (TS3):
+ *
+ *   tier_start_offset      The start offset that clients see.
+ *   tier_limit_offset      The log deletes only below this offset.
+ *   tier_recovering_epoch  The leader epoch of the last unclean election, or 0. Until the log has
+ *                          reached it, the log deletes nothing by itself. It may hold other records
+ *                          than the bucket, and those must be salvaged first (SV1).
+ *
+ * Thread: any. No function here waits for the disk.
+ */
+#ifndef FLUXMQ_STORAGE_LOG_TIER_H
+#define FLUXMQ_STORAGE_LOG_TIER_H
+
+#include "storage/log/log.h"
+
+/* The config's `tier_start_offset`. It is 0 if the log is not tiered. */
+int64_t log_tier_start_offset(struct log *l);
+/* Where the log should begin, by the image's start offset and by the local retention. The result
+ * is above `high_watermark` only if the log's start offset is. */
+int64_t log_tier_due_start(struct log *l, int64_t high_watermark, int64_t now_unix_ms);
+
+#endif
