@@ -17,6 +17,7 @@
 
 #include "broker/os/cli_machine.h"
 #include "broker/config/config_registry.h"
+#include "broker/config/config_tier_store.h"
 #include "broker/config/config_tls.h"
 #include "broker/config/properties.h"
 #include "raft-meta/fsm/fsm.h"
@@ -538,6 +539,7 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
         return ERR_CONFIG;
     resolve_fetchers(c);
     config_warn_of_share_pairs(c);
+    config_tier_store_warn(c);
     if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||
         config_resolve_voters(c, why) != ERR_NONE)
         return ERR_CONFIG;

@@ -6,6 +6,7 @@
  */
 #include "broker/config/config_keys.h"
 #include "broker/config/config_rules.h"
+#include "broker/config/config_tier.h"
 
 #include <stdlib.h>
 
@@ -201,8 +202,11 @@ static enum err judge(const struct config *c, const struct image *i, enum config
                       struct str name, const struct outcome *o, struct errmsg *why)
 {
     switch (type) {
-    case CONFIG_TOPIC:
-        return config_check_topic(i, o->entries, o->count, why);
+    case CONFIG_TOPIC: {
+        enum err err = config_check_topic(i, o->entries, o->count, why);
+
+        return err != ERR_NONE ? err : config_check_tiered_topic(c, i, o->entries, o->count, why);
+    }
     case CONFIG_GROUP: {
         enum err err = config_check_group(c, i, o->entries, o->count, why);
 

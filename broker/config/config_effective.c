@@ -271,6 +271,9 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
     };
     if (is_true(c, i, "log.cleanup.paused"))
         out->log.retention_ms = out->log.retention_bytes = -1;
+    /* TS11: a broker's default can change after the topic's keys were checked. */
+    if (out->log.cleanup_compact && read_bool(&r, "remote.storage.enable"))
+        out->log.cleanup_compact = false;
     out->compacted = out->log.cleanup_compact;
     out->log_append_time = str_eq_lit(read_text(&r, "message.timestamp.type"), "LogAppendTime");
     read_compression(&r, out);

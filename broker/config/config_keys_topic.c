@@ -60,12 +60,12 @@ const struct config_key config_topic_keys[] = {
         "each key is also decoded."),
     WORKS("leader.replication.throttled.replicas", LIST, "", "throttled", NULL, DYNAMIC,
           "The replicas that are throttled as leaders, each as partition:broker, or * for all."),
-    ACCEPTED("local.retention.bytes", LONG, "-2", "[-2,]", NULL, DYNAMIC,
-             "Size kept on local disks when older segments are in remote storage; -2 is "
-             "retention.bytes."),
-    ACCEPTED(
-        "local.retention.ms", LONG, "-2", "[-2,]", NULL, DYNAMIC,
-        "Time kept on local disks when older segments are in remote storage; -2 is retention.ms."),
+    WORKS("local.retention.bytes", LONG, "-2", "[-2,]", NULL, DYNAMIC,
+          "For a tiered topic, the local size of a partition beyond which uploaded segments are "
+          "deleted from the disks. With -2, it is retention.bytes."),
+    WORKS("local.retention.ms", LONG, "-2", "[-2,]", NULL, DYNAMIC,
+          "For a tiered topic, the age at which uploaded segments are deleted from the disks. With "
+          "-2, it is retention.ms."),
     WORKS("max.compaction.lag.ms", LONG, "9223372036854775807", "[1,]", NULL, DYNAMIC,
           "A log with an uncompacted record of this age is rolled and compacted, whatever its "
           "dirty ratio."),
@@ -94,12 +94,13 @@ const struct config_key config_topic_keys[] = {
              "How many bytes a segment must lie back before it goes to remote storage."),
     ACCEPTED("remote.copy.lag.ms", LONG, "0", "[-2,]", NULL, DYNAMIC,
              "How old a segment must be before it goes to remote storage."),
-    ACCEPTED("remote.log.copy.disable", BOOLEAN, "false", "", NULL, DYNAMIC,
-             "Whether nothing more goes to remote storage."),
-    ACCEPTED("remote.log.delete.on.disable", BOOLEAN, "false", "", NULL, DYNAMIC,
-             "Whether what is in remote storage is deleted when it is switched off."),
-    REFUSED("remote.storage.enable", BOOLEAN, "false", "", NULL, DYNAMIC,
-            "Whether segments move to tiered storage, which is not supported."),
+    WORKS("remote.log.copy.disable", BOOLEAN, "false", "", NULL, DYNAMIC,
+          "Whether a tiered topic uploads no more records. What the bucket has stays readable."),
+    WORKS("remote.log.delete.on.disable", BOOLEAN, "false", "", NULL, DYNAMIC,
+          "Whether remote.storage.enable may be turned off, which deletes the topic's records in "
+          "the bucket."),
+    WORKS("remote.storage.enable", BOOLEAN, "false", "", NULL, DYNAMIC,
+          "Whether the topic's records are copied to the bucket of tiered storage."),
     WORKS("retention.bytes", LONG, "-1", "", NULL, DYNAMIC,
           "Size of a partition beyond which the oldest segments are deleted; -1 is no limit."),
     WORKS("retention.ms", LONG, "604800000", "[-1,]", NULL, DYNAMIC,

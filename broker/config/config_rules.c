@@ -58,14 +58,6 @@ enum err config_check_topic(const struct image *i, const struct config_entry *en
     if (err != ERR_NONE)
         return err;
 
-    const struct config_entry *remote = find_entry(entries, count, "remote.storage.enable");
-
-    if (remote != NULL && str_eq_nocase(config_trim(remote->value), "true")) {
-        errmsg_set(why, "Tiered Storage functionality is disabled in the broker. Topic cannot be "
-                        "configured with remote log storage.");
-        return ERR_INVALID_CONFIG;
-    }
-
     int64_t lag_min = topic_number(entries, count, "min.compaction.lag.ms");
     int64_t lag_max = topic_number(entries, count, "max.compaction.lag.ms");
 

@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "broker/config/config_tier.h"
 #include "broker/config/config.h"
 #include "broker/context/node_context.h"
 #include "broker/context/share_topic.h"
@@ -121,7 +122,13 @@ static enum err check_configs(struct request *r,
             return ERR_INVALID_CONFIG;
         }
     }
-    return config_check_topic(request_image(r), entries, in->configs.n, why);
+
+    enum err e = config_check_topic(request_image(r), entries, in->configs.n, why);
+
+    if (e != ERR_NONE)
+        return e;
+    return config_check_tiered_topic(r->home->config, request_image(r), entries, in->configs.n,
+                                     why);
 }
 
 bool admin_topic_is_reserved(struct str name)

@@ -61,6 +61,7 @@ static const struct subject working_subjects[] = {
     {"Retention and the cleaner",
      "See [Retention and compaction](../concepts/retention-and-compaction.md).",
      "log.cleaner.*,log.cleanup.*,log.retention.*,log.salvage.*"},
+    {"Tiered storage", "See [Tiered storage](../operate/tiered-storage.md).", "remote.*"},
     {"Replication and leaders",
      "See [Durability](../concepts/durability.md) and [Failover](../concepts/failover.md).",
      "replica*,num.replica.*,follower.*,leader.*,auto.leader.*,unclean.*"},
@@ -120,7 +121,9 @@ static const struct subject ignored_subjects[] = {
     {"Streams groups", "There is one assignor, and it places standby tasks without client tags.",
      "group.streams.*"},
     {"The Kafka version", "See [Compatibility](compatibility.md#features).", "inter.broker.*"},
-    {"Tiered storage", "Tiered storage is not supported.",
+    {"Tiered storage",
+     "[Tiered storage](../operate/tiered-storage.md) is built in, so it has no plug-ins and no\n"
+     "metadata topic. A new replica always copies the leader's whole local log.",
      "remote.*,log.local.*,log.remote.*,follower.fetch.last.*"},
     {0},
 };
@@ -272,12 +275,9 @@ void config_docs_write(FILE *out)
     write_rows(out, config_topic_keys, config_topic_key_count, CONFIG_WORKS);
     begin_table(out, "##", "Group keys", "These keys apply to a group of the KIP-848 protocol.");
     write_rows(out, config_group_keys, config_group_key_count, CONFIG_WORKS);
-    begin_table(
-        out, "##", "Keys that are not supported",
-        "If one of these broker keys turns its feature on, the node does not start. A request\n"
-        "that turns on the topic key `remote.storage.enable` is refused.");
+    begin_table(out, "##", "Keys that are not supported",
+                "If one of these broker keys turns its feature on, the node does not start.");
     write_rows(out, config_broker_keys, config_broker_key_count, CONFIG_REFUSED);
-    write_rows(out, config_topic_keys, config_topic_key_count, CONFIG_REFUSED);
 }
 
 /* ---- ignored-keys.md ---- */
@@ -304,7 +304,7 @@ void config_docs_write_ignored(FILE *out)
                 fprintf(out, "- `%s`\n", k->name);
         }
     }
-    write_ignored(out, "Topic keys", "These keys concern tiered storage and preallocation.",
+    write_ignored(out, "Topic keys", "These keys concern the delay of uploads and preallocation.",
                   config_topic_keys, config_topic_key_count);
     write_ignored(out, "Group keys",
                   "Streams groups have one assignor, which does not use client tags.",

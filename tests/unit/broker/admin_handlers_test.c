@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "broker/config/config_tier.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/transitions.h"
@@ -59,6 +60,14 @@ enum err config_check_topic(const struct image *i, const struct config_entry *en
 {
     (void)i, (void)why;
     return count > 0 && str_eq_lit(entries[0].value, "?") ? ERR_INVALID_CONFIG : ERR_NONE;
+}
+
+enum err config_check_tiered_topic(const struct config *c, const struct image *i,
+                                   const struct config_entry *entries, int32_t count,
+                                   struct errmsg *why)
+{
+    (void)c, (void)i, (void)entries, (void)count, (void)why;
+    return ERR_NONE;
 }
 
 struct str config_value(const struct config *c, const struct image *i, const char *name)

@@ -555,7 +555,6 @@ static void protection_that_does_not_exist_is_refused(void **state)
         "principal.builder.class=com.example.Builder",
         "config.providers=env",
         "delegation.token.secret.key=x",
-        "remote.log.storage.system.enable=true",
     };
     struct config *c;
 
