@@ -23,7 +23,10 @@
 #include "broker/share/share_sessions.h"
 #include "broker/share/share_store_service.h"
 #include "broker/share/share_stores.h"
+#include "broker/tier/tier.h"
 #include "broker/txn/txn_service.h"
+#include "broker/config/config_tier.h"
+#include "broker/config/config_tier_store.h"
 #include "broker/config/config_tls.h"
 #include "broker/config/config_authorizer.h"
 #include "broker/config/config_bitnami.h"
@@ -88,7 +91,7 @@ struct node_private {
     uint64_t overrides_again_ns; /* a host had no address; 0: all had */
     struct loop_timer tick;
     /* stop */
-    struct message export_over, links_over, registry_over, events_over;
+    struct message export_over, links_over, tier_over, registry_over, events_over;
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
     _Atomic int quiet_workers;
     struct job close_logs;
@@ -174,6 +177,7 @@ static void on_joined(void *ctx)
     log_manager_start(n->logs);
     marker_writer_start(p->markers);
     links_start(n->links);
+    tier_start(n->tier);
     share_stores_start(n);
     /* The node is ready before any client gets a response, because main.c skips the clean stop if
      * a signal arrives while the node is not ready. */
@@ -344,6 +348,7 @@ static void on_delta(void *ctx, const struct image_delta *delta)
 
     transitions_push(n->transitions, delta);
     links_on_delta(n->links, delta);
+    tier_on_delta(n->tier, delta);
     peer_names_on_delta(n, delta);
     if (delta->config_count > 0 && n->private->raft_is_ready)
         follow_overrides(n, delta->after);
@@ -634,6 +639,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     struct node_private *p = xcalloc(1, sizeof *p);
 
     CHECK((o->authorizer != NULL) == config_has_authorizer(o->config));
+    CHECK((o->store != NULL) == config_has_tier(o->config));
     n->env = o->env;
     n->logger = o->logger;
     n->audit = o->audit;
@@ -716,6 +722,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         n->worker_count++;
         worker_register_metrics(n->workers[i]);
     }
+    if (o->store != NULL)
+        n->tier = tier_new(n, o->store, config_tier_store_prefix(n->config));
     start_fetchers(n);
     n->links = links_new(n);
     log_manager_register_metrics(n->logs, n->metrics);
@@ -789,12 +797,20 @@ static void on_registry_over(struct message *m)
     transitions_end(p->node->transitions, p->node->meta_loop, &p->transitions_over);
 }
 
+static void on_tier_over(struct message *m)
+{
+    struct node_private *p = CONTAINER_OF(m, struct node_private, tier_over);
+
+    p->registry_over.run = on_registry_over;
+    registry_end(p->node->registry, &p->registry_over);
+}
+
 static void on_links_over(struct message *m)
 {
     struct node_private *p = CONTAINER_OF(m, struct node_private, links_over);
 
-    p->registry_over.run = on_registry_over;
-    registry_end(p->node->registry, &p->registry_over);
+    p->tier_over.run = on_tier_over;
+    tier_end(p->node->tier, &p->tier_over);
 }
 
 /* The workers have no connection and no request any more; what they had proposed may still be
@@ -823,6 +839,7 @@ static void on_fetchers_over(struct message *m)
     struct node *n = p->node;
 
     raft_node_end_waits(n->raft);
+    tier_cancel(n->tier); /* a request of a worker may be waiting for a store that hangs */
     acceptor_close(p->acceptor);
     share_leader_on_stop(n);
     for (int i = 0; i < n->worker_count; i++)
@@ -892,6 +909,7 @@ void node_free(struct node *n)
     env_loop_stop(n->meta_loop);
     tls_listeners_free(n->tls);
     links_free(n->links);
+    tier_free(n->tier);
     transitions_free(n->transitions);
     share_sessions_free(n->share_sessions);
     fetch_session_cache_free(n->fetch_sessions);

@@ -12,6 +12,8 @@
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
 
+struct object_store;
+
 struct node_options {
     struct env *env;
     struct logger *logger;
@@ -19,6 +21,8 @@ struct node_options {
     /* It must be given if and only if the configuration names an authorizer. */
     const struct authorizer *authorizer;
     const struct config *config;
+    /* It must be given if and only if config_has_tier(). The node owns it from the start on. */
+    struct object_store *store;
     /* The libuv loop under a loop of the real env, for raft_disk_uv; NULL in the simulator. */
     struct uv_loop_s *(*uv_loop)(struct loop *loop);
     stream_batch_new_fn *stream_batch_new; /* for each worker; NULL without io.uring.enable */

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "broker/commands/predecessor.h"
+#include "broker/commands/server_store.h"
 #include "broker/config/config.h"
 #include "broker/config/config_authorizer.h"
 #include "broker/config/config_keys.h"
@@ -44,6 +45,7 @@ struct process {
     struct config *config;
     struct logger logger;
     struct security_setup security;
+    struct server_store store;
     struct node *node;
     struct http_server *http;
     struct http_registry *registry; /* NULL: the node has no schema.registry.listener */
@@ -308,6 +310,8 @@ static int run(struct process *p, const struct config_arguments *a)
                  acl_table_count(&p->security.authorizer.file_acls));
     }
     if (e == ERR_NONE)
+        e = server_store_open(&p->store, p->config, a, p->env, &o.store, &why);
+    if (e == ERR_NONE)
         e = node_start(&o, &p->node, &why);
     if (e == ERR_NONE && p->config->metrics_port >= 0)
         e = start_metrics(p, &why);
@@ -333,6 +337,7 @@ static int run(struct process *p, const struct config_arguments *a)
     while (sem_wait(&p->stopped) != 0)
         ;
     node_free(p->node);
+    server_store_deinit(&p->store);
     http_registry_free(p->registry);
     audit_free(p->security.audit);
     env_uv_free(p->env);
@@ -370,7 +375,8 @@ int server_process_run(const struct cli_program *program, const struct config_ar
         fprintf(stderr, "fluxmq server: %s\n", why.text);
         return EXIT_USAGE;
     }
-    if (security_load_authorizer(&p.security, p.config, &why) != ERR_NONE) {
+    if (security_load_authorizer(&p.security, p.config, &why) != ERR_NONE ||
+        server_store_check(p.config, sources, &why) != ERR_NONE) {
         fprintf(stderr, "fluxmq server: %s\n", why.text);
         code = EXIT_USAGE;
     } else if (only_prints_config) {

@@ -17,11 +17,14 @@ struct tier {
 
 /* It owns the store from then on, and contacts nothing. The workers and the meta loop exist. */
 struct tier *tier_new(struct node *n, struct object_store *store, const char *prefix);
-/* These four accept NULL. */
+/* These five accept NULL. */
 void tier_start(struct tier *t);
 void tier_on_delta(struct tier *t, const struct image_delta *delta);
-/* Cancels all requests. Posts `over` to `n`'s meta thread when no job and no proposal is left. */
-void tier_end(struct node *n, struct tier *t, struct message *over);
+/* Makes all running and later requests fail with S3_CANCELLED. It is the first step of a stop. */
+void tier_cancel(struct tier *t);
+/* Call it after tier_cancel(), once the workers have no request. It runs `over` on the meta thread
+ * when no job and no proposal is left, which may be before it returns. */
+void tier_end(struct tier *t, struct message *over);
 void tier_free(struct tier *t);
 
 #endif
