@@ -4,6 +4,7 @@ import base64
 import hashlib
 import hmac
 import re
+from collections.abc import Callable
 from pathlib import Path
 from urllib.parse import parse_qsl, quote, quote_plus, unquote
 
@@ -28,13 +29,17 @@ def signature_of(request: Request, secret: str, scope: str, names: str) -> str:
     return key.hex()
 
 
-def page(keys: list[str], token: str | None = None, delimiter: str = "") -> Reply:
-    """A page of a listing, which is truncated if it has a token. Keys that end with the delimiter are prefixes."""
+def page(keys: list[str], token: str | None = None, delimiter: str = "",
+         facts: Callable[[str], tuple[str, int]] = lambda _: (MODIFIED, 1)) -> Reply:
+    """A page of a listing, which is truncated if it has a token. Keys that end with the delimiter are prefixes.
+
+    `facts` gives the time and the size of an object.
+    """
     prefixes = [key for key in keys if delimiter and key.endswith(delimiter)]
     parts = [f"<KeyCount>{len(keys)}</KeyCount><IsTruncated>{'false' if token is None else 'true'}</IsTruncated>",
              f"<NextContinuationToken>{token}</NextContinuationToken>" if token else "",
-             *(f"<Contents><Key>{quote_plus(key, safe='/')}</Key><LastModified>{MODIFIED}</LastModified>"
-               "<Size>1</Size></Contents>" for key in keys if key not in prefixes),
+             *(f"<Contents><Key>{quote_plus(key, safe='/')}</Key><LastModified>{facts(key)[0]}</LastModified>"
+               f"<Size>{facts(key)[1]}</Size></Contents>" for key in keys if key not in prefixes),
              *(f"<CommonPrefixes><Prefix>{quote_plus(key)}</Prefix></CommonPrefixes>" for key in prefixes)]
     return Reply(body=f"<ListBucketResult>{''.join(parts)}<EncodingType>url</EncodingType></ListBucketResult>".encode())
 
@@ -109,4 +114,7 @@ class MockStore(ScriptedServer):
         keys = sorted({prefix + ("".join(rest.partition(delimiter)[:2]) if delimiter else rest) for rest in rests})
         first = int(query.get("continuation-token", "0").removesuffix("+/="))
         end = first + int(query.get("max-keys", 1000))
-        return page(keys[first:end], f"{end}+/=" if end < len(keys) else None, delimiter)
+        return page(keys[first:end], f"{end}+/=" if end < len(keys) else None, delimiter, self.facts)
+
+    def facts(self, key: str) -> tuple[str, int]:
+        return MODIFIED, 1
