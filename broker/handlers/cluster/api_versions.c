@@ -121,7 +121,8 @@ void handle_api_versions(struct request *r)
         request_send(r);
         return;
     }
-    REQUEST_ARRAY(r, out->api_keys, (int32_t)api_count, api_versions_response_api_version);
+    /* fill_range() sets every field, so zeroes serve as well as the costlier defaults. */
+    REQUEST_ARRAY_PLAIN(r, out->api_keys, (int32_t)api_count);
     for (size_t i = 0; i < api_count; i++) {
         const struct api_desc *api = api_at(i);
 
