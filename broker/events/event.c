@@ -58,6 +58,7 @@ static const struct {
     [EVENT_SALVAGE_CHANGED] = {"salvage_changed", false},
     [EVENT_SHARE_RECORDS_LOST] = {"share_records_lost", true},
     [EVENT_SHARE_STATE_TRUNCATED] = {"share_state_truncated", true},
+    [EVENT_TIER_LOG_REPAIRED] = {"tier_log_repaired", false},
     [EVENT_HISTORY_GAP] = {"history_gap", false},
 };
 

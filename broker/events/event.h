@@ -75,6 +75,7 @@ enum event_kind {
     EVENT_SALVAGE_CHANGED,
     EVENT_SHARE_RECORDS_LOST,
     EVENT_SHARE_STATE_TRUNCATED,
+    EVENT_TIER_LOG_REPAIRED,
     EVENT_HISTORY_GAP, /* this node has missed events, which other nodes may have */
 
     EVENT_KIND_COUNT

@@ -8,8 +8,10 @@
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/follower_token.h"
 #include "broker/replicas/salvage_rules.h"
+#include "broker/replicas/tier_order.h"
 #include "broker/replicas/truncation_order.h"
 #include "broker/config/config_keys.h"
+#include "broker/config/config_tier.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/line_budget.h"
@@ -17,6 +19,7 @@
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/image/link_table.h"
+#include "raft-meta/image/tier_table.h"
 #include "storage/log/log_cleaning.h"
 
 #define RETRY_NS 5000000000u
@@ -32,7 +35,7 @@ struct transition {
     bool all_configs; /* a broker-level value changed */
     bool brokers;     /* a broker came, went, or changed */
     bool everything;
-    bool truncates;           /* it is only a slice of truncation_order_obey() */
+    bool truncates;           /* it is only a slice of the truncation and tier orders */
     bool again;               /* of what could not be made; its reason has been told */
     _Atomic bool *incomplete; /* set when a log cannot be made */
     struct topic_settings_cache *settings;
@@ -57,6 +60,9 @@ struct transitions {
     bool has_truncations, is_truncation_queued; /* of the job */
     uint64_t retried_ns;                        /* by its caller's thread */
     struct topic_settings_cache *settings;
+    struct tier_orders *tier_orders;
+    struct message tier_orders_over, *over; /* of transitions_end() */
+    struct loop *over_loop;
     struct line_budget empty_lines;
     struct job job;
 };
@@ -156,7 +162,9 @@ static void tell_replica(struct node *n, const struct image *i, const struct par
     /* An image from before this registration may be older than the log, and an unclean election
      * may have reset the removal offset in between. */
     log_set_removal_offset(replica_log(r), node_is_registered(n, i) ? p->removal_offset : 0);
-    if (truncation_order_is_due(i, r)) {
+    if (truncation_order_is_due(i, r) ||
+        (state.leader == n->config->node_id &&
+         tier_orders_hold(n->transitions->tier_orders, i, r, &state))) {
         state.leader = -1;
         n->transitions->has_truncations = true;
     }
@@ -168,7 +176,42 @@ static void tell_replica(struct node *n, const struct image *i, const struct par
 struct topic_rules {
     struct topic_settings settings;
     bool *leaders, *followers; /* that are throttled, by partition; NULL: none */
+    const struct topic_image *topic;
+    /* If the topic is tiered, the table whose offsets its logs may act on. Otherwise NULL. */
+    const struct tier_table *tiers;
 };
+
+/* The log applies the local retention, also to a mirror. The leader applies the total retention,
+ * by raising the image's start offset (TS6). */
+static void read_tier_rules(const struct node *n, const struct image *i, struct topic_rules *out)
+{
+    struct log_config *log = &out->settings.log;
+    struct tier_settings tier;
+
+    config_tier_settings(n->config, i, out->topic->name, &tier);
+    log->is_tiered = log->cleanup_delete = true;
+    log->cleanup_compact = false;
+    log->retention_ms = tier.local_retention_ms;
+    log->retention_bytes = tier.local_retention_bytes;
+    /* An image from before this registration may be older than the log, and its offsets may have
+     * been written again since. The limit then stays 0 (TS3). */
+    out->tiers = node_is_registered(n, i) ? image_tiers(i) : NULL;
+}
+
+static struct log_config log_config_of(const struct topic_rules *rules, int32_t partition)
+{
+    struct log_config log = rules->settings.log;
+
+    if (rules->tiers != NULL) {
+        struct tier_partition tier =
+            tier_table_partition(rules->tiers, &rules->topic->id, partition);
+
+        log.tier_start_offset = tier.start_offset;
+        log.tier_limit_offset = tier_partition_limit(&tier);
+        log.tier_recovering_epoch = topic_partition(rules->topic, partition)->recovering_epoch;
+    }
+    return log;
+}
 
 static void read_rules(const struct node *n, const struct transition *x,
                        const struct topic_image *t, struct topic_rules *out)
@@ -176,6 +219,10 @@ static void read_rules(const struct node *n, const struct transition *x,
     out->settings = *topic_settings_cache_get(x->settings, x->after, t);
     if (mirror_is_read_only(link_table_mirror(image_links(x->after), &t->id)))
         out->settings.log.retention_ms = out->settings.log.retention_bytes = -1; /* N5 */
+    out->topic = t;
+    out->tiers = NULL;
+    if (tier_table_topic(image_tiers(x->after), &t->id) != NULL)
+        read_tier_rules(n, x->after, out);
     out->leaders =
         config_throttled(n->config, x->after, t, "leader.replication.throttled.replicas");
     out->followers =
@@ -190,7 +237,9 @@ static void drop_rules(struct topic_rules *rules)
 
 static void configure_replica(struct replica *r, int32_t partition, const struct topic_rules *rules)
 {
-    replica_configure(r, &rules->settings.log);
+    struct log_config log = log_config_of(rules, partition);
+
+    replica_configure(r, &log);
     replica_set_throttled(
         r, &(struct replica_throttled){
                .as_leader = rules->leaders != NULL && rules->leaders[partition],
@@ -283,9 +332,23 @@ static void report_if_new(const struct node *n, const struct partition_image *p,
                                       : "If it had records, no other replica has them");
 }
 
-static bool changes_link_mode(const struct transition *x, const struct uuid *topic_id)
+static struct uuid tier_folder(const struct image *i, const struct uuid *topic_id)
 {
-    return x->before != NULL && link_mode(x->before, topic_id) != link_mode(x->after, topic_id);
+    const struct tier_topic *t = tier_table_topic(image_tiers(i), topic_id);
+
+    return t != NULL ? t->folder : (struct uuid){{0}};
+}
+
+/* Whether the topic's link mode or tiering changes, which concerns all of its partitions. */
+static bool changes_mode(const struct transition *x, const struct uuid *topic_id)
+{
+    if (x->before == NULL)
+        return false;
+
+    struct uuid before = tier_folder(x->before, topic_id), after = tier_folder(x->after, topic_id);
+
+    return link_mode(x->before, topic_id) != link_mode(x->after, topic_id) ||
+           !uuid_eq(&before, &after);
 }
 
 static void follow_partition(struct node *n, const struct transition *x,
@@ -324,7 +387,7 @@ static void follow_partition(struct node *n, const struct transition *x,
         r = replica_manager_add(n->replicas, l, log_checkpointed_high_watermark(l));
         configure_replica(r, partition, rules);
         log_unref(l);
-    } else if (changes_link_mode(x, &t->id)) {
+    } else if (rules->settings.log.is_tiered || changes_mode(x, &t->id)) {
         configure_replica(r, partition, rules);
     }
     tell_replica(n, x->after, p, r);
@@ -378,7 +441,7 @@ static void change_topic(struct node *n, const struct transition *x, const struc
     int32_t was = before != NULL ? before->partition_count : 0;
     int32_t is = after != NULL ? after->partition_count : 0;
     struct topic_rules rules = {.leaders = NULL};
-    bool is_new_mode = changes_link_mode(x, topic_id);
+    bool is_new_mode = changes_mode(x, topic_id);
 
     if (after != NULL)
         read_rules(n, x, after, &rules);
@@ -489,6 +552,17 @@ static bool follow_brokers(struct node *n, const struct transition *x)
     return all_told;
 }
 
+/* A registration lets the tiered logs act on the image's offsets. They get these before any state
+ * of the same image, as in follow_partition(). */
+static void configure_tiered_topics(struct node *n, const struct transition *x)
+{
+    const struct tier_table *tiers = image_tiers(x->after);
+
+    for (const struct tier_topic *t = tier_table_topic_next(tiers, NULL); t != NULL;
+         t = tier_table_topic_next(tiers, &t->topic_id))
+        configure_topic(n, x, image_topic_by_id(x->after, &t->topic_id));
+}
+
 static void set_throttles(struct node *n, const struct image *i)
 {
     throttle_set_limit(replica_manager_leader_throttle(n->replicas),
@@ -516,6 +590,9 @@ static void carry_out(struct node *n, const struct transition *x)
                      "Remove the setting when the topics' configs are right (see "
                      "docs/operate/disaster-recovery.md)");
     }
+
+    if (x->brokers && !x->everything)
+        configure_tiered_topics(n, x);
 
     bool all_told = x->brokers && follow_brokers(n, x);
 
@@ -607,9 +684,10 @@ static void enqueue(struct transitions *t, struct transition *x) REQUIRES(t->loc
 static void truncate_some(struct transitions *t, const struct transition *x)
 {
     enum truncation_progress progress = truncation_order_obey(t->owner, x->after, tell_partition);
+    bool has_tier_orders = tier_orders_obey(t->tier_orders, x->after, tell_partition);
 
     t->is_truncation_queued = false;
-    t->has_truncations = progress == TRUNCATIONS_LEFT;
+    t->has_truncations = progress == TRUNCATIONS_LEFT || has_tier_orders;
     if (progress == TRUNCATIONS_FAILED)
         atomic_store(&t->incomplete, true);
 }
@@ -678,12 +756,28 @@ static void enqueue(struct transitions *t, struct transition *x) REQUIRES(t->loc
     run_if_needed(t);
 }
 
+static void on_tier_orders_due(struct node *n)
+{
+    struct transitions *t = n->transitions;
+
+    mutex_lock(&t->lock);
+    if (t->begun) {
+        struct transition *x = xcalloc(1, sizeof *x);
+
+        x->after = image_slot_acquire(&n->images);
+        x->truncates = true;
+        enqueue(t, x);
+    }
+    mutex_unlock(&t->lock);
+}
+
 struct transitions *transitions_new(struct node *n)
 {
     struct transitions *t = xcalloc(1, sizeof *t);
 
     t->owner = n;
     t->settings = topic_settings_cache_new(n->config, env_random_u64(n->env));
+    t->tier_orders = tier_orders_new(n, on_tier_orders_due);
     mutex_init(&t->lock, n->env);
     list_init(&t->queue);
     list_init(&t->waiters);
@@ -699,6 +793,7 @@ void transitions_free(struct transitions *t) NO_LOCK_CHECK
     while ((n = list_pop_front(&t->waiters)) != NULL)
         free(list_entry(n, struct waiter, node));
     mutex_deinit(&t->lock);
+    tier_orders_free(t->tier_orders);
     topic_settings_cache_free(t->settings);
     free(t);
 }
@@ -717,6 +812,7 @@ void transitions_begin(struct transitions *t)
 
 void transitions_retry(struct transitions *t, uint64_t now_ns)
 {
+    tier_orders_tick(t->tier_orders);
     if (elapsed_ns(now_ns, t->retried_ns) < RETRY_NS || !atomic_exchange(&t->incomplete, false))
         return;
     t->retried_ns = now_ns;
@@ -797,6 +893,13 @@ void transitions_after(struct transitions *t, struct loop *loop, struct message 
     mutex_unlock(&t->lock);
 }
 
+static void on_tier_orders_over(struct message *m)
+{
+    struct transitions *t = CONTAINER_OF(m, struct transitions, tier_orders_over);
+
+    transitions_after(t, t->over_loop, t->over);
+}
+
 void transitions_end(struct transitions *t, struct loop *loop, struct message *m)
 {
     struct list_node *n;
@@ -809,5 +912,8 @@ void transitions_end(struct transitions *t, struct loop *loop, struct message *m
         t->done++;
     }
     mutex_unlock(&t->lock);
-    transitions_after(t, loop, m);
+    t->over_loop = loop;
+    t->over = m;
+    t->tier_orders_over.run = on_tier_orders_over;
+    tier_orders_end(t->tier_orders, &t->tier_orders_over);
 }
