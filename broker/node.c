@@ -55,6 +55,7 @@
 #include "broker/tls/tls_listeners.h"
 #include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/commit_history.h"
+#include "raft-meta/image/tier_delta.h"
 
 #define REPLICA_TICK_NS    1000000000u
 #define REPLICA_SLICE_NS   1000000u /* others on the meta thread have their turn */
@@ -345,6 +346,7 @@ static void on_logs_ready(struct message *m)
 static void on_delta(void *ctx, const struct image_delta *delta)
 {
     struct node *n = ctx;
+    bool topics_changed = !tier_delta_only_advances(delta);
 
     transitions_push(n->transitions, delta);
     links_on_delta(n->links, delta);
@@ -358,11 +360,11 @@ static void on_delta(void *ctx, const struct image_delta *delta)
         config_report_dynamic(n->config, delta->before, delta->after, n->logger);
     if (delta->brokers_changed)
         warn_of_shared_addresses(n, membership_incarnation(n->private->membership), delta);
-    if (delta->topic_count > 0)
+    if (topics_changed)
         membership_on_topics_changed(n->private->membership);
-    if (delta->topic_count > 0)
+    if (topics_changed)
         share_leader_on_topics_changed(n);
-    if (delta->topic_count > 0 || delta->brokers_changed)
+    if (topics_changed || delta->brokers_changed)
         marker_writer_on_leaders(n->private->markers);
     for (int i = 0; delta->coordinators_changed && i < n->worker_count; i++)
         coordinator_shards_moved(n->workers[i]->coordinator);
