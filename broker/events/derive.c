@@ -94,6 +94,7 @@ void derive_events(const struct applied_command *c, derive_sink *sink, void *ctx
     derive_changes(&d);
     derive_links(&d);
     derive_shares(&d);
+    derive_tiers(&d);
     derive_partitions(&d);
     for (int k = 0; k < EVENT_KIND_COUNT; k++) {
         if (d.summaries[k] != NULL)

@@ -131,7 +131,7 @@ static uint64_t partition_kinds(const struct derivation *d, const struct topic_c
         !lists_node(was->isr, was->isr_count, p->leader) &&
         !lists_node(was->elr, was->elr_count, p->leader))
         kinds |= KIND_BIT(EVENT_UNCLEAN_ELECTION);
-    if (lagging_follower(d, was, p) >= 0)
+    if (lagging_follower(d, was, p) >= 0 && d->command->body_case != META_COMMAND__BODY_TIER_ADOPT)
         kinds |= KIND_BIT(EVENT_FOLLOWER_LAGGED);
     return kinds | replica_kinds(was, p) | move_kinds(d, was, p);
 }

@@ -9,6 +9,7 @@
 #include "broker/events/journal_file.h"
 #include "protocol/base/line_budget.h"
 #include "tests/support/c/test_env.h"
+#include "tests/support/c/tier_commands.h"
 
 struct fixture {
     struct apply_watcher watcher;
@@ -353,6 +354,39 @@ static void late_commands_are_dated_by_the_newest(void **state)
     assert_int_equal(entry_clock_age_ms(&c, 62000, 503000), 3000);
 }
 
+static void tiered_storage_records_all_but_uploads(void **state)
+{
+    struct fixture *f = *state;
+    struct meta *m = f->meta;
+
+    tier_prepare(m, TIERED_STORAGE_LEVEL);
+    assert_int_equal(meta_do(m, create_tiered("t", 2)), ERR_NONE);
+
+    const struct uuid folder = tiered(m, "t")->folder;
+    MetaCommand *upload = tier_upload(m, 0, 1);
+
+    assert_false(command_is_watched(upload));
+    meta_command__free_unpacked(upload, NULL);
+    assert_int_equal(commit(f, tier_owner(1, false)), 0);
+    assert_int_equal(commit(f, by("User:a", tier_owner(2, true)), tier_owner(2, true)), 1);
+    expect(f, 0, EVENT_TIER_CLAIMED, "User:a: this cluster claimed");
+    assert_int_equal(commit(f, tier_adopt(m, 1, manifest_of(1, 5, 0))), 2);
+    expect(f, 0, EVENT_TIER_ADOPTED, "1 partition of topic t adopted");
+    expect(f, 1, EVENT_MIN_ISR_LOST, "t-1");
+    assert_int_equal(commit(f, tier_restore("u", folder, manifest_of(1, 5, 0))), 0);
+    assert_int_equal(commit(f, delete_topic("t")), 2);
+    expect(f, 1, EVENT_TIER_FOLDER_RETIRED, "of topic t was retired");
+    assert_int_equal(commit(f, tier_restore("u", folder, manifest_of(1, 5, 0))), 3);
+    expect(f, 1, EVENT_CONFIG_CHANGED, TIER_ENABLE_KEY);
+    expect(f, 2, EVENT_TIER_RESTORED, "topic u was restored from the bucket's folder ");
+    assert_int_equal(commit(f, delete_topic("u")), 2);
+    for (size_t k = 0; k < 2; k++)
+        assert_int_equal(commit(f, tier_folder(folder, META_TIER_FOLDER__STEP__EMPTY, m->now_ms)),
+                         1 - k);
+    assert_int_equal(commit(f, tier_folder(folder, META_TIER_FOLDER__STEP__FORGET, 0)), 1);
+    expect(f, 0, EVENT_TIER_FOLDER_DELETED, "of topic u has been emptied");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -361,6 +395,7 @@ int main(void)
         TEST(commands_of_one_entry_keep_their_principals),
         TEST(a_retried_command_gives_no_event),
         TEST(secrets_stay_hidden),
+        TEST(tiered_storage_records_all_but_uploads),
         TEST(a_partition_loses_and_regains),
         TEST(a_summary_remembers_its_topics_or_says_maybe),
         TEST(a_flood_pushes_out_only_its_own_events),
