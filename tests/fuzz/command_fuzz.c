@@ -4,7 +4,8 @@
  * completed by the controller. Whatever decodes is applied twice, to equal images: the state
  * machine answers every command, never stops, gives equal digests, and what it made survives a
  * snapshot. If the byte's highest bit is set, the cluster has transactions. If the next bit is set
- * too, it also has schemas. From 0xf0 on, it also has a share group.
+ * too, it also has schemas. From 0xf0 on, it also has a share group. From 0xfa on, it also
+ * has a tiered topic and a retired folder.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -12,10 +13,12 @@
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/controller/controller.h"
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/fsm_tier_topic.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/fsm/snapshot.h"
 #include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/share_table.h"
+#include "raft-meta/image/tier_table_edit.h"
 #include "raft-meta/image/txn_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -115,6 +118,27 @@ static void add_shares(struct image *i)
     share_table_put(image_edit_shares(i), STR_LIT("s"), &share, 2);
 }
 
+/* The topic is tiered in folder 1, folder 2 is retired, and the owner token is 3. */
+static void add_tiers(struct image *i)
+{
+    struct tier_table *t = image_edit_tiers(i);
+    struct broker_feature store = {.name = STR_LIT(TIER_FEATURE)};
+
+    image_put_feature(i, STR_LIT("fluxmq.version"), TIERED_STORAGE_LEVEL);
+    for (int32_t n = 1; n <= 2; n++) {
+        struct broker_image b = *image_broker(i, n);
+
+        b.features = &store;
+        b.feature_count = 1;
+        image_put_broker(i, &b);
+    }
+    image_put_config(i, CONFIG_TOPIC, STR_LIT("a.b"), STR_LIT(TIER_ENABLE_KEY), STR_LIT("true"));
+    tier_table_add_topic(t, &(struct tier_topic){.topic_id = {{7}}, .folder = {{1}}}, 3);
+    tier_table_put_retired(
+        t, &(struct tier_retired){.folder = {{2}}, .topic = STR_LIT("old"), .partition_count = 1});
+    t->owner.token = (struct uuid){{3}};
+}
+
 static void check_decodes(const struct snapshot *s, uint64_t digest)
 {
     uint8_t *bytes = xmalloc(s->bytes_total);
@@ -178,6 +202,8 @@ static uint64_t run(uint8_t choice, const uint8_t *data, size_t size)
         add_schemas(base);
     if (choice >= 0xf0)
         add_shares(base);
+    if (choice >= 0xfa)
+        add_tiers(base);
 
     struct fsm_step *s = fsm_begin(base, 11);
     uint8_t dice = 0;

@@ -141,6 +141,7 @@ static void settings_come_from_the_metadata_log(void **state)
     add_config(&b, "other", "retention.ms", "7");
     add_config(&b, "orders", "cleanup.policy", "compact");
     add_config(&b, "orders", "retention.ms", NULL);
+    add_config(&b, "orders", "remote.storage.enable", "true"); /* it is not adopted */
     write_batch(&t, "__cluster_metadata-0", &b);
 
     const char *dirs[] = {t.dir};
