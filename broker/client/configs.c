@@ -246,8 +246,9 @@ static bool is_word(struct str value, const char *word)
 }
 
 /* A change may delete records if it alters the cleanup policy, if it may allow unclean elections,
- * or if it is not known to keep records and tombstones at least as long. A negative limit is
- * unlimited. A null `after` deletes the key, and the value that then applies is not known. */
+ * if it ends tiering, or if it is not known to keep records and tombstones at least as long. A
+ * negative limit is unlimited. A null `after` deletes the key, and the value that then applies is
+ * not known. */
 static bool may_delete_records(struct str key, const json_t *row, struct str after)
 {
     struct str before = row_text(row, "value");
@@ -261,6 +262,8 @@ static bool may_delete_records(struct str key, const json_t *row, struct str aft
         return true;
     if (str_eq_lit(key, "unclean.leader.election.enable"))
         return !is_word(before, "true") && !is_word(after, "false");
+    if (str_eq_lit(key, "remote.storage.enable"))
+        return is_word(before, "true") && !is_word(after, "true");
     if (!str_eq_lit(key, "retention.ms") && !str_eq_lit(key, "retention.bytes") &&
         !str_eq_lit(key, "min.compaction.lag.ms") && !str_eq_lit(key, "delete.retention.ms") &&
         !str_eq_lit(key, "salvage.retention.ms"))

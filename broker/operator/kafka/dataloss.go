@@ -37,6 +37,8 @@ func MayDeleteRecords(key, before string, after *string) bool {
 		return true
 	case "unclean.leader.election.enable":
 		return !SameValue(before, "true") && (after == nil || !SameValue(*after, "false"))
+	case "remote.storage.enable":
+		return SameValue(before, "true")
 	case "retention.ms", "retention.bytes", "min.compaction.lag.ms", "delete.retention.ms", "salvage.retention.ms":
 		return after == nil || !keepsAsMuch(before, *after)
 	}

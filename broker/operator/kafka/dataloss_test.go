@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"os"
 	"regexp"
 	"slices"
@@ -31,6 +32,11 @@ func TestMayDeleteRecords(t *testing.T) {
 		{"unclean.leader.election.enable", "false", nil, true},
 		{"unclean.leader.election.enable", "true", nil, false},
 		{"unclean.leader.election.enable", "true", new("false"), false},
+		{"remote.storage.enable", "true", new("false"), true},
+		{"remote.storage.enable", "true", nil, true},
+		{"remote.storage.enable", "true", new("TRUE"), false},
+		{"remote.storage.enable", "false", new("true"), false},
+		{"remote.storage.enable", "false", nil, false},
 		{"segment.ms", "1000", nil, false},
 	} {
 		if got := MayDeleteRecords(c.key, c.before, c.after); got != c.want {
@@ -76,11 +82,12 @@ func TestRuleMatchesTheBroker(t *testing.T) {
 	_, rule, _ := strings.Cut(source(t, "client/configs.c"), "static bool may_delete_records(")
 	rule, _, _ = strings.Cut(rule, "\n}\n")
 	keys := regexp.MustCompile(`\(key, "(.+?)"\)`).FindAllStringSubmatch(rule, -1)
-	if len(keys) != len(brokerDefaults) {
-		t.Errorf("the CLI guards %d keys, and the operator %d", len(keys), len(brokerDefaults))
+	topicOnly := map[string]string{"remote.storage.enable": "true"} // Each has the value whose removal is guarded.
+	if guarded := len(brokerDefaults) + len(topicOnly); len(keys) != guarded {
+		t.Errorf("the CLI guards %d keys, and the operator %d", len(keys), guarded)
 	}
 	for _, key := range keys {
-		if !MayDeleteRecords(key[1], "1", nil) {
+		if !MayDeleteRecords(key[1], cmp.Or(topicOnly[key[1]], "1"), nil) {
 			t.Errorf("%s is not guarded", key[1])
 		}
 	}
