@@ -7,6 +7,8 @@ import urllib.request
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.cluster.tier.mock_store import MockStore
+from tests.cluster.tier.tiered_cluster import STATIC_KEYS, store_properties
 from tests.support.harness import oauth_provider
 from tests.support.harness.wire import kafka as kafka_wire
 from tests.support.harness.broker import Broker, free_ports
@@ -52,11 +54,11 @@ def oauth_listener(broker):
 
 
 def ask(binary):
-    """Starts one node with TLS and SASL. Its scrape describes every metric, also those that have no series yet."""
-    with Broker(fluxmq=binary, registry=True) as broker:
+    """Starts one node with TLS, SASL and a bucket. Its scrape describes every metric, also those without a series."""
+    with MockStore() as store, Broker(fluxmq=binary, registry=True) as broker:
         authority = Authority(broker.dir)
         broker.properties = {"tls.enable": "true", **authority.issue("/CN=node", [broker.host]).properties()}
-        broker.properties.update(oauth_listener(broker))
+        broker.properties.update(oauth_listener(broker) | store_properties(store.url) | STATIC_KEYS)
         broker.properties["schema.registry.security.protocol"] = "SASL_SSL"
         broker.tls = authority.client()
         broker.start()
