@@ -42,7 +42,7 @@ var (
 	keyPattern   = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 	mountPattern = regexp.MustCompile(`^\$\{dir:` + v1alpha1.MountsDirectory + `/\w[\w.-]*:\w[\w.-]*\}$`)
 	// A node never shows the values of these keys. For another key, a placeholder would also evade allowDataLoss.
-	passwordKeyPattern = regexp.MustCompile(`\.(password|secret|jaas\.config|keystore\.key)$`)
+	passwordKeyPattern = regexp.MustCompile(`\.(password|secret|jaas\.config|keystore\.key|access\.key|access\.key\.id)$`)
 	principalPattern   = regexp.MustCompile(`^User:[^;]+$`)
 )
 

@@ -59,6 +59,8 @@ CREATIONS = [
     *(({PASSWORD: value}, "can use a provider only as") for value in (
         "${env:HOME}", "${dir:/etc/fluxmq/secrets:admin-password}", "${dir:/etc/fluxmq/mounts/../secrets:a}",
         "${dir:/etc/fluxmq/mounts/a:b}${env:HOME}")),
+    ({f"config/remote.log.storage.s3.{key}": "${dir:/etc/fluxmq/mounts/bucket:key}"
+      for key in ("access.key.id", "secret.access.key")}, ACCEPTED),
     ({"config/log.retention.ms": "${dir:/etc/fluxmq/mounts/a:b}"}, "log.retention.ms in config cannot use"),
     ({"config/sasl.enabled.mechanisms": "SCRAM-SHA-512,OAUTHBEARER"}, ACCEPTED),
     ({"config/sasl.enabled.mechanisms": "OAUTHBEARER"}, "must include SCRAM-SHA-512"),

@@ -150,8 +150,8 @@ spec:
                   rule: '!self.exists(k, self[k].contains(''${'') && !self[k].matches(r''^[$][{]dir:/etc/fluxmq/mounts/\w[\w.-]*:\w[\w.-]*[}]$''))'
                 - messageExpression: '''The value of %s in config cannot use a provider,
                     because it is not a password.''.format([self.filter(k, self[k].contains(''${'')
-                    && !k.matches(''[.](password|secret|jaas[.]config|keystore[.]key)$''))[0]])'
-                  rule: '!self.exists(k, self[k].contains(''${'') && !k.matches(''[.](password|secret|jaas[.]config|keystore[.]key)$''))'
+                    && !k.matches(''[.](password|secret|jaas[.]config|keystore[.]key|access[.]key|access[.]key[.]id)$''))[0]])'
+                  rule: '!self.exists(k, self[k].contains(''${'') && !k.matches(''[.](password|secret|jaas[.]config|keystore[.]key|access[.]key|access[.]key[.]id)$''))'
                 - message: sasl.enabled.mechanisms in config cannot include PLAIN,
                     which would accept the first passwords of the super users for
                     ever.
