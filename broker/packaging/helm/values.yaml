@@ -53,6 +53,18 @@ sasl:
 schemaRegistry:
   enabled: false
 
+# The bucket of tiered storage (docs/operate/tiered-storage.md). Its other keys go into `config`.
+tieredStorage:
+  enabled: false
+  endpoint: ""  # Such as https://s3.eu-west-1.amazonaws.com.
+  bucket: ""
+  region: ""  # The default is us-east-1.
+  prefix: ""  # The default is fluxmq. Each cluster needs its own.
+  pathStyle: false
+  # static, web-identity, container or instance. For web-identity and container, also set serviceAccountName.
+  credentials: static
+  existingSecret: ""  # For static credentials: a Secret with the keys access-key-id and secret-access-key.
+
 # A listener for clients outside Kubernetes, with one Service for each pod and one for bootstrapping.
 external:
   enabled: false

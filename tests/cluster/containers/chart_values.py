@@ -7,6 +7,7 @@ from tests.cluster.containers.storage import ZONE
 from tests.support.harness.checks import check
 
 EXTERNAL = "external.enabled=true,sasl.enabled=true"
+TIER = "tieredStorage.enabled=true,tieredStorage.endpoint=https://store.example.com,tieredStorage.bucket=b"
 MISTAKES = {
     "replicaCount=5": "replicaCount",
     "tls.enable=true": "enable",
@@ -30,6 +31,11 @@ MISTAKES = {
     "racks.byNode={a,b,c},config.broker.rack=a": "together with racks",
     "networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8": "networkPolicy.enabled=true",
     "networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.app=mine": "podSelector",
+    "tieredStorage.bucket=b": "tieredStorage.enabled=true",
+    "tieredStorage.enabled=true": "an endpoint and a bucket",
+    TIER: "need tieredStorage.existingSecret",
+    TIER + ",tieredStorage.existingSecret=s,tieredStorage.credentials=instance": "only with static",
+    TIER + ",tieredStorage.existingSecret=s,tieredStorage.prefix=a\nb": "prefix",
     "external.trafficPolicy=local": "Local",
     "external.enabled=true": "sasl.enabled=true",
     EXTERNAL: "must contain {id}",
@@ -47,6 +53,8 @@ EVERY_OPTION = {
     "podAnnotations": {"a": "1"}, "podLabels": {"b": "2"}, "nodeSelector": {"c": "3"}, "priorityClassName": "high",
     "racks": {"byNode": list("abcabca")}, "scaleGuard": {"enabled": True}, "serviceAccountName": "mine",
     "networkPolicy": {"enabled": True, "monitoring": [{"namespaceSelector": {}}]},
+    "tieredStorage": {"enabled": True, "endpoint": "http://[::1]:8333", "bucket": "b", "region": "r", "prefix": "a/b",
+                      "pathStyle": True, "existingSecret": "keys"},
     "tolerations": [{"operator": "Exists"}],
     "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
                                    "labelSelector": {"matchLabels": {"b": "2"}}}],
@@ -71,6 +79,10 @@ def check_values(plane):
     lines = {line.strip() for line in rendered.stdout.splitlines()}
     check({"log.retention.bytes=1000000000000", "log.cleanup.policy=compact,delete"} <= lines,
           "large numbers, lists and nested keys become properties")
+    check({"remote.log.storage.s3.path.style=true", "remote.log.storage.s3.prefix=a/b",
+           "remote.log.storage.s3.secret.access.key=${dir:/etc/fluxmq/bucket:secret-access-key}",
+           "- {name: bucket, mountPath: /etc/fluxmq/bucket, readOnly: true}"} <= lines,
+          "the nodes get the bucket, and read its keys from the Secret")
 
 
 def render(plane, settings, *flags):

@@ -15,6 +15,7 @@
 {{- fail "sasl.superUsers is set, but SASL is off. Set sasl.enabled=true." }}
 {{- end }}
 {{- include "fluxmq.checkRacks" . }}
+{{- include "fluxmq.checkTieredStorage" . }}
 {{- if and (.Values.scaleGuard).enabled (semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version) }}
 {{- fail "scaleGuard.enabled needs Kubernetes 1.30 or later." }}
 {{- end }}
@@ -52,6 +53,22 @@
 {{- end }}
 {{- if and (or $racks.fromZone $racks.byNode) (contains "\nbroker.rack=" (include "fluxmq.properties" .)) }}
 {{- fail "config: broker.rack cannot be set together with racks. Remove the key." }}
+{{- end }}
+{{- end }}
+
+{{- define "fluxmq.checkTieredStorage" -}}
+{{- $tier := .Values.tieredStorage | default dict }}
+{{- $isStatic := eq ($tier.credentials | default "static") "static" }}
+{{- if not $tier.enabled }}
+{{- if or $tier.endpoint $tier.bucket $tier.existingSecret }}
+{{- fail "tieredStorage names a store, but it is off. Set tieredStorage.enabled=true." }}
+{{- end }}
+{{- else if not (and $tier.endpoint $tier.bucket) }}
+{{- fail "tieredStorage needs an endpoint and a bucket." }}
+{{- else if and $isStatic (not $tier.existingSecret) }}
+{{- fail "Static credentials need tieredStorage.existingSecret. For a role, set tieredStorage.credentials." }}
+{{- else if and $tier.existingSecret (not $isStatic) }}
+{{- fail "tieredStorage.existingSecret has an effect only with static credentials. Remove it." }}
 {{- end }}
 {{- end }}
 

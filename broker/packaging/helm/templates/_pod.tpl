@@ -51,6 +51,9 @@ volumeMounts:
 {{- if .Values.tls.enabled }}
 - {name: tls, mountPath: /etc/fluxmq/tls, readOnly: true}
 {{- end }}
+{{- if (.Values.tieredStorage).existingSecret }}
+- {name: bucket, mountPath: /etc/fluxmq/bucket, readOnly: true}
+{{- end }}
 {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 0 }}{{ end }}
 env:
 - name: NODE_ID
@@ -186,6 +189,10 @@ spec:
       - {key: tls.crt, path: tls.crt}
       - {key: tls.key, path: tls.key}
       - {key: ca.crt, path: ca.crt}
+  {{- end }}
+  {{- with (.Values.tieredStorage).existingSecret }}
+  - name: bucket
+    secret: {secretName: {{ quote . }}, defaultMode: 288}
   {{- end }}
   {{- with .Values.extraVolumes }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}

@@ -29,6 +29,19 @@ ssl.key.location=/etc/fluxmq/tls/tls.key
 ssl.truststore.type=PEM
 ssl.truststore.location=/etc/fluxmq/tls/ca.crt
 {{- end }}
+{{- if (.Values.tieredStorage).enabled }}
+{{- $tier := .Values.tieredStorage }}
+remote.log.storage.system.enable=true
+{{- range $key, $value := set (pick $tier "endpoint" "bucket" "region" "prefix" "credentials") "path.style" $tier.pathStyle }}
+{{- if $value }}
+remote.log.storage.s3.{{ $key }}={{ $value }}
+{{- end }}
+{{- end }}
+{{- if $tier.existingSecret }}
+remote.log.storage.s3.access.key.id=${dir:/etc/fluxmq/bucket:access-key-id}
+remote.log.storage.s3.secret.access.key=${dir:/etc/fluxmq/bucket:secret-access-key}
+{{- end }}
+{{- end }}
 {{- if .Values.sasl.enabled }}
 sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512
 listener.name.internal.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule \
