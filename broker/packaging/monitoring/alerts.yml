@@ -493,6 +493,69 @@ groups:
           summary: "The source of link {{ $labels.link }} has records that promoted topics of {{ $labels.job }} lack."
           description: A producer still writes to the source, or a failover lost them. See docs/links/promote.md.
 
+      # ---- Tiered storage ----
+
+      - alert: FluxmqTierFails
+        expr: >-
+          sum by (job) (fluxmq_tier_failing_partitions{problem!~"not-owner|foreign-head"}) > 0
+          or on (job) fluxmq:held_for_leaders{alertname="FluxmqTierFails"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Uploads or deletions in the bucket of {{ $labels.job }} fail."
+          description: Until uploads work again, the disks fill. Run fluxmq tier status for the cause.
+
+      - alert: FluxmqTierNotOwner
+        expr: >-
+          sum by (job) (fluxmq_tier_failing_partitions{problem=~"not-owner|foreign-head"}) > 0
+          or on (job) fluxmq:held_for_leaders{alertname="FluxmqTierNotOwner"}
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} does not upload, because the bucket may belong to another cluster."
+          description: This does not end by itself. Run fluxmq tier status, and see docs/operate/tiered-storage.md.
+
+      - alert: FluxmqTierBacklogGrows
+        expr: >-
+          sum by (job) (fluxmq_tier_backlog_bytes) > 10 * 1024 ^ 3
+          and sum by (job) (fluxmq_tier_backlog_bytes) > sum by (job) (fluxmq_tier_backlog_bytes offset 15m)
+          or on (job) fluxmq:held_for_leaders{alertname="FluxmqTierBacklogGrows"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} uploads less than its producers write, and more than 10 GiB wait."
+          description: The disks keep these records. Run fluxmq tier status, and check the limit on uploads.
+
+      - alert: FluxmqTierGap
+        expr: >-
+          sum by (job) (fluxmq_tier_gap_partitions) > 0
+          or on (job) fluxmq:held_for_leaders{alertname="FluxmqTierGap"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A tiered partition of {{ $labels.job }} has offsets that are neither local nor in the bucket."
+          description: Consumers skip them. Run fluxmq tier status for the offsets.
+
+      - alert: FluxmqTierReadsFail
+        expr: >-
+          sum by (job, instance) (rate(fluxmq_tier_request_failures_total{operation="get"}[2m])) > 0
+          or on (job, instance) fluxmq:held_for_node{alertname="FluxmqTierReadsFail"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read objects from the bucket."
+          description: Consumers of old records wait, and skip nothing. Run fluxmq tier status for the cause.
+
+      - alert: FluxmqTierEmptyingFails
+        expr: >-
+          max by (job) (fluxmq_tier_emptying_failing) > 0
+          or on (job) fluxmq:held_for_view{alertname="FluxmqTierEmptyingFails"}
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} cannot delete the objects of a deleted topic."
+          description: Its records stay in the bucket. Run fluxmq tier status, and check the right to delete.
+
       # ---- Security ----
 
       - alert: FluxmqCertificateExpires

@@ -15,6 +15,8 @@ from tests.cluster.monitoring import servers
 from tests.cluster.monitoring.offsets import commit
 from tests.cluster.monitoring.scrape import Scrape
 from tests.cluster.monitoring.servers import RULES
+from tests.cluster.tier.faulty_store import FaultyStore
+from tests.cluster.tier.tiered_cluster import TieredCluster
 from tests.runner.options import Option
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import PATIENCE, Cluster
@@ -152,6 +154,17 @@ def lost_source(link, query):
     expect(query, "the link is deleted")
 
 
+def lost_store(cluster, query):
+    cluster.create_tiered("tiered")
+    cluster.fill("tiered")
+    cluster.wait_offloaded("tiered")
+    cluster.store.deny()
+    cluster.fill("tiered")
+    expect(query, "the store refuses all requests", ["TierFails", "TierReadsFail"])
+    cluster.store.heal()
+    expect(query, "the store is back")
+
+
 def full_disk(cluster, query):
     """The reserve is larger than any disk."""
     for reserve, firing in ((1 << 60, ["DiskFull"]), (-1, [])):
@@ -184,7 +197,8 @@ def slow_consumer(cluster, query):
 @pytest.mark.slow
 @pytest.mark.usefixtures("monitoring_programs")
 def test_dashboard_and_alerts(options):
-    with (Cluster(fluxmq=options.fluxmq, properties={"offsets.export.topic": "offsets"}) as cluster,
+    with (FaultyStore() as store,
+          TieredCluster(store, 3, {"offsets.export.topic": "offsets"}, fluxmq=options.fluxmq) as cluster,
           Cluster(1, fluxmq=options.fluxmq) as source, tempfile.TemporaryDirectory() as directory):
         cluster.start()
         cluster.create("orders", partitions=6)
@@ -200,5 +214,5 @@ def test_dashboard_and_alerts(options):
                 check_names(cluster)
                 expect(query, "the loaded cluster is healthy")
             lost_source(link, query)
-            for scenario in (slow_consumer, node_faults, full_disk, unclean_election):
+            for scenario in (lost_store, slow_consumer, node_faults, full_disk, unclean_election):
                 scenario(cluster, query)
