@@ -18,22 +18,6 @@ static bool has_level(const struct image *i)
 
 /* ---- configs ---- */
 
-/* As Kafka reads a boolean: in any case, and without the spaces around it. */
-static bool is_true(struct str value)
-{
-    while (value.len > 0 && (unsigned char)value.ptr[0] <= ' ')
-        value = (struct str){value.ptr + 1, value.len - 1};
-    while (value.len > 0 && (unsigned char)value.ptr[value.len - 1] <= ' ')
-        value.len--;
-    return value.len == 4 && (value.ptr[0] | 0x20) == 't' && (value.ptr[1] | 0x20) == 'r' &&
-           (value.ptr[2] | 0x20) == 'u' && (value.ptr[3] | 0x20) == 'e';
-}
-
-bool tier_config_enables(struct str key, struct str value)
-{
-    return str_eq_lit(key, TIER_ENABLE_KEY) && is_true(value);
-}
-
 /* Returns the null string if the topic does not set the key. */
 static struct str stored_value(const struct image *i, struct str topic, const char *key)
 {
@@ -54,7 +38,7 @@ static struct str requested_value(const MetaCreateTopics__Topic *t, const char *
 
 static bool asks_for_tiering(const struct fsm_step *s, const MetaCreateTopics__Topic *t)
 {
-    return is_true(requested_value(t, TIER_ENABLE_KEY)) && has_level(s->after);
+    return tier_config_is_true(requested_value(t, TIER_ENABLE_KEY)) && has_level(s->after);
 }
 
 /* ---- TS11 ---- */
@@ -144,7 +128,7 @@ void fsm_tier_on_features(struct fsm_step *s, int16_t old_level)
         return;
     for (const struct topic_image *t = image_topic_next(s->after, STR_NULL); t != NULL;
          t = image_topic_next(s->after, t->name)) {
-        if (!is_true(stored_value(s->after, t->name, TIER_ENABLE_KEY)))
+        if (!tier_config_is_true(stored_value(s->after, t->name, TIER_ENABLE_KEY)))
             continue;
         (void)image_remove_config(s->after, CONFIG_TOPIC, t->name, STR_LIT(TIER_ENABLE_KEY));
         step_config_changed(s, CONFIG_TOPIC, t->name);
@@ -200,7 +184,7 @@ void fsm_tier_on_topic_deletion(struct fsm_step *s, const struct topic_image *t)
 
 static bool admits_end(const struct image *i, struct str topic, MetaItemOutcome *item)
 {
-    if (is_true(stored_value(i, topic, "remote.log.delete.on.disable")))
+    if (tier_config_is_true(stored_value(i, topic, "remote.log.delete.on.disable")))
         return true;
     item_set(item, ERR_INVALID_CONFIG,
              "Turning remote.storage.enable off deletes the topic's records in the bucket, so it "
@@ -215,7 +199,7 @@ bool fsm_tier_follow_configs(const struct fsm_step *s, struct image *scratch, st
     const struct topic_image *t = image_topic(s->after, topic);
     const bool was_tiered = tier_table_topic(image_tiers(s->after), &t->id) != NULL;
     const bool is_tiered =
-        is_true(stored_value(scratch, topic, TIER_ENABLE_KEY)) && has_level(scratch);
+        tier_config_is_true(stored_value(scratch, topic, TIER_ENABLE_KEY)) && has_level(scratch);
     const struct str policy = stored_value(scratch, topic, POLICY_KEY);
 
     *is_changed = is_tiered != was_tiered;

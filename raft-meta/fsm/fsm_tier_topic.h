@@ -22,8 +22,23 @@
  * and none is dropped. */
 #define TIER_RETIRED_MAX 100000
 
-/* Whether this entry of a topic's configs turns tiering on. */
-bool tier_config_enables(struct str key, struct str value);
+/* As Kafka reads a boolean: in any case, and without the spaces around it. */
+static inline bool tier_config_is_true(struct str value)
+{
+    while (value.len > 0 && (unsigned char)value.ptr[0] <= ' ')
+        value = (struct str){value.ptr + 1, value.len - 1};
+    while (value.len > 0 && (unsigned char)value.ptr[value.len - 1] <= ' ')
+        value.len--;
+    return value.len == 4 && (value.ptr[0] | 0x20) == 't' && (value.ptr[1] | 0x20) == 'r' &&
+           (value.ptr[2] | 0x20) == 'u' && (value.ptr[3] | 0x20) == 'e';
+}
+
+/* Whether this entry of a topic's configs turns tiering on. It is inline, so that command_table.c
+ * can be linked without the image. */
+static inline bool tier_config_enables(struct str key, struct str value)
+{
+    return str_eq_lit(key, TIER_ENABLE_KEY) && tier_config_is_true(value);
+}
 
 /* ---- CreateTopics ---- */
 
