@@ -12,6 +12,7 @@
 #include "broker/commands/verify.h"
 #include "broker/os/env_uv.h"
 #include "raft-meta/image/acl_table.h"
+#include "raft-meta/image/tier_table.h"
 #include "raft-meta/image/txn_table.h"
 #include "raft-meta/image/user_table.h"
 
@@ -191,6 +192,8 @@ void cli_recover_print_plan(const struct voter_recovery *r, FILE *out)
     fputs("  Each partition elects the replica with the longest log.\n", out);
     if (r->backup != NULL)
         fputs("  Retention and compaction are paused until you remove log.cleanup.paused.\n", out);
+    if (tier_table_topic_count(image_tiers(r->base.image)) > 0)
+        fputs("  Tiered topics upload nothing until you run `fluxmq tier claim`.\n", out);
     if (raft_rebuild_has_files(r->env, r->raft_dir))
         fprintf(out, "  The present metadata log is kept as %s.before-*.\n", r->raft_dir);
     fprintf(out,

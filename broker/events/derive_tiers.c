@@ -113,7 +113,8 @@ void derive_tiers(struct derivation *d)
     }
     if (c->body_case == META_COMMAND__BODY_TIER_FOLDER)
         derive_emptying(d, c->tier_folder);
-    if (c->body_case == META_COMMAND__BODY_TIER_OWNER && c->tier_owner->is_claim)
+    if (c->body_case == META_COMMAND__BODY_TIER_OWNER && c->tier_owner->is_claim &&
+        c->tier_owner->token.len > 0)
         derive_claim(d);
     if (c->body_case == META_COMMAND__BODY_CREATE_TOPICS) {
         for (size_t k = 0; k < c->create_topics->n_topics; k++)

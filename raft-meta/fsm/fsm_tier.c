@@ -134,11 +134,41 @@ MetaOutcome *fsm_tier_advance(struct fsm_step *s, int32_t node, int64_t broker_e
 
 /* ---- TierOwner ---- */
 
+void fsm_tier_disown(struct image *i)
+{
+    struct tier_table *t = image_edit_tiers(i);
+
+    /* The original cluster may still run with the same token. If a topic is tiered, it may have
+     * stored an owner by now. */
+    t->owner =
+        (struct tier_owner){.is_stored = t->owner.is_stored || tier_table_topic_count(t) > 0};
+    /* It may also have restored a topic from a folder, unless that was being emptied. */
+    for (const struct tier_retired *r = tier_table_retired_next(t, NULL); r != NULL;) {
+        const struct uuid folder = r->folder;
+
+        if (!r->is_being_emptied)
+            tier_table_remove_retired(t, folder);
+        r = tier_table_retired_next(t, &folder);
+    }
+}
+
+bool fsm_tier_is_in_use(const struct image *i)
+{
+    const struct tier_table *t = image_tiers(i);
+
+    return !uuid_is_zero(&t->owner.token) || tier_table_topic_count(t) > 0 ||
+           pmap_count(&t->retired) > 0;
+}
+
 MetaOutcome *fsm_tier_owner(struct fsm_step *s, const MetaTierOwner *c)
 {
     struct tier_owner *owner = &image_edit_tiers(s->after)->owner;
     struct uuid token;
 
+    if (c->is_claim && c->token.len == 0) {
+        fsm_tier_disown(s->after);
+        return outcome_new(ERR_NONE, NULL);
+    }
     if (!proto_uuid(&c->token, &token) || uuid_is_zero(&token))
         return outcome_new(ERR_INVALID_REQUEST, "An owner token has 16 bytes, and is not zero.");
     if (c->is_claim)
@@ -231,23 +261,4 @@ MetaOutcome *fsm_tier_folder(struct fsm_step *s, const MetaTierFolder *c)
         return outcome_new(ERR_FENCED_STATE_EPOCH, "The folder is not being emptied.");
     tier_table_remove_retired(t, folder);
     return outcome_new(ERR_NONE, NULL);
-}
-
-/* ---- disaster recovery ---- */
-
-void fsm_tier_recover(const struct image *base, struct image *i)
-{
-    const struct tier_table *before = image_tiers(base);
-    struct tier_table *t = image_edit_tiers(i);
-
-    /* The original cluster may still run with the same token. If a topic is tiered, the lost
-     * metadata may have stored an owner. */
-    t->owner = (struct tier_owner){.is_stored = before->owner.is_stored ||
-                                                tier_table_topic_count(before) > 0};
-    /* The lost metadata may have restored a topic from a folder, unless it was being emptied. */
-    for (const struct tier_retired *r = tier_table_retired_next(before, NULL); r != NULL;
-         r = tier_table_retired_next(before, &r->folder)) {
-        if (!r->is_being_emptied)
-            tier_table_remove_retired(t, r->folder);
-    }
 }

@@ -21,7 +21,10 @@ MetaOutcome *fsm_tier_owner(struct fsm_step *s, const MetaTierOwner *c);
 MetaOutcome *fsm_tier_adopt(struct fsm_step *s, const MetaTierAdopt *c);
 MetaOutcome *fsm_tier_folder(struct fsm_step *s, const MetaTierFolder *c);
 
-/* TS8 and TS9: resets what a recovered image must not rely on. `i` is an edit of `base`. */
-void fsm_tier_recover(const struct image *base, struct image *i);
+/* TS8 and TS9: drops the owner token and the pending deletions. A recovered cluster and a restored
+ * copy need this, because the original may have gone on with the same bucket. */
+void fsm_tier_disown(struct image *i);
+/* Whether the image has a token, a tiered topic or a retired folder. */
+bool fsm_tier_is_in_use(const struct image *i);
 
 #endif

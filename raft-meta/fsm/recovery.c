@@ -461,7 +461,7 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
     replace_producers(&r, s);
     raise_schema_ids(&r);
     fsm_stop_recovered_mirrors(s);
-    fsm_tier_recover(base, r.image);
+    fsm_tier_disown(r.image);
     if (o->pauses_cleanup)
         image_put_config(r.image, CONFIG_BROKER, STR_EMPTY, STR_LIT("log.cleanup.paused"),
                          STR_LIT("true"));

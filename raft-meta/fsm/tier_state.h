@@ -5,7 +5,7 @@
 #ifndef FLUXMQ_RAFT_META_TIER_STATE_H
 #define FLUXMQ_RAFT_META_TIER_STATE_H
 
-#include "meta_tier.pb-c.h"
+#include "meta_command.pb-c.h"
 #include "raft-meta/image/tier_table.h"
 
 /* The same as TIER_GENERATION_MAX, which this folder cannot include. */

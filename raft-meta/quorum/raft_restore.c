@@ -9,7 +9,8 @@
  *  2. During a restore the node neither dials those addresses nor tells its peers of them.
  *  3. If it leads the quorum during a restore, its first commands replace those addresses and fence
  *     the original's brokers. Followers fetch only from leaders, and Metadata omits fenced brokers,
- *     so neither a replica nor a client of the copy is sent to the original.
+ *     so neither a replica nor a client of the copy is sent to the original. They also drop the
+ *     owner token of tiered storage, so that the copy does not change the original's bucket (TS9).
  *  4. The restore ends when this process's registration is in the image. The registration follows
  *     the commands of rule 3 in the log, so the image names only the copy by then.
  *  5. A later start may load a snapshot from before the restore. So the addresses stay in
@@ -23,6 +24,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_tier.h"
 #include "raft-meta/libraft/raft_files.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 
@@ -331,9 +333,27 @@ static void fence_originals(struct raft_node *n, bool started)
     }
 }
 
+static void disown_bucket(struct raft_node *n)
+{
+    MetaTierOwner owner = META_TIER_OWNER__INIT;
+    MetaCommand c = META_COMMAND__INIT;
+
+    if (!fsm_tier_is_in_use(n->image))
+        return;
+    log_warn(n->o.logger, "raft",
+             "this cluster is a restored copy, so it uploads nothing to the bucket of tiered "
+             "storage and deletes nothing there. If it replaces the original cluster, run "
+             "`fluxmq tier claim`");
+    owner.is_claim = true;
+    c.body_case = META_COMMAND__BODY_TIER_OWNER;
+    c.tier_owner = &owner;
+    decide(n, &c);
+}
+
 static void take_over(struct raft_node *n)
 {
     n->restore->led_term = n->raft.current_term;
+    disown_bucket(n);
     for (const struct voter_image *v = image_voter_next(n->image, 0); v != NULL;
          v = image_voter_next(n->image, v->raft_id))
         replace_address(n, v);

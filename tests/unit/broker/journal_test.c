@@ -385,6 +385,11 @@ static void tiered_storage_records_all_but_uploads(void **state)
                          1 - k);
     assert_int_equal(commit(f, tier_folder(folder, META_TIER_FOLDER__STEP__FORGET, 0)), 1);
     expect(f, 0, EVENT_TIER_FOLDER_DELETED, "of topic u has been emptied");
+
+    MetaCommand *drop = tier_owner(1, true);
+
+    drop->tier_owner->token.len = 0;
+    assert_int_equal(commit(f, drop), 0); /* a copy that drops its token has claimed nothing */
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -775,6 +775,22 @@ static void a_recovery_drops_the_token_and_the_pending_deletions(void **state)
     assert_true(owner_of(m).is_stored);
 }
 
+static void a_copy_of_all_nodes_drops_them_too(void **state)
+{
+    struct meta *m = *state;
+    const struct uuid folder = tiered(m, "t")->folder;
+    MetaCommand *c = tier_owner(1, true);
+
+    c->tier_owner->token.len = 0;
+    assert_applies(m, tier_upload(m, 0, 100));
+    assert_applies(m, delete_topic("t"));
+    assert_true(fsm_tier_is_in_use(m->image));
+    assert_applies(m, c);
+    assert_null(retired(m, folder));
+    assert_false(fsm_tier_is_in_use(m->image));
+    assert_true(owner_of(m).is_stored);
+}
+
 static void no_manifest_is_accepted_without_a_token(void **state)
 {
     struct meta *m = *state;
@@ -814,6 +830,7 @@ int main(void)
         TEST(a_snapshot_keeps_the_table_within_its_usage),
         TEST(a_snapshot_cannot_name_a_folder_twice),
         TEST(a_recovery_drops_the_token_and_the_pending_deletions),
+        TEST(a_copy_of_all_nodes_drops_them_too),
         TEST(no_manifest_is_accepted_without_a_token),
     };
 
