@@ -662,8 +662,10 @@ static void take_response(struct link_fetcher *f, struct link_session *s,
     s->id = r->session_id;
     s->epoch = s->epoch == INT32_MAX ? 1 : s->epoch + 1;
     /* A response that a quota has emptied says nothing about the partitions. */
-    if (r->throttle_time_ms <= 0 || r->responses.n > 0)
+    if (r->throttle_time_ms <= 0 || r->responses.n > 0) {
         s->heard = (struct link_time){MIN(now.ns, s->asked.ns + wait_ns), s->asked.unix_ms};
+        s->responses++;
+    }
     if (frame->bytes > s->usual_bytes)
         s->large_until_ns = now.ns + LARGE_NS;
     if (s->search_width > 0)

@@ -85,6 +85,7 @@ struct link_log {
     /* N13: it may hold records that the source never had. A report of the epoch clears this. */
     bool needs_proof;
     bool is_copy_only; /* its leader epochs show that it holds none, so only the report is due */
+    bool is_tiered;    /* the view has the start offset that clients see, and not the local one */
 };
 
 enum link_phase {
@@ -165,6 +166,7 @@ struct link_partition {
     bool is_asked;   /* the source's session has it, with the next two fields */
     bool is_watched; /* and has responded, so silence means that nothing has changed */
     bool is_listed;  /* the last ListOffsets request named it */
+    bool asks_end;   /* in LINK_FIND_START: the start offset does not explain the error */
     enum link_phase asked_phase;
     int64_t asked_offset, probe_offset;
     enum link_doubt doubt;
@@ -172,6 +174,13 @@ struct link_partition {
     uint64_t doubt_since_ns;
     struct link_time heard, goal_time;
     int64_t goal; /* the source's end at `goal_time` */
+    /* The source has records from `offset` on, and has sent none since this time and response. */
+    struct {
+        int64_t offset;
+        uint64_t since_ns;
+        uint32_t since_response;
+        bool is_overdue;
+    } awaited;
 
     /* The log's side. `next_*` include the records that wait in `chunks`. */
     int64_t end, next_offset, restart_offset;

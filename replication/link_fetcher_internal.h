@@ -36,6 +36,7 @@ struct link_session {
     bool has_start_to_find;
     uint64_t due_ns, paused_ns;
     int failures, futile_responses;
+    uint32_t responses; /* those that a quota has emptied do not count */
     char problem[LINK_PROBLEM_BYTES_MAX];
     struct link_time asked, heard;
     int32_t wait_ms;
@@ -130,6 +131,7 @@ bool link_partition_on_data(struct link_partition *p,
                             const struct fetch_response_partition_data *data,
                             struct link_frame *frame, struct link_time now);
 void link_partition_on_start_hint(struct link_partition *p, int64_t start, uint64_t now_ns);
+void link_partition_on_end_hint(struct link_partition *p, int64_t end, uint64_t now_ns);
 struct link_action link_partition_next_append(struct link_partition *p, const struct link_log *log,
                                               struct link_time now);
 void link_partition_consume(struct link_partition *p, size_t taken);

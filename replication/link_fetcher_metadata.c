@@ -7,6 +7,7 @@
 #define METADATA_VERSION_MIN     10 /* the first with topic ids */
 #define LIST_OFFSETS_VERSION_MIN 4  /* the first with leader epochs */
 #define EARLIEST_TIMESTAMP       (-2)
+#define LATEST_TIMESTAMP         (-1)
 #define TOPICS_MAX               1000 /* of one Metadata request */
 #define STARTS_MAX               1000 /* of one ListOffsets request */
 #define METADATA_BYTES_MAX       ((size_t)16 << 20)
@@ -255,7 +256,7 @@ bool link_session_find_starts(struct link_session *s, struct link_request *out)
             all[count++] = (struct list_offsets_request_list_offsets_partition){
                 .partition_index = p->index,
                 .current_leader_epoch = p->leader_epoch,
-                .timestamp = EARLIEST_TIMESTAMP};
+                .timestamp = p->asks_end ? LATEST_TIMESTAMP : EARLIEST_TIMESTAMP};
         }
     }
     s->has_start_to_find = count == STARTS_MAX;
@@ -278,7 +279,9 @@ static void take_starts(struct link_fetcher *f, const struct link_session *s,
 
         if (p == NULL || p->session != s || !p->is_listed || !awaits_start(p))
             continue;
-        if (part->error_code == ERR_NONE && part->offset >= 0)
+        if (p->asks_end)
+            link_partition_on_end_hint(p, part->error_code == ERR_NONE ? part->offset : -1, now_ns);
+        else if (part->error_code == ERR_NONE && part->offset >= 0)
             link_partition_on_start_hint(p, part->offset, now_ns);
         else
             link_partition_fail(p, now_ns, false, "the source does not give its start offset: %s",

@@ -14,6 +14,8 @@
 #define STALL_NS (2000 * LINK_MS)
 /* More than a tick and a long poll. */
 #define UNHEARD_NS (2000 * LINK_MS)
+/* If the source has records and sends none for this long, the partition shows a problem. */
+#define OVERDUE_NS (10000 * LINK_MS)
 
 /* ---- failures ---- */
 
@@ -57,6 +59,10 @@ static void close_log(struct link_partition *p, uint64_t now_ns, enum err err)
                             "the source's batch at offset %lld is beyond this cluster's limits on "
                             "control batches or open transactions",
                             (long long)p->end);
+    else if (err == ERR_OFFSET_NOT_AVAILABLE)
+        link_partition_fail(p, now_ns, false,
+                            "this cluster's tiered storage has not returned the mirror's last "
+                            "records, which must be compared with the source's");
     else
         link_partition_fail(p, now_ns, false, "the replica on this node cannot take records: %s",
                             err_name(err));
@@ -148,7 +154,34 @@ const char *link_partition_problem(const struct link_partition *p)
         return p->session->problem;
     if (p->phase != LINK_STOPPING && p->needs_metadata && p->fetcher->metadata_failures > 1)
         return p->fetcher->metadata_problem;
+    if (p->problem == NULL && p->awaited.is_overdue && p->awaited.offset == p->next_offset)
+        return "the source has the next records, but does not send them. If the topic is tiered "
+               "there, check the source's remote storage and its remote.fetch.max.wait.ms";
     return p->problem;
+}
+
+static bool awaits_records(const struct link_partition *p)
+{
+    if (p->session == NULL || p->chunk_count > 0 || p->is_parked ||
+        p->audit.state == LINK_AUDIT_RUNNING)
+        return false;
+    return p->must_verify ? p->phase != LINK_AWAIT_END && p->phase != LINK_CLOSED
+                          : p->phase == LINK_PROBE || p->source_end > p->next_offset;
+}
+
+/* While its tiered storage is slow, a source responds without records and without an error. The
+ * partitions of a session take turns, so each is served within as many responses as there are. */
+static void note_overdue_records(struct link_partition *p, uint64_t now_ns)
+{
+    if (!awaits_records(p) || p->awaited.offset != p->next_offset || p->awaited.since_ns == 0) {
+        p->awaited.offset = p->next_offset;
+        p->awaited.since_ns = now_ns;
+        p->awaited.since_response = p->session != NULL ? p->session->responses : 0;
+        p->awaited.is_overdue = false;
+    } else if (p->is_asked && elapsed_ns(now_ns, p->awaited.since_ns) >= OVERDUE_NS) {
+        p->awaited.is_overdue =
+            p->session->responses - p->awaited.since_response > 2 * (uint32_t)p->session->count;
+    }
 }
 
 /* ---- lag ---- */
@@ -216,8 +249,10 @@ static void note_round(struct link_partition *p, int64_t began_unix_ms, int64_t 
 static int64_t start_to_apply(const struct link_partition *p, const struct link_log *log)
 {
     int64_t start = MIN(p->start_due, log->view.high_watermark);
+    /* A first manifest may begin below a start that was applied before the topic was tiered. */
+    int64_t applied = log->is_tiered ? 0 : p->start_applied;
 
-    return start > MAX(p->start_applied, log->view.log_start_offset) ? start : -1;
+    return start > MAX(applied, log->view.log_start_offset) ? start : -1;
 }
 
 /* ---- steps ---- */
@@ -407,6 +442,7 @@ void link_partition_tick(struct link_partition *p, const struct link_rules *rule
         p->is_parked = true;
         link_partition_drop_chunks(p);
     }
+    note_overdue_records(p, now.ns);
     if (log == NULL || p->phase == LINK_CLOSED)
         return;
     note_high_watermark(p, log->view.high_watermark);

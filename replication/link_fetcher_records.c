@@ -224,6 +224,7 @@ static void probe(struct link_partition *p, const struct fetch_response_partitio
     }
     if (start != p->probe_offset || start > data->high_watermark) {
         p->phase = LINK_FIND_START;
+        p->asks_end = false;
         link_partition_fail(p, now.ns, false, "the source gives different start offsets");
         return;
     }
@@ -243,8 +244,6 @@ static void probe(struct link_partition *p, const struct fetch_response_partitio
     }
 }
 
-/* An offset is out of range below the start or above the end. A new leader has all committed
- * records, even while its high watermark lags, so the latter means loss (N3). */
 void link_partition_on_start_hint(struct link_partition *p, int64_t start, uint64_t now_ns)
 {
     if (start > p->asked_offset && start < OFFSET_MAX) {
@@ -255,11 +254,29 @@ void link_partition_on_start_hint(struct link_partition *p, int64_t start, uint6
         link_partition_resume(p);
         link_partition_fail(p, now_ns, false, "the source refuses a Fetch at its start offset");
     } else {
+        p->needs_proof = true; /* N13: the source may grow again before it gives its end */
+        p->is_equal = p->is_listed = false;
+        p->asks_end = p->session->has_start_to_find = true;
+    }
+}
+
+/* Above the source's end, an offset that is out of range means loss (N3), because a new leader has
+ * all committed records even while its high watermark lags. Below the end, Kafka gives the same
+ * error if it cannot find a segment in its tiered storage. `end` is -1 if it is unknown. */
+void link_partition_on_end_hint(struct link_partition *p, int64_t end, uint64_t now_ns)
+{
+    if (end <= p->asked_offset) {
         link_partition_doubt(p, LINK_TOO_SHORT, now_ns,
                              "the source has lost records: its log ends before the mirror's, which "
                              "ends at offset %" PRId64,
                              p->next_offset);
+        return;
     }
+    link_partition_break(p);
+    link_partition_fail(p, now_ns, false,
+                        "the source cannot read offset %" PRId64 ", although that lies inside its "
+                        "log. If the topic is tiered there, check the source's remote storage",
+                        p->asked_offset);
 }
 
 static bool take_error(struct link_partition *p, const struct fetch_response_partition_data *data,
@@ -267,7 +284,7 @@ static bool take_error(struct link_partition *p, const struct fetch_response_par
 {
     if (data->error_code == ERR_OFFSET_OUT_OF_RANGE) {
         p->phase = LINK_FIND_START;
-        p->is_listed = false;
+        p->is_listed = p->asks_end = false;
         link_partition_touch(p);
     } else if (data->error_code != ERR_NONE) {
         link_partition_break(p);

@@ -26,6 +26,7 @@ struct source_part {
     int64_t high_watermark; /* -1: the end */
     int32_t leader, epoch;
     int16_t error;
+    bool is_store_slow; /* it responds without records */
     bool
         learns_epochs; /* it knows only the epochs of its batches, as a new replica of Kafka does */
 };
@@ -165,7 +166,7 @@ static inline size_t source_read(const struct source_part *p,
     data->log_start_offset = p->start;
     data->high_watermark = p->high_watermark >= 0 ? p->high_watermark : p->end;
     room = MIN(room, (size_t)ask->partition_max_bytes);
-    for (int i = 0; i < p->count; i++) {
+    for (int i = 0; i < p->count && !p->is_store_slow; i++) {
         int64_t last = record_batch_last_offset(&p->batches[i]);
 
         if (last < ask->fetch_offset || last >= data->high_watermark)
@@ -284,10 +285,13 @@ static inline void serve_list_offsets(struct world *w, struct link_request *q)
         .name = STR_LIT("t"), .partitions = {parts, in->partitions.n}};
 
     CHECK(q->body.list_offsets.topics.n == 1);
-    for (int i = 0; i < in->partitions.n; i++)
+    for (int i = 0; i < in->partitions.n; i++) {
+        const struct source_part *p = &w->source[in->partitions.v[i].partition_index];
+
         parts[i] = (struct list_offsets_response_list_offsets_partition_response){
             .partition_index = in->partitions.v[i].partition_index,
-            .offset = w->source[in->partitions.v[i].partition_index].start};
+            .offset = in->partitions.v[i].timestamp == -1 ? p->end : p->start};
+    }
     link_fetcher_on_list_offsets(w->fetcher, q,
                                  &(struct list_offsets_response){.topics = {&topic, 1}}, w->now);
 }

@@ -501,6 +501,51 @@ static void the_time_of_completeness_stands_still_without_a_source(void **state)
     assert_in_range(w->now.ns - p->complete.ns, 0, 300 * MS);
 }
 
+/* Kafka gives this error if it cannot find a segment in its tiered storage. */
+static void an_offset_out_of_range_inside_the_log_stops_nothing(void **state)
+{
+    struct world *w = usual(state);
+
+    source_append(w, 0, 5, 5, 1);
+    w->source[0].error = ERR_OFFSET_OUT_OF_RANGE;
+    world_run(w, 20000);
+    assert_string_equal(w->mirrors[0].stop, "");
+    assert_non_null(strstr(link_partition_problem(&w->mirrors[0].core), "remote storage"));
+    assert_int_equal(link_partition_equal_ns(&w->mirrors[0].core), 0);
+    w->source[0].error = 0;
+    world_run(w, 3000);
+    assert_healthy(w);
+    assert_int_equal(end_of(w, 0), 25);
+}
+
+static void assert_only_the_first_partition_waits(struct world *w)
+{
+    w->source[0].is_store_slow = true;
+    world_run(w, 5000);
+    assert_null(link_partition_problem(&w->mirrors[0].core));
+    world_run(w, 15000);
+    assert_non_null(link_partition_problem(&w->mirrors[0].core));
+    assert_non_null(strstr(link_partition_problem(&w->mirrors[0].core), "does not send them"));
+    for (int i = 1; i < PARTS; i++)
+        assert_null(link_partition_problem(&w->mirrors[i].core));
+    w->source[0].is_store_slow = false;
+    world_run(w, 1000);
+    assert_healthy(w);
+}
+
+static void a_source_that_withholds_records_is_a_problem_and_no_loss(void **state)
+{
+    struct world *w = usual(state);
+
+    source_append(w, 0, 5, 5, 1);
+    assert_only_the_first_partition_waits(w);
+    assert_int_equal(end_of(w, 0), 25);
+
+    mirror_start(w, 0); /* a new leader needs the last batch for its comparison */
+    assert_only_the_first_partition_waits(w);
+    assert_int_equal(w->mirrors[0].restarts, 0);
+}
+
 #define t(name) cmocka_unit_test_teardown(name, teardown)
 
 int main(void)
@@ -535,6 +580,8 @@ int main(void)
         t(the_throttle_holds_fetches_back),
         t(an_error_does_not_set_the_time_of_completeness_back),
         t(the_time_of_completeness_stands_still_without_a_source),
+        t(an_offset_out_of_range_inside_the_log_stops_nothing),
+        t(a_source_that_withholds_records_is_a_problem_and_no_loss),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
