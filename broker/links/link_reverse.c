@@ -196,7 +196,8 @@ static void decide_topic(struct reversal *x, int32_t k, const struct busy_topics
     struct reverse_facts f = {.topic_id = log->topic_id,
                               .mirror = link_table_mirror(image_links(x->image), &log->topic_id),
                               .here = &x->logs[HERE][k],
-                              .there = &x->logs[THERE][k]};
+                              .there = &x->logs[THERE][k],
+                              .image = x->image};
     struct errmsg why = {""};
 
     if (x->call->topic_offsets.n > 0)

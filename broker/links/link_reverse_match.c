@@ -1,5 +1,7 @@
 #include "broker/links/link_reverse_match.h"
 
+#include "raft-meta/fsm/fsm_reverse.h"
+
 #define COPY_ANEW                                                                                  \
     "To copy the topic anew, save what you need from it and delete it here. The link then "        \
     "creates it as a mirror."
@@ -72,6 +74,8 @@ static enum reverse_verdict match_partition(const struct reverse_facts *f, int32
         here, there,
         f->mirror != NULL && uuid_eq(&f->mirror->source_topic_id, &f->there->topic.topic_id));
 
+    if (cause == NULL && is_longer && f->image != NULL)
+        cause = fsm_reverse_tier_obstacle(f->image, &f->topic_id, p, there->cut);
     if (cause != NULL) {
         errmsg_set(why,
                    "Partition %d, whose cut is %lld, cannot be matched, because %s. " COPY_ANEW, p,

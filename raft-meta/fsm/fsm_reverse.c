@@ -6,6 +6,7 @@
 #include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/fsm/fsm_link_deletions.h"
 #include "raft-meta/fsm/fsm_rewind.h"
+#include "raft-meta/image/tier_table.h"
 #include "raft-meta/image/txn_table.h"
 
 #define STEP(name) META_REVERSE_MIRRORS__TOPIC__STEP__##name
@@ -108,8 +109,27 @@ static void unfreeze(struct fsm_step *s, struct mirror_image m)
 
 /* ---- finishing ---- */
 
-static bool may_finish(const struct topic_image *t, const MetaReverseMirrors__Topic *in,
-                       const struct busy_topics *busy, MetaItemOutcome *item)
+const char *fsm_reverse_tier_obstacle(const struct image *i, const struct uuid *topic_id,
+                                      int32_t partition, int64_t offset)
+{
+    if (tier_table_topic(image_tiers(i), topic_id) == NULL)
+        return NULL;
+
+    const struct tier_partition p = tier_table_partition(image_tiers(i), topic_id, partition);
+
+    if (p.start_offset > offset)
+        return "its log starts above the cut";
+    if (p.end_offset > offset)
+        return "tiered storage holds records above the cut, and those cannot be truncated";
+    /* TS4: the objects have the result of such a transaction, whose marker may be truncated. */
+    if (p.open_transactions > 0 && p.start_offset < p.end_offset)
+        return "tiered storage holds records of a transaction that may have ended above the cut";
+    return NULL;
+}
+
+static bool may_finish(const struct image *i, const struct topic_image *t,
+                       const MetaReverseMirrors__Topic *in, const struct busy_topics *busy,
+                       MetaItemOutcome *item)
 {
     size_t count = (size_t)t->partition_count;
     struct uuid source;
@@ -121,11 +141,17 @@ static bool may_finish(const struct topic_image *t, const MetaReverseMirrors__To
         item_set(item, ERR_CONCURRENT_TRANSACTIONS, "A transaction in it has not ended yet.");
     for (int32_t k = 0; item->error == ERR_NONE && k < t->partition_count; k++) {
         const struct partition_image *p = topic_partition(t, k);
+        const char *obstacle = in->offsets[k] < in->ends[k]
+                                   ? fsm_reverse_tier_obstacle(i, &t->id, k, in->offsets[k])
+                                   : NULL;
 
         if (in->offsets[k] < 0 || in->offsets[k] > in->ends[k])
             item_set(item, ERR_INVALID_REQUEST, "Partition %d has a wrong offset.", k);
         else if (p->leader < 0 || p->leader_epoch != in->leader_epochs[k]) /* V2 */
             item_set(item, ERR_FENCED_LEADER_EPOCH, "The leader of partition %d has changed.", k);
+        else if (obstacle != NULL)
+            item_set(item, ERR_POLICY_VIOLATION, "Partition %d cannot be truncated, because %s.", k,
+                     obstacle);
     }
     return item->error == ERR_NONE;
 }
@@ -217,7 +243,7 @@ static bool take_step(struct fsm_step *s, struct str link, const MetaReverseMirr
         unfreeze(s, *m);
     } else if (in->step != STEP(FINISH)) {
         item_set(item, ERR_INVALID_REQUEST, "The step is unknown.");
-    } else if (may_finish(t, in, busy, item)) {
+    } else if (may_finish(s->after, t, in, busy, item)) {
         finish(s, m, in);
         return true;
     }

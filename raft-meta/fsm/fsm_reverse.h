@@ -18,4 +18,8 @@ struct busy_topics {
 struct busy_topics busy_topics_find(const struct image *i);
 bool busy_topics_has(const struct busy_topics *b, const struct uuid *id);
 
+/* V11: why the bucket forbids truncating a partition to `offset`, or NULL. The text is a clause. */
+const char *fsm_reverse_tier_obstacle(const struct image *i, const struct uuid *topic_id,
+                                      int32_t partition, int64_t offset);
+
 #endif

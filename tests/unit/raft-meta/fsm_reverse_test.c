@@ -2,6 +2,7 @@
  * the state machine starts with three nodes, the link, and the ordinary topic "t" of two
  * partitions. */
 #include "broker/links/link_reverse_match.h"
+#include "raft-meta/image/tier_table_edit.h"
 #include "raft-meta/image/txn_table.h"
 #include "tests/support/c/link_commands.h"
 
@@ -150,6 +151,33 @@ static void a_longer_log_gets_an_order_and_a_recovering_epoch(void **state)
     assert_int_equal(meta_do(m, reverse(m, "t", GO(UNFREEZE), 0)), ERR_INVALID_REQUEST);
 }
 
+static enum err finish_tiered(struct meta *m, struct tier_partition tiered, int64_t offset)
+{
+    tier_table_put_partition(image_edit_tiers(edit(m)), id_of(m, "t"), 0, &tiered);
+    return meta_do(m, reverse(m, "t", GO(FINISH), offset));
+}
+
+/* V11. The second partition needs no truncation, so its bucket is no obstacle. */
+static void tiered_records_are_never_truncated(void **state)
+{
+    struct meta *m = *state;
+    const struct tier_topic topic = {*id_of(m, "t"), {{7}}};
+    const struct tier_partition whole = {.end_offset = 10, .generation = 1};
+    const struct tier_partition open = {.end_offset = 4, .generation = 1, .open_transactions = 1};
+
+    tier_table_add_topic(image_edit_tiers(edit(m)), &topic, 2);
+    tier_table_put_partition(image_edit_tiers(edit(m)), &topic.topic_id, 1, &open);
+    assert_done(m, reverse(m, "t", GO(FREEZE), 0));
+    assert_int_equal(finish_tiered(m, whole, 9), ERR_POLICY_VIOLATION);
+    assert_int_equal(finish_tiered(m, open, 6), ERR_POLICY_VIOLATION);
+    assert_int_equal(finish_tiered(m, (struct tier_partition){.start_offset = 7}, 6),
+                     ERR_POLICY_VIOLATION);
+    assert_int_equal(mirror_of(m, "t")->state, MIRROR_FROZEN);
+    assert_int_equal(finish_tiered(m, (struct tier_partition){.end_offset = 6, .generation = 1}, 6),
+                     ERR_NONE);
+    assert_int_equal(mirror_partition_of(m, "t", 0).truncation_offset, 6);
+}
+
 /* ---- the comparison ---- */
 
 struct sides {
@@ -196,7 +224,7 @@ static enum reverse_verdict verdict_of(struct sides *s)
     struct errmsg why;
 
     return reverse_match(
-        &(struct reverse_facts){ours, &s->mirror, &here, &there, {&s->saved_end, 1}}, &why);
+        &(struct reverse_facts){ours, &s->mirror, &here, &there, {&s->saved_end, 1}, NULL}, &why);
 }
 
 #define assert_verdict(verdict, ...)                                                               \
@@ -252,6 +280,7 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_longer_log_gets_an_order_and_a_recovering_epoch, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(tiered_records_are_never_truncated, setup, teardown),
         cmocka_unit_test(logs_must_be_proven_equal_below_the_cut),
         cmocka_unit_test(a_surplus_goes_only_if_exactly_that_was_saved),
     };
