@@ -50,7 +50,12 @@ static const struct pmap_item_type item_type = {.free = free_item};
 
 static struct bytes id_key(const struct uuid *id)
 {
-    return id != NULL ? (struct bytes){id->b, ID_SIZE} : BYTES_NULL;
+    return (struct bytes){id->b, ID_SIZE};
+}
+
+static struct pmap_item *next_item(const struct pmap *m, const struct uuid *after)
+{
+    return pmap_next(m, after != NULL ? id_key(after) : BYTES_NULL, false);
 }
 
 static struct bytes chunk_key(const struct uuid *topic_id, int32_t partition,
@@ -97,7 +102,7 @@ const struct tier_topic *tier_table_topic(const struct tier_table *t, const stru
 const struct tier_topic *tier_table_topic_next(const struct tier_table *t,
                                                const struct uuid *after_id)
 {
-    return topic_of(pmap_next(&t->topics, id_key(after_id), false));
+    return topic_of(next_item(&t->topics, after_id));
 }
 
 int32_t tier_table_topic_count(const struct tier_table *t)
@@ -127,7 +132,7 @@ const struct tier_retired *tier_table_retired(const struct tier_table *t, const 
 const struct tier_retired *tier_table_retired_next(const struct tier_table *t,
                                                    const struct uuid *after)
 {
-    return retired_of(pmap_next(&t->retired, id_key(after), false));
+    return retired_of(next_item(&t->retired, after));
 }
 
 struct tier_owner tier_table_owner(const struct tier_table *t)

@@ -48,6 +48,6 @@ def test_a_copy_on_new_addresses_writes_nothing(tiered: TieredCluster, fluxmq: s
         shutil.copytree(directory, copy.nodes[1].log_dirs[0], dirs_exist_ok=True)
         copy.start()
         copy.fill("t", mib=1.2)
-        patiently(lambda: "so it may be a copy" in copy.nodes[1].log_since_start() or set(tiered.store.keys(".*")) != keys,
-                  what="a round of the copy")
+        log = copy.nodes[1].log_since_start
+        patiently(lambda: "so it may be a copy" in log() or set(tiered.store.keys(".*")) != keys, what="a round")
         assert set(tiered.store.keys(".*")) == keys

@@ -16,8 +16,6 @@
 #define FORGET            META_TIER_FOLDER__STEP__FORGET
 #define DELETE_ON_DISABLE "remote.log.delete.on.disable"
 
-_Static_assert(TIER_STATE_GENERATION_MAX == TIER_GENERATION_MAX, "a key can name each generation");
-
 #define assert_applies(m, c) assert_int_equal(meta_do(m, c), ERR_NONE)
 
 /* A refused command leaves the image as it was. */
@@ -235,6 +233,7 @@ static void impossible_numbers_are_refused(void **state)
     struct meta *m = *state;
     MetaCommand *c;
 
+    assert_int_equal(TIER_STATE_GENERATION_MAX, TIER_GENERATION_MAX);
     for (int k = 0; k < 8; k++) {
         MetaTierState *s = item_of(c = tier_upload(m, 0, 100))->manifest;
 
