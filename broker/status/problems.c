@@ -1,10 +1,14 @@
 #include "broker/status/problems.h"
 
 #include "broker/client/quorum.h"
+#include "broker/text/words.h"
 
 #define PROBLEMS_MAX 4096
 /* The other nodes dial a node that has returned within this time. */
 #define REDIAL_MS 5000
+/* These must not hold up a rolling restart. Such a restart gives the brokers their store one by
+ * one, and a gap stays until retention has passed it. */
+#define NOTES "slow_disk tier_no_store tier_gap"
 
 void status_problems_add(struct cluster_status *s, struct arena *a, int32_t node, struct str kind,
                          struct str text)
@@ -16,7 +20,7 @@ void status_problems_add(struct cluster_status *s, struct arena *a, int32_t node
         (struct status_problem){.node = node,
                                 .kind = kind,
                                 .text = arena_printf(a, "node %d %.*s", node, STR_ARG(text)),
-                                .is_note = str_eq_lit(kind, "slow_disk")};
+                                .is_note = words_have(NOTES, kind)};
 }
 
 bool status_problems_has(const struct cluster_status *s, int32_t node, const char *kind)

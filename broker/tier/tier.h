@@ -2,7 +2,7 @@
  *
  * docs/internals/tiered-storage.md explains the design, and has the invariants TS1 to TS11.
  *
- * Thread: the meta thread. Any thread may read the fields, which do not change.
+ * Thread: the meta thread. Any thread may read the fields, and the pointers do not change.
  */
 #ifndef FLUXMQ_BROKER_TIER_H
 #define FLUXMQ_BROKER_TIER_H
@@ -13,6 +13,7 @@
 struct tier {
     struct tier_bucket *bucket;
     struct tier_keeper *keeper;
+    atomic_int admin_jobs; /* of the calls of `fluxmq tier`; all workers change it */
 };
 
 /* It owns the store from then on, and contacts nothing. The workers and the meta loop exist. */

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "broker/context/node_context.h"
+#include "broker/handlers/cluster/tier_admin.h"
 #include "broker/network/acceptor.h"
 #include "broker/network/authorize.h"
 #include "broker/replicas/fetchers.h"
@@ -99,6 +100,17 @@ static void add_dead_letters(struct request *r, struct peer_view *v)
                          reason));
 }
 
+static void add_tiering(struct request *r, struct peer_view *v)
+{
+    struct tier_admin_problems p = tier_admin_problems(r);
+
+    add_problem(v, "tier_no_store", p.no_store);
+    add_problem(v, "tier_uploads", p.uploads);
+    add_problem(v, "tier_reads", p.reads);
+    add_problem(v, "tier_emptying", p.emptying);
+    add_problem(v, "tier_gap", p.gap);
+}
+
 static void add_problems(struct request *r, const struct quorum_contact *c, struct peer_view *v)
 {
     add_disk_wait(r, v, "log.dirs", (int64_t)(log_manager_disk_stall_ns(r->home->logs) / 1000000));
@@ -115,6 +127,7 @@ static void add_problems(struct request *r, const struct quorum_contact *c, stru
             request_text(r, "has a slow connection with node %d: a round trip takes %" PRId64 " ms",
                          c->slow_voter, c->slow_round_trip_ms));
     add_dead_letters(r, v);
+    add_tiering(r, v);
     add_stalled_followers(r, v);
     add_silent_leaders(r, v);
 }

@@ -6,6 +6,7 @@
 #include "broker/handlers/cluster/registry_relay.h"
 #include "broker/handlers/cluster/salvage_admin.h"
 #include "broker/handlers/cluster/scrape.h"
+#include "broker/handlers/cluster/tier_admin.h"
 #include "broker/network/authorize.h"
 #include "protocol/wire/own_tags.h"
 
@@ -48,6 +49,7 @@ static const struct own_call CALLS[] = {
     {OWN_TAG_METRICS, describe_with_configs, scrape_and_send, NULL},
     {OWN_TAG_SALVAGE, describe, salvage_admin_and_send, salvage_admin_refuse},
     {OWN_TAG_EVENTS, by_action, events_admin_and_send, NULL},
+    {OWN_TAG_TIER, by_action, tier_admin_and_send, NULL},
 };
 
 void own_calls_serve_and_send(struct request *r)

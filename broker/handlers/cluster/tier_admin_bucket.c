@@ -1,0 +1,202 @@
+/* broker/handlers/cluster/tier_admin_bucket.c -- the actions that show what the bucket holds:
+ * probe, folders, survey and heads. */
+#include <stdlib.h>
+
+#include "broker/handlers/cluster/tier_admin_call.h"
+#include "broker/network/authorize.h"
+#include "broker/tier/tier.h"
+
+/* A survey returns at most this many partitions, beyond those of its first folder. */
+#define SURVEY_PARTITIONS_MAX 262144
+
+static struct tier_key key_of_root(const struct tier_call *c)
+{
+    struct tier_key key = tier_key_of_owner(tier_bucket_prefix(c->bucket));
+
+    key.text[strlen(key.text) - strlen("owner")] = '\0';
+    return key;
+}
+
+/* ---- probe ---- */
+
+static void list_one_key(struct tier_call *c, struct tier_task *t)
+{
+    struct tier_key owner = tier_key_of_owner(tier_bucket_prefix(c->bucket));
+    struct s3_query query = {.prefix = owner.text, .entries_max = 1, .may_be_incomplete = true};
+    struct s3_listing listing = {0};
+    struct s3_failure f;
+
+    if (tier_bucket_list(c->bucket, &query, &listing, &f) != S3_OK)
+        t->failure = f;
+    s3_listing_deinit(&listing);
+}
+
+static void probe_listing(struct tier_call *c)
+{
+    tier_call_run_once(c, list_one_key, tier_call_send);
+}
+
+/* It writes nothing, because only the owner may (TS9). */
+void tier_admin_probe(struct tier_call *c)
+{
+    struct request *r = c->request;
+
+    if (authorize_allows(r, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME)) {
+        struct str bucket = config_value(r->home->config, NULL, "remote.log.storage.s3.bucket");
+
+        c->out.location =
+            request_text(r, "%.*s/%s", STR_ARG(bucket), tier_bucket_prefix(c->bucket));
+    }
+    tier_call_read_owner(c, probe_listing);
+}
+
+/* ---- folders ---- */
+
+static void free_folder_ids(void *call)
+{
+    free(((struct tier_call *)call)->out.folder_ids.v);
+}
+
+static void list_folders(struct tier_call *c, struct tier_task *t)
+{
+    struct tier_key root = key_of_root(c);
+    struct s3_query query = {
+        .prefix = root.text, .delimiter = "/", .entries_max = TIER_LISTING_KEYS_MAX};
+    struct uuid_array *ids = &c->out.folder_ids;
+    struct s3_listing listing = {0};
+    struct s3_failure f;
+
+    if (tier_bucket_list(c->bucket, &query, &listing, &f) != S3_OK) {
+        t->failure = f;
+        return;
+    }
+    ids->v = xcalloc(listing.count + 1, sizeof *ids->v);
+    for (size_t n = 0; n < listing.count; n++) {
+        struct str name = str_from(listing.entries[n].key + strlen(root.text));
+
+        name.len--;
+        if (listing.entries[n].is_prefix && tier_folder_parse(name, &ids->v[ids->n]))
+            ids->n++;
+    }
+    s3_listing_deinit(&listing);
+}
+
+static void find_folders(struct tier_call *c)
+{
+    c->out.folder_ids = (struct uuid_array){0};
+    arena_hold(&c->request->arena, c, free_folder_ids);
+    tier_call_run_once(c, list_folders, tier_call_send);
+}
+
+void tier_admin_folders(struct tier_call *c)
+{
+    tier_call_read_owner(c, find_folders);
+}
+
+/* ---- survey and heads ---- */
+
+static bool take_items(struct tier_call *c)
+{
+    tier_call_new_tasks(c, MAX(c->in.items.n, 0));
+    for (int32_t n = 0; n < c->task_count; n++) {
+        c->tasks[n].place =
+            (struct tier_place){c->in.items.v[n].folder, c->in.items.v[n].partition};
+        if (c->tasks[n].place.partition < 0) {
+            tier_call_refuse(c, ERR_INVALID_REQUEST, "A partition is negative.");
+            return false;
+        }
+    }
+    return true;
+}
+
+static int by_folder(const void *a, const void *b)
+{
+    const struct tier_topic *x = a, *y = b;
+
+    return memcmp(x->folder.b, y->folder.b, sizeof x->folder.b);
+}
+
+/* The tiered topics, sorted by folder. */
+static struct tier_topic *sort_users(struct tier_call *c)
+{
+    const struct tier_table *tiers = image_tiers(c->image);
+    struct tier_topic *users = tier_call_array(c, tier_table_topic_count(tiers), sizeof *users);
+    size_t count = 0;
+
+    for (const struct tier_topic *t = tier_table_topic_next(tiers, NULL); t != NULL;
+         t = tier_table_topic_next(tiers, &t->topic_id))
+        users[count++] = *t;
+    qsort(users, count, sizeof *users, by_folder);
+    return users;
+}
+
+static void describe_folder(const struct tier_call *c, const struct tier_topic *users,
+                            const struct uuid *folder,
+                            struct peer_tier_result_peer_tier_folder *out)
+{
+    const struct tier_topic key = {.folder = *folder};
+    const struct tier_topic *user = bsearch(
+        &key, users, (size_t)tier_table_topic_count(image_tiers(c->image)), sizeof key, by_folder);
+
+    tier_call_describe_folder(
+        c, folder, user != NULL ? image_topic_by_id(c->image, &user->topic_id) : NULL, out);
+}
+
+static void send_survey(struct tier_call *c)
+{
+    const struct tier_topic *users = sort_users(c);
+    int64_t partitions = 0;
+
+    c->out.folders.v = tier_call_array(c, c->task_count, sizeof *c->out.folders.v);
+    while (c->out.done_count < c->task_count && partitions < SURVEY_PARTITIONS_MAX) {
+        const struct tier_task *t = &c->tasks[c->out.done_count++];
+        struct peer_tier_result_peer_tier_folder *row = &c->out.folders.v[c->out.folders.n];
+
+        describe_folder(c, users, &t->place.folder, row);
+        if (row->topic.len > 0 && !tier_call_may_describe(c, row->topic))
+            continue;
+        row->partitions = t->partitions;
+        if (t->failure.status != S3_OK)
+            row->error = request_text(c->request, "%s", t->failure.why.text);
+        partitions += t->partitions.n;
+        c->out.folders.n++;
+    }
+    tier_call_send(c);
+}
+
+void tier_admin_survey(struct tier_call *c)
+{
+    if (take_items(c))
+        tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_task_list_partitions, send_survey);
+}
+
+/* If the image knows the folder, its name for the topic replaces the manifest's. */
+static void send_heads(struct tier_call *c)
+{
+    const struct tier_topic *users = sort_users(c);
+
+    tier_call_reserve_rows(c, c->task_count);
+    for (const struct tier_task *t = c->tasks; t < c->tasks + c->task_count; t++) {
+        struct peer_tier_result_peer_tier_folder folder;
+
+        describe_folder(c, users, &t->place.folder, &folder);
+
+        struct str topic = folder.topic.len > 0 ? folder.topic : str_from(t->topic);
+
+        if (topic.len > 0 && !tier_call_may_describe(c, topic))
+            continue;
+
+        struct peer_tier_result_peer_tier_partition *row = tier_call_add_row(c);
+
+        tier_call_show_head(c, t, row);
+        row->topic = topic;
+    }
+    c->out.done_count = c->task_count;
+    tier_call_send(c);
+}
+
+void tier_admin_heads(struct tier_call *c)
+{
+    if (take_items(c))
+        tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_task_find_head, send_heads);
+}

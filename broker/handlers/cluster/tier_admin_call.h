@@ -1,0 +1,146 @@
+/* broker/handlers/cluster/tier_admin_call.h -- one call of tier_admin.h, and what its actions
+ * share.
+ *
+ * An action is a chain of steps. Each step ends by starting the next one, or with tier_call_send()
+ * or tier_call_refuse(). If a function here fails, it sends the refusal and skips `next`.
+ *
+ * Thread: steps run on the request's worker. A task runs in a job, and may not use the arena.
+ */
+#ifndef FLUXMQ_BROKER_HANDLERS_TIER_ADMIN_CALL_H
+#define FLUXMQ_BROKER_HANDLERS_TIER_ADMIN_CALL_H
+
+#include "broker/network/request.h"
+#include "broker/tier/tier_bucket.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/image/tier_table.h"
+
+#define TIER_CALL_ITEMS_MAX     1000
+#define TIER_CALL_JOBS_MAX      16
+#define TIER_CALL_NODE_JOBS_MAX 32
+#define TIER_CALL_SLICE_MS      2000
+#define TIER_CALL_QUORUM_MS     10000
+#define TIER_CALL_TOPIC_SIZE    250
+
+struct tier_call;
+
+/* One folder or partition that a call works on. */
+struct tier_task {
+    struct tier_place place;
+    struct uuid topic_id;
+    struct s3_failure failure; /* its status is S3_OK if the task has succeeded */
+    struct tier_newest_heads heads;
+    /* From the manifest that tier_task_read_head() has chosen. */
+    struct tier_partition state;
+    int64_t written_ms, gap_offset, gap_end_offset;
+    int32_t partition_count;
+    char topic[TIER_CALL_TOPIC_SIZE];
+    /* The folder's partitions, ascending. The call frees them. */
+    struct int32_array partitions;
+    bool adopts;
+    int64_t next_offset, object_count, read_bytes; /* of verify */
+};
+
+typedef void tier_step_fn(struct tier_call *c);
+typedef void tier_task_fn(struct tier_call *c, struct tier_task *t);
+
+struct tier_call_job {
+    struct job job;
+    struct tier_call *call;
+};
+
+struct tier_call {
+    struct request *request;
+    struct peer_tier_call in;
+    struct peer_tier_result out;
+    struct tier_bucket *bucket; /* NULL if the node has no store */
+    const struct image *image;  /* of the call's start, or of its last barrier */
+    bool is_audited;
+    struct tier_task *tasks;
+    int32_t task_count;
+    struct uuid owner; /* see tier_call_read_owner() */
+    void *state;       /* the action's own */
+
+    /* Private. */
+    tier_step_fn *next;
+    tier_task_fn *run;
+    struct barrier_wait barrier;
+    struct tier_call_job jobs[TIER_CALL_JOBS_MAX];
+    int running_jobs;
+    struct tier_task single, *running;
+    int32_t running_count, allocated_count;
+    _Atomic int32_t taken_count;
+    atomic_bool has_store_failed;
+    uint64_t slice_end_ns;
+};
+
+void tier_call_send(struct tier_call *c);
+void tier_call_refuse(struct tier_call *c, enum err e, const char *format, ...) PRINTF(3, 4);
+void tier_call_refuse_for_store(struct tier_call *c, const struct s3_failure *f);
+/* Zeroed memory that lives as long as the request. The limits of a call must bound `count`. */
+void *tier_call_array(struct tier_call *c, int64_t count, size_t size);
+/* Makes room for `count` rows, and then appends one with the schema's defaults. */
+void tier_call_reserve_rows(struct tier_call *c, int32_t count);
+struct peer_tier_result_peer_tier_partition *tier_call_add_row(struct tier_call *c);
+void tier_call_show_state(struct peer_tier_result_peer_tier_partition *row,
+                          const struct tier_partition *state);
+/* TA1. It counts a topic that is hidden. */
+bool tier_call_may_describe(struct tier_call *c, struct str topic);
+/* What the image says of a folder. `user` is the topic that is tiered in it, or NULL. */
+void tier_call_describe_folder(const struct tier_call *c, const struct uuid *folder,
+                               const struct topic_image *user,
+                               struct peer_tier_result_peer_tier_folder *out);
+
+/* The tiered partitions in the order of topic id and partition. */
+struct tier_cursor {
+    const struct tier_topic *tiered; /* NULL after the last one */
+    const struct topic_image *topic;
+    int32_t partition;
+};
+/* The first one at or after this place. */
+struct tier_cursor tier_cursor_at(const struct image *i, const struct uuid *topic_id,
+                                  int32_t partition);
+void tier_cursor_next(const struct image *i, struct tier_cursor *at);
+void tier_cursor_next_topic(const struct image *i, struct tier_cursor *at);
+/* Tells the caller where the next page begins. */
+void tier_call_end_page(struct tier_call *c, const struct tier_cursor *next);
+
+/* Renews `image` after a barrier. */
+void tier_call_barrier(struct tier_call *c, tier_step_fn *next);
+/* Sets `owner`, which is zero if the prefix has none, and `out.owner`. */
+void tier_call_read_owner(struct tier_call *c, tier_step_fn *next);
+/* `next` finds the outcomes of the items in the request's proposal. */
+void tier_call_propose(struct tier_call *c, MetaCommand *command, tier_step_fn *next);
+
+/* Makes `count` zeroed tasks, once for each call. */
+void tier_call_new_tasks(struct tier_call *c, int32_t count);
+/* Runs all tasks in up to `jobs` jobs. If a failure concerns more than one object, it refuses the
+ * call. Otherwise the failure stays in its task. */
+void tier_call_run_all(struct tier_call *c, int jobs, tier_task_fn *run, tier_step_fn *next);
+/* The same, but it begins no task after TIER_CALL_SLICE_MS, and lowers `task_count` to those that
+ * have run. At least one does. */
+void tier_call_run_slice(struct tier_call *c, int jobs, tier_task_fn *run, tier_step_fn *next);
+/* Runs one task, `single`, which is not among `tasks`. Any failure refuses the call. */
+void tier_call_run_once(struct tier_call *c, tier_task_fn *run, tier_step_fn *next);
+
+/* For tasks. The first says whether a long task should return. */
+bool tier_call_is_slice_over(const struct tier_call *c);
+void tier_task_list_partitions(struct tier_call *c, struct tier_task *t);
+void tier_task_list_heads(struct tier_call *c, struct tier_task *t);
+/* Reads the manifests of `heads`, and takes the one with the highest tiered end. */
+void tier_task_read_head(struct tier_call *c, struct tier_task *t);
+/* Both of the above. */
+void tier_task_find_head(struct tier_call *c, struct tier_task *t);
+
+/* Fills a row with what tier_task_read_head() has found, or with its failure. */
+void tier_call_show_head(struct tier_call *c, const struct tier_task *t,
+                         struct peer_tier_result_peer_tier_partition *row);
+MetaTierState *tier_call_state_message(struct tier_call *c, const struct tier_partition *state);
+
+/* The actions. */
+tier_step_fn tier_admin_status, tier_admin_retired, tier_admin_compare;
+tier_step_fn tier_admin_probe, tier_admin_folders, tier_admin_survey, tier_admin_heads;
+tier_step_fn tier_admin_verify;
+tier_step_fn tier_admin_plan, tier_admin_fence, tier_admin_adopt, tier_admin_commit;
+tier_step_fn tier_admin_restore;
+
+#endif

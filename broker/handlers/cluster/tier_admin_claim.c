@@ -1,0 +1,358 @@
+/* broker/handlers/cluster/tier_admin_claim.c -- the steps of `fluxmq tier claim` (TS9).
+ *
+ *   fence   writes a new token to the owner object. From then on, no cluster uploads or deletes.
+ *   adopt   takes the heads that another cluster has written, for one page of partitions.
+ *   commit  puts the token into the image, so that this cluster's leaders go on.
+ *
+ * If a claim is interrupted, no cluster is the owner and nothing is lost. The next claim begins
+ * with a new token. `plan` is `adopt` without any change.
+ *
+ * A leader stores a head only after the quorum has committed its manifest. So the heads are listed
+ * first, and compared with the image after a barrier. Then no head of this cluster looks foreign.
+ */
+#include "broker/handlers/cluster/tier_admin_call.h"
+#include "broker/tier/tier.h"
+
+/* How many manifests `fence` looks for. `plan` and `adopt` look for all of them. */
+#define FENCE_CHECKS_MAX 64
+
+/* ---- comparing the bucket with the image ---- */
+
+static struct tier_partition image_state(const struct image *i, const struct tier_task *t)
+{
+    return tier_table_partition(image_tiers(i), &t->topic_id, t->place.partition);
+}
+
+static struct tier_name name_of(struct tier_partition state)
+{
+    return (struct tier_name){state.generation, state.manifest_id};
+}
+
+static bool is_still_tiered(const struct tier_call *c, const struct tier_task *t)
+{
+    const struct tier_topic *tiered = tier_table_topic(image_tiers(c->image), &t->topic_id);
+
+    return tiered != NULL && uuid_eq(&tiered->folder, &t->place.folder);
+}
+
+static bool has_foreign_head(const struct tier_task *t, struct tier_name own)
+{
+    for (int n = 0; n < t->heads.count; n++)
+        if (tier_name_eq(t->heads.v[n], own))
+            return false;
+    return t->heads.count > 0 && t->heads.v[0].generation >= own.generation;
+}
+
+static void find_own_manifest(struct tier_call *c, struct tier_task *t, struct tier_name own)
+{
+    struct tier_manifest m;
+    struct s3_failure f;
+
+    if (tier_bucket_manifest(c->bucket, &t->place, own, &m, &f) == S3_OK) {
+        tier_manifest_deinit(&m);
+        return;
+    }
+
+    struct image *now = image_slot_acquire(&c->request->home->images);
+
+    /* If the uploads go on, a sweep may have deleted a manifest that was replaced meanwhile. */
+    if (f.status != S3_NO_SUCH_KEY)
+        t->failure = f;
+    else if (t->heads.count == 0 || tier_name_eq(name_of(image_state(now, t)), own))
+        (void)s3_failure_set(&t->failure, S3_NO_SUCH_KEY,
+                             "the bucket lacks the manifest that this cluster has committed");
+    image_unref(now);
+}
+
+static void compare(struct tier_call *c, struct tier_task *t)
+{
+    struct tier_name own = name_of(image_state(c->image, t));
+
+    if (t->failure.status != S3_OK || !is_still_tiered(c, t))
+        return;
+    t->adopts = has_foreign_head(t, own);
+    if (t->adopts)
+        tier_task_read_head(c, t);
+    else if (own.generation > 0)
+        find_own_manifest(c, t, own);
+}
+
+struct claim {
+    tier_step_fn *after_comparison;
+    struct tier_cursor *places; /* of each task, and of the partition after the last one */
+};
+
+static void compare_all(struct tier_call *c)
+{
+    const struct claim *claim = c->state;
+
+    tier_call_run_all(c, TIER_CALL_JOBS_MAX, compare, claim->after_comparison);
+}
+
+static void on_heads_listed(struct tier_call *c)
+{
+    tier_call_barrier(c, compare_all);
+}
+
+static void compare_page(struct tier_call *c, struct tier_cursor at, bool only_uploaded,
+                         tier_step_fn *next)
+{
+    int32_t count = 0, count_max = only_uploaded ? FENCE_CHECKS_MAX : TIER_CALL_ITEMS_MAX;
+    struct claim *claim = c->state = tier_call_array(c, 0, sizeof *claim);
+
+    claim->after_comparison = next;
+    claim->places = tier_call_array(c, count_max + 1, sizeof *claim->places);
+    for (; at.tiered != NULL && count < count_max; tier_cursor_next(c->image, &at))
+        if (!only_uploaded ||
+            tier_table_partition(image_tiers(c->image), &at.topic->id, at.partition).generation > 0)
+            claim->places[count++] = at;
+    claim->places[count] = at;
+    tier_call_new_tasks(c, count);
+    for (int32_t n = 0; n < count; n++) {
+        c->tasks[n].topic_id = claim->places[n].topic->id;
+        c->tasks[n].place =
+            (struct tier_place){claim->places[n].tiered->folder, claim->places[n].partition};
+    }
+    tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_task_list_heads, on_heads_listed);
+}
+
+/* Returns true after it has refused the call. */
+static bool refuse_failed_task(struct tier_call *c)
+{
+    const struct claim *claim = c->state;
+
+    for (int32_t n = 0; n < c->task_count; n++) {
+        const struct tier_task *t = &c->tasks[n];
+
+        if (t->failure.status == S3_OK)
+            continue;
+        c->out.store_status = str_from(s3_status_name(t->failure.status));
+        tier_call_refuse(c, ERR_KAFKA_STORAGE_ERROR,
+                         "%.*s-%d: %s. Check the bucket and the prefix. If the topic's objects "
+                         "are gone for good, delete the topic.",
+                         STR_ARG(claim->places[n].topic->name), t->place.partition,
+                         t->failure.why.text);
+        return true;
+    }
+    return false;
+}
+
+static void send_page(struct tier_call *c)
+{
+    const struct claim *claim = c->state;
+
+    tier_call_reserve_rows(c, c->task_count);
+    for (int32_t n = 0; n < c->task_count; n++) {
+        const struct tier_task *t = &c->tasks[n];
+        const struct topic_image *topic = claim->places[n].topic;
+        struct peer_tier_result_peer_tier_partition *row = tier_call_add_row(c);
+
+        tier_call_show_head(c, t, row);
+        row->topic = topic->name;
+        row->topic_id = topic->id;
+        row->leader = topic_partition(topic, t->place.partition)->leader;
+        row->adopts = t->adopts;
+        row->image_end_offset = image_state(c->image, t).end_offset;
+    }
+    tier_call_end_page(c, &claim->places[c->task_count]);
+    tier_call_send(c);
+}
+
+/* ---- plan ---- */
+
+static void plan_page(struct tier_call *c)
+{
+    compare_page(c, tier_cursor_at(c->image, &c->in.topic_id, c->in.partition), false, send_page);
+}
+
+void tier_admin_plan(struct tier_call *c)
+{
+    tier_call_barrier(c, plan_page);
+}
+
+/* ---- fence ---- */
+
+static void put_token(struct tier_call *c, struct tier_task *t)
+{
+    struct s3_failure f;
+
+    if (tier_bucket_put_owner(c->bucket, &c->out.token, true, &f) != S3_OK)
+        t->failure = f;
+}
+
+static void fence(struct tier_call *c)
+{
+    if (refuse_failed_task(c))
+        return;
+    for (size_t at = 0; at < sizeof c->out.token.b; at += sizeof(uint64_t)) {
+        uint64_t bits = env_random_u64(c->request->home->env) | 1;
+
+        memcpy(c->out.token.b + at, &bits, sizeof bits);
+    }
+    tier_call_run_once(c, put_token, tier_call_send);
+}
+
+/* In a wrong bucket, the new token would fence a cluster that has nothing to do with this one. */
+static void check_bucket(struct tier_call *c)
+{
+    compare_page(c, tier_cursor_at(c->image, &(struct uuid){{0}}, 0), true, fence);
+}
+
+void tier_admin_fence(struct tier_call *c)
+{
+    tier_call_barrier(c, check_bucket);
+}
+
+/* ---- adopt ---- */
+
+/* Returns true after it has refused the call. */
+static bool refuse_other_token(struct tier_call *c)
+{
+    if (!uuid_is_zero(&c->owner) && uuid_eq(&c->owner, &c->in.token))
+        return false;
+    tier_call_refuse(c, ERR_FENCED_STATE_EPOCH,
+                     "The owner object does not have this claim's token, so another claim is "
+                     "running or has finished.");
+    return true;
+}
+
+/* A leader stops at two heads of one generation. If the image is ahead of both, its own head hides
+ * them. */
+static void settle_heads(struct tier_call *c, struct tier_task *t)
+{
+    const char *prefix = tier_bucket_prefix(c->bucket);
+    struct tier_name kept = name_of(t->adopts ? t->state : image_state(c->image, t));
+    enum s3_status status = S3_OK;
+    struct s3_failure f;
+
+    if (t->heads.count < 2 || !is_still_tiered(c, t))
+        return;
+    if (kept.generation > t->heads.v[0].generation) {
+        struct tier_key key = tier_key_of(prefix, &t->place, TIER_HEAD, kept);
+
+        status = tier_bucket_put(c->bucket, &key, (struct bytes){(const uint8_t *)"", 0}, &f);
+    }
+    for (int n = 0; status == S3_OK && n < t->heads.count; n++) {
+        struct tier_key key = tier_key_of(prefix, &t->place, TIER_HEAD, t->heads.v[n]);
+
+        if (t->heads.v[n].generation == kept.generation && !tier_name_eq(t->heads.v[n], kept))
+            status = tier_bucket_remove(c->bucket, key.text, &f);
+    }
+    if (status != S3_OK)
+        t->failure = f;
+}
+
+static void on_heads_settled(struct tier_call *c)
+{
+    if (!refuse_failed_task(c))
+        send_page(c);
+}
+
+static void settle_all(struct tier_call *c)
+{
+    if (!refuse_other_token(c))
+        tier_call_run_all(c, TIER_CALL_JOBS_MAX, settle_heads, on_heads_settled);
+}
+
+static void on_adopted(struct tier_call *c)
+{
+    const MetaOutcome *outcome = c->request->proposal.outcome;
+
+    for (size_t n = 0; n < outcome->n_items; n++) {
+        const MetaItemOutcome *item = outcome->items[n];
+
+        if (item->error != ERR_NONE) {
+            tier_call_refuse(c, (enum err)item->error, "The quorum has refused to adopt a head. %s",
+                             item->message);
+            return;
+        }
+    }
+    tier_call_read_owner(c, settle_all);
+}
+
+static void propose_heads(struct tier_call *c)
+{
+    if (refuse_failed_task(c))
+        return;
+
+    MetaCommand *command = tier_call_array(c, 0, sizeof *command);
+    MetaTierAdopt *adopt = tier_call_array(c, 0, sizeof *adopt);
+    MetaTierAdopt__Item *items = tier_call_array(c, c->task_count, sizeof *items);
+
+    meta_command__init(command);
+    meta_tier_adopt__init(adopt);
+    adopt->items = (MetaTierAdopt__Item **)tier_call_array(c, c->task_count, sizeof *adopt->items);
+    for (struct tier_task *t = c->tasks; t < c->tasks + c->task_count; t++) {
+        if (!t->adopts)
+            continue;
+
+        MetaTierAdopt__Item *item = &items[adopt->n_items];
+
+        meta_tier_adopt__item__init(item);
+        item->topic_id = (ProtobufCBinaryData){sizeof t->topic_id.b, t->topic_id.b};
+        item->folder = (ProtobufCBinaryData){sizeof t->place.folder.b, t->place.folder.b};
+        item->partition = t->place.partition;
+        item->expected_generation = image_state(c->image, t).generation;
+        item->state = tier_call_state_message(c, &t->state);
+        adopt->items[adopt->n_items++] = item;
+    }
+    command->body_case = META_COMMAND__BODY_TIER_ADOPT;
+    command->tier_adopt = adopt;
+    if (adopt->n_items > 0)
+        tier_call_propose(c, command, on_adopted);
+    else
+        tier_call_read_owner(c, settle_all);
+}
+
+static void adopt_page(struct tier_call *c)
+{
+    compare_page(c, tier_cursor_at(c->image, &c->in.topic_id, c->in.partition), false,
+                 propose_heads);
+}
+
+static void adopt_if_fenced(struct tier_call *c)
+{
+    if (!refuse_other_token(c))
+        tier_call_barrier(c, adopt_page);
+}
+
+void tier_admin_adopt(struct tier_call *c)
+{
+    tier_call_read_owner(c, adopt_if_fenced);
+}
+
+/* ---- commit ---- */
+
+/* Another claim may have written its token while the quorum committed this one. */
+static void confirm_token(struct tier_call *c)
+{
+    if (!refuse_other_token(c))
+        tier_call_send(c);
+}
+
+static void on_committed(struct tier_call *c)
+{
+    tier_call_read_owner(c, confirm_token);
+}
+
+static void propose_token(struct tier_call *c)
+{
+    if (refuse_other_token(c))
+        return;
+
+    MetaCommand *command = tier_call_array(c, 0, sizeof *command);
+    MetaTierOwner *owner = tier_call_array(c, 0, sizeof *owner);
+
+    meta_command__init(command);
+    meta_tier_owner__init(owner);
+    owner->token = (ProtobufCBinaryData){sizeof c->in.token.b, c->in.token.b};
+    owner->is_claim = true;
+    command->body_case = META_COMMAND__BODY_TIER_OWNER;
+    command->tier_owner = owner;
+    tier_call_propose(c, command, on_committed);
+}
+
+void tier_admin_commit(struct tier_call *c)
+{
+    tier_call_read_owner(c, propose_token);
+}
