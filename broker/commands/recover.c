@@ -181,6 +181,13 @@ static void print_directory(const struct voter_recovery *r, FILE *out)
     (void)!dir_list(r->env, r->directory, warn_of_inner_directory, &inner, &ignored);
 }
 
+static bool uses_bucket(const struct image *i)
+{
+    const struct tier_table *tiers = image_tiers(i);
+
+    return tier_table_owner(tiers).is_stored || tier_table_topic_count(tiers) > 0;
+}
+
 void cli_recover_print_plan(const struct voter_recovery *r, FILE *out)
 {
     const struct raft_files_report *report = &r->base.report;
@@ -192,8 +199,11 @@ void cli_recover_print_plan(const struct voter_recovery *r, FILE *out)
     fputs("  Each partition elects the replica with the longest log.\n", out);
     if (r->backup != NULL)
         fputs("  Retention and compaction are paused until you remove log.cleanup.paused.\n", out);
-    if (tier_table_topic_count(image_tiers(r->base.image)) > 0)
-        fputs("  Tiered topics upload nothing until you run `fluxmq tier claim`.\n", out);
+    if (uses_bucket(r->base.image))
+        fputs(
+            "  The bucket of tiered storage is not changed. The cluster reads it, but uploads and "
+            "deletes nothing\n  there until you run `fluxmq tier claim`.\n",
+            out);
     if (raft_rebuild_has_files(r->env, r->raft_dir))
         fprintf(out, "  The present metadata log is kept as %s.before-*.\n", r->raft_dir);
     fprintf(out,
@@ -229,6 +239,10 @@ void cli_recover_print_next_steps(const struct voter_recovery *r, FILE *out)
             "brokers.\nThen add voters and replace the lost replicas (see "
             "docs/operate/disaster-recovery.md).\n",
             r->meta.node_id);
+    if (uses_bucket(r->base.image))
+        fputs("If this cluster replaces the original, claim the bucket before clients produce (see "
+              "docs/operate/tiered-restore.md):\n  fluxmq tier claim\n",
+              out);
     if (r->backup != NULL)
         fputs("When each topic's retention and cleanup.policy are right, resume the cleanup:\n"
               "  fluxmq config delete --cluster log.cleanup.paused\n",

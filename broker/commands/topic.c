@@ -7,6 +7,7 @@
 #include "broker/commands/partition_choice.h"
 #include "broker/commands/partition_move.h"
 #include "broker/commands/salvage_loss.h"
+#include "broker/commands/tier.h"
 #include "broker/commands/topic_describe.h"
 #include "broker/commands/topic_records.h"
 #include "broker/moves/report.h"
@@ -296,6 +297,7 @@ static int run_delete(struct cli *cli)
 
     if (topics == NULL)
         return cli->admin->failure;
+    tier_mark_topics(cli->admin, topics);
     for (size_t i = 0; i < json_array_size(topics); i++) {
         json_object_del(json_array_get(topics, i), "partitions");
         json_object_set_new(json_array_get(topics, i), "deleted", json_false());
@@ -306,6 +308,7 @@ static int run_delete(struct cli *cli)
         return EXIT_OK;
     }
     cli_print_table(cli, topics, "topic PARTITIONS=partition_count offsets SIZE=size_bytes");
+    tier_say_deletion(cli, topics);
     salvage_loss_of_topics(cli, m);
     group_advice_on_topic_deletion(cli, m);
     topic_name_stopped_mirrors(cli, topics);

@@ -4,6 +4,7 @@
 #include "broker/client/configs.h"
 #include "broker/client/links_json.h"
 #include "broker/client/partitions.h"
+#include "broker/commands/tier.h"
 #include "broker/text/rows.h"
 
 /* A stale view cannot tell that no partition is in trouble. */
@@ -285,13 +286,17 @@ static void keep_troubled(const struct cli *cli, json_t *topics)
     }
 }
 
+#define TOPIC_FIELDS                                                                               \
+    "topic id PARTITIONS=partition_count REPLICAS=replication_factor SIZE=size_bytes"
+#define PARTITION_COLUMNS "partition leader replicas isr start_offset end_offset SIZE=size_bytes"
+
 static void print_topic(struct cli *cli, json_t *topic)
 {
     json_t *configs = json_object_get(topic, "configs");
+    bool is_tiered = json_object_get(topic, "tiered_size_bytes") != NULL;
 
-    cli_print_fields(
-        cli, topic,
-        "topic id PARTITIONS=partition_count REPLICAS=replication_factor SIZE=size_bytes");
+    cli_print_fields(cli, topic,
+                     is_tiered ? TOPIC_FIELDS " TIERED=tiered_size_bytes" : TOPIC_FIELDS);
     if (json_object_get(topic, "link") != NULL)
         cli_say(cli, "MIRROR      of link %.*s, read-only, %.*s", STR_ARG(row_text(topic, "link")),
                 STR_ARG(row_text(topic, "mirror_state")));
@@ -303,7 +308,9 @@ static void print_topic(struct cli *cli, json_t *topic)
     }
     cli_say(cli, "%s", "");
     cli_print_table(cli, json_object_get(topic, "partitions"),
-                    "partition leader replicas isr start_offset end_offset SIZE=size_bytes");
+                    is_tiered ? PARTITION_COLUMNS
+                        " TIERED-END=tiered_end_offset TIERED=tiered_size_bytes"
+                              : PARTITION_COLUMNS);
 }
 
 int topic_run_describe(struct cli *cli)
@@ -329,6 +336,7 @@ int topic_run_describe(struct cli *cli)
         return cli->admin->failure;
     add_configs(cli->admin, m, cli->result);
     (void)mark_mirrors(cli->admin, cli->result);
+    tier_mark_topics(cli->admin, cli->result);
     keep_troubled(cli, cli->result);
     for (size_t i = 0; i < json_array_size(cli->result); i++) {
         if (i > 0)

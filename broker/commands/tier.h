@@ -1,0 +1,29 @@
+/* broker/commands/tier.h -- the actions of `fluxmq tier`, and what other commands say of tiering.
+ *
+ * Thread: one.
+ */
+#ifndef FLUXMQ_BROKER_COMMANDS_TIER_H
+#define FLUXMQ_BROKER_COMMANDS_TIER_H
+
+#include "broker/cli/command.h"
+
+int tier_run_status(struct cli *cli);
+int tier_run_list(struct cli *cli);
+int tier_run_claim(struct cli *cli);
+int tier_run_restore(struct cli *cli);
+
+/* A new JSON string, as the bucket spells the folder. */
+json_t *tier_json_of_folder(const struct uuid *folder);
+
+/* Returns the rows of `fluxmq tier list`, or NULL after a failure. With `only_unused`, it reads
+ * no head of a folder that is in use, so only the name and the state of those are known. */
+json_t *tier_list_folders(struct admin *a, bool only_unused, struct str *owner,
+                          int64_t *hidden_count);
+
+/* Adds "tiered_size_bytes" to each tiered topic of topic_details(), and that and
+ * "tiered_end_offset" to its partitions. If the cluster cannot say, it adds nothing. */
+void tier_mark_topics(struct admin *a, json_t *topics);
+/* For the plan of a deletion, after tier_mark_topics(). */
+void tier_say_deletion(struct cli *cli, const json_t *topics);
+
+#endif
