@@ -12,6 +12,7 @@
 #include "broker/console/console_hosts.h"
 #include "broker/console/console_mirrors.h"
 #include "broker/console/console_probe.h"
+#include "broker/console/console_tier.h"
 #include "broker/console/console_view.h"
 #include "broker/security/sasl_server.h"
 
@@ -69,6 +70,7 @@ static const struct route {
     {"/api/events", console_events_list, STATUS_COST, false},
     {"/api/links", console_mirrors_describe, STATUS_COST, false},
     {"/api/mirrors", console_mirrors_marks, CALL_COST, false},
+    {"/api/tier", console_tier_partitions, CALL_COST, false},
 };
 
 static int64_t now_ms(const struct console *c)

@@ -8,7 +8,8 @@
  *  C1  If the console's listener has SASL, no request reaches a broker without the login of a
  *      session. The exception is the ApiVersions of a probe, which precedes any login.
  *  C2  Only the APIs of console_relay.c, a consumer's Fetch, GET calls of the schema registry,
- *      descriptions of links and reads of events are sent. None of them changes anything.
+ *      descriptions of links and of tiered partitions, and reads of events are sent. None of them
+ *      changes anything.
  *  C3  A request whose Host header is not a name of this node gets neither a file nor data.
  *  C4  Sessions, connections, pending calls and response sizes are bounded
  *      (docs/reference/limits.md).

@@ -1,5 +1,6 @@
 // The list of topics, and the partitions and configs of one topic.
 
+import {call, optional} from "./api.js";
 import {allTopics, describeCluster, EARLIEST, keyOf, LATEST, listOffsets, logDirs, oneTopic, placesOf, sizesOf}
   from "./cluster.js";
 import {configs, TOPIC} from "./configs.js";
@@ -90,6 +91,15 @@ function replicaBadge(p, id) {
   return p.isrNodes.includes(id) ? badge(id) : badge(`${id} not in sync`, "warn");
 }
 
+/** @typedef {{partition: number, start_offset: number, end_offset: number, size_bytes: number}} Tiered */
+
+/** It has no rows if the topic is not tiered. @param {Set<string>} problems @param {string} topic */
+async function loadTiered(problems, topic) {
+  /** @type {{partitions: Tiered[]} | undefined} */
+  const r = await optional(problems, call("tier", {topic}));
+  return r?.partitions ?? [];
+}
+
 /** @param {string} name @returns {Page} */
 export function partitionsPage(name) {
   const figures = stack();
@@ -103,16 +113,24 @@ export function partitionsPage(name) {
     numbers("End offset", (p) => p.end),
     numbers("Size", (p) => p.size, bytes),
   ]);
+  /** @type {Table<Tiered>} */
+  const bucket = new Table("Tiered storage", "The topic is not tiered.", [
+    {title: "Partition", value: (p) => p.partition},
+    numbers("Start offset", (p) => p.start_offset),
+    numbers("Tiered end offset", (p) => p.end_offset),
+    numbers("Size in the bucket", (p) => p.size_bytes, bytes),
+  ]);
+  bucket.element.hidden = true;
   return {
     title: name,
-    parts: [topicTabs(name, "partitions"), figures, table.element],
+    parts: [topicTabs(name, "partitions"), figures, table.element, bucket.element],
     onFailure: () => table.overwrite({state: UNKNOWN}),
     async load(problems) {
       const topic = await oneTopic(name);
       table.preview(() => topic.partitions.map((p) => ({...p, state: stateOf([p])})));
-      const [starts, ends, sizeOf, marks] = await Promise.all([
+      const [starts, ends, sizeOf, marks, tiered] = await Promise.all([
         listOffsets(problems, placesOf(topic), EARLIEST), listOffsets(problems, placesOf(topic), LATEST),
-        loadSizes(problems), loadMirrorMarks(problems, name)]);
+        loadSizes(problems), loadMirrorMarks(problems, name), loadTiered(problems, name)]);
       const rows = topic.partitions.map((p) => {
         const key = keyOf(name, p.partitionIndex);
         return {...p, state: stateOf([p]), start: starts.get(key), end: ends.get(key), size: sizeOf(name, p)};
@@ -122,8 +140,12 @@ export function partitionsPage(name) {
         ["Replicas", count(rows[0]?.replicaNodes.length)],
         ["Retained offsets", count(sum(rows.map((p) => sum([p.end, p.start === undefined ? undefined : -p.start]))))],
         ["Size of one replica", bytes(sum(rows.map((p) => p.size)))],
+        ...tiered.length > 0 ? [/** @type {[string, string]} */ (
+          ["Size in the bucket", bytes(sum(tiered.map((p) => p.size_bytes)))])] : [],
       ]));
       table.show(rows);
+      bucket.show(tiered);
+      bucket.element.hidden = tiered.length === 0;
     },
   };
 }
