@@ -1,7 +1,7 @@
 """All lines, and the names that select several of them."""
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
-from bench.lines import flush, links, operator, ordinary, schemas, security, share, transactions
+from bench.lines import flush, links, operator, ordinary, schemas, security, share, tier, transactions
 
 SETS = {
     "ordinary": ordinary.LINES,
@@ -19,6 +19,7 @@ SETS = {
     "security": security.LINES,
     "schemas": schemas.LINES,
     "links": links.LINES,
+    "tier": tier.LINES,
     "quotas": quotas.LINES,
     "scale": scale.LINES,
     "partitions": partitions.LINES,

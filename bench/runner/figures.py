@@ -4,7 +4,7 @@ import statistics
 
 FLUXMQ, KAFKA, FLOOR, BASELINE = "fluxmq", "Kafka", "floor", "baseline"
 MIRROR_MAKER, MIRROR_MAKER_ALONE = "MirrorMaker 2 and its target", "MirrorMaker 2 alone"
-ALONE, TENTH = "fluxmq alone", "a tenth"
+ALONE, TENTH, PLAIN_GETS = "fluxmq alone", "a tenth", "plain GETs"
 
 Figures = dict[str, float]
 Cases = dict[str, list[Figures]]  # the figures of each round, for each case of a line
@@ -81,6 +81,7 @@ FIGURES = {
     "partition_kb": "KB per partition afterwards",
     "peak_partition_kb": "peak KB per partition beyond the buffer",
     "ready_s": "s until all are ready",
+    "image_kb": "KB of metadata",
     "writes": "writes when settled",
 }
 FIGURES |= {f"max_{name}": f"{text}, worst" for name, text in FIGURES.items()}

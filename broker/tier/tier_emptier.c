@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/tier/tier_task.h"
+#include "raft-meta/fsm/fsm_tier_topic.h"
 
 #define KEYS_AT_ONCE 1000
 
@@ -120,19 +121,11 @@ static void propose(struct tier_emptier *e, const struct tier_retired *r, MetaTi
     tier_task_propose(e->node, &e->proposal, &e->command, on_outcome);
 }
 
-static bool has_store(const struct broker_image *b)
-{
-    for (int32_t f = 0; f < b->feature_count; f++)
-        if (str_eq_lit(b->features[f].name, "fluxmq.tier"))
-            return true;
-    return false;
-}
-
 static bool is_chosen(const struct node *n, const struct image *i)
 {
     const struct broker_image *b = image_broker_next(i, -1);
 
-    while (b != NULL && (b->fenced || !has_store(b)))
+    while (b != NULL && (b->fenced || !tier_broker_has_store(b)))
         b = image_broker_next(i, b->id);
     return b != NULL && b->id == n->config->node_id && node_is_registered(n, i);
 }

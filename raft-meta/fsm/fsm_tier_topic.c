@@ -62,7 +62,7 @@ static bool is_internal(struct str name, const struct uuid *id)
            str_eq_lit(name, "__share_group_state") || export_topic_id_matches(id);
 }
 
-static bool has_store(const struct broker_image *b)
+bool tier_broker_has_store(const struct broker_image *b)
 {
     for (int32_t k = 0; k < b->feature_count; k++) {
         if (str_eq_lit(b->features[k].name, TIER_FEATURE))
@@ -81,7 +81,7 @@ static bool admits_beginning(const struct image *i, struct str name, const struc
     }
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id)) {
-        if (b->controller_only || has_store(b))
+        if (b->controller_only || tier_broker_has_store(b))
             continue;
         item_set(item, ERR_INVALID_CONFIG,
                  "Tiered Storage functionality is disabled in broker %d. Restart it with "

@@ -33,6 +33,7 @@ static inline bool tier_config_is_true(struct str value)
            (value.ptr[2] | 0x20) == 'u' && (value.ptr[3] | 0x20) == 'e';
 }
 
+bool tier_broker_has_store(const struct broker_image *b);
 /* Whether this entry of a topic's configs turns tiering on. It is inline, so that command_table.c
  * can be linked without the image. */
 static inline bool tier_config_enables(struct str key, struct str value)

@@ -38,17 +38,17 @@ SMALL_BATCH = wire.encode_batch([(None, b"x", ())])
 
 
 @contextlib.contextmanager
-def volume(kind):
+def volume(kind, mib=VOLUME_MIB):
     """Yields the mount point of a new, small file system."""
     if kind == "ext4":
-        fs = loop_fs.LoopFs(VOLUME_MIB)
+        fs = loop_fs.LoopFs(mib)
         try:
             yield fs.mount_point
         finally:
             fs.remove()
         return
     with tempfile.TemporaryDirectory(prefix="small-disk-") as path:
-        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={VOLUME_MIB}m", "small", path],
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m", "small", path],
                        check=True)
         try:
             yield path
