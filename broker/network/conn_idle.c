@@ -1,6 +1,7 @@
 /* broker/network/conn_idle.c -- closes the connections that are idle or have stalled. */
 #include "broker/network/conn_internal.h"
 
+#include "broker/context/cache_loan.h"
 #include "broker/context/node_context.h"
 #include "broker/network/dispatch.h"
 #include "storage/log/log.h"
@@ -79,6 +80,26 @@ static void close_if_recalled(struct conn *c)
     }
 }
 
+/* Readers of tiered storage wait for the memory that this connection's response holds. */
+static bool close_if_overdue(struct conn *c, uint64_t now_ns)
+{
+    const struct ioslice *s;
+
+    for (size_t i = 0; (s = ioqueue_at(&c->out, i)) != NULL; i++) {
+        if (!cache_loan_is_overdue(s->buf, idle_for_ns(c, now_ns), now_ns))
+            continue;
+        if (worker_first_offence(c->worker, stream_peer_host(c->stream), "holds the cache"))
+            log_warn(c->worker->node->logger, "conn",
+                     "%s: closing the connection, because the client does not read a response "
+                     "whose memory other readers of tiered storage need; fix the client, or raise "
+                     "remote.log.cache.bytes (logged once per peer)",
+                     conn_peer(c));
+        conn_close(c);
+        return true;
+    }
+    return false;
+}
+
 void conn_check_idle(struct worker *w, uint64_t now_ns)
 {
     uint64_t idle_max_ns = (uint64_t)w->node->config->connections_max_idle_ms * 1000000u;
@@ -88,6 +109,8 @@ void conn_check_idle(struct worker *w, uint64_t now_ns)
     list_for_each_safe (n, &w->conns) {
         struct conn *c = list_entry(n, struct conn, node);
 
+        if (c->blocked && close_if_overdue(c, now_ns))
+            continue;
         if (c->blocked)
             close_if_recalled(c);
         else if (c->peer_ended)

@@ -14,6 +14,8 @@ struct tier {
     struct tier_bucket *bucket;
     struct tier_keeper *keeper;
     atomic_int admin_jobs; /* of the calls of `fluxmq tier`; all workers change it */
+    struct tier_reader *reader;
+    struct message reader_over, *over; /* of tier_end() */
 };
 
 /* It owns the store from then on, and contacts nothing. The workers and the meta loop exist. */

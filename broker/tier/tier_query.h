@@ -23,7 +23,9 @@ struct tier_query {
     struct tier_view view;
     /* The two searches look at the offsets from `options.offset` up to `options.offset_limit`. To
      * search a whole partition, search the local log first. Then search the bucket from
-     * tier_view_start() up to the local start, as it is after the first search. */
+     * tier_view_start() up to the local start, as it is after the first search. The search for
+     * the greatest timestamp goes on to the tiered end, and ignores what is below `timestamp_ms`.
+     */
     struct log_read_options options;
     int64_t timestamp_ms;
     const struct log *log; /* borrowed */

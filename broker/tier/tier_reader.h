@@ -23,9 +23,12 @@
 
 struct tier_reader;
 
-/* These three run on the meta thread. */
+/* The next four run on the meta thread, except that tier_reader_new() may run before it. */
 struct tier_reader *tier_reader_new(struct node *n, struct tier_bucket *bucket);
-/* Posts `over` to the meta thread when no job is left. Cancel the bucket first. */
+void tier_reader_on_delta(struct tier_reader *r, const struct image_delta *delta);
+/* Wakes all waits, and makes all later calls fail. Cancel the bucket too. */
+void tier_reader_cancel(struct tier_reader *r);
+/* After that, it posts `over` to the meta thread when no job is left. */
 void tier_reader_end(struct tier_reader *r, struct message *over);
 /* All waits have ended, and all bytes that were read have been released. */
 void tier_reader_free(struct tier_reader *r);
@@ -33,6 +36,9 @@ void tier_reader_free(struct tier_reader *r);
 /* NULL if tiered storage is off on this node. All functions below accept NULL. */
 struct tier_reader *tier_reader_of(const struct node *n);
 
+/* Changes `wake` of a wait that may be in use. After this, the previous function is not called. */
+void tier_reader_set_wake(struct tier_reader *r, struct tier_wait *w,
+                          void (*wake)(struct tier_wait *w));
 /* After this, wake() is not called, and the wait may be used again or freed. */
 void tier_reader_end_wait(struct tier_reader *r, struct tier_wait *w);
 
@@ -44,13 +50,26 @@ struct tier_read {
     /* If no bytes are returned and `log.more` is false, the bucket has no record from the offset up
      * to this one, which is the tiered end or the limit. Otherwise it is where to read on. */
     int64_t next_offset;
-    size_t held_bytes; /* how much of the cache the bytes keep from being evicted */
 };
 
 /* The caller has checked that the offset is not below tier_view_start(). */
 MUST_USE enum err tier_reader_read(struct tier_reader *r, const struct tier_view *v,
                                    const struct log_read_options *o, struct tier_wait *w,
                                    struct tier_read *out);
+
+struct tier_timed_block {
+    struct iobuf *range; /* one reference */
+    struct bytes batches;
+    int64_t end_offset;
+};
+
+/* For the searches of tier_query.h. These are tier_lookup_block() and tier_lookup_max_timestamp().
+ */
+MUST_USE enum err tier_reader_timed_block(struct tier_reader *r, const struct tier_view *v,
+                                          int64_t offset, int64_t limit, int64_t timestamp_ms,
+                                          struct tier_wait *w, struct tier_timed_block *out);
+MUST_USE enum err tier_reader_max_timestamp(struct tier_reader *r, const struct tier_view *v,
+                                            int64_t offset, struct tier_wait *w, int64_t *out);
 
 /* Like log_leader_epoch_at(), for an offset from the start offset up to the tiered end. */
 MUST_USE enum err tier_reader_epoch_at(struct tier_reader *r, const struct tier_view *v,
@@ -70,7 +89,7 @@ MUST_USE enum err tier_reader_epoch_end(struct tier_reader *r, const struct tier
 struct tier_read_failure {
     enum s3_status status; /* S3_OK: no download has failed since the node started */
     int64_t at_ms;         /* wall time */
-    bool is_over;          /* no download that has failed is still wanted */
+    bool is_over;          /* the same download has succeeded since */
     struct tier_place place;
     struct errmsg why;
 };

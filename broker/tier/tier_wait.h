@@ -14,7 +14,7 @@ struct tier_item;
 
 struct tier_wait {
     /* It runs on any thread with the reader's lock held, so it may only post a message. It may run
-     * again before the call is repeated. */
+     * again before the call is repeated. It may be NULL. */
     void (*wake)(struct tier_wait *w);
     /* These two belong to the cache. */
     struct tier_item *item;
