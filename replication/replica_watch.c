@@ -210,7 +210,9 @@ void replica_watch_verify(struct replica_watch *w, const struct replica_read *q,
     if (w->replica != NULL && facts_eq(&facts, &r->ticked)) {
         CHECK(e == ERR_NONE && read.diverging_epoch < 0 && read.at_end);
         CHECK(read.high_watermark == known->high_watermark);
-        CHECK(read.log_start_offset == known->log_start_offset);
+        /* The consumer of a tiered partition knows the image's start offset instead. */
+        CHECK(read.log_start_offset == known->log_start_offset ||
+              (q->replica_id < 0 && r->is_tiered));
         CHECK(f == NULL || read.cleaning.cleaned_offset == f->cleaning.leader_cleaned_offset);
         CHECK(f == NULL || is_follower_idle(r, f));
     }

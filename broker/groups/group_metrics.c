@@ -1,6 +1,7 @@
 #include "broker/groups/group_metrics.h"
 
 #include "broker/context/node_context.h"
+#include "broker/context/tier_view.h"
 #include "protocol/base/metric_set.h"
 #include "raft-meta/groups/group.h"
 #include "raft-meta/groups/group_assigned.h"
@@ -115,6 +116,18 @@ static bool is_position(const struct committed_offset *o)
     return o->offset >= 0;
 }
 
+/* With the start offset that clients see. */
+static struct replica_view view_of(const struct image *i, struct replica *r)
+{
+    const struct log_identity *id = log_identity(replica_log(r));
+    struct replica_view view;
+
+    replica_look(r, &view);
+    view.log_start_offset =
+        tier_view_log_start(i, &id->topic_id, id->partition, view.log_start_offset);
+    return view;
+}
+
 static bool next_led(struct node *n, const struct image *i, const struct group_image *g,
                      struct led_offset *out)
 {
@@ -130,7 +143,7 @@ static bool next_led(struct node *n, const struct image *i, const struct group_i
 
         if (r == NULL)
             continue;
-        replica_look(r, &view);
+        view = view_of(i, r);
         out->topic = t->name;
         out->offset = o.offset;
         out->lag = MAX(view.high_watermark - o.offset, 0);
@@ -178,7 +191,7 @@ static void write_uncommitted(struct writing *w, const struct group_image *g, in
         r = find_led(w->node, image_topic_by_id(w->image, &at->topic), at->partition, offline);
         if (r == NULL)
             continue;
-        replica_look(r, &view);
+        view = view_of(w->image, r);
         replica_unref(r);
         leads_any = true;
         sum += (double)MAX(view.high_watermark - view.log_start_offset, 0);

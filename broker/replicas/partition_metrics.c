@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/context/tier_view.h"
 #include "protocol/base/metric_set.h"
 #include "replication/replica_traffic.h"
 
@@ -183,10 +184,13 @@ static bool write_health(struct scrape *s, const char *labels, const struct log_
 static void write_progress(const struct scrape *s, const char *labels, struct replica *r,
                            const struct traffic *traffic, bool leads)
 {
+    const struct log_identity *id = log_identity(replica_log(r));
     struct replica_view view;
 
     replica_look(r, &view);
-    metric_count(s->out[START_OFFSET], labels, view.log_start_offset);
+    metric_count(
+        s->out[START_OFFSET], labels,
+        tier_view_log_start(s->image, &id->topic_id, id->partition, view.log_start_offset));
     metric_count(s->out[END_OFFSET], labels, view.log_end_offset);
     if (leads)
         metric_count(s->out[HIGH_WATERMARK], labels, view.high_watermark);

@@ -292,25 +292,34 @@ static enum err read_from(struct log *l, const struct log_consumer_search *s,
     return log_read(l, &o, out);
 }
 
-/* CR4. Only removed records lie between the consumer's offset and the limit. */
-static void add_filler(const struct log_consumer_search *s, bool comes_early,
-                       struct log_read_result *out)
+void log_consumer_add_filler(const struct log_read_options *o, bool comes_early,
+                             int64_t timestamp_ms, int32_t leader_epoch,
+                             struct log_read_result *out)
 {
     const struct log_marker m = {.producer_id = LOG_FILLER_PRODUCER_ID, .commit = true};
-    int64_t last_offset = MIN(s->from, s->options.offset_limit) - 1;
-    int64_t base_offset = comes_early ? s->options.offset - 1 : last_offset;
+    int64_t last_offset = o->offset_limit - 1;
+    int64_t base_offset = comes_early ? o->offset - 1 : last_offset;
 
-    if (!s->options.at_least_one && s->options.bytes_max < LOG_MARKER_BYTES) {
+    if (!o->at_least_one && o->bytes_max < LOG_MARKER_BYTES) {
         out->more = true;
         return;
     }
 
-    struct iobuf *b = log_marker_batch(&m, s->timestamp_ms);
+    struct iobuf *b = log_marker_batch(&m, timestamp_ms);
 
-    record_batch_patch(iobuf_bytes(b), base_offset, s->leader_epoch);
+    record_batch_patch(iobuf_bytes(b), base_offset, leader_epoch);
     set_last_offset_delta(iobuf_bytes(b), b->len, last_offset - base_offset);
     out->bytes = b->len;
     ioqueue_push(&out->data, b, 0, b->len);
+}
+
+static void add_filler(const struct log_consumer_search *s, bool comes_early,
+                       struct log_read_result *out)
+{
+    struct log_read_options o = s->options;
+
+    o.offset_limit = MIN(s->from, o.offset_limit);
+    log_consumer_add_filler(&o, comes_early, s->timestamp_ms, s->leader_epoch, out);
 }
 
 /* ---- reading ---- */

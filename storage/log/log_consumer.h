@@ -49,4 +49,9 @@ MUST_USE enum err log_consumer_read(struct log *l, const struct log_read_options
  * before them. Errors as log_load(). [pool] */
 MUST_USE enum err log_consumer_load(struct log *l, struct log_consumer *c);
 
+/* CR4. Gives an empty result its filler, if no record lies between the offset and the limit. */
+void log_consumer_add_filler(const struct log_read_options *o, bool comes_early,
+                             int64_t timestamp_ms, int32_t leader_epoch,
+                             struct log_read_result *out);
+
 #endif

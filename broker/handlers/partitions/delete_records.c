@@ -8,10 +8,16 @@
  * A follower that has moved shows that we still lead. But one that is away and eligible all the
  * same (KIP-966) is not waited for, and may lead by now without our knowing: then the answer needs
  * a linearizable check [H48h].
+ *
+ * The start offset of a tiered partition is in the image, so the leader proposes it (TS6). The
+ * outcome comes once this node's image has it, and every later leader is elected after it. The
+ * replicas follow the image. The response still waits for their local starts as above, because
+ * those are all that remains if the topic's tiering ends (R12).
  */
 #include <inttypes.h>
 
 #include "broker/context/node_context.h"
+#include "broker/context/tier_view.h"
 #include "broker/events/recorder.h"
 #include "broker/events/sentence.h"
 #include "broker/handlers/handlers.h"
@@ -19,6 +25,8 @@
 #include "broker/handlers/partitions/waiter.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
+#include "protocol/base/elapsed.h"
+#include "raft-meta/fsm/fsm_tier.h"
 
 struct deletion {
     struct delete_records_response_delete_records_partition_result *out;
@@ -26,6 +34,10 @@ struct deletion {
     int64_t requested;
     int32_t leader_epoch; /* before the check */
     bool waits, needs_check, has_moved;
+    /* Of a tiered partition. */
+    bool is_tiered, is_unproposed;
+    struct uuid topic_id, folder;
+    int64_t old_start;
 };
 
 struct delete_records {
@@ -34,6 +46,7 @@ struct delete_records {
     struct request *request;
     struct deletion *deletions;
     int32_t count, waiting;
+    int32_t unproposed;
 };
 
 static void release_replica(void *p)
@@ -51,6 +64,32 @@ static void settle(struct delete_records *s, struct deletion *d, enum err e)
     d->waits = false;
 }
 
+/* The checks are those of replica_delete_records(). */
+static void begin_tiered(struct delete_records *s, const struct tier_view *v, int64_t offset,
+                         struct deletion *d)
+{
+    int64_t high_watermark;
+    enum err e = replica_end_offset(d->replica, -1, REPLICA_END_HIGH_WATERMARK, false,
+                                    &high_watermark, &d->leader_epoch);
+
+    if (e == ERR_OFFSET_NOT_AVAILABLE) /* the high watermark may still rise */
+        e = offset >= 0 && offset <= high_watermark ? ERR_NONE : ERR_LEADER_NOT_AVAILABLE;
+    d->is_tiered = true;
+    d->requested = offset == -1 ? high_watermark : offset;
+    if (e == ERR_NONE && (d->requested < 0 || d->requested > high_watermark))
+        e = ERR_OFFSET_OUT_OF_RANGE;
+    settle(s, d, e);
+    if (e != ERR_NONE)
+        return;
+    d->topic_id = v->topic_id;
+    d->folder = v->place.folder;
+    d->old_start = tier_view_start(v, log_start_offset(replica_log(d->replica)));
+    d->is_unproposed = d->requested > v->state.start_offset;
+    s->unproposed += d->is_unproposed;
+    d->waits = true;
+    s->waiting++;
+}
+
 static void begin(struct request *r, struct delete_records *s, struct str topic, int64_t offset,
                   struct deletion *d)
 {
@@ -63,8 +102,14 @@ static void begin(struct request *r, struct delete_records *s, struct str topic,
         e = target_whole_replica(r, t, d->out->partition_index, &d->replica);
     if (e == ERR_NONE) {
         int64_t start = log_start_offset(replica_log(d->replica));
+        struct tier_view v;
 
         arena_hold(&r->arena, d->replica, release_replica);
+        if (!target_topic_is_internal(t) &&
+            tier_view_of(request_image(r), &t->id, d->out->partition_index, &v)) {
+            begin_tiered(s, &v, offset, d);
+            return;
+        }
         e = target_topic_is_internal(t)
                 ? ERR_INVALID_TOPIC_EXCEPTION
                 : replica_delete_records(d->replica, offset, &d->requested, &d->out->low_watermark);
@@ -104,6 +149,8 @@ static void look(struct delete_records *s, struct deletion *d)
 
     if (d->waits && replica_deleted(d->replica, d->requested, &d->out->low_watermark, &e))
         settle(s, d, e);
+    if (d->is_tiered) /* the replicas report their local starts */
+        d->out->low_watermark = MIN(d->out->low_watermark, MAX(d->requested, d->old_start));
 }
 
 /* [pool] The new starts outlive a crash before anyone hears of them. */
@@ -200,6 +247,115 @@ static void expire(struct request *r)
     waiter_stop(&s->waiter, finish);
 }
 
+static void wait_for_replicas(struct request *r)
+{
+    struct delete_records *s = r->handler_state;
+
+    if (s->waiting == 0) {
+        finish(r);
+        return;
+    }
+    if (!waiter_init(&s->waiter, r, s->count, check, expire)) {
+        request_overflow(r);
+        return;
+    }
+    waiter_set_deadline(&s->waiter, s->barrier.deadline_ns);
+    check(r); /* nothing stands in a list yet: it looks at all */
+}
+
+/* ---- tiered partitions ---- */
+
+/* After a timeout the records may have been deleted or not. */
+static enum err error_of_proposal(const struct proposal *p, size_t item)
+{
+    if (p->err != ERR_NONE)
+        return ERR_REQUEST_TIMED_OUT;
+
+    enum err e =
+        (enum err)(p->outcome->error != 0 ? p->outcome->error : p->outcome->items[item]->error);
+
+    return e == ERR_NONE || e == ERR_UNKNOWN_TOPIC_OR_PARTITION ? e : ERR_NOT_LEADER_OR_FOLLOWER;
+}
+
+static void propose_next(struct request *r);
+
+static void on_proposed(struct request *r)
+{
+    const struct delete_records_request *in = r->body;
+    struct delete_records *s = r->handler_state;
+    struct deletion *d = s->deletions;
+    size_t item = 0;
+
+    for (int32_t t = 0; t < in->topics.n; t++) {
+        struct deletion *first = d;
+
+        for (; d < first + in->topics.v[t].partitions.n; d++) {
+            d->has_moved = false;
+            if (!d->is_unproposed || item == TIER_ITEMS_MAX)
+                continue;
+            d->is_unproposed = false;
+            s->unproposed--;
+
+            enum err e = error_of_proposal(&r->proposal, item++);
+
+            if (e != ERR_NONE)
+                settle(s, d, e);
+            d->has_moved = e == ERR_NONE && d->requested > d->old_start;
+        }
+        record_deletions(r, in->topics.v[t].name, first, (int32_t)(d - first));
+    }
+    propose_next(r);
+}
+
+static void fill_item(struct deletion *d, MetaTierAdvance__Item *item)
+{
+    meta_tier_advance__item__init(item);
+    item->topic_id = (ProtobufCBinaryData){sizeof d->topic_id.b, d->topic_id.b};
+    item->folder = (ProtobufCBinaryData){sizeof d->folder.b, d->folder.b};
+    item->partition = d->out->partition_index;
+    item->leader_epoch = d->leader_epoch;
+    item->start_offset = d->requested;
+}
+
+/* Returns NULL without memory. */
+static MetaCommand *next_command(struct request *r, struct delete_records *s)
+{
+    size_t count = (size_t)MIN(s->unproposed, TIER_ITEMS_MAX);
+    MetaCommand *command = arena_alloc(&r->arena, sizeof *command);
+    MetaTierAdvance *body = arena_alloc(&r->arena, sizeof *body);
+    MetaTierAdvance__Item *items = arena_array(&r->arena, count, sizeof *items);
+    MetaTierAdvance__Item **list = arena_array(&r->arena, count, sizeof(MetaTierAdvance__Item *));
+
+    if (command == NULL || body == NULL || items == NULL || list == NULL)
+        return NULL;
+    meta_command__init(command);
+    meta_tier_advance__init(body);
+    command->body_case = META_COMMAND__BODY_TIER_ADVANCE;
+    command->tier_advance = body;
+    body->items = list;
+    for (struct deletion *d = s->deletions; body->n_items < count; d++) {
+        if (!d->is_unproposed)
+            continue;
+        list[body->n_items] = &items[body->n_items];
+        fill_item(d, list[body->n_items++]);
+    }
+    return command;
+}
+
+static void propose_next(struct request *r)
+{
+    struct delete_records *s = r->handler_state;
+    uint64_t left_ns = elapsed_ns(s->barrier.deadline_ns, request_now_ns(r));
+    MetaCommand *command;
+
+    if (s->unproposed == 0)
+        wait_for_replicas(r);
+    else if ((command = next_command(r, s)) == NULL)
+        request_overflow(r);
+    else
+        request_propose(r, command, (int32_t)(left_ns / 1000000), on_proposed);
+}
+
 void handle_delete_records(struct request *r)
 {
     const struct delete_records_request *in = r->body;
@@ -239,14 +395,5 @@ void handle_delete_records(struct request *r)
         }
         record_deletions(r, in->topics.v[t].name, s->deletions + first, s->count - first);
     }
-    if (s->waiting == 0) {
-        finish(r);
-        return;
-    }
-    if (!waiter_init(&s->waiter, r, s->count, check, expire)) {
-        request_overflow(r);
-        return;
-    }
-    waiter_set_deadline(&s->waiter, s->barrier.deadline_ns);
-    check(r); /* nothing stands in a list yet: it looks at all */
+    propose_next(r);
 }

@@ -34,6 +34,8 @@
  * when its right was revoked gets no records.
  *
  * A consumer may be sent to a follower in its own rack, and be served by it (KIP-392).
+ *
+ * fetch_tier.h has the rules for a consumer of a tiered partition.
  */
 #include <stdlib.h>
 
@@ -41,6 +43,7 @@
 #include "broker/context/peer_listener.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/fetch_internal.h"
+#include "broker/handlers/partitions/fetch_tier.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
 #include "broker/network/conn.h"
@@ -49,6 +52,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/records/compress.h"
 #include "protocol/wire/fetch_tags.h"
+#include "raft-meta/image/tier_table.h"
 
 /* Each record is committed once the followers have asked for what follows it. To tell them so at
  * once takes a second answer and a second request for each record, half of what replication costs;
@@ -105,6 +109,8 @@ static void drop_all(void *p)
         log_consumer_deinit(&s->items[i].consumer);
         replica_unref(s->items[i].replica);
     }
+    if (s->tier != NULL)
+        fetch_tier_end(s);
     if (s->items_on_heap)
         free(s->items);
     fetch_session_end(s->context);
@@ -253,25 +259,27 @@ static void read_one(struct fetch *s, struct fetch_item *item, size_t bytes_left
 {
     const struct fetch_partition *at = item->at;
     size_t partition_max = (size_t)MAX(at->partition_max_bytes, 0);
+    const struct replica_read q = {
+        .log =
+            {
+                .offset = at->fetch_offset,
+                .bytes_max = MIN(partition_max, bytes_left),
+                .at_least_one = first,
+                .need_aborted = s->read_committed,
+            },
+        .leader_epoch = at->current_leader_epoch,
+        .last_fetched_epoch = at->last_fetched_epoch,
+        .read_committed = s->read_committed,
+        .replica_id = s->replica_id,
+        .from_any = s->from_any,
+        .cleaning = at->cleaning,
+        .consumer = s->replica_id == -1 ? &item->consumer : NULL,
+    };
 
-    item->err = replica_read(item->replica,
-                             &(struct replica_read){
-                                 .log =
-                                     {
-                                         .offset = at->fetch_offset,
-                                         .bytes_max = MIN(partition_max, bytes_left),
-                                         .at_least_one = first,
-                                         .need_aborted = s->read_committed,
-                                     },
-                                 .leader_epoch = at->current_leader_epoch,
-                                 .last_fetched_epoch = at->last_fetched_epoch,
-                                 .read_committed = s->read_committed,
-                                 .replica_id = s->replica_id,
-                                 .from_any = s->from_any,
-                                 .cleaning = at->cleaning,
-                                 .consumer = s->replica_id == -1 ? &item->consumer : NULL,
-                             },
-                             &item->read);
+    item->err = replica_read(item->replica, &q, &item->read);
+    /* The topic may have become tiered since this pass began. */
+    if (s->has_tiers || item->err == ERR_OFFSET_OUT_OF_RANGE)
+        fetch_tier_read(s, item, &q);
     if (item->err == ERR_AGAIN) {
         item->err = ERR_NONE;
         item->must_load = true;
@@ -478,6 +486,7 @@ static void read_all(struct request *r)
     s->next = 0;
     s->bytes = 0;
     s->must_load = false;
+    s->has_tiers = s->replica_id < 0 && tier_table_topic_count(image_tiers(request_image(r))) > 0;
     read_on(r);
 }
 
@@ -535,6 +544,9 @@ static void stop_waiting(struct request *r, void (*after)(struct request *r))
     struct fetch *s = fetch_of(r);
 
     listen_to_idle(s, NULL);
+    s->is_parked = false;
+    if (s->tier != NULL)
+        fetch_tier_listen(s, false);
     waiter_stop(&s->waiter, after);
 }
 
@@ -620,6 +632,8 @@ static void check(struct request *r)
         start_over(r);
         return;
     }
+    if (s->tier != NULL)
+        fetch_tier_take_woken(s);
     for (int32_t i = 0; i < s->count && !news; i++) {
         if (i == s->next) { /* it has just joined */
             read_again(r, s, s->next++);
@@ -645,13 +659,20 @@ static bool is_held_back(const struct fetch *s)
     return false;
 }
 
+static int32_t max_wait_ms(const struct request *r, const struct fetch *s)
+{
+    const struct fetch_request *in = r->body;
+
+    return s->tier != NULL ? fetch_tier_wait_ms(s, in->max_wait_ms) : in->max_wait_ms;
+}
+
 /* max.wait counts from when the request was begun. What is held back goes as soon as it may, and a
  * large request does not keep its share of the worker's memory from others (B3) for long. */
 static uint64_t wait_until_ns(struct request *r, const struct fetch *s)
 {
-    const struct fetch_request *in = r->body;
-    int32_t wait_ms = r->frame_bytes >= WORKER_SCRATCH_BYTES ? MIN(in->max_wait_ms, LARGE_WAIT_MS)
-                                                             : in->max_wait_ms;
+    int32_t asked_ms = max_wait_ms(r, s);
+    int32_t wait_ms =
+        r->frame_bytes >= WORKER_SCRATCH_BYTES ? MIN(asked_ms, LARGE_WAIT_MS) : asked_ms;
     uint64_t until_ns = r->started_ns + (uint64_t)wait_ms * 1000000u;
 
     if (!is_held_back(s))
@@ -690,6 +711,9 @@ static void park(struct request *r, struct fetch *s)
         until_ns = MIN(until_ns, s->waiter.began_ns + TELL_LATER_NS);
     waiter_set_deadline(&s->waiter, until_ns);
     listen_to_idle(s, on_idle_changed);
+    s->is_parked = true;
+    if (s->tier != NULL)
+        fetch_tier_listen(s, true);
     check(r); /* nothing stands in a list yet: it looks at all */
 }
 
@@ -701,7 +725,6 @@ static bool is_unknown(const struct fetch_item *item)
 static void answer_or_wait(struct request *r)
 {
     struct fetch *s = fetch_of(r);
-    const struct fetch_request *in = r->body;
     int32_t known = idle_count(s);
     bool news = s->superseded || r->conn == NULL;
 
@@ -714,7 +737,7 @@ static void answer_or_wait(struct request *r)
         news = news || is_news(s, i);
     }
     news = news || known == 0;
-    if (news || in->max_wait_ms <= 0 || s->bytes >= s->bytes_min)
+    if (news || s->bytes >= s->bytes_min || max_wait_ms(r, s) <= 0)
         fetch_respond(r);
     else
         park(r, s);
@@ -936,6 +959,7 @@ void handle_fetch(struct request *r)
             r, "the request is meant for another node, which may have had this address before");
         return;
     }
+    s->request = r;
     take_reader(r, s);
     r->handler_state = s;
     if (!begin_memo(r, s) && !begin_context(r, s))

@@ -1,6 +1,7 @@
 /* broker/handlers/partitions/fetch_internal.h -- the state of one Fetch request.
  *
- * fetch.c reads and waits, and fetch_response.c makes the response from what was read.
+ * fetch.c reads and waits, fetch_tier.c adds what the bucket holds, and fetch_response.c makes the
+ * response from what was read.
  */
 #ifndef FLUXMQ_BROKER_FETCH_INTERNAL_H
 #define FLUXMQ_BROKER_FETCH_INTERNAL_H
@@ -22,10 +23,13 @@ struct fetch_item {
     bool tells_producers; /* to a follower whose log begins anew */
     struct replica_read_result read;
     struct log_consumer consumer;
+    struct fetch_tier_wait *tier_wait; /* NULL until the partition needs the bucket */
 };
 
 struct fetch {
     struct waiter waiter; /* first: waiter_of() */
+    struct request *request;
+    struct fetch_tier *tier; /* see fetch_tier.h */
     /* Exactly one of these two supplies the partitions that must be read. */
     struct fetch_context *context;
     struct fetch_memo *memo;
@@ -52,6 +56,8 @@ struct fetch {
     bool last;               /* the pass that makes the answer */
     bool must_load;          /* something of what this pass has read */
     bool superseded;         /* before it could wait */
+    bool has_tiers;          /* it is a consumer's, and the cluster has tiered topics */
+    bool is_parked;
 };
 
 static inline struct fetch *fetch_of(struct request *r)

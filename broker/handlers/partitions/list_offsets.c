@@ -6,23 +6,16 @@
  */
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/partitions/list_offsets_internal.h"
 #include "broker/handlers/partitions/list_offsets_v0.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/handlers/partitions/tier_queries.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 #include "protocol/wire/own_tags.h"
 #include "replication/replica_link.h"
 
-/* Timestamps with a meaning of their own, and the first version that may ask so. */
-enum special_timestamp {
-    TIMESTAMP_LATEST = -1,
-    TIMESTAMP_EARLIEST = -2,
-    TIMESTAMP_MAX = -3,                     /* KIP-734 */
-    TIMESTAMP_EARLIEST_LOCAL = -4,          /* KIP-405 */
-    TIMESTAMP_LATEST_TIERED = -5,           /* KIP-1005 */
-    TIMESTAMP_EARLIEST_PENDING_UPLOAD = -6, /* KIP-1023 */
-};
-
+/* The first version that may ask so. */
 static int16_t version_of_timestamp(int64_t timestamp)
 {
     switch (timestamp) {
@@ -42,25 +35,16 @@ static int16_t version_of_timestamp(int64_t timestamp)
     }
 }
 
-/* One partition whose records must be looked into. */
-struct search {
-    struct list_offsets_response_list_offsets_partition_response *out;
-    struct replica *replica;
-    int64_t timestamp;
-    int64_t limit;    /* exclusive: the last offset that may be answered */
-    enum err no_find; /* what is answered when there is none below the limit */
-    enum err err;
-    struct timestamp_offset found;
-};
-
 struct list_offsets {
-    struct image *image; /* held: partitions may be looked at on the pool */
-    int64_t count;       /* partitions */
+    struct tier_queries queries; /* first */
+    struct image *image;         /* held: partitions may be looked at on the pool */
+    int64_t count;               /* partitions */
     enum replica_end end;
     bool anywhere;    /* a debugging consumer also asks followers */
     bool wants_proof; /* a link's coordinator asks for high watermarks */
     struct search *searches;
     int32_t search_count, searched_count;
+    bool reads_records; /* one of the searches does */
 };
 
 static void answer(const struct request *r,
@@ -99,6 +83,18 @@ static void add_proof(struct request *r, struct replica *replica,
         answer_error(r, out, ERR_OFFSET_NOT_AVAILABLE);
 }
 
+static bool is_tiered(const struct image *i, const struct uuid *topic_id)
+{
+    return tier_table_topic(image_tiers(i), topic_id) != NULL;
+}
+
+static void add_search(struct list_offsets *s, struct search x)
+{
+    x.found = (struct timestamp_offset){-1, -1, -1};
+    s->searches[s->search_count++] = x;
+    s->reads_records = s->reads_records || search_reads_records(&x);
+}
+
 /* Everything that can be answered without reading; else it becomes a search. */
 static void look(struct request *r, struct list_offsets *s, const struct topic_image *topic,
                  const struct list_offsets_request_list_offsets_partition *in,
@@ -124,22 +120,20 @@ static void look(struct request *r, struct list_offsets *s, const struct topic_i
 
     struct log *log = replica_log(replica);
     int64_t start = log_start_offset(log);
+    struct search x = {.out = out, .replica = replica, .timestamp = in->timestamp, .limit = end};
 
     if (e != ERR_NONE && e != ERR_OFFSET_NOT_AVAILABLE) {
         answer_error(r, out, target_just_found(e));
+    } else if (search_reads_records(&x)) {
+        x.no_find = e;
+        add_search(s, x);
+    } else if (in->timestamp != TIMESTAMP_LATEST && is_tiered(s->image, &topic->id)) {
+        add_search(s, x);
     } else if (in->timestamp == TIMESTAMP_EARLIEST || in->timestamp == TIMESTAMP_EARLIEST_LOCAL) {
         answer(r, out, -1, start, log_leader_epoch_at(log, start));
     } else if (in->timestamp == TIMESTAMP_LATEST_TIERED ||
                in->timestamp == TIMESTAMP_EARLIEST_PENDING_UPLOAD) {
         answer(r, out, -1, -1, -1); /* there is no tier */
-    } else if (in->timestamp != TIMESTAMP_LATEST) {
-        s->searches[s->search_count++] = (struct search){
-            .out = out,
-            .replica = replica,
-            .timestamp = in->timestamp,
-            .limit = end,
-            .no_find = e,
-        };
     } else if (e == ERR_NONE) {
         answer(r, out, -1, end, epoch);
         if (s->wants_proof)
@@ -159,7 +153,8 @@ static void search_some(struct request *r)
         struct search *x = &s->searches[s->searched_count++];
         struct log *log = replica_log(x->replica);
 
-        x->found = (struct timestamp_offset){-1, -1, -1};
+        if (!search_reads_records(x))
+            continue;
         x->err = x->timestamp == TIMESTAMP_MAX
                      ? log_max_timestamp(log, x->limit, &x->found)
                      : log_offset_for_timestamp(log, x->timestamp, x->limit, &x->found);
@@ -180,14 +175,10 @@ static void send_offsets(struct request *r)
         request_send(r);
 }
 
-static void on_searched(struct request *r)
+static void answer_searches(struct request *r)
 {
     struct list_offsets *s = r->handler_state;
 
-    if (s->searched_count < s->search_count && r->conn != NULL) {
-        request_on_pool(r, JOB_READ, search_some, on_searched);
-        return;
-    }
     for (int32_t i = 0; i < s->searched_count; i++) { /* all, unless the client has gone */
         struct search *x = &s->searches[i];
 
@@ -199,6 +190,44 @@ static void on_searched(struct request *r)
             answer_error(r, x->out, x->no_find); /* or -1, -1 without an error: there is none */
     }
     send_offsets(r);
+}
+
+static bool prepare_search(struct request *r, int32_t i, struct tier_query *q)
+{
+    const struct list_offsets *s = r->handler_state;
+
+    return list_offsets_tier_prepare(r, &s->searches[i], q);
+}
+
+static void take_search(struct request *r, int32_t i, const struct tier_query *q)
+{
+    const struct list_offsets *s = r->handler_state;
+
+    list_offsets_tier_take(&s->searches[i], q);
+}
+
+static void on_searched(struct request *r)
+{
+    const struct list_offsets_request *in = r->body;
+    struct list_offsets *s = r->handler_state;
+
+    if (!s->reads_records)
+        s->searched_count = s->search_count;
+    if (s->searched_count < s->search_count && r->conn != NULL) {
+        request_on_pool(r, JOB_READ, search_some, on_searched);
+    } else if (tier_table_topic_count(image_tiers(request_image(r))) > 0 ||
+               tier_table_topic_count(image_tiers(s->image)) > 0) {
+        s->queries = (struct tier_queries){
+            .count = s->searched_count,
+            .deadline_ns = tier_queries_deadline_ns(r, in->timeout_ms),
+            .prepare = prepare_search,
+            .take = take_search,
+            .done = answer_searches,
+        };
+        tier_queries_run(r);
+    } else {
+        answer_searches(r);
+    }
 }
 
 static int64_t count_partitions(const struct list_offsets_request *in)
@@ -278,8 +307,10 @@ static void on_looked(struct request *r)
 {
     const struct list_offsets *s = r->handler_state;
 
-    if (s->search_count > 0)
+    if (s->reads_records)
         request_on_pool(r, JOB_READ, search_some, on_searched);
+    else if (s->search_count > 0)
+        on_searched(r);
     else
         send_offsets(r);
 }
@@ -345,6 +376,64 @@ void handle_list_offsets(struct request *r)
 
 /* ---- OffsetForLeaderEpoch (KIP-320): where did that epoch end? ---- */
 
+/* On a tiered partition the epoch may end below the local start. */
+struct tiered_epoch {
+    struct offset_for_leader_epoch_response_epoch_end_offset *out;
+    struct replica *replica;
+    int32_t epoch;
+};
+
+struct tiered_epochs {
+    struct tier_queries queries; /* first */
+    struct tiered_epoch v[];
+};
+
+static bool prepare_epoch(struct request *r, int32_t i, struct tier_query *q)
+{
+    const struct tiered_epoch *x = &((struct tiered_epochs *)r->handler_state)->v[i];
+    const struct log_identity *id = log_identity(replica_log(x->replica));
+
+    q->question = TIER_QUERY_EPOCH_END;
+    q->log = replica_log(x->replica);
+    q->epoch = x->epoch;
+    return tier_view_of(request_image(r), &id->topic_id, id->partition, &q->view);
+}
+
+static void take_epoch(struct request *r, int32_t i, const struct tier_query *q)
+{
+    const struct tiered_epoch *x = &((struct tiered_epochs *)r->handler_state)->v[i];
+    bool is_known = q->err == ERR_NONE;
+
+    x->out->error_code = err_to_wire(is_known ? ERR_NONE : ERR_NOT_LEADER_OR_FOLLOWER); /* TS10 */
+    x->out->leader_epoch = is_known ? q->epoch_end.epoch : -1;
+    x->out->end_offset = is_known ? q->epoch_end.end_offset : -1;
+}
+
+/* Sets `handler_state` if the request may need the bucket. A follower sees only the local log.
+ * Returns false without memory. */
+static bool begin_tiered_epochs(struct request *r)
+{
+    const struct offset_for_leader_epoch_request *in = r->body;
+    size_t count = 0;
+
+    r->handler_state = NULL;
+    if (in->replica_id >= 0 || tier_table_topic_count(image_tiers(request_image(r))) == 0)
+        return true;
+    for (int32_t t = 0; t < in->topics.n; t++)
+        count += (size_t)in->topics.v[t].partitions.n;
+
+    struct tiered_epochs *s = arena_alloc(&r->arena, sizeof *s + count * sizeof s->v[0]);
+
+    if (s == NULL)
+        return false;
+    s->queries = (struct tier_queries){.deadline_ns = tier_queries_deadline_ns(r, 0),
+                                       .prepare = prepare_epoch,
+                                       .take = take_epoch,
+                                       .done = request_send};
+    r->handler_state = s;
+    return true;
+}
+
 static void look_epoch(struct request *r, struct str topic,
                        const struct offset_for_leader_epoch_request_offset_for_leader_partition *in,
                        struct offset_for_leader_epoch_response_epoch_end_offset *out)
@@ -361,6 +450,13 @@ static void look_epoch(struct request *r, struct str topic,
         e = target_just_found(replica_epoch_end(replica, in->current_leader_epoch, in->leader_epoch,
                                                 &out->leader_epoch, &out->end_offset));
     out->error_code = err_to_wire(e);
+    if (e == ERR_NONE && r->handler_state != NULL &&
+        is_tiered(request_image(r), &log_identity(replica_log(replica))->topic_id)) {
+        struct tiered_epochs *s = r->handler_state;
+
+        s->v[s->queries.count++] = (struct tiered_epoch){out, replica, in->leader_epoch};
+        arena_hold(&r->arena, replica_ref(replica), release_replica);
+    }
     replica_unref(replica);
 }
 
@@ -371,6 +467,10 @@ void handle_offset_for_leader_epoch(struct request *r)
 
     if (log_sum_answer(r))
         return;
+    if (!begin_tiered_epochs(r)) {
+        request_overflow(r);
+        return;
+    }
     REQUEST_ARRAY(r, out->topics, in->topics.n,
                   offset_for_leader_epoch_response_offset_for_leader_topic_result);
     for (int32_t t = 0; t < in->topics.n; t++) {
@@ -381,5 +481,8 @@ void handle_offset_for_leader_epoch(struct request *r)
             look_epoch(r, in->topics.v[t].topic, &in->topics.v[t].partitions.v[p],
                        &out->topics.v[t].partitions.v[p]);
     }
-    request_send(r);
+    if (r->handler_state != NULL)
+        tier_queries_run(r);
+    else
+        request_send(r);
 }

@@ -13,6 +13,7 @@
  * whose batches are transactional while it names no transactional id, is refused for all of them.
  */
 #include "broker/context/node_context.h"
+#include "broker/context/tier_view.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/produce_dead_letters.h"
 #include "broker/handlers/partitions/produce_schema.h"
@@ -507,6 +508,12 @@ static bool append(struct request *r, struct produce *s, struct append *a,
 
     if (e == ERR_AGAIN)
         return false;
+    if (r->home->tier != NULL) {
+        const struct log_identity *id = log_identity(replica_log(a->replica));
+
+        result.log_start_offset = tier_view_log_start(request_image(r), &id->topic_id,
+                                                      id->partition, result.log_start_offset);
+    }
     if (e == ERR_TRANSACTION_COORDINATOR_FENCED) { /* a retry sees a newer image */
         a->out->error_message = STR_LIT("The transaction ended while the batch was verified");
         e = ERR_NOT_ENOUGH_REPLICAS;

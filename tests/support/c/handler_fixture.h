@@ -27,6 +27,7 @@
 #include "replication/fetch_memo.h"
 #include "tests/support/c/test_env.h"
 #include "tests/support/c/fake_log.h"
+#include "tests/support/c/fake_tiers.h"
 
 #define FIXTURE_LOGS 4 /* a-0 a-1 b-0 b-1 */
 
