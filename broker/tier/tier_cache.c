@@ -379,8 +379,6 @@ static void throttle(struct tier_cache *c, size_t bytes, uint64_t now_ns)
 
 struct tier_item *tier_cache_next(struct tier_cache *c, uint64_t now_ns)
 {
-    int downloads_max = c->limits.downloads;
-
     if (elapsed_ns(now_ns, c->ticked_ns) >= TIER_CACHE_TICK_NS)
         tick(c, now_ns);
     make_room(c, 0);
@@ -390,11 +388,9 @@ struct tier_item *tier_cache_next(struct tier_cache *c, uint64_t now_ns)
     if (item == NULL)
         item = first_wanted(c, &c->demanded_ranges, now_ns);
     c->is_starved = item != NULL && !has_room(c, item);
-    if (item == NULL) {
+    if (item == NULL)
         item = first_wanted(c, &c->ahead, now_ns);
-        downloads_max = MAX(downloads_max - 1, 1);
-    }
-    if (item == NULL || c->downloads >= downloads_max || !has_room(c, item))
+    if (item == NULL || c->downloads >= c->limits.downloads || !has_room(c, item))
         return NULL;
     if (is_range(item)) {
         if (c->limits.bytes_per_second > 0 && now_ns < c->throttled_until_ns)

@@ -15,8 +15,8 @@
  *       No lease lasts longer than TIER_LEASE_NS.
  *  TC4  Demanded ranges are downloaded in the order of the demands, so every reader has its turn.
  *       They leave an eighth of the limit to metadata, which is downloaded first.
- *  TC5  Read-ahead waits for all demands, evicts only spent ranges, leaves a thread free, and stops
- *       when half of the limit is in use.
+ *  TC5  Read-ahead waits for all demands, evicts only spent ranges, and stops when half of the
+ *       limit is in use.
  *  TC6  A failed download leaves no data. It is repeated after a pause, if it is still wanted.
  *
  * This is a core. Thread: one at a time. The content of a ready item may be read by any thread

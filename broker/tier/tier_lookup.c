@@ -57,13 +57,34 @@ static int32_t end_block(const struct tier_item *range)
     return range->first_block + range->range.footer.block_count;
 }
 
+static int32_t fitting_blocks(const struct tier_footer *f, int32_t first, int32_t end,
+                              size_t bytes_max)
+{
+    size_t bytes = f->blocks[first].size_bytes;
+    int32_t count = 1;
+
+    while (first + count < end && (bytes += f->blocks[first + count].size_bytes) <= bytes_max)
+        count++;
+    return count;
+}
+
+/* Blocks are not full, so four ranges leave a small rest of an object. That is not worth a request,
+ * so the last range may be larger by half. */
+static int32_t blocks_to_take(const struct tier_footer *f, int32_t first, int32_t end,
+                              size_t bytes_max)
+{
+    int32_t count = fitting_blocks(f, first, end, bytes_max + bytes_max / 2);
+
+    return first + count == f->block_count ? count : fitting_blocks(f, first, end, bytes_max);
+}
+
 /* A new range begins with `block`, and ends before any other range of the object. */
 static struct tier_item *range_of(const struct tier_lookup *l, const struct tier_footer *f,
                                   int32_t block, size_t bytes_max)
 {
     const struct tier_item_key key = {
         .kind = TIER_ITEM_RANGE, .place = l->view->place, .name = f->name};
-    int32_t end = f->block_count, count = 1;
+    int32_t end = f->block_count;
     struct tier_item *item = NULL;
 
     while ((item = tier_cache_sibling(l->cache, &key, item)) != NULL) {
@@ -74,11 +95,8 @@ static struct tier_item *range_of(const struct tier_lookup *l, const struct tier
     }
     if ((item = new_item(l, &key)) == NULL)
         return NULL;
-    for (size_t bytes = f->blocks[block].size_bytes;
-         block + count < end && (bytes += f->blocks[block + count].size_bytes) <= bytes_max;)
-        count++;
     item->first_block = block;
-    tier_range_init(&item->range, f, block, count);
+    tier_range_init(&item->range, f, block, blocks_to_take(f, block, end, bytes_max));
     tier_cache_add(l->cache, item, l->now_ns);
     return item;
 }

@@ -229,14 +229,19 @@ static void check_rate(struct world *w, int64_t objects, int requests_for_each_o
     int ms = read_until(w, &r, r.view.state.end_offset);
     int parallel_ms = (int)objects * requests_for_each_object * LATENCY_MS / THREADS;
 
-    assert_in_range(parallel_ms * 100 / ms, 80, 100);
+    assert_in_range(parallel_ms * 100 / ms, 90, 100);
     assert_int_equal(w->downloaded_blocks, objects * w->object_blocks);
     assert_true(w->most_bytes <= w->cache.limits.bytes);
 }
 
+/* Plain GETs of 4 MiB would take four requests for each object, and this needs its footer too. */
 static void one_reader_keeps_the_threads_busy(void **state)
 {
-    check_rate(*state, 400, 5);
+    struct world *w = *state;
+
+    w->object_blocks = 17;
+    w->block_bytes = 16 * MIB / 17;
+    check_rate(w, 400, 5);
 }
 
 static void read_ahead_crosses_small_objects(void **state)
