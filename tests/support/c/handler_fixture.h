@@ -431,6 +431,7 @@ static int fixture_setup(void **state)
     struct fixture *f = xcalloc(1, sizeof *f);
 
     test_env_init(&f->t);
+    fake_tiers = (struct tier_table){0};
     f->t.now_ns = 1000000000;
     f->t.unix_ms = 1700000000000;
     f->image.index = 1;

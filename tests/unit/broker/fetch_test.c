@@ -1334,6 +1334,65 @@ static void a_late_fetch_of_another_session_is_corrected(void **state)
     assert_int_equal(f->isr_proposals, 0);
 }
 
+/* ---- tiered partitions, on a node without a store ---- */
+
+/* Topic a is tiered, and the local log of a-0 begins at 60. */
+static void make_tiered(struct fixture *f, struct tier_partition state, struct tier_owner owner)
+{
+    f->config.node_id = 1;
+    fake_tiers = (struct tier_table){{.topic_id = {{1}}}, state, owner};
+    assert_int_equal(log_advance_start(&f->logs[0], 60), ERR_NONE);
+}
+
+static const struct fetch_response_partition_data *fetch_tiered(struct fixture *f, int64_t offset)
+{
+    request(f, 12)->max_wait_ms = 0;
+    add(f, "a", 1, 0, offset);
+    fetch(f);
+    if (f->deadline != NULL)
+        fixture_expire(f);
+    return answer(f, 0);
+}
+
+/* TS10. The offsets from 50 on are neither in the image's manifest nor in the local log. */
+static void an_offset_that_cannot_be_read_is_retriable(void **state)
+{
+    struct fixture *f = *state;
+
+    make_tiered(f, (struct tier_partition){.start_offset = 10, .end_offset = 50, .generation = 1},
+                (struct tier_owner){.token = {{7}}, .is_stored = true});
+    assert_int_equal(fetch_tiered(f, 9)->error_code, ERR_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(fetch_tiered(f, 10)->error_code, ERR_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(fetch_tiered(f, 59)->error_code, ERR_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(fetch_tiered(f, 60)->log_start_offset, 10);
+    assert_int_equal(bytes_of(f, 0), 4000);
+}
+
+/* TS6 */
+static void the_images_start_hides_local_records(void **state)
+{
+    struct fixture *f = *state;
+
+    make_tiered(f, (struct tier_partition){.start_offset = 70}, (struct tier_owner){0});
+    assert_int_equal(fetch_tiered(f, 69)->error_code, ERR_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(bytes_of(f, 0), 0);
+    assert_int_equal(fetch_tiered(f, 70)->log_start_offset, 70);
+}
+
+static void without_a_manifest_the_local_start_counts_unless_it_may_be_stale(void **state)
+{
+    struct fixture *f = *state;
+
+    make_tiered(f, (struct tier_partition){0}, (struct tier_owner){0});
+    assert_int_equal(fetch_tiered(f, 59)->error_code, ERR_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(fetch_tiered(f, 60)->log_start_offset, 60);
+    fake_tiers.owner.is_stored = true; /* the metadata was recovered */
+    assert_int_equal(fetch_tiered(f, 59)->error_code, ERR_NOT_LEADER_OR_FOLLOWER);
+    fake_tiers.owner.is_stored = false;
+    fixture_move_leader(f, 0); /* a follower's image may lag */
+    assert_int_equal(fetch_tiered(f, 59)->error_code, ERR_NOT_LEADER_OR_FOLLOWER);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -1392,6 +1451,9 @@ int main(void)
         fixture_test(an_idle_follower_stays_in_the_isr_while_it_fetches),
         fixture_test(a_forgotten_partition_is_not_caught_up_any_more),
         fixture_test(a_late_fetch_of_another_session_is_corrected),
+        fixture_test(an_offset_that_cannot_be_read_is_retriable),
+        fixture_test(the_images_start_hides_local_records),
+        fixture_test(without_a_manifest_the_local_start_counts_unless_it_may_be_stale),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
