@@ -8,11 +8,14 @@
 #include "broker/config/config_share.h"
 #include "broker/context/node_context.h"
 #include "broker/share/dead_letter_source.h"
+#include "broker/tier/tier_query.h"
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/fsm.h"
 
 #define NAME_BYTES            256 /* a topic's name has at most 249 */
 #define CREATE_TIMEOUT_MS     5000
+#define TIER_TIMEOUT_MS       2000 /* the download goes on, and a retry finds it in the cache */
+#define TIER_READ_BYTES       ((size_t)1 << 20)
 #define REQUEST_FRAMING_BYTES 1024 /* more than a Produce request needs beside its batch */
 
 /* ---- creating the topic ---- */
@@ -87,6 +90,9 @@ static void create_topic(struct dead_letter_write *write, struct str name)
 struct attempt {
     struct dead_letter_write *write;
     struct replica *source;
+    int64_t start_offset; /* of the source partition */
+    bool is_tiered;       /* the records come from `query` */
+    struct tier_query query;
     struct job job;
     enum err read_error;
     struct dead_letter_batch batch;
@@ -160,8 +166,15 @@ static void on_produced(struct dead_letter_produce *p, enum err e, struct str wh
 static void read_on_pool(struct job *j)
 {
     struct attempt *a = CONTAINER_OF(j, struct attempt, job);
+    struct tier_read *tiered = &a->query.read;
 
-    a->read_error = dead_letter_source_fill(replica_log(a->source), &a->batch);
+    if (!a->is_tiered) {
+        a->read_error = dead_letter_source_fill(replica_log(a->source), a->start_offset, &a->batch);
+        return;
+    }
+    a->read_error =
+        dead_letter_source_fill_tiered(&tiered->log.data, tiered->next_offset, &a->batch);
+    ioqueue_deinit(&tiered->log.data);
 }
 
 static void on_read(struct job *j)
@@ -182,6 +195,47 @@ static void on_read(struct job *j)
         a->produce.batch = (struct bytes){a->batch.bytes->ptr, (int32_t)a->batch.bytes->len};
         d->transport->produce(d->client, &a->produce);
     }
+}
+
+static void on_tiered_read(struct tier_query *q)
+{
+    struct attempt *a = CONTAINER_OF(q, struct attempt, query);
+
+    if (q->err == ERR_NONE) {
+        env_pool_submit(a->write->owner->worker->node->env, JOB_READ, &a->job);
+        return;
+    }
+    replica_unref(a->source);
+    end_attempt(a, DEAD_LETTER_UNREADABLE, "tiered storage has not returned them");
+}
+
+static void begin_read(struct attempt *a)
+{
+    const struct dead_letter_request *r = &a->write->request;
+    struct worker *w = a->write->owner->worker;
+    int64_t offset = a->batch.next_offset, local_start = log_start_offset(replica_log(a->source));
+    struct tier_view view;
+    bool is_tiered = tier_view_of(worker_image(w), &r->topic_id, r->partition, &view);
+
+    a->start_offset = is_tiered ? tier_view_start(&view, local_start) : local_start;
+    a->is_tiered = offset >= a->start_offset && offset < local_start &&
+                   (a->batch.plan.copies || a->batch.plan.counts_hops);
+    if (!a->is_tiered) {
+        env_pool_submit(w->node->env, JOB_READ, &a->job);
+        return;
+    }
+    a->query = (struct tier_query){
+        .question = TIER_QUERY_READ,
+        .view = view,
+        .options = {.offset = offset,
+                    .offset_limit = local_start,
+                    .bytes_max = TIER_READ_BYTES,
+                    .at_least_one = true},
+        .loop = w->loop,
+        .deadline_ns = after_ms(env_now_ns(w->node->env), TIER_TIMEOUT_MS),
+        .done = on_tiered_read,
+    };
+    tier_query_start(tier_reader_of(w->node), &a->query);
 }
 
 static void plan_batch(struct attempt *a, const struct image *i, struct str source,
@@ -250,7 +304,7 @@ static void begin_batch(struct dead_letter_write *write, const struct image *i,
                     .done = on_produced},
     };
     plan_batch(a, i, source->name, target->name);
-    env_pool_submit(w->node->env, JOB_READ, &a->job);
+    begin_read(a);
 }
 
 /* ---- checking the topic ---- */

@@ -31,9 +31,9 @@ static enum err add_batches(struct dead_letter_batch *b, const struct ioqueue *q
     return e;
 }
 
-static enum err read_next(struct log *log, struct dead_letter_batch *b)
+/* A tiered record below the local start gives ERR_OFFSET_OUT_OF_RANGE. */
+static enum err read_next(struct log *log, int64_t start, struct dead_letter_batch *b)
 {
-    int64_t start = log_start_offset(log);
     struct log_read_options o = {.offset = b->next_offset,
                                  .offset_limit = log_end_offset(log),
                                  .bytes_max = READ_BYTES,
@@ -44,7 +44,7 @@ static enum err read_next(struct log *log, struct dead_letter_batch *b)
         dead_letter_batch_add_missing(b, start);
         return ERR_NONE;
     }
-    if (o.offset >= o.offset_limit)
+    if (o.offset >= o.offset_limit || o.offset < log_start_offset(log))
         return ERR_OFFSET_OUT_OF_RANGE;
 
     enum err e = log_read(log, &o, &read);
@@ -60,17 +60,31 @@ static enum err read_next(struct log *log, struct dead_letter_batch *b)
     return e;
 }
 
-enum err dead_letter_source_fill(struct log *log, struct dead_letter_batch *b)
+static enum err finish(struct dead_letter_batch *b, enum err e)
+{
+    dead_letter_batch_finish(b);
+    /* If the error lasts, the next batch begins with it. */
+    if (b->count + b->looped > 0)
+        return ERR_NONE;
+    return e != ERR_NONE ? e : ERR_AGAIN;
+}
+
+enum err dead_letter_source_fill(struct log *log, int64_t start_offset, struct dead_letter_batch *b)
 {
     enum err e = ERR_NONE;
 
     if (!b->plan.copies && !b->plan.counts_hops)
         dead_letter_batch_add_missing(b, INT64_MAX);
     for (int reads = 0; e == ERR_NONE && reads < READS_MAX && should_go_on(b); reads++)
-        e = read_next(log, b);
-    dead_letter_batch_finish(b);
-    /* If the error lasts, the next batch begins with it. */
-    if (b->count + b->looped > 0)
-        return ERR_NONE;
-    return e != ERR_NONE ? e : ERR_AGAIN;
+        e = read_next(log, start_offset, b);
+    return finish(b, e);
+}
+
+enum err dead_letter_source_fill_tiered(const struct ioqueue *batches, int64_t end_offset,
+                                        struct dead_letter_batch *b)
+{
+    if (batches->bytes_total > 0)
+        return finish(b, add_batches(b, batches));
+    dead_letter_batch_add_missing(b, end_offset);
+    return finish(b, ERR_NONE);
 }

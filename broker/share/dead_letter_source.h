@@ -9,7 +9,13 @@
 #include "storage/log/log.h"
 
 /* Reads a bounded amount, and finishes the batch. If it succeeds, the batch covers at least one
- * offset. The errors are those of log_read(), and ERR_CORRUPT_MESSAGE. */
-MUST_USE enum err dead_letter_source_fill(struct log *log, struct dead_letter_batch *b);
+ * offset. Records below `start_offset` have been deleted. The errors are those of log_read(), and
+ * ERR_CORRUPT_MESSAGE. */
+MUST_USE enum err dead_letter_source_fill(struct log *log, int64_t start_offset,
+                                          struct dead_letter_batch *b);
+/* The same with what the bucket has returned for the batch's next offset. The caller reads on at
+ * `end_offset`. */
+MUST_USE enum err dead_letter_source_fill_tiered(const struct ioqueue *batches, int64_t end_offset,
+                                                 struct dead_letter_batch *b);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "broker/share/share_epochs.h"
 #include "broker/share/share_stores.h"
+#include "broker/tier/tier_query.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/groups/group_kind.h"
 
@@ -13,6 +14,7 @@
 #define GROUP_BYTES_MAX     (128 * 1024)
 #define PROPOSAL_TIMEOUT_MS 5000
 #define REFUSED_RETRY_MS    1000
+#define TIER_TIMEOUT_MS     5000
 /* A missing group may be on its way to this node. After so many looks, a fetch gets an error. */
 #define GROUP_MISSES_MAX 4
 
@@ -174,6 +176,7 @@ static void create_at(struct share_entry *e, int32_t leader_epoch, const struct 
 
 struct search {
     struct job job;
+    struct tier_query query;
     struct share_entry *entry;
     struct log *log;
     int32_t leader_epoch;
@@ -189,9 +192,8 @@ static void search_log(struct job *j)
     s->error = log_offset_for_timestamp(s->log, s->timestamp_ms, s->end_offset, &s->found);
 }
 
-static void on_searched(struct job *j)
+static void end_search(struct search *s)
 {
-    struct search *s = CONTAINER_OF(j, struct search, job);
     struct share_entry *e = s->entry;
 
     if (s->error == ERR_NONE) {
@@ -205,6 +207,58 @@ static void on_searched(struct job *j)
     e->owner->outstanding--;
     log_unref(s->log);
     free(s);
+}
+
+/* Without the bucket's answer, the group would begin behind records that it wants. */
+static void on_bucket_searched(struct tier_query *q)
+{
+    struct search *s = CONTAINER_OF(q, struct search, query);
+    struct share_entry *e = s->entry;
+
+    s->error = q->err;
+    if (q->err != ERR_NONE) {
+        mutex_lock(&e->lock);
+        e->refusal = ERR_KAFKA_STORAGE_ERROR;
+        share_report_failure(e, "cannot start", q->err, SHARE_TIER_ADVICE);
+        mutex_unlock(&e->lock);
+    } else if (q->found.offset >= 0) {
+        s->found = q->found;
+    }
+    end_search(s);
+}
+
+static void on_searched(struct job *j)
+{
+    struct search *s = CONTAINER_OF(j, struct search, job);
+    const struct topic_partition *place = &s->entry->place;
+    struct worker *w = s->entry->owner->worker;
+    int64_t local_start = log_start_offset(s->log);
+    struct tier_view view;
+
+    if (s->error != ERR_NONE ||
+        !tier_view_of(worker_image(w), &place->topic, place->partition, &view)) {
+        end_search(s);
+        return;
+    }
+
+    int64_t start = tier_view_start(&view, local_start);
+
+    if (s->found.offset >= 0)
+        s->found.offset = MAX(s->found.offset, start);
+    if (start >= local_start) {
+        end_search(s);
+        return;
+    }
+    s->query = (struct tier_query){
+        .question = TIER_QUERY_TIME,
+        .view = view,
+        .options = {.offset = start, .offset_limit = local_start},
+        .timestamp_ms = s->timestamp_ms,
+        .loop = w->loop,
+        .deadline_ns = after_ms(loop_now_ns(w->loop), TIER_TIMEOUT_MS),
+        .done = on_bucket_searched,
+    };
+    tier_query_start(tier_reader_of(w->node), &s->query);
 }
 
 static void create_by_duration(struct share_entry *e, struct log *log, int64_t end_offset)
@@ -271,7 +325,8 @@ void share_bases_create(struct share_entry *e, struct replica *r)
     e->refusal = ERR_NONE;
     switch (e->core.settings.offset_reset) {
     case SHARE_RESET_EARLIEST:
-        create_at(e, e->leader_epoch, log, log_start_offset(log));
+        create_at(e, e->leader_epoch, log,
+                  share_log_start(e->owner->worker, &e->place, log_start_offset(log)));
         break;
     case SHARE_RESET_LATEST:
         create_at(e, e->leader_epoch, log, end_offset);

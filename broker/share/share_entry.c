@@ -75,7 +75,8 @@ static void follow_image(struct share_entry *e, const struct image *i) REQUIRES(
     }
 }
 
-static enum err follow_replica(struct share_entry *e, struct replica *r) REQUIRES(e->lock)
+static enum err follow_replica(struct share_entry *e, struct worker *w, struct replica *r)
+    REQUIRES(e->lock)
 {
     struct replica_view view;
 
@@ -92,8 +93,13 @@ static enum err follow_replica(struct share_entry *e, struct replica *r) REQUIRE
         share_entry_drop(e, ERR_NOT_LEADER_OR_FOLLOWER);
     e->leader_epoch = view.leader_epoch;
     e->readable_end = share_readable_end(&e->core.settings, &view);
-    if (e->is_loaded)
-        share_partition_on_log_start(&e->core, view.log_start_offset);
+    if (!e->is_loaded)
+        return ERR_NONE;
+
+    /* A tiered mirror's start offset passes its end just before a skip (N5). */
+    int64_t start = share_log_start(w, &e->place, view.log_start_offset);
+
+    share_partition_on_log_start(&e->core, MIN(start, view.log_end_offset));
     return ERR_NONE;
 }
 
@@ -105,7 +111,7 @@ struct replica *share_entry_refresh(struct share_entry *e, struct worker *w)
     e->error = e->owner->is_closed ? ERR_NOT_LEADER_OR_FOLLOWER : e->image_error;
     if (e->error == ERR_NONE) {
         r = share_entry_replica(e);
-        e->error = follow_replica(e, r);
+        e->error = follow_replica(e, w, r);
     }
     if (e->error == ERR_NONE) {
         share_partition_advance(&e->core, loop_now_ns(w->loop));

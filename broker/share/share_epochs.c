@@ -37,8 +37,25 @@ void share_epochs_describe(const struct log *log, struct share_state *state)
     }
 }
 
-int64_t share_epochs_valid_end(const struct log *log, int64_t touched_offset,
-                               const struct share_state *state)
+/* The local log takes each epoch before its first one to end at its start. That would hide a
+ * divergence among the tiered records. Returns false if the answer is not at hand. */
+static bool find_with_tiered(const struct log *log, const struct share_tiered_log *tiered,
+                             int32_t epoch, struct share_epoch_end *out)
+{
+    int64_t local_start = log_start_offset(log);
+
+    *out = find(log, epoch);
+    if (tiered == NULL || out->epoch < 0 || out->end_offset > local_start)
+        return true;
+    if (epoch < tiered->end_epoch)
+        return tiered->find(tiered->ctx, epoch, out);
+    if (local_start == tiered->end_offset)
+        out->epoch = tiered->end_epoch;
+    return true;
+}
+
+int64_t share_epochs_valid_end(const struct log *log, const struct share_tiered_log *tiered,
+                               int64_t touched_offset, const struct share_state *state)
 {
     struct share_epoch_end theirs = {state->last_batch_epoch, state->end_offset};
     struct share_epoch_end ours;
@@ -47,7 +64,8 @@ int64_t share_epochs_valid_end(const struct log *log, int64_t touched_offset,
     if (MUTANT(306))
         return INT64_MAX;
     for (int32_t i = 0;; theirs = state->earlier[i++]) {
-        ours = find(log, theirs.epoch);
+        if (!find_with_tiered(log, tiered, theirs.epoch, &ours))
+            return -1;
         end = MIN(end, theirs.end_offset);
         if (ours.epoch >= 0)
             end = MIN(end, ours.end_offset);
@@ -61,5 +79,5 @@ int64_t share_epochs_valid_end(const struct log *log, int64_t touched_offset,
     if (state->earlier_count < SHARE_EARLIER_EPOCHS_MAX || state->end_offset <= touched_offset)
         return end;
     /* The logs diverge before all that the state names, so no record is known to be the same. */
-    return MIN(end, log_start_offset(log));
+    return MIN(end, tiered != NULL ? tiered->start_offset : log_start_offset(log));
 }

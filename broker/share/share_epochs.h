@@ -13,13 +13,23 @@
 
 struct log;
 
+/* The part of a partition that lies below the local log start offset. */
+struct share_tiered_log {
+    int64_t start_offset, end_offset; /* the partition's start offset, and its tiered end */
+    int32_t end_epoch;                /* of the batch before the tiered end */
+    /* Like log_epoch_end_offset(), with the manifest. Returns false if that is not at hand. */
+    bool (*find)(void *ctx, int32_t epoch, struct share_epoch_end *out);
+    void *ctx;
+};
+
 /* The epoch of the batch before `offset`. If that batch has been deleted, it is a later epoch. */
 int32_t share_epoch_before(const struct log *log, int64_t offset);
 /* Sets the epochs of a state whose `end_offset` is set. */
 void share_epochs_describe(const struct log *log, struct share_state *state);
 /* The offset up to which the log has the records that the state describes. Compaction may have
- * removed batches below `touched_offset`. */
-int64_t share_epochs_valid_end(const struct log *log, int64_t touched_offset,
-                               const struct share_state *state);
+ * removed batches below `touched_offset`. `tiered` is NULL if the partition has only its local log.
+ * The result is -1 if it depends on the manifest, and that is not at hand. */
+int64_t share_epochs_valid_end(const struct log *log, const struct share_tiered_log *tiered,
+                               int64_t touched_offset, const struct share_state *state);
 
 #endif

@@ -288,7 +288,9 @@ static enum err describe_log(struct worker *w, const struct share_state_key *key
         r, -1, settings.read_committed ? REPLICA_END_LAST_STABLE : REPLICA_END_HIGH_WATERMARK,
         false, &out->log_end_offset, &out->leader_epoch);
 
-    out->log_start_offset = log_start_offset(replica_log(r));
+    out->log_start_offset =
+        share_log_start(w, &(struct topic_partition){key->topic_id, key->partition},
+                        log_start_offset(replica_log(r)));
     replica_unref(r);
     return e == ERR_NONE || e == ERR_OFFSET_NOT_AVAILABLE ? ERR_NONE : ERR_NOT_LEADER_OR_FOLLOWER;
 }

@@ -9,6 +9,7 @@
  *   share_bases.c    creation and base offsets in the quorum (SH4)
  *   share_sweep.c    finds share partitions without consumers, and frees unused entries
  *   share_ages.c     reads the timestamps of the oldest unfinished records
+ *   share_tiered.c   checks a loaded state against the leader epochs of tiered records
  *   share_report.c   events and log lines
  *   share_metrics.c  the scrape
  *
@@ -23,6 +24,7 @@
 #define FLUXMQ_BROKER_SHARE_LEADER_INTERNAL_H
 
 #include "broker/context/node_context.h"
+#include "broker/context/tier_view.h"
 #include "broker/share/share_leader.h"
 #include "broker/share/share_partition.h"
 #include "broker/share/share_seat.h"
@@ -100,6 +102,7 @@ struct share_entry {
     uint64_t retry_ns, next_report_ns;
     int32_t pins; /* jobs and proposals that will use it */
     uint32_t group_misses;
+    bool awaits_tiered_age;
 };
 
 struct share_bases;
@@ -133,7 +136,7 @@ struct share_owner {
     int32_t outstanding;                      /* calls, proposals and jobs */
     struct share_bases *creations, *advances; /* commands that are being filled */
     struct share_ages *ages;                  /* likewise */
-    int32_t age_jobs;
+    int32_t age_jobs, age_queries;
     uint64_t next_warning_ns;
     uint64_t report_window_end_ns;
     int32_t reports;
@@ -169,6 +172,13 @@ static inline int64_t share_readable_end(const struct share_settings *s,
                                          const struct replica_view *v)
 {
     return s->read_committed ? v->last_stable_offset : v->high_watermark;
+}
+
+/* The partition's start offset, which lies below the local one if the topic is tiered. */
+static inline int64_t share_log_start(struct worker *w, const struct topic_partition *place,
+                                      int64_t local_start)
+{
+    return tier_view_log_start(worker_image(w), &place->topic, place->partition, local_start);
 }
 
 /* ---- share_leader.c; any thread ---- */
@@ -209,6 +219,16 @@ void share_entry_post(struct share_entry *e);
 void share_owner_on_message(struct message *m);
 /* Starts whatever the entry needs. */
 void share_owner_serve(struct share_entry *e) REQUIRES(e->lock);
+
+/* ---- share_tiered.c; on the owner ---- */
+
+#define SHARE_TIER_ADVICE                                                                          \
+    "It gets no records until tiered storage can be read. Run fluxmq tier status"
+
+/* As share_epochs_valid_end(). If that needs a manifest, this begins to read it and returns -1. The
+ * entry is busy meanwhile, and is served again afterwards. */
+int64_t share_tiered_valid_end(struct share_entry *e, struct log *log,
+                               const struct share_state *state) REQUIRES(e->lock);
 
 /* ---- share_report.c; on the owner ---- */
 

@@ -129,7 +129,9 @@ static void write_partition(struct scrape *s, const struct topic_image *t, int32
         return;
     }
     if (share == NULL)
-        r.lag = MAX(view.high_watermark - view.log_start_offset, (int64_t)0);
+        r.lag = MAX(view.high_watermark -
+                        tier_view_log_start(s->image, &t->id, partition, view.log_start_offset),
+                    (int64_t)0);
     s->known++;
     s->lag += (double)r.lag;
     s->dead_letters += r.dead_letters;

@@ -7,7 +7,6 @@
 #include "broker/share/share_client.h"
 #include "broker/share/share_epochs.h"
 #include "protocol/base/mutant.h"
-#include "storage/log/log_cleaning.h"
 
 /* An entry without consumers is loaded only while its owner has fewer calls outstanding, so that a
  * failover serves the consumers first. */
@@ -84,11 +83,13 @@ static struct share_state initial_state(struct share_entry *e, const struct log 
 static void restore(struct share_entry *e, struct replica *r, const struct share_state *stored)
     REQUIRES(e->lock)
 {
-    const struct log *log = replica_log(r);
+    struct log *log = replica_log(r);
     const struct share_state state = stored != NULL ? *stored : initial_state(e, log);
+    int64_t valid_end = share_tiered_valid_end(e, log, &state);
 
-    share_partition_restore(&e->core, &state,
-                            share_epochs_valid_end(log, log_touched_offset(log), &state));
+    if (valid_end < 0)
+        return;
+    share_partition_restore(&e->core, &state, valid_end);
     if (e->core.end_offset < state.end_offset)
         share_report_truncation(e, state.end_offset);
     /* A first state is stored at once, so that it outlives a restore of older metadata. */

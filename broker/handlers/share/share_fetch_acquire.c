@@ -3,6 +3,7 @@
 
 #include "broker/handlers/share/share_fetch_internal.h"
 #include "broker/handlers/share/share_read.h"
+#include "broker/network/worker.h"
 #include "replication/replica_traffic.h"
 
 /* After so many reads of one partition, the request turns to the others. */
@@ -13,6 +14,8 @@
 #define LOADS_BEFORE_COLD_SEND 3
 /* One load serves several requests. */
 #define LOAD_BYTES_MIN ((size_t)1 << 20)
+/* A response takes no more records once it holds this much of tiered batches. */
+#define COPIED_BYTES_MAX ((size_t)1 << 20)
 
 static void delivery_free(void *delivery)
 {
@@ -128,6 +131,40 @@ static enum share_fetch_outcome plan_load(struct share_fetch *f, struct share_it
     return SHARE_FETCH_COLD;
 }
 
+static void on_downloaded(struct tier_wait *wait)
+{
+    struct share_item *item = CONTAINER_OF(wait, struct share_download, wait)->item;
+
+    item->wait.wake(&item->wait);
+}
+
+/* ERR_OFFSET_OUT_OF_RANGE: the plan's offset is not tiered either. */
+static enum err read_tiered(struct request *r, struct share_item *item,
+                            const struct share_plan *plan, const struct share_read_limits *limits,
+                            struct share_read *read)
+{
+    int64_t local_start = log_start_offset(replica_log(plan->replica));
+    struct tier_reader *reader = tier_reader_of(r->home);
+    struct tier_view view;
+
+    if (plan->offset >= local_start ||
+        !tier_view_of(worker_image(r->worker), &item->place.topic_id, item->place.partition,
+                      &view) ||
+        plan->offset < tier_view_start(&view, local_start))
+        return ERR_OFFSET_OUT_OF_RANGE;
+    if (item->download == NULL) {
+        item->download = xmalloc(sizeof *item->download);
+        *item->download = (struct share_download){.wait.wake = on_downloaded, .item = item};
+        arena_hold(&r->arena, item->download, free);
+    }
+
+    enum err e = share_read_tiered(read, plan, limits, reader, &view, &item->download->wait);
+
+    if (e != ERR_AGAIN)
+        tier_reader_end_wait(reader, &item->download->wait);
+    return e;
+}
+
 static enum share_fetch_outcome follow_plan(struct request *r, struct share_item *item,
                                             const struct share_plan *plan)
 {
@@ -141,16 +178,23 @@ static enum share_fetch_outcome follow_plan(struct request *r, struct share_item
     enum share_fetch_outcome outcome = SHARE_FETCH_MORE;
     struct share_read read;
     enum err e = share_read_init(&read, plan, &limits);
+    const bool is_tiered = e == ERR_OFFSET_OUT_OF_RANGE;
+    const size_t bytes_before = f->bytes;
 
+    if (is_tiered)
+        e = read_tiered(r, item, plan, &limits, &read);
     if (e == ERR_NONE && (read.count > 0 || read.gap_end > 0))
         acquire(r, item, plan, &read);
     else if (e == ERR_NONE)
         outcome = SHARE_FETCH_IDLE;
     else if (e == ERR_AGAIN)
-        outcome = plan_load(f, item, plan, &read.result.data);
+        outcome = is_tiered ? SHARE_FETCH_TIERED : plan_load(f, item, plan, &read.result.data);
     else if (e != ERR_OFFSET_OUT_OF_RANGE) /* the next plan follows the log start offset */
         outcome = fail(item, target_just_found(e));
-    if (f->bytes >= f->bytes_max || (read.is_full && f->bytes > 0))
+    if (is_tiered && f->bytes > bytes_before)
+        f->copied_bytes += read.result.data.bytes;
+    if (f->bytes >= f->bytes_max || f->copied_bytes >= COPIED_BYTES_MAX ||
+        (read.is_full && f->bytes > 0))
         f->records_left = 0;
     share_read_deinit(&read);
     return outcome;

@@ -9,11 +9,14 @@
  *  SF3  Nothing is acquired for a connection that is ending or a session that is not current,
  *       because that would use up a delivery.
  *  SF4  The next request begins behind the first partition that gave records, so none starves.
+ *  SF5  Tiered records are acquired only when they are in memory. Until then the request holds no
+ *       turn at their partition, and the share partition does not change.
  */
 #ifndef FLUXMQ_BROKER_SHARE_FETCH_INTERNAL_H
 #define FLUXMQ_BROKER_SHARE_FETCH_INTERNAL_H
 
 #include "broker/handlers/share/share_request.h"
+#include "broker/tier/tier_wait.h"
 
 /* What the response carries for one partition. */
 struct share_delivery {
@@ -22,6 +25,12 @@ struct share_delivery {
     uint64_t generation; /* of the plans */
     struct share_fetch_response_acquired_records *ranges;
     int32_t range_count, range_capacity;
+};
+
+/* One partition's wait for tiered storage. */
+struct share_download {
+    struct tier_wait wait;
+    struct share_item *item;
 };
 
 struct share_fetch {
@@ -33,6 +42,7 @@ struct share_fetch {
     bool is_record_limit;
     bool is_out_of_memory;
     size_t bytes, bytes_min, bytes_max;
+    size_t copied_bytes; /* of tiered batches that the response keeps in memory */
     uint64_t deadline_ns;
     /* The range that the pool loads. */
     struct share_load {
@@ -48,6 +58,7 @@ enum share_fetch_outcome {
     SHARE_FETCH_IDLE,   /* the partition has nothing more for this response now */
     SHARE_FETCH_MORE,   /* it may have more */
     SHARE_FETCH_COLD,   /* `load` is set, and the response has no records yet */
+    SHARE_FETCH_TIERED, /* the item becomes due when a download has ended */
     SHARE_FETCH_FAILED, /* the item's `fetch_err` is set */
 };
 

@@ -105,6 +105,11 @@ static void stop_waiting(struct share_fetch *f, void (*after)(struct request *r)
             share_item_cancel(item);
             item->is_idle = true;
         }
+        if (item != NULL && item->download != NULL) {
+            tier_reader_end_wait(tier_reader_of(f->common.waiter.request->home),
+                                 &item->download->wait);
+            item->is_due = true; /* for the pass after a load */
+        }
     }
     waiter_stop(&f->common.waiter, after);
 }
@@ -155,6 +160,8 @@ static enum share_fetch_outcome visit(struct request *r, struct share_item *item
     enum share_fetch_outcome outcome = share_fetch_acquire(r, item);
 
     item->is_idle = outcome == SHARE_FETCH_IDLE;
+    if (outcome == SHARE_FETCH_TIERED)
+        share_item_cancel(item); /* SF5 */
     if (was_empty && (f->bytes > 0 || outcome == SHARE_FETCH_COLD)) {
         f->common.use.rotation = i; /* for the pass after a load */
         share_session_note_served(&f->common.use, i + 1, loop_now_ns(r->worker->loop)); /* SF4 */

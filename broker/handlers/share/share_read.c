@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/ioqueue_copy.h"
 #include "storage/format/segment.h"
 
 /* The log checks that a whole read is in memory, and lists all its aborted transactions. A member
@@ -111,6 +112,37 @@ enum err share_read_init(struct share_read *read, const struct share_plan *plan,
     if (!result->at_end && !result->data.more) /* compaction has removed the rest */
         read->gap_end = plan->read_committed ? result->last_stable_offset : result->high_watermark;
     return ERR_NONE;
+}
+
+enum err share_read_tiered(struct share_read *read, const struct share_plan *plan,
+                           const struct share_read_limits *limits, struct tier_reader *reader,
+                           const struct tier_view *view, struct tier_wait *wait)
+{
+    struct replica_read_result *result = &read->result;
+    const struct log_read_options options = {
+        .offset = plan->offset,
+        .offset_limit = plan->read_committed ? result->last_stable_offset : result->high_watermark,
+        .bytes_max = STEP_BYTES,
+        .at_least_one = true,
+        .need_aborted = plan->read_committed};
+    struct tier_read tiered;
+    enum err e = tier_reader_read(reader, view, &options, wait, &tiered);
+
+    if (e != ERR_NONE)
+        return e;
+    result->data.aborted = tiered.log.aborted;
+    result->data.aborted_count = tiered.log.aborted_count;
+    result->data.bytes = tiered.log.bytes;
+    if (tiered.log.bytes > 0) {
+        struct iobuf *copy = iobuf_new(tiered.log.bytes);
+
+        e = ioqueue_copy(&tiered.log.data, iobuf_bytes(copy));
+        ioqueue_push(&result->data.data, copy, 0, copy->len);
+    } else if (tiered.next_offset > plan->offset) {
+        read->gap_end = tiered.next_offset;
+    }
+    ioqueue_deinit(&tiered.log.data);
+    return e == ERR_NONE && result->data.bytes > 0 ? list_batches(read, plan->offset, limits) : e;
 }
 
 void share_read_deinit(struct share_read *read)

@@ -1,6 +1,7 @@
 /* broker/handlers/share/share_read.h -- reads the batches that a member may acquire next.
  *
  * Only the batches' headers are read. Their records stay in the log, and go out as a Fetch's do.
+ * Tiered batches are copied, so that a slow connection keeps nothing in the cache.
  *
  * Thread: any. Nothing here waits for the disk.
  */
@@ -8,6 +9,7 @@
 #define FLUXMQ_BROKER_SHARE_READ_H
 
 #include "broker/share/share_seat.h"
+#include "broker/tier/tier_reader.h"
 #include "replication/replica_manager.h"
 
 /* One read lists this many batches at most. */
@@ -33,6 +35,12 @@ struct share_read {
  * calls share_read_deinit() in every case. */
 MUST_USE enum err share_read_init(struct share_read *read, const struct share_plan *plan,
                                   const struct share_read_limits *limits);
+/* Reads from the bucket, after share_read_init() has given ERR_OFFSET_OUT_OF_RANGE for an offset
+ * that is tiered. The errors are those of tier_reader_read(), and the caller ends the wait. */
+MUST_USE enum err share_read_tiered(struct share_read *read, const struct share_plan *plan,
+                                    const struct share_read_limits *limits,
+                                    struct tier_reader *reader, const struct tier_view *view,
+                                    struct tier_wait *wait);
 void share_read_deinit(struct share_read *read);
 /* Appends the batches that have acquired records, and returns the last offset of the last one. */
 int64_t share_read_take_acquired(const struct share_read *read, struct ioqueue *out);

@@ -13,6 +13,7 @@
 #include "broker/share/share_sessions.h"
 
 struct share_delivery;
+struct share_download;
 
 /* One partition that the request names or fetches from. */
 struct share_item {
@@ -30,6 +31,7 @@ struct share_item {
     bool is_idle;                    /* it has no records, and does not wait for them yet */
     bool is_named;                   /* the response lists it in any case */
     struct share_delivery *delivery; /* NULL until records are acquired */
+    struct share_download *download; /* NULL until the request reads its tiered records */
 };
 
 struct share_request {

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "broker/share/share_epochs.h"
+#include "storage/format/leader_epoch.h"
 #include "tests/support/c/log_fixture.h"
 
 static void make_log(struct log_fixture *f, const char *epochs)
@@ -33,7 +34,7 @@ static int64_t valid_end(const char *old_log, const char *new_log, int64_t touch
     make_log(&f, new_log);
     log_begin_leader_epoch(f.log, 9);
 
-    int64_t end = share_epochs_valid_end(f.log, touched_offset, &state);
+    int64_t end = share_epochs_valid_end(f.log, NULL, touched_offset, &state);
 
     log_fixture_deinit(&f);
     return end;
@@ -62,12 +63,68 @@ static void without_a_common_epoch_the_whole_log_is_delivered_again(UNUSED void 
     assert_int_equal(valid_end("00123456", "00111111", 8), 4);
 }
 
+static bool find_in_manifest(void *epochs, int32_t epoch, struct share_epoch_end *out)
+{
+    if (epochs != NULL)
+        leader_epochs_end_offset(epochs, epoch, INT64_MAX, &out->epoch, &out->end_offset);
+    return epochs != NULL;
+}
+
+/* The first `tiered_count` records of the new log are only in the bucket. */
+static int64_t tiered_valid_end(const char *old_log, const char *new_log, int64_t tiered_count,
+                                bool has_manifest)
+{
+    struct log_fixture f;
+    struct share_state state = {0};
+    struct leader_epochs epochs = {0};
+
+    make_log(&f, old_log);
+    state.start_offset = state.end_offset = log_end_offset(f.log);
+    share_epochs_describe(f.log, &state);
+    log_fixture_deinit(&f);
+
+    make_log(&f, new_log);
+    assert_int_equal(log_advance_start(f.log, tiered_count), ERR_NONE);
+    log_begin_leader_epoch(f.log, 9);
+    for (int64_t offset = 0; offset < tiered_count; offset++)
+        leader_epochs_assign(&epochs, new_log[offset] - '0', offset);
+
+    const struct share_tiered_log tiered = {.end_offset = tiered_count,
+                                            .end_epoch = leader_epochs_latest(&epochs),
+                                            .find = find_in_manifest,
+                                            .ctx = has_manifest ? &epochs : NULL};
+    int64_t end = share_epochs_valid_end(f.log, &tiered, 0, &state);
+
+    leader_epochs_deinit(&epochs);
+    log_fixture_deinit(&f);
+    return end;
+}
+
+static void a_divergence_among_tiered_records_is_found(UNUSED void **state)
+{
+    assert_int_equal(tiered_valid_end("1111", "113333", 5, false), -1);
+    assert_int_equal(tiered_valid_end("1111", "113333", 5, true), 2);
+    assert_int_equal(tiered_valid_end("1122", "111111", 6, false), 2);
+    assert_int_equal(tiered_valid_end("11246", "111335", 6, true), 2);
+    assert_int_equal(tiered_valid_end("00123456", "00111111", 7, true), 0);
+}
+
+static void tiered_records_are_no_truncation(UNUSED void **state)
+{
+    assert_int_equal(tiered_valid_end("0112", "01122334", 7, true), 4);
+    /* A group that has kept up needs no manifest. */
+    assert_int_equal(tiered_valid_end("0112", "0112", 4, false), 4);
+    assert_int_equal(tiered_valid_end("0112", "011223", 4, false), 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_clean_election_keeps_the_state),
         cmocka_unit_test(the_state_ends_where_the_logs_diverge),
         cmocka_unit_test(without_a_common_epoch_the_whole_log_is_delivered_again),
+        cmocka_unit_test(a_divergence_among_tiered_records_is_found),
+        cmocka_unit_test(tiered_records_are_no_truncation),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
