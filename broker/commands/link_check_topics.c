@@ -241,9 +241,9 @@ static void check_configs(struct link_check *c, struct str_array keys,
 
         if (is_tiering && str_eq_lit(e->value, "true"))
             link_check_add(c, CHECK_WARNING, "tiered", r->resource_name,
-                           "These topics use tiered storage, which fluxmq does not have. Their "
-                           "mirrors keep all records on local disks, and the sizes above leave out "
-                           "the remote ones.");
+                           "These topics use tiered storage. A link copies their remote records "
+                           "too, and the sizes above leave those out. A mirror keeps all records "
+                           "on local disks, unless you set remote.storage.enable=true on it.");
         else if (is_copied(keys, e->name) && !str_is_null(e->value))
             check_copied_config(c, r->resource_name, e->name, e->value);
         else if (e->config_source == CONFIG_OF_THE_TOPIC && !is_tiering)

@@ -96,8 +96,10 @@ static bool read_all(struct admin *a, struct str topic, const struct uuid *topic
         if (x.position > before) {
             retry = admin_retry_begin(a);
         } else if (ok && !admin_retry(&retry)) {
-            admin_fail(a, EXIT_FINDING, "offset %lld of %.*s-%d is not committed",
-                       (long long)x.position, STR_ARG(topic), p->index);
+            admin_fail(
+                a, EXIT_FINDING,
+                "offset %lld of %.*s-%d is not committed, or tiered storage has not returned it",
+                (long long)x.position, STR_ARG(topic), p->index);
             ok = false;
         }
     }

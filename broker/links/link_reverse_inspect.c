@@ -7,10 +7,25 @@
 #include "broker/links/link_reverse.h"
 #include "broker/links/safe_offsets.h"
 #include "broker/network/authorize.h"
+#include "broker/network/worker.h"
+#include "broker/tier/tier_query.h"
 #include "raft-meta/image/link_table.h"
 #include "storage/log/log_cleaning.h"
 
 #define READ_ATTEMPTS 4
+/* Tiered storage gets this long for one call, which is less than the caller waits. A partition
+ * whose reads have not ended by then is left out, and the caller repeats the call. */
+#define TIER_TIMEOUT_MS  4000
+#define TIER_QUERIES_MAX 16 /* at a time */
+
+/* What a partition's description needs from the bucket. */
+struct tiered_need {
+    struct tier_query query;
+    enum { NEED_EPOCH, NEED_BATCH, NEED_OPEN_AT_CUT } kind;
+    struct request *request;
+    struct peer_link_result_peer_partition_log *partition;
+    struct tiered_need *next;
+};
 
 struct inspection {
     const struct peer_link_call *call;
@@ -19,6 +34,9 @@ struct inspection {
     const struct image *image;
     int32_t topic, partition; /* the next one */
     size_t safe_bytes;
+    struct tiered_need *needs; /* that have not been asked for */
+    int queries;
+    uint64_t tier_deadline_ns;
 };
 
 bool link_reverse_list_topics(struct request *r, const struct image *i,
@@ -100,49 +118,111 @@ static bool copy_header(const struct ioqueue *q, uint8_t out[RECORD_BATCH_HEADER
 }
 
 /* protocol/records/record_batch.h has the layout of the header. */
-static bool find_batch(struct log *l, int64_t offset, struct peer_link_result_peer_partition_log *p)
+static bool take_batch(const struct log_read_result *read, int64_t offset,
+                       struct peer_link_result_peer_partition_log *p)
 {
     uint8_t header[RECORD_BATCH_HEADER_SIZE];
-    struct log_read_result read;
+    bool is_there = read->bytes > 0, ok = !is_there || copy_header(&read->data, header);
 
-    if (offset < p->start_offset)
-        return true;
-    if (!read_one_batch(l, offset, &read))
-        return false;
-
-    bool is_there = read.bytes > 0, ok = !is_there || copy_header(&read.data, header);
-
-    p->batch_epoch = log_leader_epoch_at(l, offset);
     if (ok && is_there && (int64_t)load_be64(header) <= offset) { /* or else it was compacted */
         p->batch_base_offset = (int64_t)load_be64(header);
         p->batch_crc = load_be32(header + 17);
         p->batch_last_offset = p->batch_base_offset + load_be32(header + 23);
     }
+    return ok;
+}
+
+static bool take_open_at_cut(struct arena *a, const struct log_read_result *read,
+                             struct peer_link_result_peer_partition_log *p)
+{
+    bool ok = CODEC_ARRAY(a, p->open_at_cut, (int64_t)read->aborted_count,
+                          peer_link_result_peer_open_transaction);
+
+    p->open_at_cut.n = 0;
+    for (size_t i = 0; ok && i < read->aborted_count; i++)
+        if (read->aborted[i].first_offset < p->cut)
+            p->open_at_cut.v[p->open_at_cut.n++] = (struct peer_link_result_peer_open_transaction){
+                .producer_id = read->aborted[i].producer_id,
+                .first_offset = read->aborted[i].first_offset};
+    return ok;
+}
+
+/* One partition while it is inspected. */
+struct inspected_log {
+    struct request *request;
+    struct log *log;
+    int64_t local_start;
+    struct tier_view tier; /* if the partition starts below `local_start` */
+    struct peer_link_result_peer_partition_log *out;
+    struct tiered_need *needs;
+};
+
+static bool add_need(struct inspected_log *l, struct tiered_need need, int64_t offset)
+{
+    struct tiered_need *n = arena_alloc(&l->request->arena, sizeof *n);
+
+    if (n == NULL)
+        return false;
+    *n = need;
+    n->query.question = need.kind == NEED_EPOCH ? TIER_QUERY_EPOCH_AT : TIER_QUERY_READ;
+    n->query.view = l->tier;
+    n->query.options = (struct log_read_options){.offset = offset,
+                                                 .offset_limit = l->local_start,
+                                                 .bytes_max = 1,
+                                                 .at_least_one = true,
+                                                 .need_aborted = true};
+    n->request = l->request;
+    n->partition = l->out;
+    n->next = l->needs;
+    l->needs = n;
+    return true;
+}
+
+static bool find_batch(struct inspected_log *l, int64_t offset)
+{
+    struct log_read_result read;
+
+    if (offset < l->out->start_offset)
+        return true;
+    if (offset < l->local_start)
+        return add_need(l, (struct tiered_need){.kind = NEED_EPOCH}, offset) &&
+               add_need(l, (struct tiered_need){.kind = NEED_BATCH}, offset);
+    if (!read_one_batch(l->log, offset, &read))
+        return false;
+
+    bool ok = take_batch(&read, offset, l->out);
+
+    l->out->batch_epoch = log_leader_epoch_at(l->log, offset);
     drop_read(&read);
     return ok;
 }
 
-static bool find_open_at_cut(struct arena *a, struct log *l,
-                             struct peer_link_result_peer_partition_log *p)
+static bool find_open_at_cut(struct inspected_log *l)
 {
+    struct peer_link_result_peer_partition_log *p = l->out;
     struct log_read_result read;
 
     if (p->cut == 0 || p->cut < p->start_offset || p->cut >= p->end_offset)
         return true;
-    if (!read_one_batch(l, p->cut, &read))
+    if (p->cut < l->local_start)
+        return add_need(l, (struct tiered_need){.kind = NEED_OPEN_AT_CUT}, p->cut);
+    if (!read_one_batch(l->log, p->cut, &read))
         return false;
 
-    bool ok = CODEC_ARRAY(a, p->open_at_cut, (int64_t)read.aborted_count,
-                          peer_link_result_peer_open_transaction);
+    bool ok = take_open_at_cut(&l->request->arena, &read, p);
 
-    p->open_at_cut.n = 0;
-    for (size_t i = 0; ok && i < read.aborted_count; i++)
-        if (read.aborted[i].first_offset < p->cut)
-            p->open_at_cut.v[p->open_at_cut.n++] = (struct peer_link_result_peer_open_transaction){
-                .producer_id = read.aborted[i].producer_id,
-                .first_offset = read.aborted[i].first_offset};
     drop_read(&read);
     return ok;
+}
+
+/* The call's image may be older than the local start. */
+static int64_t find_start(struct inspected_log *l, int32_t partition)
+{
+    struct image *i = image_slot_acquire(&l->request->home->images);
+    bool is_tiered = tier_view_of(i, &log_identity(l->log)->topic_id, partition, &l->tier);
+
+    image_unref(i);
+    return is_tiered ? tier_view_start(&l->tier, l->local_start) : l->local_start;
 }
 
 /* N2 */
@@ -164,9 +244,10 @@ static int64_t asked_offset(const struct inspection *x, int64_t cut)
 }
 
 /* Returns false if the replica does not lead, or cannot be read now. */
-static bool inspect_replica(struct arena *a, const struct inspection *x, struct replica *r,
+static bool inspect_replica(struct request *request, struct replica *r,
                             struct peer_link_result_peer_partition_log *p)
 {
+    struct inspection *x = request->handler_state;
     struct log *l = replica_log(r);
     struct mirror_partition m =
         link_table_partition(image_links(x->image), &log_identity(l)->topic_id, x->partition);
@@ -175,10 +256,17 @@ static bool inspect_replica(struct arena *a, const struct inspection *x, struct 
     replica_look(r, &v);
     if (v.role != PARTITION_LEADER || v.offline_reason != NULL)
         return false;
+
+    struct inspected_log log = {.request = request,
+                                .log = l,
+                                .local_start = v.log_start_offset,
+                                .out = p,
+                                .needs = x->needs};
+
     codec_init(&peer_link_result_peer_partition_log_desc, p);
     p->index = x->partition;
     p->leader_epoch = v.leader_epoch;
-    p->start_offset = v.log_start_offset;
+    p->start_offset = MIN(find_start(&log, x->partition), v.log_end_offset);
     p->last_stable_offset = v.last_stable_offset;
     p->high_watermark = v.high_watermark;
     p->end_offset = v.log_end_offset;
@@ -186,8 +274,11 @@ static bool inspect_replica(struct arena *a, const struct inspection *x, struct 
     p->cut = MAX(m.cut, 0);
     p->cut_source_epoch = source_epoch_before_cut(&m);
     p->writable_epoch = m.writable_epoch;
-    return find_batch(l, MIN(asked_offset(x, p->cut), p->end_offset) - 1, p) &&
-           find_open_at_cut(a, l, p);
+    if (!find_batch(&log, MIN(asked_offset(x, p->cut), p->end_offset) - 1) ||
+        !find_open_at_cut(&log))
+        return false;
+    x->needs = log.needs;
+    return true;
 }
 
 static void inspect_some(struct request *r)
@@ -204,8 +295,7 @@ static void inspect_some(struct request *r)
             struct replica *replica =
                 replica_manager_find(r->home->replicas, &t->topic_id, x->partition);
 
-            if (replica != NULL &&
-                inspect_replica(&r->arena, x, replica, &t->partitions.v[t->partitions.n]))
+            if (replica != NULL && inspect_replica(r, replica, &t->partitions.v[t->partitions.n]))
                 t->partitions.n++;
             replica_unref(replica);
             x->partition++;
@@ -227,18 +317,72 @@ static void send_visible(struct request *r, const struct inspection *x)
             if (authorize_allows(r, ACL_DESCRIBE, ACL_GROUP, t->safe_offsets.v[g].group))
                 t->safe_offsets.v[kept++] = t->safe_offsets.v[g];
         t->safe_offsets.n = kept;
+        kept = 0;
+        for (int32_t p = 0; p < t->partitions.n; p++)
+            if (t->partitions.v[p].index >= 0)
+                t->partitions.v[kept++] = t->partitions.v[p];
+        t->partitions.n = kept;
     }
     x->send(r, x->out);
 }
 
+static void ask_bucket(struct request *r);
+
+static void on_tiered(struct tier_query *q)
+{
+    struct tiered_need *n = CONTAINER_OF(q, struct tiered_need, query);
+    struct inspection *x = n->request->handler_state;
+    bool ok = q->err == ERR_NONE;
+
+    if (ok && n->kind == NEED_EPOCH) {
+        n->partition->batch_epoch = q->found.leader_epoch;
+    } else if (ok) {
+        ok = n->kind == NEED_BATCH
+                 ? take_batch(&q->read.log, q->options.offset, n->partition)
+                 : take_open_at_cut(&n->request->arena, &q->read.log, n->partition);
+        drop_read(&q->read.log);
+    }
+    if (!ok)
+        n->partition->index = -1;
+    x->queries--;
+    ask_bucket(n->request);
+}
+
+static void ask_bucket(struct request *r)
+{
+    struct inspection *x = r->handler_state;
+    bool is_late = r->conn == NULL || request_now_ns(r) >= x->tier_deadline_ns;
+
+    while (x->needs != NULL && x->queries < TIER_QUERIES_MAX) {
+        struct tiered_need *n = x->needs;
+
+        x->needs = n->next;
+        if (is_late) {
+            n->partition->index = -1;
+            continue;
+        }
+        n->query.loop = r->worker->loop;
+        n->query.deadline_ns = x->tier_deadline_ns;
+        n->query.done = on_tiered;
+        x->queries++;
+        tier_query_start(tier_reader_of(r->home), &n->query);
+    }
+    if (x->queries == 0)
+        send_visible(r, x);
+}
+
 static void go_on(struct request *r)
 {
-    const struct inspection *x = r->handler_state;
+    struct inspection *x = r->handler_state;
 
-    if (x->topic < x->out->logs.n && r->conn != NULL)
+    if (x->topic < x->out->logs.n && r->conn != NULL) {
         request_on_pool(r, JOB_READ, inspect_some, go_on);
-    else
+    } else if (x->needs != NULL) {
+        x->tier_deadline_ns = after_ms(request_now_ns(r), TIER_TIMEOUT_MS);
+        ask_bucket(r);
+    } else {
         send_visible(r, x);
+    }
 }
 
 void link_reverse_inspect(struct request *r, const struct peer_link_call *call,

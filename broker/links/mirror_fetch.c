@@ -6,7 +6,9 @@
 #include "broker/events/recorder.h"
 #include "broker/config/topic_settings_cache.h"
 #include "broker/links/link_client.h"
+#include "broker/links/mirror_tiered.h"
 #include "broker/network/worker.h"
+#include "broker/tier/tier_query.h"
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "storage/log/log_link.h"
@@ -22,6 +24,9 @@
     256 /* with LINK_APPEND_BYTES_MAX, what a shard does in one turn of its worker                 \
          */
 #define FRAME_BYTES 4096 /* an estimate of what a response takes beside its bytes and arrays */
+/* A comparison waits so long for tiered records. The download goes on, and a retry finds it. */
+#define TIER_TIMEOUT_MS 2000
+#define TIER_READ_BYTES ((size_t)1 << 20)
 
 enum { CHANNEL_FETCH, CHANNEL_METADATA };
 
@@ -57,7 +62,9 @@ struct task_job {
     struct replica_link_tail tail;
     struct link_compare compare;
     struct link_comparison comparison;
-    uint8_t records[]; /* to compare; a copy, because the job may outlive the response */
+    bool is_tiered;          /* the mirror is, and the job is a comparison */
+    struct tier_query query; /* for the records to compare that are not local */
+    uint8_t records[];       /* to compare; a copy, because the job may outlive the response */
 };
 
 struct shard_update {
@@ -228,6 +235,25 @@ static bool needs_proof(struct mirror_task *t, const struct mirror_partition *m,
             log_link_writable_epoch(replica_log(t->replica)) > m->writable_epoch);
 }
 
+static bool find_tier(const struct mirror_task *t, struct tier_view *out)
+{
+    return tier_view_of(image_of(t->shard), &t->topic_id, t->partition, out);
+}
+
+/* The core sees the bucket and the local log as one log. Just before a skip, the image's start
+ * offset lies above the log's end. */
+static void add_tier(const struct mirror_task *t, struct link_log *out)
+{
+    struct replica_link_view *v = &out->view;
+    struct tier_view tier;
+
+    out->is_tiered = find_tier(t, &tier);
+    if (!out->is_tiered)
+        return;
+    v->log_start_offset = MIN(tier_view_start(&tier, v->log_start_offset), v->log_end_offset);
+    v->is_empty = v->log_start_offset == v->log_end_offset;
+}
+
 /* Returns `out`, or NULL if the replica cannot take records in the task's leader epoch. */
 static const struct link_log *look(struct mirror_task *t, struct link_log *out)
 {
@@ -236,6 +262,7 @@ static const struct link_log *look(struct mirror_task *t, struct link_log *out)
     if (t->replica == NULL || !replica_link_view(t->replica, &out->view) ||
         out->view.leader_epoch != t->leader_epoch)
         return NULL;
+    add_tier(t, out);
 
     struct mirror_partition m =
         link_table_partition(image_links(image_of(t->shard)), &t->topic_id, t->partition);
@@ -358,23 +385,48 @@ static void await_replicas(struct mirror_task *t, int64_t offset)
         on_replica_moved(&t->replica_wait, REPLICA_ADVANCED);
 }
 
-static enum err advance_start(struct mirror_task *t, int64_t offset)
+static void record_deletion(const struct mirror_task *t, int64_t start)
 {
     struct node *n = t->shard->node;
-    struct log *l = replica_log(t->replica);
-    const struct log_identity *id = log_identity(l);
-    int64_t start = log_start_offset(l);
-    enum err e = replica_link_advance_start(t->replica, t->leader_epoch, offset);
     char principal[sizeof "Link:" + LINK_NAME_BYTES_MAX];
 
     (void)snprintf(principal, sizeof principal, "Link:%s", t->shard->link);
+    recorder_observe(n->recorder,
+                     event_at_node(EVENT_MIRROR_TRIMMED, n->config->node_id, str_from(t->topic),
+                                   str_from(principal)),
+                     "the records of %s-%d below offset %lld were deleted, as at the source",
+                     t->topic, t->partition, (long long)start);
+}
+
+/* TS6: only a command raises the start offset of a tiered topic. */
+static void report_start(struct mirror_task *t, const struct tier_view *tier, int64_t offset)
+{
+    t->report.start_offset = offset;
+    t->report.folder = tier->place.folder;
+    t->report.reason = NULL;
+    t->report.message.run = t->shared->on_report;
+    loop_post(t->shard->node->meta_loop, &t->report.message);
+}
+
+static void advance_start(struct mirror_task *t, int64_t offset, struct link_time now)
+{
+    struct tier_view tier;
+
+    if (find_tier(t, &tier)) {
+        t->shard->holds++;
+        t->job_offset = offset;
+        report_start(t, &tier, offset);
+        return;
+    }
+
+    struct log *l = replica_log(t->replica);
+    int64_t start = log_start_offset(l);
+    enum err e = replica_link_advance_start(t->replica, t->leader_epoch, offset);
+
     if (log_start_offset(l) > start)
-        recorder_observe(n->recorder,
-                         event_at_node(EVENT_MIRROR_TRIMMED, n->config->node_id,
-                                       str_from(id->topic), str_from(principal)),
-                         "the records of %s-%d below offset %lld were deleted, as at the source",
-                         id->topic, id->partition, (long long)log_start_offset(l));
-    return e;
+        record_deletion(t, log_start_offset(l));
+    t->awaited = LINK_DO_NOTHING;
+    link_partition_on_done(&t->core, LINK_DO_ADVANCE_START, e, NULL, now);
 }
 
 static void append(struct mirror_task *t, const struct link_action *a, struct link_time now)
@@ -399,7 +451,10 @@ static void work_job(struct job *job)
     struct task_job *j = CONTAINER_OF(job, struct task_job, job);
     struct mirror_task *t = j->task;
 
-    if (t->awaited == LINK_DO_COMPARE)
+    if (j->is_tiered)
+        j->result = mirror_tiered_compare(replica_log(t->replica), &j->query.read.log.data,
+                                          j->query.read.next_offset, j->compare, &j->comparison);
+    else if (t->awaited == LINK_DO_COMPARE)
         j->result = replica_link_compare(t->replica, j->compare, &j->comparison);
     else if (t->awaited == LINK_DO_RESTART)
         j->result = replica_link_restart(t->replica, t->leader_epoch, t->job_offset);
@@ -420,8 +475,50 @@ static void on_job_done(struct job *job)
                  t->topic, t->partition, s->link, (long long)t->core.end,
                  (long long)t->job_offset - 1);
     end_action(t, j->result, j);
+    ioqueue_deinit(&j->query.read.log.data);
     free(j);
     release(s);
+}
+
+static void on_tiered_read(struct tier_query *q)
+{
+    struct task_job *j = CONTAINER_OF(q, struct task_job, query);
+
+    if (q->err == ERR_NONE) {
+        env_pool_submit(j->task->shard->node->env, JOB_CATCH_UP, &j->job);
+        return;
+    }
+    j->result = ERR_OFFSET_NOT_AVAILABLE;
+    on_job_done(&j->job);
+}
+
+/* Returns whether the comparison begins below the local start, and now waits for the bucket. */
+static bool read_tiered(struct task_job *j)
+{
+    struct mirror_fetch *s = j->task->shard;
+    int64_t local_start = log_start_offset(replica_log(j->task->replica));
+    struct tier_view tier;
+
+    j->is_tiered = find_tier(j->task, &tier);
+    if (!j->is_tiered)
+        return false;
+    j->compare.from = MAX(j->compare.from, tier_view_start(&tier, local_start));
+    j->query.read.next_offset = -1;
+    if (j->compare.from >= local_start)
+        return false;
+    j->query = (struct tier_query){
+        .question = TIER_QUERY_READ,
+        .view = tier,
+        .options = {.offset = j->compare.from,
+                    .offset_limit = local_start,
+                    .bytes_max = TIER_READ_BYTES,
+                    .at_least_one = true},
+        .loop = s->loop,
+        .deadline_ns = after_ms(env_now_ns(s->node->env), TIER_TIMEOUT_MS),
+        .done = on_tiered_read,
+    };
+    tier_query_start(tier_reader_of(s->node), &j->query);
+    return true;
 }
 
 /* `compare` is NULL for the other actions. */
@@ -435,7 +532,8 @@ static void submit_job(struct mirror_task *t, const struct link_compare *compare
         j->compare = *compare;
         j->compare.records = memcpy(j->records, compare->records, compare->records_size);
     }
-    env_pool_submit(t->shard->node->env, JOB_CATCH_UP, &j->job);
+    if (compare == NULL || !read_tiered(j))
+        env_pool_submit(t->shard->node->env, JOB_CATCH_UP, &j->job);
 }
 
 /* N19: the image counts a loss before the log skips it, so that no crash can hide it. A first copy
@@ -444,7 +542,7 @@ static bool must_report_skip(struct mirror_task *t)
 {
     const struct image *i = image_of(t->shard);
 
-    return t->awaited == LINK_DO_RESTART && (t->core.end > 0 || t->core.rules.has_caught_up) &&
+    return (t->core.end > 0 || t->core.rules.has_caught_up) &&
            image_feature(i, "fluxmq.version") >= SAFE_LINKS_LEVEL &&
            link_table_partition(image_links(i), &t->topic_id, t->partition).skipped_end <
                t->job_offset;
@@ -459,6 +557,27 @@ static void report_skip(struct mirror_task *t)
     loop_post(t->shard->node->meta_loop, &t->report.message);
 }
 
+/* A tiered mirror gets its new start offset before the skip. So the bucket's records are deleted
+ * together with the local ones, and the skipped offsets never count as a gap in the bucket. */
+static void restart(struct mirror_task *t)
+{
+    struct tier_view tier;
+
+    if (must_report_skip(t))
+        report_skip(t);
+    else if (find_tier(t, &tier) && tier.state.start_offset < t->job_offset)
+        report_start(t, &tier, t->job_offset);
+    else
+        submit_job(t, NULL);
+}
+
+static bool has_taken_start(const struct mirror_task *t)
+{
+    struct tier_view tier;
+
+    return find_tier(t, &tier) && tier.state.start_offset >= t->report.start_offset;
+}
+
 /* Only the image shows whether a report was taken. */
 static void on_reported(struct message *m)
 {
@@ -469,12 +588,18 @@ static void on_reported(struct message *m)
     bool is_taken = !now.needs_proof && now.source_epoch == t->report.epoch.epoch &&
                     now.source_epoch_offset == t->report.epoch.offset;
 
+    if (t->report.start_offset > 0)
+        is_taken = has_taken_start(t);
+    else if (t->awaited == LINK_DO_RESTART)
+        is_taken = now.skipped_end >= t->job_offset;
     free(t->report.reason);
-    t->report.skip_to = 0;
-    if (t->awaited == LINK_DO_RESTART && !t->is_removed && now.skipped_end >= t->job_offset) {
-        submit_job(t, NULL);
+    t->report.skip_to = t->report.start_offset = 0;
+    if (is_taken && t->awaited == LINK_DO_RESTART && !t->is_removed) {
+        restart(t);
         return;
     }
+    if (is_taken && t->awaited == LINK_DO_ADVANCE_START)
+        record_deletion(t, t->job_offset);
     end_action(t, is_taken && t->awaited != LINK_DO_RESTART ? ERR_NONE : ERR_REQUEST_TIMED_OUT,
                NULL);
     release(s);
@@ -506,8 +631,7 @@ static void act(struct mirror_task *t, const struct link_action *a, struct link_
         append(t, a, now);
         break;
     case LINK_DO_ADVANCE_START:
-        t->awaited = LINK_DO_NOTHING;
-        link_partition_on_done(&t->core, a->kind, advance_start(t, a->offset), NULL, now);
+        advance_start(t, a->offset, now);
         break;
     case LINK_DO_AWAIT_REPLICAS:
         await_replicas(t, a->offset);
@@ -519,8 +643,8 @@ static void act(struct mirror_task *t, const struct link_action *a, struct link_
     case LINK_DO_READ_LAST_BATCH:
         s->holds++;
         t->job_offset = a->offset;
-        if (must_report_skip(t))
-            report_skip(t);
+        if (a->kind == LINK_DO_RESTART)
+            restart(t);
         else
             submit_job(t, NULL);
         break;

@@ -33,14 +33,16 @@ struct mirror_status {
     bool was_stopped;
 };
 
-/* A SOURCE_EPOCH, SKIP or STOP report. It goes to the meta thread, and comes back with the result.
- */
+/* A SOURCE_EPOCH, SKIP or STOP report, or a tiered mirror's new start offset. It goes to the meta
+ * thread, and comes back with the result. */
 struct mirror_report {
     struct message message;
     struct list_node node;
     struct link_epoch epoch;
     char *reason;               /* of a STOP; otherwise NULL */
     int64_t skip_from, skip_to; /* of a SKIP; otherwise `skip_to` is 0 */
+    int64_t start_offset;       /* for MetaTierAdvance; otherwise 0 */
+    struct uuid folder;         /* with `start_offset` */
     void (*done)(struct message *m);
     struct loop *loop; /* on which done() runs */
 };

@@ -69,7 +69,7 @@ static struct led_topic *find_topic(const struct mirror_fetchers *f, const struc
     return NULL;
 }
 
-/* ---- reports (N2, N3) ---- */
+/* ---- reports (N2, N3, N5) ---- */
 
 static void propose_reports(struct mirror_fetchers *f);
 
@@ -116,9 +116,52 @@ static void fill_item(const struct mirror_task *t, MetaMirrorReports__Item *item
     }
 }
 
+static void fill_reports(struct own_proposal *o, struct list *reports)
+{
+    MetaMirrorReports *c = own_array(o, 1, sizeof *c);
+
+    meta_mirror_reports__init(c);
+    c->items = (MetaMirrorReports__Item **)own_array(o, REPORTS_MAX, sizeof(void *));
+    list_for_each (n, reports) {
+        c->items[c->n_items] = own_array(o, 1, sizeof(MetaMirrorReports__Item));
+        fill_item(list_entry(n, struct mirror_task, report.node), c->items[c->n_items++]);
+    }
+    o->proposal.command->body_case = META_COMMAND__BODY_MIRROR_REPORTS;
+    o->proposal.command->mirror_reports = c;
+}
+
+static void fill_starts(struct own_proposal *o, struct list *reports)
+{
+    MetaTierAdvance *c = own_array(o, 1, sizeof *c);
+
+    meta_tier_advance__init(c);
+    c->items = (MetaTierAdvance__Item **)own_array(o, REPORTS_MAX, sizeof(void *));
+    list_for_each (n, reports) {
+        const struct mirror_task *t = list_entry(n, struct mirror_task, report.node);
+        MetaTierAdvance__Item *item = own_array(o, 1, sizeof *item);
+
+        meta_tier_advance__item__init(item);
+        item->topic_id = binary_of(&t->topic_id);
+        item->folder = binary_of(&t->report.folder);
+        item->partition = t->partition;
+        item->leader_epoch = t->leader_epoch;
+        item->start_offset = t->report.start_offset;
+        c->items[c->n_items++] = item;
+    }
+    o->proposal.command->body_case = META_COMMAND__BODY_TIER_ADVANCE;
+    o->proposal.command->tier_advance = c;
+}
+
+static bool is_start(struct list_node *n)
+{
+    return list_entry(n, struct mirror_report, node)->start_offset > 0;
+}
+
+/* The oldest report decides which of the two commands is proposed. */
 static void propose_reports(struct mirror_fetchers *f)
 {
     struct node *n = f->shared.node;
+    int count = 0;
 
     if (!f->is_running)
         return_reports(&f->reports);
@@ -126,19 +169,20 @@ static void propose_reports(struct mirror_fetchers *f)
         return;
 
     struct own_proposal *o = own_new(n, f, NODE_LANE_LINK_EPOCHS, on_outcome);
-    MetaMirrorReports *c = own_array(o, 1, sizeof *c);
+    const bool are_starts = is_start(list_first(&f->reports));
 
-    meta_mirror_reports__init(c);
-    c->items = (MetaMirrorReports__Item **)own_array(o, REPORTS_MAX, sizeof(void *));
-    for (; c->n_items < REPORTS_MAX && !list_empty(&f->reports); c->n_items++) {
-        struct list_node *next = list_pop_front(&f->reports);
-
+    list_for_each_safe (next, &f->reports) {
+        if (is_start(next) != are_starts)
+            continue;
+        list_remove(next);
         list_push_back(&f->proposed_reports, next);
-        c->items[c->n_items] = own_array(o, 1, sizeof(MetaMirrorReports__Item));
-        fill_item(list_entry(next, struct mirror_task, report.node), c->items[c->n_items]);
+        if (++count == REPORTS_MAX)
+            break;
     }
-    o->proposal.command->body_case = META_COMMAND__BODY_MIRROR_REPORTS;
-    o->proposal.command->mirror_reports = c;
+    if (are_starts)
+        fill_starts(o, &f->proposed_reports);
+    else
+        fill_reports(o, &f->proposed_reports);
     raft_node_propose(n->raft, &o->proposal);
 }
 

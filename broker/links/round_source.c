@@ -1,6 +1,7 @@
 /* broker/links/round_source.c -- the steps of a round that read topics, configs and end offsets. */
 #include <stdlib.h>
 
+#include "broker/context/tier_view.h"
 #include "broker/links/link_round.h"
 #include "broker/links/round_starts.h"
 #include "broker/replicas/follower_token.h"
@@ -498,8 +499,15 @@ static int64_t own_start(struct link_round *r, const struct round_topic *t, int3
         return -1;
     replica_look(replica, &view);
     replica_unref(replica);
-    return view.role == PARTITION_LEADER && view.offline_reason == NULL ? view.log_start_offset
-                                                                        : -1;
+    if (view.role != PARTITION_LEADER || view.offline_reason != NULL)
+        return -1;
+
+    /* The round's image may be older than the local start. */
+    struct image *i = image_slot_acquire(&r->home->images);
+    int64_t start = tier_view_log_start(i, &t->local->id, p, view.log_start_offset);
+
+    image_unref(i);
+    return start;
 }
 
 void round_ask_local_starts(struct link_round *r)

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/context/tier_view.h"
 #include "broker/links/group_findings.h"
 #include "broker/links/link_rounds.h"
 #include "broker/links/link_schemas.h"
@@ -52,7 +53,8 @@ static bool add_leader_view(const struct description *d, const struct uuid *topi
         return true;
     replica_look(replica, &view);
     if (view.role == PARTITION_LEADER && view.offline_reason == NULL) {
-        out->start_offset = view.log_start_offset;
+        out->start_offset =
+            tier_view_log_start(d->image, topic_id, out->index, view.log_start_offset);
         out->end_offset = view.log_end_offset;
         out->high_watermark = view.high_watermark;
         out->last_stable_offset = view.last_stable_offset;
