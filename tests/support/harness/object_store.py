@@ -14,6 +14,7 @@ import json
 import os
 import ssl
 import subprocess
+from contextlib import closing
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Self
@@ -28,6 +29,7 @@ BUCKET, REGION = "tier", "us-east-1"
 ACCESS_KEY_ID, SECRET = "TESTKEY", "0nly/f0r+t3sts"
 SERVERS = ("master", "volume", "filer", "s3")
 START_SECONDS_MAX = 300
+IS_FOLDER = 1 << 31  # The bit of a file mode in Go.
 
 
 def program() -> str:
@@ -79,6 +81,19 @@ class ObjectStore:
             self.process.wait()
         for server in SERVERS:  # No option moves these sockets.
             Path(f"/tmp/seaweedfs-{server}-grpc-{self.ports[f'{server}.port.grpc']}.sock").unlink(missing_ok=True)
+
+    def keys(self, folder: str = "") -> list[str]:
+        """The keys of the bucket, as the filer has them. It reads at most 10,000 entries of a folder."""
+        filer = HTTPConnection("127.0.0.1", self.ports["filer.port"], timeout=60)
+        with closing(filer):
+            filer.request("GET", f"/buckets/{BUCKET}/{folder}?limit=10000", headers={"Accept": "application/json"})
+            response = filer.getresponse()
+            entries = json.load(response)["Entries"] if response.status != 404 else []
+        keys = []
+        for entry in entries or []:
+            key = entry["FullPath"].removeprefix(f"/buckets/{BUCKET}/")
+            keys += self.keys(f"{key}/") if entry["Mode"] & IS_FOLDER else [key]
+        return keys
 
     def is_ready(self) -> bool:
         """A file that is written through the filer also creates the bucket. Its size takes it to a volume."""
