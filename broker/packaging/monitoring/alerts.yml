@@ -538,12 +538,12 @@ groups:
 
       - alert: FluxmqTierReadsFail
         expr: >-
-          sum by (job, instance) (rate(fluxmq_tier_request_failures_total{operation="get"}[2m])) > 0
+          rate(fluxmq_tier_read_failures_total[2m]) > 0
           or on (job, instance) fluxmq:held_for_node{alertname="FluxmqTierReadsFail"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot read objects from the bucket."
+          summary: "{{ $labels.instance }} cannot read tiered records for its consumers."
           description: Consumers of old records wait, and skip nothing. Run fluxmq tier status for the cause.
 
       - alert: FluxmqTierEmptyingFails

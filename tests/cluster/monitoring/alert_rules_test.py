@@ -119,8 +119,7 @@ CASES = {
     # The first upload of a large topic is healthy while its backlog shrinks.
     "FluxmqTierBacklogGrows": Case({"fluxmq_tier_backlog_bytes": ((10 ** 12, -100), (10 ** 12, 100))}, 15, {}),
     "FluxmqTierGap": above_zero("fluxmq_tier_gap_partitions", 1, {}),
-    "FluxmqTierReadsFail": Case({'fluxmq_tier_request_failures_total{operation="get"}': (7, (10, 1)),
-                                 'fluxmq_tier_request_failures_total{operation="put"}': ((0, 1), (80, 1))}, 5, NODE),
+    "FluxmqTierReadsFail": Case({"fluxmq_tier_read_failures_total": (7, (10, 1))}, 5, NODE),
     "FluxmqTierEmptyingFails": above_zero("fluxmq_tier_emptying_failing", 60, {}),
     "FluxmqSchemaRegistryFillsUp": Case({"fluxmq_schema_registry_text_bytes": (70, 70),
                                          "fluxmq_schema_registry_max_text_bytes": (100, 80)}, 5, {}),

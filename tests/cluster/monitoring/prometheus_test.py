@@ -160,7 +160,10 @@ def lost_store(cluster, query):
     cluster.wait_offloaded("tiered")
     cluster.store.deny()
     cluster.fill("tiered")
-    expect(query, "the store refuses all requests", ["TierFails", "TierReadsFail"])
+    expect(query, "the store refuses uploads", ["TierFails"])
+    with servers.running(["kcat", "-q", "-C", "-b", cluster.bootstrap, "-t", "tiered", "-f", ""],
+                         Path(cluster.nodes[1].dir, "consumer.log")):
+        expect(query, "a consumer needs the store", ["TierFails", "TierReadsFail"])
     cluster.store.heal()
     expect(query, "the store is back")
 
