@@ -8,7 +8,7 @@
 #include "broker/network/authorize.h"
 #include "broker/tier/tier.h"
 #include "broker/tier/tier_keeper.h"
-#include "broker/context/tier_view.h"
+#include "broker/tier/tier_reader.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
 #include "replication/replica_tier.h"
 
@@ -73,12 +73,29 @@ static void show_leader(struct tier_call *c, const struct tier_cursor *at,
     }
 }
 
-/* The errors name the bucket, so they need Describe on the cluster. */
-static void show_partition(struct tier_call *c, const struct tier_cursor *at, bool shows_errors)
+static void show_read_failure(struct tier_call *c, const struct tier_read_failure *f,
+                              struct peer_tier_result_peer_tier_partition *row)
 {
+    row->read_error = request_text(c->request, "%s", f->why.text);
+    row->read_error_ms = f->at_ms;
+    if (!f->is_over && row->problem.len <= 0) {
+        row->problem = STR_LIT("read");
+        row->problem_ms = f->at_ms;
+        row->error = row->read_error;
+    }
+}
+
+/* The errors name the bucket, so they need Describe on the cluster. A follower reads the bucket
+ * too, so its failed read is returned even if only the led partitions are asked for. */
+static void show_partition(struct tier_call *c, const struct tier_cursor *at, bool shows_errors,
+                           const struct tier_read_failure *read)
+{
+    bool has_failed_read = shows_errors && read->status != S3_OK &&
+                           read->place.partition == at->partition &&
+                           uuid_eq(&read->place.folder, &at->tiered->folder);
     bool leads = is_led(c->request->home, at);
 
-    if (c->in.only_led && !leads)
+    if (c->in.only_led && !leads && !has_failed_read)
         return;
 
     struct peer_tier_result_peer_tier_partition *row = tier_call_add_row(c);
@@ -93,6 +110,8 @@ static void show_partition(struct tier_call *c, const struct tier_cursor *at, bo
     tier_call_show_state(row, &state);
     if (leads)
         show_leader(c, at, row);
+    if (has_failed_read)
+        show_read_failure(c, read, row);
     if (!shows_errors)
         row->error = STR_EMPTY;
 }
@@ -107,6 +126,7 @@ void tier_admin_status(struct tier_call *c)
     struct request *r = c->request;
     bool shows_errors = authorize_allows(r, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     struct tier_cursor at = tier_cursor_at(c->image, &c->in.topic_id, c->in.partition);
+    const struct tier_read_failure read = tier_reader_last_failure(tier_reader_of(r->home));
     const struct str_array *names = &c->in.topics;
     const struct topic_image *wanted = NULL;
 
@@ -124,7 +144,7 @@ void tier_admin_status(struct tier_call *c)
             continue;
         }
         wanted = at.topic;
-        show_partition(c, &at, shows_errors);
+        show_partition(c, &at, shows_errors, &read);
         tier_cursor_next(c->image, &at);
     }
     if (!shows_errors || names->n > 0)
@@ -256,9 +276,12 @@ struct tier_admin_problems tier_admin_problems(struct request *r)
         return out;
     }
 
+    const struct tier_read_failure read = tier_reader_last_failure(tier_reader_of(n));
     const struct tier_failure emptying = emptying_failure(n);
 
     find_partition_problems(r, &out);
+    if (read.status != S3_OK && !read.is_over)
+        out.reads = request_text(r, "cannot read tiered records: %s", read.why.text);
     if (emptying.problem != TIER_PROBLEM_NONE)
         out.emptying = request_text(r, "cannot delete a retired folder from the bucket: %s",
                                     emptying.why.text);
