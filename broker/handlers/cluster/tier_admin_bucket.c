@@ -19,7 +19,7 @@ static struct tier_key key_of_root(const struct tier_call *c)
 
 /* ---- probe ---- */
 
-static void list_one_key(struct tier_call *c, struct tier_task *t)
+static void list_one_key(struct tier_call *c, struct tier_item *t)
 {
     struct tier_key owner = tier_key_of_owner(tier_bucket_prefix(c->bucket));
     struct s3_query query = {.prefix = owner.text, .entries_max = 1, .may_be_incomplete = true};
@@ -57,7 +57,7 @@ static void free_folder_ids(void *call)
     free(((struct tier_call *)call)->out.folder_ids.v);
 }
 
-static void list_folders(struct tier_call *c, struct tier_task *t)
+static void list_folders(struct tier_call *c, struct tier_item *t)
 {
     struct tier_key root = key_of_root(c);
     struct s3_query query = {
@@ -97,11 +97,11 @@ void tier_admin_folders(struct tier_call *c)
 
 static bool take_items(struct tier_call *c)
 {
-    tier_call_new_tasks(c, MAX(c->in.items.n, 0));
-    for (int32_t n = 0; n < c->task_count; n++) {
-        c->tasks[n].place =
+    tier_call_new_items(c, MAX(c->in.items.n, 0));
+    for (int32_t n = 0; n < c->item_count; n++) {
+        c->items[n].place =
             (struct tier_place){c->in.items.v[n].folder, c->in.items.v[n].partition};
-        if (c->tasks[n].place.partition < 0) {
+        if (c->items[n].place.partition < 0) {
             tier_call_refuse(c, ERR_INVALID_REQUEST, "A partition is negative.");
             return false;
         }
@@ -147,9 +147,9 @@ static void send_survey(struct tier_call *c)
     const struct tier_topic *users = sort_users(c);
     int64_t partitions = 0;
 
-    c->out.folders.v = tier_call_array(c, c->task_count, sizeof *c->out.folders.v);
-    while (c->out.done_count < c->task_count && partitions < SURVEY_PARTITIONS_MAX) {
-        const struct tier_task *t = &c->tasks[c->out.done_count++];
+    c->out.folders.v = tier_call_array(c, c->item_count, sizeof *c->out.folders.v);
+    while (c->out.done_count < c->item_count && partitions < SURVEY_PARTITIONS_MAX) {
+        const struct tier_item *t = &c->items[c->out.done_count++];
         struct peer_tier_result_peer_tier_folder *row = &c->out.folders.v[c->out.folders.n];
 
         describe_folder(c, users, &t->place.folder, row);
@@ -167,7 +167,7 @@ static void send_survey(struct tier_call *c)
 void tier_admin_survey(struct tier_call *c)
 {
     if (take_items(c))
-        tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_task_list_partitions, send_survey);
+        tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_item_list_partitions, send_survey);
 }
 
 /* If the image knows the folder, its name for the topic replaces the manifest's. */
@@ -175,8 +175,8 @@ static void send_heads(struct tier_call *c)
 {
     const struct tier_topic *users = sort_users(c);
 
-    tier_call_reserve_rows(c, c->task_count);
-    for (const struct tier_task *t = c->tasks; t < c->tasks + c->task_count; t++) {
+    tier_call_reserve_rows(c, c->item_count);
+    for (const struct tier_item *t = c->items; t < c->items + c->item_count; t++) {
         struct peer_tier_result_peer_tier_folder folder;
 
         describe_folder(c, users, &t->place.folder, &folder);
@@ -191,12 +191,12 @@ static void send_heads(struct tier_call *c)
         tier_call_show_head(c, t, row);
         row->topic = topic;
     }
-    c->out.done_count = c->task_count;
+    c->out.done_count = c->item_count;
     tier_call_send(c);
 }
 
 void tier_admin_heads(struct tier_call *c)
 {
     if (take_items(c))
-        tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_task_find_head, send_heads);
+        tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_item_find_head, send_heads);
 }

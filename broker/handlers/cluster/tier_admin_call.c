@@ -101,7 +101,7 @@ void tier_call_show_state(struct peer_tier_result_peer_tier_partition *row,
     row->size_bytes = state->size_bytes;
 }
 
-void tier_call_show_head(struct tier_call *c, const struct tier_task *t,
+void tier_call_show_head(struct tier_call *c, const struct tier_item *t,
                          struct peer_tier_result_peer_tier_partition *row)
 {
     row->folder = t->place.folder;
@@ -277,7 +277,7 @@ bool tier_call_is_slice_over(const struct tier_call *c)
     return has_to_end(c) || env_now_ns(c->request->home->env) >= c->slice_end_ns;
 }
 
-/* A task that is taken also runs, so those that have run are always the first ones. */
+/* An item that is taken also runs, so those that have run are always the first ones. */
 static void work(struct job *j)
 {
     struct tier_call *c = CONTAINER_OF(j, struct tier_call_job, job)->call;
@@ -289,7 +289,7 @@ static void work(struct job *j)
         if (index >= c->running_count)
             return;
 
-        struct tier_task *t = &c->running[index];
+        struct tier_item *t = &c->running[index];
 
         c->run(c, t);
         if (t->failure.status != S3_OK &&
@@ -308,7 +308,7 @@ static void on_job_done(struct job *j)
 
     int32_t count = MIN(atomic_load(&c->taken_count), c->running_count);
 
-    for (const struct tier_task *t = c->running; t < c->running + count; t++) {
+    for (const struct tier_item *t = c->running; t < c->running + count; t++) {
         if (t->failure.status != S3_OK &&
             (t == &c->single || !concerns_one_object(t->failure.status))) {
             tier_call_refuse_for_store(c, &t->failure);
@@ -320,7 +320,7 @@ static void on_job_done(struct job *j)
         return;
     }
     if (c->running != &c->single)
-        c->task_count = count;
+        c->item_count = count;
     c->next(c);
 }
 
@@ -335,7 +335,7 @@ static int reserve_jobs(struct tier *tier, int wanted)
     return got;
 }
 
-static void run_tasks(struct tier_call *c, int jobs, tier_task_fn *run, tier_step_fn *next)
+static void run_items(struct tier_call *c, int jobs, tier_item_fn *run, tier_step_fn *next)
 {
     struct request *r = c->request;
 
@@ -360,50 +360,50 @@ static void run_tasks(struct tier_call *c, int jobs, tier_task_fn *run, tier_ste
     }
 }
 
-static void free_tasks(void *call)
+static void free_items(void *call)
 {
     struct tier_call *c = call;
 
     for (int32_t n = 0; n < c->allocated_count; n++)
-        free(c->tasks[n].partitions.v);
-    free(c->tasks);
+        free(c->items[n].partitions.v);
+    free(c->items);
 }
 
-void tier_call_new_tasks(struct tier_call *c, int32_t count)
+void tier_call_new_items(struct tier_call *c, int32_t count)
 {
-    CHECK(c->tasks == NULL);
-    c->tasks = xcalloc((size_t)count + 1, sizeof *c->tasks);
-    c->task_count = c->allocated_count = count;
-    arena_hold(&c->request->arena, c, free_tasks);
+    CHECK(c->items == NULL);
+    c->items = xcalloc((size_t)count + 1, sizeof *c->items);
+    c->item_count = c->allocated_count = count;
+    arena_hold(&c->request->arena, c, free_items);
 }
 
-void tier_call_run_all(struct tier_call *c, int jobs, tier_task_fn *run, tier_step_fn *next)
+void tier_call_run_all(struct tier_call *c, int jobs, tier_item_fn *run, tier_step_fn *next)
 {
-    c->running = c->tasks;
-    c->running_count = c->task_count;
+    c->running = c->items;
+    c->running_count = c->item_count;
     c->slice_end_ns = UINT64_MAX;
-    run_tasks(c, jobs, run, next);
+    run_items(c, jobs, run, next);
 }
 
-void tier_call_run_slice(struct tier_call *c, int jobs, tier_task_fn *run, tier_step_fn *next)
+void tier_call_run_slice(struct tier_call *c, int jobs, tier_item_fn *run, tier_step_fn *next)
 {
-    c->running = c->tasks;
-    c->running_count = c->task_count;
+    c->running = c->items;
+    c->running_count = c->item_count;
     c->slice_end_ns = request_now_ns(c->request) + TIER_CALL_SLICE_MS * UINT64_C(1000000);
-    run_tasks(c, jobs, run, next);
+    run_items(c, jobs, run, next);
 }
 
-void tier_call_run_once(struct tier_call *c, tier_task_fn *run, tier_step_fn *next)
+void tier_call_run_once(struct tier_call *c, tier_item_fn *run, tier_step_fn *next)
 {
     c->running = &c->single;
     c->running_count = 1;
     c->slice_end_ns = UINT64_MAX;
-    run_tasks(c, 1, run, next);
+    run_items(c, 1, run, next);
 }
 
-/* ---- tasks ---- */
+/* ---- items ---- */
 
-static void read_owner(struct tier_call *c, struct tier_task *t)
+static void read_owner(struct tier_call *c, struct tier_item *t)
 {
     struct s3_failure f;
     enum s3_status status = tier_bucket_owner(c->bucket, &c->owner, &f);
@@ -435,7 +435,7 @@ static int by_number(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-void tier_task_list_partitions(struct tier_call *c, struct tier_task *t)
+void tier_item_list_partitions(struct tier_call *c, struct tier_item *t)
 {
     const char *prefix = tier_bucket_prefix(c->bucket);
     struct tier_key folder = tier_key_of_folder(prefix, &t->place.folder);
@@ -463,7 +463,7 @@ void tier_task_list_partitions(struct tier_call *c, struct tier_task *t)
     s3_listing_deinit(&listing);
 }
 
-void tier_task_list_heads(struct tier_call *c, struct tier_task *t)
+void tier_item_list_heads(struct tier_call *c, struct tier_item *t)
 {
     struct s3_failure f;
 
@@ -471,7 +471,7 @@ void tier_task_list_heads(struct tier_call *c, struct tier_task *t)
         t->failure = f;
 }
 
-static void take_manifest(struct tier_task *t, const struct tier_manifest *m)
+static void take_manifest(struct tier_item *t, const struct tier_manifest *m)
 {
     t->state = (struct tier_partition){.start_offset = m->start_offset,
                                        .end_offset = m->end_offset,
@@ -487,7 +487,7 @@ static void take_manifest(struct tier_task *t, const struct tier_manifest *m)
     (void)snprintf(t->topic, sizeof t->topic, "%s", m->topic);
 }
 
-void tier_task_read_head(struct tier_call *c, struct tier_task *t)
+void tier_item_read_head(struct tier_call *c, struct tier_item *t)
 {
     for (int n = 0; n < t->heads.count; n++) {
         struct tier_manifest m;
@@ -503,9 +503,9 @@ void tier_task_read_head(struct tier_call *c, struct tier_task *t)
     }
 }
 
-void tier_task_find_head(struct tier_call *c, struct tier_task *t)
+void tier_item_find_head(struct tier_call *c, struct tier_item *t)
 {
-    tier_task_list_heads(c, t);
+    tier_item_list_heads(c, t);
     if (t->failure.status == S3_OK)
-        tier_task_read_head(c, t);
+        tier_item_read_head(c, t);
 }

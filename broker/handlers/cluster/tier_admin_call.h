@@ -4,7 +4,8 @@
  * An action is a chain of steps. Each step ends by starting the next one, or with tier_call_send()
  * or tier_call_refuse(). If a function here fails, it sends the refusal and skips `next`.
  *
- * Thread: steps run on the request's worker. A task runs in a job, and may not use the arena.
+ * Thread: steps run on the request's worker. The work on an item runs in a job, and may not use the
+ * arena.
  */
 #ifndef FLUXMQ_BROKER_HANDLERS_TIER_ADMIN_CALL_H
 #define FLUXMQ_BROKER_HANDLERS_TIER_ADMIN_CALL_H
@@ -24,12 +25,12 @@
 struct tier_call;
 
 /* One folder or partition that a call works on. */
-struct tier_task {
+struct tier_item {
     struct tier_place place;
     struct uuid topic_id;
-    struct s3_failure failure; /* its status is S3_OK if the task has succeeded */
+    struct s3_failure failure; /* its status is S3_OK if the item has succeeded */
     struct tier_newest_heads heads;
-    /* From the manifest that tier_task_read_head() has chosen. */
+    /* From the manifest that tier_item_read_head() has chosen. */
     struct tier_partition state;
     int64_t written_ms, gap_offset, gap_end_offset;
     int32_t partition_count;
@@ -41,7 +42,7 @@ struct tier_task {
 };
 
 typedef void tier_step_fn(struct tier_call *c);
-typedef void tier_task_fn(struct tier_call *c, struct tier_task *t);
+typedef void tier_item_fn(struct tier_call *c, struct tier_item *t);
 
 struct tier_call_job {
     struct job job;
@@ -55,18 +56,18 @@ struct tier_call {
     struct tier_bucket *bucket; /* NULL if the node has no store */
     const struct image *image;  /* of the call's start, or of its last barrier */
     bool is_audited;
-    struct tier_task *tasks;
-    int32_t task_count;
+    struct tier_item *items;
+    int32_t item_count;
     struct uuid owner; /* see tier_call_read_owner() */
     void *state;       /* the action's own */
 
     /* Private. */
     tier_step_fn *next;
-    tier_task_fn *run;
+    tier_item_fn *run;
     struct barrier_wait barrier;
     struct tier_call_job jobs[TIER_CALL_JOBS_MAX];
     int running_jobs;
-    struct tier_task single, *running;
+    struct tier_item single, *running;
     int32_t running_count, allocated_count;
     _Atomic int32_t taken_count;
     atomic_bool has_store_failed;
@@ -111,28 +112,28 @@ void tier_call_read_owner(struct tier_call *c, tier_step_fn *next);
 /* `next` finds the outcomes of the items in the request's proposal. */
 void tier_call_propose(struct tier_call *c, MetaCommand *command, tier_step_fn *next);
 
-/* Makes `count` zeroed tasks, once for each call. */
-void tier_call_new_tasks(struct tier_call *c, int32_t count);
-/* Runs all tasks in up to `jobs` jobs. If a failure concerns more than one object, it refuses the
- * call. Otherwise the failure stays in its task. */
-void tier_call_run_all(struct tier_call *c, int jobs, tier_task_fn *run, tier_step_fn *next);
-/* The same, but it begins no task after TIER_CALL_SLICE_MS, and lowers `task_count` to those that
+/* Makes `count` zeroed items, once for each call. */
+void tier_call_new_items(struct tier_call *c, int32_t count);
+/* Runs all items in up to `jobs` jobs. If a failure concerns more than one object, it refuses the
+ * call. Otherwise the failure stays in its item. */
+void tier_call_run_all(struct tier_call *c, int jobs, tier_item_fn *run, tier_step_fn *next);
+/* The same, but it begins no item after TIER_CALL_SLICE_MS, and lowers `item_count` to those that
  * have run. At least one does. */
-void tier_call_run_slice(struct tier_call *c, int jobs, tier_task_fn *run, tier_step_fn *next);
-/* Runs one task, `single`, which is not among `tasks`. Any failure refuses the call. */
-void tier_call_run_once(struct tier_call *c, tier_task_fn *run, tier_step_fn *next);
+void tier_call_run_slice(struct tier_call *c, int jobs, tier_item_fn *run, tier_step_fn *next);
+/* Runs one item, `single`, which is not among `items`. Any failure refuses the call. */
+void tier_call_run_once(struct tier_call *c, tier_item_fn *run, tier_step_fn *next);
 
-/* For tasks. The first says whether a long task should return. */
+/* For items. The first says whether a long item should return. */
 bool tier_call_is_slice_over(const struct tier_call *c);
-void tier_task_list_partitions(struct tier_call *c, struct tier_task *t);
-void tier_task_list_heads(struct tier_call *c, struct tier_task *t);
+void tier_item_list_partitions(struct tier_call *c, struct tier_item *t);
+void tier_item_list_heads(struct tier_call *c, struct tier_item *t);
 /* Reads the manifests of `heads`, and takes the one with the highest tiered end. */
-void tier_task_read_head(struct tier_call *c, struct tier_task *t);
+void tier_item_read_head(struct tier_call *c, struct tier_item *t);
 /* Both of the above. */
-void tier_task_find_head(struct tier_call *c, struct tier_task *t);
+void tier_item_find_head(struct tier_call *c, struct tier_item *t);
 
-/* Fills a row with what tier_task_read_head() has found, or with its failure. */
-void tier_call_show_head(struct tier_call *c, const struct tier_task *t,
+/* Fills a row with what tier_item_read_head() has found, or with its failure. */
+void tier_call_show_head(struct tier_call *c, const struct tier_item *t,
                          struct peer_tier_result_peer_tier_partition *row);
 MetaTierState *tier_call_state_message(struct tier_call *c, const struct tier_partition *state);
 

@@ -18,7 +18,7 @@
 
 /* ---- comparing the bucket with the image ---- */
 
-static struct tier_partition image_state(const struct image *i, const struct tier_task *t)
+static struct tier_partition image_state(const struct image *i, const struct tier_item *t)
 {
     return tier_table_partition(image_tiers(i), &t->topic_id, t->place.partition);
 }
@@ -28,14 +28,14 @@ static struct tier_name name_of(struct tier_partition state)
     return (struct tier_name){state.generation, state.manifest_id};
 }
 
-static bool is_still_tiered(const struct tier_call *c, const struct tier_task *t)
+static bool is_still_tiered(const struct tier_call *c, const struct tier_item *t)
 {
     const struct tier_topic *tiered = tier_table_topic(image_tiers(c->image), &t->topic_id);
 
     return tiered != NULL && uuid_eq(&tiered->folder, &t->place.folder);
 }
 
-static bool has_foreign_head(const struct tier_task *t, struct tier_name own)
+static bool has_foreign_head(const struct tier_item *t, struct tier_name own)
 {
     for (int n = 0; n < t->heads.count; n++)
         if (tier_name_eq(t->heads.v[n], own))
@@ -43,7 +43,7 @@ static bool has_foreign_head(const struct tier_task *t, struct tier_name own)
     return t->heads.count > 0 && t->heads.v[0].generation >= own.generation;
 }
 
-static void find_own_manifest(struct tier_call *c, struct tier_task *t, struct tier_name own)
+static void find_own_manifest(struct tier_call *c, struct tier_item *t, struct tier_name own)
 {
     struct tier_manifest m;
     struct s3_failure f;
@@ -64,7 +64,7 @@ static void find_own_manifest(struct tier_call *c, struct tier_task *t, struct t
     image_unref(now);
 }
 
-static void compare(struct tier_call *c, struct tier_task *t)
+static void compare(struct tier_call *c, struct tier_item *t)
 {
     struct tier_name own = name_of(image_state(c->image, t));
 
@@ -72,14 +72,14 @@ static void compare(struct tier_call *c, struct tier_task *t)
         return;
     t->adopts = has_foreign_head(t, own);
     if (t->adopts)
-        tier_task_read_head(c, t);
+        tier_item_read_head(c, t);
     else if (own.generation > 0)
         find_own_manifest(c, t, own);
 }
 
 struct claim {
     tier_step_fn *after_comparison;
-    struct tier_cursor *places; /* of each task, and of the partition after the last one */
+    struct tier_cursor *places; /* of each item, and of the partition after the last one */
 };
 
 static void compare_all(struct tier_call *c)
@@ -107,22 +107,22 @@ static void compare_page(struct tier_call *c, struct tier_cursor at, bool only_u
             tier_table_partition(image_tiers(c->image), &at.topic->id, at.partition).generation > 0)
             claim->places[count++] = at;
     claim->places[count] = at;
-    tier_call_new_tasks(c, count);
+    tier_call_new_items(c, count);
     for (int32_t n = 0; n < count; n++) {
-        c->tasks[n].topic_id = claim->places[n].topic->id;
-        c->tasks[n].place =
+        c->items[n].topic_id = claim->places[n].topic->id;
+        c->items[n].place =
             (struct tier_place){claim->places[n].tiered->folder, claim->places[n].partition};
     }
-    tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_task_list_heads, on_heads_listed);
+    tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_item_list_heads, on_heads_listed);
 }
 
 /* Returns true after it has refused the call. */
-static bool refuse_failed_task(struct tier_call *c)
+static bool refuse_failed_item(struct tier_call *c)
 {
     const struct claim *claim = c->state;
 
-    for (int32_t n = 0; n < c->task_count; n++) {
-        const struct tier_task *t = &c->tasks[n];
+    for (int32_t n = 0; n < c->item_count; n++) {
+        const struct tier_item *t = &c->items[n];
 
         if (t->failure.status == S3_OK)
             continue;
@@ -141,9 +141,9 @@ static void send_page(struct tier_call *c)
 {
     const struct claim *claim = c->state;
 
-    tier_call_reserve_rows(c, c->task_count);
-    for (int32_t n = 0; n < c->task_count; n++) {
-        const struct tier_task *t = &c->tasks[n];
+    tier_call_reserve_rows(c, c->item_count);
+    for (int32_t n = 0; n < c->item_count; n++) {
+        const struct tier_item *t = &c->items[n];
         const struct topic_image *topic = claim->places[n].topic;
         struct peer_tier_result_peer_tier_partition *row = tier_call_add_row(c);
 
@@ -154,7 +154,7 @@ static void send_page(struct tier_call *c)
         row->adopts = t->adopts;
         row->image_end_offset = image_state(c->image, t).end_offset;
     }
-    tier_call_end_page(c, &claim->places[c->task_count]);
+    tier_call_end_page(c, &claim->places[c->item_count]);
     tier_call_send(c);
 }
 
@@ -172,7 +172,7 @@ void tier_admin_plan(struct tier_call *c)
 
 /* ---- fence ---- */
 
-static void put_token(struct tier_call *c, struct tier_task *t)
+static void put_token(struct tier_call *c, struct tier_item *t)
 {
     struct s3_failure f;
 
@@ -182,7 +182,7 @@ static void put_token(struct tier_call *c, struct tier_task *t)
 
 static void fence(struct tier_call *c)
 {
-    if (refuse_failed_task(c))
+    if (refuse_failed_item(c))
         return;
     for (size_t at = 0; at < sizeof c->out.token.b; at += sizeof(uint64_t)) {
         uint64_t bits = env_random_u64(c->request->home->env) | 1;
@@ -218,7 +218,7 @@ static bool refuse_other_token(struct tier_call *c)
 
 /* A leader stops at two heads of one generation. If the image is ahead of both, its own head hides
  * them. */
-static void settle_heads(struct tier_call *c, struct tier_task *t)
+static void settle_heads(struct tier_call *c, struct tier_item *t)
 {
     const char *prefix = tier_bucket_prefix(c->bucket);
     struct tier_name kept = name_of(t->adopts ? t->state : image_state(c->image, t));
@@ -244,7 +244,7 @@ static void settle_heads(struct tier_call *c, struct tier_task *t)
 
 static void on_heads_settled(struct tier_call *c)
 {
-    if (!refuse_failed_task(c))
+    if (!refuse_failed_item(c))
         send_page(c);
 }
 
@@ -272,17 +272,17 @@ static void on_adopted(struct tier_call *c)
 
 static void propose_heads(struct tier_call *c)
 {
-    if (refuse_failed_task(c))
+    if (refuse_failed_item(c))
         return;
 
     MetaCommand *command = tier_call_array(c, 0, sizeof *command);
     MetaTierAdopt *adopt = tier_call_array(c, 0, sizeof *adopt);
-    MetaTierAdopt__Item *items = tier_call_array(c, c->task_count, sizeof *items);
+    MetaTierAdopt__Item *items = tier_call_array(c, c->item_count, sizeof *items);
 
     meta_command__init(command);
     meta_tier_adopt__init(adopt);
-    adopt->items = (MetaTierAdopt__Item **)tier_call_array(c, c->task_count, sizeof *adopt->items);
-    for (struct tier_task *t = c->tasks; t < c->tasks + c->task_count; t++) {
+    adopt->items = (MetaTierAdopt__Item **)tier_call_array(c, c->item_count, sizeof *adopt->items);
+    for (struct tier_item *t = c->items; t < c->items + c->item_count; t++) {
         if (!t->adopts)
             continue;
 

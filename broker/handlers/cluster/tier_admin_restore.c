@@ -25,7 +25,7 @@ static const char *const NOT_RESTORED[] = {
     "remote.log.copy.disable", "remote.log.delete.on.disable"};
 
 struct restore {
-    const struct tier_task *newest;
+    const struct tier_item *newest;
     struct tier_manifest manifest; /* of `newest` */
     int32_t partition_count;
     struct config_entry configs[CONFIGS_MAX + ARRAY_COUNT(FORCED) + 1];
@@ -126,16 +126,16 @@ static void on_created(struct tier_call *c)
 static MetaTierRestore *restore_message(struct tier_call *c, const struct restore *s)
 {
     MetaTierRestore *m = tier_call_array(c, 0, sizeof *m);
-    const struct tier_task *t = c->tasks;
+    const struct tier_item *t = c->items;
 
     meta_tier_restore__init(m);
     m->folder = (ProtobufCBinaryData){sizeof c->in.folder.b, c->in.folder.b};
     m->partitions = (MetaTierState **)tier_call_array(c, s->partition_count, sizeof *m->partitions);
     tier_call_reserve_rows(c, s->partition_count);
     for (int32_t p = 0; p < s->partition_count; p++) {
-        const struct tier_task none = {.place = {c->in.folder, p}};
-        const struct tier_task *found =
-            t < c->tasks + c->task_count && t->place.partition == p ? t++ : &none;
+        const struct tier_item none = {.place = {c->in.folder, p}};
+        const struct tier_item *found =
+            t < c->items + c->item_count && t->place.partition == p ? t++ : &none;
         struct peer_tier_result_peer_tier_partition *row = tier_call_add_row(c);
 
         m->partitions[m->n_partitions++] = tier_call_state_message(c, &found->state);
@@ -212,7 +212,7 @@ static void create_topic(struct tier_call *c)
 
 /* ---- the folder ---- */
 
-static void read_configs(struct tier_call *c, struct tier_task *t)
+static void read_configs(struct tier_call *c, struct tier_item *t)
 {
     struct restore *s = c->state;
     struct tier_name name = {s->newest->state.generation, s->newest->state.manifest_id};
@@ -228,7 +228,7 @@ static void on_heads_read(struct tier_call *c)
     struct restore *s = c->state;
     int64_t count = retired != NULL ? retired->partition_count : 0;
 
-    for (const struct tier_task *t = c->tasks; t < c->tasks + c->task_count; t++) {
+    for (const struct tier_item *t = c->items; t < c->items + c->item_count; t++) {
         if (t->failure.status != S3_OK) {
             c->out.store_status = str_from(s3_status_name(t->failure.status));
             tier_call_refuse(c, ERR_KAFKA_STORAGE_ERROR, "Partition %d cannot be read: %s",
@@ -262,15 +262,15 @@ static void read_heads(struct tier_call *c)
                          COMMAND_PARTITIONS_MAX);
         return;
     }
-    tier_call_new_tasks(c, partitions.n);
+    tier_call_new_items(c, partitions.n);
     for (int32_t n = 0; n < partitions.n; n++)
-        c->tasks[n].place = (struct tier_place){c->in.folder, partitions.v[n]};
-    tier_call_run_all(c, TIER_CALL_JOBS_MAX, tier_task_find_head, on_heads_read);
+        c->items[n].place = (struct tier_place){c->in.folder, partitions.v[n]};
+    tier_call_run_all(c, TIER_CALL_JOBS_MAX, tier_item_find_head, on_heads_read);
 }
 
-static void free_partitions(void *task)
+static void free_partitions(void *item)
 {
-    free(((struct tier_task *)task)->partitions.v);
+    free(((struct tier_item *)item)->partitions.v);
 }
 
 static void list_partitions(struct tier_call *c)
@@ -283,7 +283,7 @@ static void list_partitions(struct tier_call *c)
     }
     c->single.place.folder = c->in.folder;
     arena_hold(&c->request->arena, &c->single, free_partitions);
-    tier_call_run_once(c, tier_task_list_partitions, read_heads);
+    tier_call_run_once(c, tier_item_list_partitions, read_heads);
 }
 
 /* The state machine checks these too. Here they spare the reading of the folder. */

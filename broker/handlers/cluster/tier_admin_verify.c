@@ -1,7 +1,7 @@
 /* broker/handlers/cluster/tier_admin_verify.c -- reads and checks the objects of the image's
  * manifests, for `fluxmq tier status --verify`.
  *
- * A task ends at its first damaged object or with the call's slice, and says where to go on.
+ * An item ends at its first damaged object or with the call's slice, and says where to go on.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 #define VERIFY_JOBS_MAX 8
 #define BLOCKS_PER_READ 4
 
-static struct tier_partition state_now(const struct tier_call *c, const struct tier_task *t)
+static struct tier_partition state_now(const struct tier_call *c, const struct tier_item *t)
 {
     struct image *i = image_slot_acquire(&c->request->home->images);
     struct tier_partition state =
@@ -23,7 +23,7 @@ static struct tier_partition state_now(const struct tier_call *c, const struct t
     return state;
 }
 
-static enum s3_status read_object(struct tier_call *c, const struct tier_task *t,
+static enum s3_status read_object(struct tier_call *c, const struct tier_item *t,
                                   const struct tier_entry *object, struct s3_failure *f)
 {
     struct tier_footer footer;
@@ -43,7 +43,7 @@ static enum s3_status read_object(struct tier_call *c, const struct tier_task *t
 }
 
 /* Records that the offsets up to `end_offset` cannot be read, and goes on after them. */
-static void fail_up_to(struct tier_task *t, int64_t end_offset, const struct s3_failure *f)
+static void fail_up_to(struct tier_item *t, int64_t end_offset, const struct s3_failure *f)
 {
     (void)s3_failure_set(&t->failure, f->status, "offsets %" PRId64 " to %" PRId64 ": %.400s",
                          t->next_offset, end_offset - 1, f->why.text);
@@ -51,7 +51,7 @@ static void fail_up_to(struct tier_task *t, int64_t end_offset, const struct s3_
 }
 
 /* The last gap is recorded in the manifest, and `fluxmq tier status` reports it anyway. */
-static bool skip_to(struct tier_task *t, const struct tier_manifest *m, int64_t offset)
+static bool skip_to(struct tier_item *t, const struct tier_manifest *m, int64_t offset)
 {
     struct s3_failure f;
 
@@ -66,7 +66,7 @@ static bool skip_to(struct tier_task *t, const struct tier_manifest *m, int64_t 
 
 struct walk {
     struct tier_call *call;
-    struct tier_task *task;
+    struct tier_item *item;
     const struct tier_manifest *manifest;
     bool has_stopped;
 };
@@ -74,7 +74,7 @@ struct walk {
 static bool verify_object(void *ctx, const struct tier_entry *object)
 {
     struct walk *w = ctx;
-    struct tier_task *t = w->task;
+    struct tier_item *t = w->item;
     struct s3_failure f;
 
     w->has_stopped = true;
@@ -94,13 +94,13 @@ static bool verify_object(void *ctx, const struct tier_entry *object)
 }
 
 /* A sweep may delete a manifest or a page after a newer manifest has replaced it. */
-static bool was_replaced(const struct tier_call *c, const struct tier_task *t,
+static bool was_replaced(const struct tier_call *c, const struct tier_item *t,
                          const struct s3_failure *f)
 {
     return f->status == S3_NO_SUCH_KEY && state_now(c, t).generation != t->state.generation;
 }
 
-static void verify_manifest(struct tier_call *c, struct tier_task *t, const struct tier_manifest *m)
+static void verify_manifest(struct tier_call *c, struct tier_item *t, const struct tier_manifest *m)
 {
     struct walk walk = {c, t, m, .has_stopped = false};
     struct s3_failure f;
@@ -115,7 +115,7 @@ static void verify_manifest(struct tier_call *c, struct tier_task *t, const stru
     }
 }
 
-static void verify(struct tier_call *c, struct tier_task *t)
+static void verify(struct tier_call *c, struct tier_item *t)
 {
     struct tier_manifest m;
     struct s3_failure f;
@@ -142,8 +142,8 @@ static void verify(struct tier_call *c, struct tier_task *t)
 
 static void send_rows(struct tier_call *c)
 {
-    tier_call_reserve_rows(c, c->task_count);
-    for (const struct tier_task *t = c->tasks; t < c->tasks + c->task_count; t++) {
+    tier_call_reserve_rows(c, c->item_count);
+    for (const struct tier_item *t = c->items; t < c->items + c->item_count; t++) {
         struct peer_tier_result_peer_tier_partition *row = tier_call_add_row(c);
 
         row->topic_id = t->topic_id;
@@ -154,14 +154,14 @@ static void send_rows(struct tier_call *c)
         if (t->failure.status != S3_OK)
             row->error = request_text(c->request, "%s", t->failure.why.text);
     }
-    c->out.done_count = c->task_count;
+    c->out.done_count = c->item_count;
     tier_call_send(c);
 }
 
 static void begin(struct tier_call *c)
 {
-    tier_call_new_tasks(c, MAX(c->in.items.n, 0));
-    for (int32_t n = 0; n < c->task_count; n++) {
+    tier_call_new_items(c, MAX(c->in.items.n, 0));
+    for (int32_t n = 0; n < c->item_count; n++) {
         const struct peer_tier_call_peer_tier_item *item = &c->in.items.v[n];
         const struct topic_image *topic = image_topic_by_id(c->image, &item->topic_id);
         const struct tier_topic *tiered = tier_table_topic(image_tiers(c->image), &item->topic_id);
@@ -176,9 +176,9 @@ static void begin(struct tier_call *c)
                              "A partition does not exist, or is no longer tiered.");
             return;
         }
-        c->tasks[n].topic_id = item->topic_id;
-        c->tasks[n].place = (struct tier_place){tiered->folder, item->partition};
-        c->tasks[n].next_offset = item->offset;
+        c->items[n].topic_id = item->topic_id;
+        c->items[n].place = (struct tier_place){tiered->folder, item->partition};
+        c->items[n].next_offset = item->offset;
     }
     tier_call_run_slice(c, VERIFY_JOBS_MAX, verify, send_rows);
 }
