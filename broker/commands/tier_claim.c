@@ -163,6 +163,9 @@ static void say_plan(struct cli *cli, const struct tier_rows *plan, const struct
                         "END=end_offset LOCAL-OFFSETS-DROPPED=dropped");
         cli_say(cli, "The bucket's records replace the dropped ones. The brokers set aside those "
                      "that may differ, and `fluxmq salvage list` shows them.");
+        cli_say(
+            cli,
+            "If this cluster has uploaded to them since the two diverged, those records are lost.");
     }
     if (forks > 0)
         cli_say(cli,

@@ -364,8 +364,10 @@ static void free_items(void *call)
 {
     struct tier_call *c = call;
 
-    for (int32_t n = 0; n < c->allocated_count; n++)
+    for (int32_t n = 0; n < c->allocated_count; n++) {
         free(c->items[n].partitions.v);
+        free(c->items[n].rivals);
+    }
     free(c->items);
 }
 
@@ -463,14 +465,6 @@ void tier_item_list_partitions(struct tier_call *c, struct tier_item *t)
     s3_listing_deinit(&listing);
 }
 
-void tier_item_list_heads(struct tier_call *c, struct tier_item *t)
-{
-    struct s3_failure f;
-
-    if (tier_bucket_newest_heads(c->bucket, &t->place, &t->heads, &f) != S3_OK)
-        t->failure = f;
-}
-
 static void take_manifest(struct tier_item *t, const struct tier_manifest *m)
 {
     t->state = (struct tier_partition){.start_offset = m->start_offset,
@@ -505,7 +499,10 @@ void tier_item_read_head(struct tier_call *c, struct tier_item *t)
 
 void tier_item_find_head(struct tier_call *c, struct tier_item *t)
 {
-    tier_item_list_heads(c, t);
-    if (t->failure.status == S3_OK)
+    struct s3_failure f;
+
+    if (tier_bucket_newest_heads(c->bucket, &t->place, &t->heads, &f) == S3_OK)
         tier_item_read_head(c, t);
+    else
+        t->failure = f;
 }

@@ -37,6 +37,9 @@ struct tier_item {
     char topic[TIER_CALL_TOPIC_SIZE];
     /* The folder's partitions, ascending. The call frees them. */
     struct int32_array partitions;
+    /* For a claim: the heads that share their generation with another. The call frees them. */
+    struct tier_name *rivals;
+    int32_t rival_count;
     bool adopts;
     int64_t next_offset, object_count, read_bytes; /* of verify */
 };
@@ -126,10 +129,9 @@ void tier_call_run_once(struct tier_call *c, tier_item_fn *run, tier_step_fn *ne
 /* For items. The first says whether a long item should return. */
 bool tier_call_is_slice_over(const struct tier_call *c);
 void tier_item_list_partitions(struct tier_call *c, struct tier_item *t);
-void tier_item_list_heads(struct tier_call *c, struct tier_item *t);
 /* Reads the manifests of `heads`, and takes the one with the highest tiered end. */
 void tier_item_read_head(struct tier_call *c, struct tier_item *t);
-/* Both of the above. */
+/* Lists the newest heads, and does the same. */
 void tier_item_find_head(struct tier_call *c, struct tier_item *t);
 
 /* Fills a row with what tier_item_read_head() has found, or with its failure. */

@@ -10,11 +10,16 @@
  * A leader stores a head only after the quorum has committed its manifest. So the heads are listed
  * first, and compared with the image after a barrier. Then no head of this cluster looks foreign.
  */
+#include <stdlib.h>
+
 #include "broker/handlers/cluster/tier_admin_call.h"
 #include "broker/tier/tier.h"
 
 /* How many manifests `fence` looks for. `plan` and `adopt` look for all of them. */
 #define FENCE_CHECKS_MAX 64
+/* Of one partition. A claim lists only its newest heads, and leaves further rivals to the next. */
+#define HEADS_MAX  16000
+#define RIVALS_MAX 256
 
 /* ---- comparing the bucket with the image ---- */
 
@@ -33,6 +38,45 @@ static bool is_still_tiered(const struct tier_call *c, const struct tier_item *t
     const struct tier_topic *tiered = tier_table_topic(image_tiers(c->image), &t->topic_id);
 
     return tiered != NULL && uuid_eq(&tiered->folder, &t->place.folder);
+}
+
+static void add_rival(struct tier_item *t, struct tier_name name)
+{
+    if (t->rivals == NULL)
+        t->rivals = xcalloc(RIVALS_MAX, sizeof *t->rivals);
+    if (t->rival_count < RIVALS_MAX &&
+        (t->rival_count == 0 || !tier_name_eq(t->rivals[t->rival_count - 1], name)))
+        t->rivals[t->rival_count++] = name;
+}
+
+static void list_heads(struct tier_call *c, struct tier_item *t)
+{
+    const char *prefix = tier_bucket_prefix(c->bucket);
+    struct tier_key heads = tier_key_of_heads(prefix, &t->place);
+    struct s3_query query = {
+        .prefix = heads.text, .entries_max = HEADS_MAX - 1, .may_be_incomplete = true};
+    struct tier_newest_heads *newest = &t->heads;
+    struct tier_name name, previous = {0};
+    struct s3_listing listing;
+    struct tier_place place;
+    enum tier_kind kind;
+    struct s3_failure f;
+
+    if (tier_bucket_list(c->bucket, &query, &listing, &f) != S3_OK)
+        t->failure = f;
+    for (size_t n = 0; n < listing.count; n++) {
+        if (!tier_key_parse(prefix, listing.entries[n].key, &place, &kind, &name))
+            continue;
+        if (newest->count == 0 ||
+            (newest->count < TIER_NEWEST_HEADS_MAX && name.generation == newest->v[0].generation))
+            newest->v[newest->count++] = name;
+        if (name.generation == previous.generation) {
+            add_rival(t, previous);
+            add_rival(t, name);
+        }
+        previous = name;
+    }
+    s3_listing_deinit(&listing);
 }
 
 static bool has_foreign_head(const struct tier_item *t, struct tier_name own)
@@ -113,7 +157,7 @@ static void compare_page(struct tier_call *c, struct tier_cursor at, bool only_u
         c->items[n].place =
             (struct tier_place){claim->places[n].tiered->folder, claim->places[n].partition};
     }
-    tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_item_list_heads, on_heads_listed);
+    tier_call_run_slice(c, TIER_CALL_JOBS_MAX, list_heads, on_heads_listed);
 }
 
 /* Returns true after it has refused the call. */
@@ -152,6 +196,7 @@ static void send_page(struct tier_call *c)
         row->topic_id = topic->id;
         row->leader = topic_partition(topic, t->place.partition)->leader;
         row->adopts = t->adopts;
+        row->head_count = MAX(row->head_count, t->rival_count);
         row->image_end_offset = image_state(c->image, t).end_offset;
     }
     tier_call_end_page(c, &claim->places[c->item_count]);
@@ -216,8 +261,9 @@ static bool refuse_other_token(struct tier_call *c)
     return true;
 }
 
-/* A leader stops at two heads of one generation. If the image is ahead of both, its own head hides
- * them. */
+/* Uploads stop at two heads of the newest generation, and sweeps at two of any. Below the kept
+ * manifest it is unknown which of them has led to it, so both go. The kept manifest gets its head
+ * first, so that a restore never falls back to an older one. */
 static void settle_heads(struct tier_call *c, struct tier_item *t)
 {
     const char *prefix = tier_bucket_prefix(c->bucket);
@@ -225,17 +271,17 @@ static void settle_heads(struct tier_call *c, struct tier_item *t)
     enum s3_status status = S3_OK;
     struct s3_failure f;
 
-    if (t->heads.count < 2 || !is_still_tiered(c, t))
+    if (t->rival_count == 0 || !is_still_tiered(c, t))
         return;
     if (kept.generation > t->heads.v[0].generation) {
         struct tier_key key = tier_key_of(prefix, &t->place, TIER_HEAD, kept);
 
         status = tier_bucket_put(c->bucket, &key, (struct bytes){(const uint8_t *)"", 0}, &f);
     }
-    for (int n = 0; status == S3_OK && n < t->heads.count; n++) {
-        struct tier_key key = tier_key_of(prefix, &t->place, TIER_HEAD, t->heads.v[n]);
+    for (int32_t n = 0; status == S3_OK && n < t->rival_count; n++) {
+        struct tier_key key = tier_key_of(prefix, &t->place, TIER_HEAD, t->rivals[n]);
 
-        if (t->heads.v[n].generation == kept.generation && !tier_name_eq(t->heads.v[n], kept))
+        if (!tier_name_eq(t->rivals[n], kept))
             status = tier_bucket_remove(c->bucket, key.text, &f);
     }
     if (status != S3_OK)
