@@ -96,7 +96,7 @@ static void many_partitions_are_looked_at_on_the_pool(void **state)
     assert_int_equal(out->topics.v[0].partitions.v[2].error_code, ERR_UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-/* There is no tiered storage: such an offset does not exist. */
+/* If the topic is not tiered, such an offset does not exist. */
 static void tiered_offsets_do_not_exist(void **state)
 {
     struct fixture *f = *state;
