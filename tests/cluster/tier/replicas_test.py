@@ -39,12 +39,23 @@ def configure(c, configs):
     c.ask(lambda conn: wire.set_topic_configs(conn, "t", configs))
 
 
-def await_tiered_end(c, above=0):
+def newest_head(c):
+    """Its id. The keys of heads count down."""
+    return min(c.store.keys("/heads/"), default="-").rsplit("-", 1)[1]
+
+
+def newest_manifest(c):
+    return max(c.store.keys(r"\.manifest$")).removesuffix(".manifest").rsplit("-", 1)[1]
+
+
+def await_tiered_end(c):
     """Waits until all rolled segments are uploaded, and returns the tiered end."""
     active = max(int(Path(path).stem) for path in c.nodes[c.leader("t")].segments() if "/t-0/" in path)
-    assert active > above
-    patiently(lambda: c.offset("t", LATEST_TIERED) == active - 1, what="the upload")
-    return active
+    assert active > 0
+    patiently(lambda: c.offset("t", LATEST_TIERED) >= active - 1, what="the upload")
+    # A restore and a claim know only the manifests that have heads.
+    patiently(lambda: newest_head(c) == newest_manifest(c), what="the head")
+    return c.offset("t", LATEST_TIERED) + 1
 
 
 def repairs(t):
@@ -77,6 +88,8 @@ def test_records_stay_on_the_disks_until_they_are_uploaded(site):
     assert [c.first_segment(i, "t") for i in (2, 3)] == [0, 0]
 
     t.out("config", "set", "--cluster", "log.cleanup.paused=true")
+    patiently(lambda: all("log.cleanup.paused is true" in c.nodes[i].log_since_start() for i in (2, 3)),
+              what="the pause")
     c.store.heal()
     await_tiered_end(c)
     assert [c.first_segment(i, "t") for i in (2, 3)] == [0, 0]
@@ -119,7 +132,12 @@ def test_an_unclean_leader_continues_the_bucket_and_ends_its_transactions(site):
     patiently(lambda: "t-0 cannot lead until its manifest is read" in c.nodes[3].log_since_start(), what="the warning")
     with c.nodes[3].connect() as conn:
         assert wire.produce(conn, "t", 0, filled_batch(b"early"), check=False).error == 6  # NOT_LEADER_OR_FOLLOWER
+    c.store.hang("GET", r"\.manifest$")
+    patiently(lambda: c.store.held > 0, what="another attempt to read the manifest")
+    stop(c, 3)
+    assert c.first_segment(3, "t") == 0
     c.store.heal()
+    c.start([3])
     c.written["t", 0] = {base: crc for base, crc in c.written["t", 0].items() if base < tiered_end}
     c.fill("t", 0.1)
     local = c.read("t", tiered_end)
