@@ -191,8 +191,8 @@ enum err replica_admit_sequence(struct replica *r, const struct replica_append *
 void replica_tick_txns(struct replica *r);
 /* For log_observer.keeps_producer. */
 bool replica_manager_keeps_producer(void *manager, int64_t producer_id);
-/* Of replica_tier_trim.c. The first follows log_configure(), and takes the start offset that the log's
- * earlier config had. The second deletes what a tiered log need not keep. */
+/* Of replica_tier_trim.c. The first follows log_configure(), and takes the start offset that the
+ * log's earlier config had. The second deletes what a tiered log need not keep. */
 void replica_tier_configure(struct replica *r, const struct log_config *config, int64_t old_start)
     REQUIRES(r->lock);
 void replica_tier_trim(struct replica *r) REQUIRES(r->lock);
