@@ -105,6 +105,8 @@ static struct tier_item *range_of(const struct tier_lookup *l, const struct tier
 struct reach {
     int64_t offset;
     int32_t epoch;
+    /* Tools that watch lag ask for epochs all the time, and must not download every manifest. */
+    bool is_for_epochs;
 };
 
 static enum err find_manifest(const struct tier_lookup *l, struct reach reach,
@@ -135,6 +137,8 @@ static enum err find_manifest(const struct tier_lookup *l, struct reach reach,
 
     const struct tier_lookup ahead = without_wait(l);
 
+    if (older != NULL && reach.is_for_epochs)
+        current = older;
     if (current == NULL && (older == NULL || !is_another_coming) &&
         (current = new_item(older != NULL ? &ahead : l, &key)) != NULL)
         tier_cache_add(l->cache, current, l->now_ns);
@@ -269,7 +273,7 @@ enum err tier_lookup_block(const struct tier_lookup *l, int64_t offset, int64_t 
     while (s.offset < s.limit) {
         const struct tier_manifest *m;
         const struct tier_entry *object;
-        enum err e = find_manifest(l, (struct reach){s.offset, INT32_MIN}, &m);
+        enum err e = find_manifest(l, (struct reach){s.offset, INT32_MIN, false}, &m);
 
         if (e != ERR_NONE)
             return e;
@@ -317,7 +321,8 @@ enum err tier_lookup_max_timestamp(const struct tier_lookup *l, int64_t offset, 
 {
     const struct tier_manifest *m;
     struct tier_item *item;
-    enum err e = find_manifest(l, (struct reach){l->view->state.end_offset - 1, INT32_MIN}, &m);
+    enum err e =
+        find_manifest(l, (struct reach){l->view->state.end_offset - 1, INT32_MIN, false}, &m);
 
     *out = -1;
     if (e != ERR_NONE)
@@ -344,7 +349,7 @@ enum err tier_lookup_epoch_at(const struct tier_lookup *l, int64_t offset, int32
 {
     const struct tier_manifest *m;
     enum err e = offset < l->view->state.end_offset
-                     ? find_manifest(l, (struct reach){offset, INT32_MIN}, &m)
+                     ? find_manifest(l, (struct reach){offset, INT32_MIN, true}, &m)
                      : ERR_OFFSET_NOT_AVAILABLE;
 
     *out = e == ERR_NONE ? leader_epochs_at(&m->epochs, offset) : -1;
@@ -355,7 +360,7 @@ enum err tier_lookup_epoch_end(const struct tier_lookup *l, int32_t epoch, int32
                                int64_t *end_out)
 {
     const struct tier_manifest *m;
-    enum err e = find_manifest(l, (struct reach){-1, epoch}, &m);
+    enum err e = find_manifest(l, (struct reach){-1, epoch, true}, &m);
 
     if (e != ERR_NONE)
         return e;

@@ -4,7 +4,8 @@
  * that is missing, and makes its wait demand that item. The errors are those of tier_reader.h.
  *
  * Objects never change, so an older manifest is as good as the view's for the offsets that it
- * covers. A lookup uses it, and has the view's read ahead. A new manifest thus stalls no reader.
+ * covers. A lookup uses it, and a reader of records has the view's read ahead. A new manifest thus
+ * stalls no reader.
  *
  * This is a core. Thread: that of the cache. Results are valid until the cache may evict.
  */

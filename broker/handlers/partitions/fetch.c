@@ -348,7 +348,9 @@ static int32_t preferred_replica(const struct request *r, const struct fetch *s,
 
     if (str_is_null(s->rack))
         return -1;
-    id = replica_preferred(item->replica, item->at->fetch_offset, is_in_rack, &q);
+    id = replica_preferred(item->replica,
+                           s->has_tiers ? fetch_tier_local_offset(s, item) : item->at->fetch_offset,
+                           is_in_rack, &q);
     return id == r->home->config->node_id ? -1 : id;
 }
 

@@ -179,6 +179,18 @@ static enum err error_below_start(const struct fetch *s, const struct fetch_item
                : ERR_NOT_LEADER_OR_FOLLOWER;
 }
 
+int64_t fetch_tier_local_offset(const struct fetch *s, const struct fetch_item *item)
+{
+    const struct log_identity *id = log_identity(replica_log(item->replica));
+    int64_t offset = item->at->fetch_offset;
+    struct tier_view v;
+
+    if (!tier_view_of(request_image(s->request), &id->topic_id, id->partition, &v) ||
+        offset < v.state.start_offset)
+        return offset;
+    return MAX(offset, v.state.end_offset);
+}
+
 void fetch_tier_read(struct fetch *s, struct fetch_item *item, const struct replica_read *q)
 {
     if (s->replica_id >= 0 ||
@@ -202,6 +214,9 @@ void fetch_tier_read(struct fetch *s, struct fetch_item *item, const struct repl
         return;
     if (q->log.offset < local_start)
         read_bucket(s, item, &v, q);
+    else if (item->err == ERR_OFFSET_OUT_OF_RANGE && !leads(s, item) &&
+             q->log.offset <= v.state.end_offset)
+        replace_result(item, ERR_NOT_LEADER_OR_FOLLOWER); /* this log is behind the bucket */
     else if (item->tier_wait != NULL)
         tier_reader_end_wait(s->tier->reader, &item->tier_wait->wait);
 }

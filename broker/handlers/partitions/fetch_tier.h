@@ -19,8 +19,11 @@
 
 #include "broker/handlers/partitions/fetch_internal.h"
 
+/* KIP-392: the offset that a follower's log must have to serve this partition's Fetch. */
+int64_t fetch_tier_local_offset(const struct fetch *s, const struct fetch_item *item);
+
 /* Corrects `item->err` and `item->read`, which replica_read() has given for `q`. It sets `s->tier`
- * once the request needs the bucket. The other functions are only for such a request. */
+ * once the request needs the bucket. The functions below are only for such a request. */
 void fetch_tier_read(struct fetch *s, struct fetch_item *item, const struct replica_read *q);
 
 /* FT2: how long the request waits, instead of its own `max_wait_ms`. */

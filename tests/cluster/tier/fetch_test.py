@@ -87,7 +87,7 @@ def test_a_store_that_hangs_delays_only_tiered_records(start_tiered: Start) -> N
     c.check_readable("t")
 
     c.stop(1)
-    c.properties |= PATIENT | {"remote.fetch.max.wait.ms": 600000}
+    c.nodes[1].properties["remote.fetch.max.wait.ms"] = 600000
     c.start()
     c.create("local", replication_factor=1)
     c.fill("local", mib=0.1)
@@ -97,7 +97,7 @@ def test_a_store_that_hangs_delays_only_tiered_records(start_tiered: Start) -> N
         assert [bool(p["Batches"]) for p in served.values()] == [False, True]
         schema.send(conn, "Fetch", 12, fetch_request({("t", 0): 0}))
         patiently(lambda: c.store.held > 0)
-        c.stop(1)  # It waits neither for the request nor for the download.
+        assert c.stop(1) == 0  # It waits neither for the request nor for the download.
 
 
 def test_damaged_bytes_are_never_served_or_kept(start_tiered: Start) -> None:
@@ -168,12 +168,17 @@ def test_transactions_that_span_objects(start_tiered: Start) -> None:
 
 
 def test_a_follower_serves_tiered_records_and_learns_of_deletions(start_tiered: Start) -> None:
-    c = start_tiered(3, PATIENT)
-    c.create_tiered("t")
+    selector = {"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
+    c = start_tiered(3, PATIENT | selector)
+    c.stop(3)
+    c.nodes[3].properties["broker.rack"] = "near"
+    c.start([3])
+    c.create_tiered("t", replicas=[[1, 2, 3]])
     end = c.fill("t", mib=2.5)
     offload(c)
-    follower = next(i for i in c.nodes if i != c.leader("t"))
-    with c.nodes[follower].connect() as conn:
+    with c.nodes[1].connect() as leader:
+        patiently(lambda: fetch(leader, 0, RackId="near")["PreferredReadReplica"] == 3)  # KIP-392
+    with c.nodes[3].connect() as conn:
         assert patiently(lambda: fetch(conn, 0)["Batches"])[0].base_offset == 0
         assert fetch(conn, 0, version=10)["ErrorCode"] == NOT_LEADER_OR_FOLLOWER
         assert c.on_leader("t", 0, lambda leader: wire.delete_records(leader, [("t", [(0, 8)])])) == {("t", 0): (0, 8)}

@@ -1366,6 +1366,9 @@ static void an_offset_that_cannot_be_read_is_retriable(void **state)
     assert_int_equal(fetch_tiered(f, 59)->error_code, ERR_NOT_LEADER_OR_FOLLOWER);
     assert_int_equal(fetch_tiered(f, 60)->log_start_offset, 10);
     assert_int_equal(bytes_of(f, 0), 4000);
+    fixture_move_leader(f, 0);
+    fake_tiers.partition.end_offset = 200;
+    assert_int_equal(fetch_tiered(f, 150)->error_code, ERR_NOT_LEADER_OR_FOLLOWER);
 }
 
 /* TS6 */

@@ -481,6 +481,9 @@ static void the_manifest_gives_epochs_and_the_greatest_timestamp(void **state)
     assert_true(epoch == 2 && value == 100);
     assert_int_equal(tier_lookup_max_timestamp(&l, 15, &value), ERR_NONE);
     assert_int_equal(value, 127);
+    set_objects(w, &r, 9);
+    assert_int_equal(tier_lookup_epoch_at(&l, 0, &epoch), ERR_NONE);
+    assert_false(tier_cache_has_work(&w->cache));
     end_wait(w, &r);
 }
 
