@@ -189,7 +189,7 @@ def test_a_tiered_mirror_of_a_topic_that_becomes_compacted_is_not_promoted(site)
     link = tiered_mirror(a, b, b"0")
     alter(a, "t", {"cleanup.policy": "compact"})
     link.wait(lambda d: "could not" in json.dumps(d["topic_warnings"]), "the refusal of the config")
-    assert link.run("promote", "--yes", "--timeout", "3s").returncode != 0
+    assert "configs have not been copied" in refusal(link, "promote", "--yes", "--timeout", "5s")
     link.wait_state("t", "mirroring")
 
 
