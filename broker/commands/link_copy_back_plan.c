@@ -69,7 +69,9 @@ static bool ask_brokers(struct admin *a, const struct peer_link_call *call, stru
     }
     for (int32_t k = 0; m != NULL && k < call->topics.n; k++) {
         if (!link_log_is_complete(&logs[k])) {
-            admin_fail(a, EXIT_FINDING, "a partition of topic %.*s has no leader that responds",
+            admin_fail(a, EXIT_FINDING,
+                       "a partition of topic %.*s has no leader that responds, or that leader "
+                       "cannot read its tiered storage",
                        STR_ARG(call->topics.v[k]));
             return false;
         }

@@ -129,9 +129,13 @@ static enum reverse_verdict match_topic(const struct reverse_facts *f, struct er
                    "It was promoted here later than at the source, so this cluster has the newer "
                    "records. Run `fluxmq link reverse` against the other cluster.");
     if (!link_log_is_complete(f->there))
-        return say(why, REVERSE_WAITING, "A partition of it has no leader at the source.");
+        return say(why, REVERSE_WAITING,
+                   "A partition of it has no leader at the source, or that leader cannot read its "
+                   "log or its tiered storage.");
     if (!link_log_is_complete(f->here) || !uuid_eq(&f->here->topic.topic_id, &f->topic_id))
-        return say(why, REVERSE_WAITING, "The leader of a partition has not described its log.");
+        return say(why, REVERSE_WAITING,
+                   "The leader of a partition has not described its log. If the topic is tiered, "
+                   "run `fluxmq tier status`.");
     if (f->here->topic.partition_count <= there->partition_count)
         return REVERSE_READY;
     errmsg_set(why, "It has %d partitions here and %d at the source. Add the missing ones there.",
