@@ -150,7 +150,7 @@ def test_a_mirror_without_local_records_is_compared_through_the_bucket(site, buc
     assert values(b) == ["0", "1", "2"]
 
 
-def test_going_back_with_cuts_in_the_buckets(site, tmp_path):
+def test_going_back_with_cuts_in_the_buckets(site, bucket, tmp_path):
     a, b = site("a"), site("b")
     topics = ["t", "uploaded", "local", "copied"]
     for topic in topics:
@@ -170,12 +170,19 @@ def test_going_back_with_cuts_in_the_buckets(site, tmp_path):
         produce(b, topic, [b"new"])
         await_empty_disk(b, topic)
 
+    back = Link(a, b, "new").create("--topics", "t|uploaded|local")
+    bucket.deny("GET", r"^b/.*\.data$")
+    briefly = ["--timeout", "3s", "--yes"]
+    assert "tiered storage" in refusal(link, "copy-back", "copied", "--to", a.bootstrap, *briefly)
+    assert "tiered storage" in refusal(back, "reverse", "t", *briefly)
+    assert not back.topics()
+    bucket.heal()
+
     link.json("copy-back", "copied", "--to", a.bootstrap, "--yes")
     assert values(a, topic="copied") == ["old", "new"]
 
     saved = tmp_path / "lost.json"
     truncate = ["--truncate", "--save", str(saved), "--quiet-time", "100ms", "--yes"]
-    back = Link(a, b, "new").create("--topics", "t|uploaded|local")
     assert "tiered storage holds records above the cut" in refusal(back, "reverse", "uploaded", *truncate)
     assert produce(a, "uploaded", [b"still writable"]) == 2
     back.json("reverse", "t", "local", *truncate)
@@ -191,6 +198,16 @@ def test_a_tiered_mirror_of_a_topic_that_becomes_compacted_is_not_promoted(site)
     link.wait(lambda d: "could not" in json.dumps(d["topic_warnings"]), "the refusal of the config")
     assert "configs have not been copied" in refusal(link, "promote", "--yes", "--timeout", "5s")
     link.wait_state("t", "mirroring")
+
+
+def test_a_node_stops_while_its_comparison_waits_for_the_store(site, bucket):
+    a, b = site("a"), site("b")
+    link = tiered_mirror(a, b, b"0")
+    link.json("pause")
+    bucket.hang("GET", r"^b/.*\.data$")
+    link.json("resume")
+    patiently(lambda: bucket.held, what="a download that hangs")
+    assert b.stop(1) == 0
 
 
 @pytest.mark.slow

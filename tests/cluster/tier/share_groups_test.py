@@ -8,7 +8,7 @@ from tests.cluster.links.go_back_test import begin, end
 from tests.cluster.share import offsets
 from tests.cluster.share.dead_letters_test import COPY, FAILURES, OPT_IN, TOPIC_NAME, letters_in
 from tests.cluster.share.scenario import FOREVER_MS, PROPERTIES
-from tests.cluster.tier.tiered_cluster import RECORDS_IN_A_BATCH
+from tests.cluster.tier.tiered_cluster import EARLIEST_LOCAL, RECORDS_IN_A_BATCH
 from tests.support.harness.cluster_links import produce
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
@@ -170,3 +170,46 @@ def test_a_state_of_an_old_leader_epoch_is_checked_against_the_manifest(c, bucke
         bucket.heal()
         assert [(r.offset, r.count) for r in drain(consumer, 1)] == [(1, 1)]
     assert lost(c) == 0
+
+
+def test_a_node_stops_while_its_groups_wait_for_the_store(c, bucket):
+    c.create_tiered("t")
+    offload(c, 0)
+    bucket.hang("GET", DATA)
+    with join(c, "g") as consumer, join(c, "searching", {"share.auto.offset.reset": "by_duration:PT1H"}) as searching:
+        patiently(lambda: not consumer.poll() and not searching.poll() and bucket.held, what="a download that hangs")
+        consumer.sessions[1].send_fetch(MaxWaitMs=FOREVER_MS)
+        assert c.stop(1) == 0
+
+
+@pytest.mark.slow
+def test_no_record_is_skipped_while_leaders_fail_and_logs_are_trimmed(start_tiered):
+    c = start_tiered(3, {"share.coordinator.state.topic.num.partitions": 1, "remote.log.cache.bytes": 1 << 20,
+                         "group.share.assignment.interval.ms": 0})
+    c.create_tiered("t", configs={"local.retention.ms": 100})
+    seen, confirmed = set(), set()
+
+    def work(consumer, goal):
+        records = consumer.poll(MaxRecords=20)
+        assert confirmed.isdisjoint(r.offset for r in records)
+        seen.update(r.offset for r in records)
+        if records and consumer.acknowledge(records) == {0}:
+            confirmed.update(r.offset for r in records)
+        return len(seen) >= goal
+
+    with join(c, "g") as consumer:
+        for turn in range(4):
+            for _ in range(20):  # The group is at the end, where local retention follows it closely.
+                work(consumer, c.fill("t", mib=0.1))
+            end_offset = c.fill("t", mib=2)
+            leader = c.leader("t")
+            c.kill(leader)
+            c.fill("t", mib=0.1)
+            patiently(lambda at=end_offset: c.offset("t", EARLIEST_LOCAL) >= at, what="local retention")
+            c.start([leader])
+            c.wait_in_sync()
+            goal = end_offset - 50 * (turn % 2)
+            patiently(lambda goal=goal: work(consumer, goal), pause=0, what="the records")
+        end_offset = c.offset("t", wire.LATEST)
+        patiently(lambda: work(consumer, end_offset), pause=0, what="the last records")
+    assert seen == set(range(end_offset))
