@@ -267,6 +267,12 @@ static int64_t youngest_ms(const struct segment *s)
     return s->max_timestamp_ms >= 0 ? s->max_timestamp_ms : s->modified_ms;
 }
 
+/* The bucket keeps a tiered log's records, so a timestamp in the future need not fill the disk. */
+static int64_t retained_since_ms(const struct log_config *c, const struct segment *s)
+{
+    return c->is_tiered ? MIN(youngest_ms(s), s->modified_ms) : youngest_ms(s);
+}
+
 int64_t log_retained_start(const struct log *l, int64_t limit, int64_t now_unix_ms)
 {
     const struct log_config *c = l->config;
@@ -283,7 +289,7 @@ int64_t log_retained_start(const struct log *l, int64_t limit, int64_t now_unix_
         const struct segment *s = l->segments[i];
         bool active = i == l->segment_count - 1;
         bool old = c->retention_ms >= 0 && s->size_bytes > 0 &&
-                   now_unix_ms - youngest_ms(s) > c->retention_ms;
+                   now_unix_ms - retained_since_ms(c, s) > c->retention_ms;
         /* Of the active segment only with retention.bytes=0, as in Kafka [H37]. */
         bool too_much =
             c->retention_bytes >= 0 && size - (int64_t)s->size_bytes >= c->retention_bytes;
