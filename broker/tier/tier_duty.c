@@ -90,6 +90,12 @@ static void note_result(struct tier_keeper *k, struct duty *d, const struct tier
         log_change(k, d, result);
 }
 
+/* Such a round has not tried to upload its records, so it does not end a failure. */
+static bool is_held(const struct run *r)
+{
+    return r->duty->kind == DUTY_ROUND && r->round.is_held && r->round.has_more;
+}
+
 /* If the run has failed, the duty is due again after a growing pause, and otherwise in `in_ms`. */
 static void schedule(struct tier_keeper *k, struct run *r, int64_t in_ms)
 {
@@ -103,7 +109,8 @@ static void schedule(struct tier_keeper *k, struct run *r, int64_t in_ms)
     } else {
         d->retry_ms = 0;
     }
-    if (!r->task->is_outdated && r->task->failure.status != S3_CANCELLED)
+    if (!r->task->is_outdated && r->task->failure.status != S3_CANCELLED &&
+        (has_failed || !is_held(r)))
         note_result(k, d, &r->task->failure);
     d->due_ns = MIN(d->due_ns, after_ms(env_now_ns(k->node->env), in_ms));
     if (in_ms == 0)
@@ -275,12 +282,16 @@ static void propose_uncommitted(struct tier_keeper *k)
 
 static void end_round(struct tier_keeper *k, struct run *r)
 {
-    remember(r->duty->partition, &r->round.memory);
+    struct led_partition *p = r->duty->partition;
+
+    remember(p, &r->round.memory);
+    if (is_held(r) && !p->is_dropped && !list_linked(&p->held_node))
+        list_push_back(&k->held, &p->held_node);
     if (r->round.has_item) {
         list_push_back(&k->uncommitted, &r->node);
         propose_uncommitted(k);
     } else {
-        end_run(r, r->round.has_more ? 0 : setting(k, TIER_INTERVAL));
+        end_run(r, r->round.has_more && !is_held(r) ? 0 : setting(k, TIER_INTERVAL));
     }
 }
 
@@ -318,14 +329,15 @@ static void work(struct job *j)
         tier_sweep_run(&r->sweep);
 }
 
-static void start(struct tier_keeper *k, struct duty *d)
+static void start(struct tier_keeper *k, struct duty *d, bool may_upload)
 {
     struct led_partition *p = d->partition;
     struct run *r = xcalloc(1, sizeof *r);
 
     if (d->kind == DUTY_ROUND) {
         r->task = &r->round.task;
-        r->round.throttle = k->throttle;
+        r->round.quota = &k->quota;
+        r->round.is_held = !may_upload;
         r->round.memory = p->memory;
         r->round.wants_manifest = p->wants_manifest;
         r->round.is_only_head = p->needs_head;
@@ -362,11 +374,41 @@ void tier_duty_enqueue(struct duty *d)
         list_push_back(queue, &d->node);
 }
 
-static bool is_throttled(struct tier_keeper *k, const struct duty *d)
+static bool has_quota(struct tier_keeper *k)
 {
-    if (d->kind != DUTY_ROUND || d->partition->needs_head)
+    return !tier_quota_is_used_up(&k->quota, env_now_ns(k->node->env));
+}
+
+/* The partitions that wait for the quota upload in turn. Meanwhile their rounds go on without
+ * uploads, so the quota does not delay retention. Returns false if no such turn can begin now. */
+static bool start_held(struct tier_keeper *k)
+{
+    if (list_empty(&k->held) || !has_quota(k))
         return false;
-    return throttle_until_ns(k->throttle, env_now_ns(k->node->env)) != 0;
+
+    struct led_partition *p = list_entry(list_first(&k->held), struct led_partition, held_node);
+    struct duty *d = &p->duties[DUTY_ROUND];
+
+    if (list_linked(&d->node))
+        list_remove(&d->node);
+    else if (d->is_active)
+        return false;
+    if (!p->needs_head) /* that round uploads no records, so it is not the partition's turn */
+        list_remove(&p->held_node);
+    d->is_active = true;
+    start(k, d, true);
+    return true;
+}
+
+static bool start_next(struct tier_keeper *k, enum duty_kind kind)
+{
+    if (kind == DUTY_ROUND && start_held(k))
+        return true;
+    if (list_empty(&k->queues[kind]))
+        return false;
+    start(k, list_entry(list_pop_front(&k->queues[kind]), struct duty, node),
+          list_empty(&k->held) && has_quota(k));
+    return true;
 }
 
 void tier_duty_dispatch(struct tier_keeper *k)
@@ -375,15 +417,15 @@ void tier_duty_dispatch(struct tier_keeper *k)
         [DUTY_ROUND] = "remote.log.manager.copier.thread.pool.size",
         [DUTY_SWEEP] = "remote.log.manager.expiration.thread.pool.size"};
 
-    if (!list_empty(&k->queues[DUTY_ROUND]))
-        throttle_set_limit(k->throttle, setting(k, "remote.log.manager.copy.max.bytes.per.second"));
+    if (list_empty(&k->queues[DUTY_ROUND]) && list_empty(&k->queues[DUTY_SWEEP]) &&
+        list_empty(&k->held))
+        return;
+    tier_quota_set_limit(&k->quota, setting(k, "remote.log.manager.copy.max.bytes.per.second"));
     for (int kind = 0; kind < DUTY_KINDS; kind++) {
-        struct list *queue = &k->queues[kind];
-        int64_t threads =
-            list_empty(queue) ? 0 : MIN(setting(k, thread_keys[kind]), (int64_t)THREADS_MAX);
+        int64_t threads = MIN(setting(k, thread_keys[kind]), (int64_t)THREADS_MAX);
 
-        while (k->running[kind] < threads && !list_empty(queue) &&
-               !is_throttled(k, list_entry(list_first(queue), struct duty, node)))
-            start(k, list_entry(list_pop_front(queue), struct duty, node));
+        while (k->running[kind] < threads)
+            if (!start_next(k, (enum duty_kind)kind))
+                break;
     }
 }

@@ -50,6 +50,8 @@ static void drop(struct tier_keeper *k, struct led_partition *p)
             d->is_active = false;
         }
     }
+    if (list_linked(&p->held_node))
+        list_remove(&p->held_node);
     p->is_dropped = true;
     tier_keeper_release(p);
 }
@@ -169,21 +171,21 @@ void tier_keeper_on_delta(struct tier_keeper *k, const struct image_delta *delta
 struct tier_keeper *tier_keeper_new(struct node *n, struct tier_bucket *bucket)
 {
     struct tier_keeper *k = xcalloc(1, sizeof *k);
+    int64_t samples = config_number(n->config, NULL, "remote.log.manager.copy.quota.window.num");
     int64_t sample_s =
         config_number(n->config, NULL, "remote.log.manager.copy.quota.window.size.seconds");
 
     k->node = n;
     k->bucket = bucket;
     k->emptier = tier_emptier_new(n, bucket, tier_keeper_on_idle, k);
-    k->throttle = throttle_new(
-        n->env, config_number(n->config, NULL, "remote.log.manager.copy.quota.window.num"),
-        ns_of_ms(sample_s * 1000));
+    k->quota.burst_ns = ns_of_ms(MIN((samples - 1) * sample_s, INT32_MAX) * 1000);
     mutex_init(&k->lock, n->env);
     mutex_lock(&k->lock);
     hmap_init(&k->map, env_random_u64(n->env));
     mutex_unlock(&k->lock);
     list_init(&k->partitions);
     list_init(&k->uncommitted);
+    list_init(&k->held);
     for (int kind = 0; kind < DUTY_KINDS; kind++)
         list_init(&k->queues[kind]);
     tier_progress_register_metrics(k);
@@ -223,7 +225,6 @@ void tier_keeper_free(struct tier_keeper *k) NO_LOCK_CHECK
 {
     CHECK(list_empty(&k->partitions) && k->active_count == 0);
     tier_emptier_free(k->emptier);
-    throttle_free(k->throttle);
     hmap_deinit(&k->map);
     mutex_deinit(&k->lock);
     free(k);

@@ -30,6 +30,7 @@ struct led_partition {
     struct tier_keeper *keeper;
     struct hmap_node map_node;
     struct list_node node;
+    struct list_node held_node;
     struct uuid topic_id;
     struct tier_place place;
     int32_t leader_epoch;
@@ -43,7 +44,7 @@ struct tier_keeper {
     struct node *node;
     struct tier_bucket *bucket;
     struct tier_emptier *emptier;
-    struct throttle *throttle;
+    struct tier_quota quota;
     struct line_budget failure_lines, recovery_lines;
     struct loop_timer tick;
     bool is_started, is_ended, is_image_new;
@@ -55,6 +56,7 @@ struct tier_keeper {
     struct list partitions;           /* the same; the meta thread reads it without the lock */
 
     struct list queues[DUTY_KINDS];
+    struct list held; /* the partitions whose due records wait for the quota, in order */
     int running[DUTY_KINDS];
     int active_count;        /* of jobs, with their proposals and barriers */
     struct list uncommitted; /* rounds that wait for the next proposal */

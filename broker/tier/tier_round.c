@@ -136,6 +136,11 @@ static bool is_retention_due(const struct tier_round *r, const struct situation 
     return retention.start_offset > s->tiered.start_offset;
 }
 
+static bool has_due_records(const struct situation *s)
+{
+    return upload_start(&s->tiered, &s->replica) < s->upload_limit;
+}
+
 static bool is_anything_due(const struct tier_round *r, const struct situation *s)
 {
     const struct tier_summary *m = &r->memory.summary;
@@ -145,8 +150,26 @@ static bool is_anything_due(const struct tier_round *r, const struct situation *
          m->start_offset < s->tiered.start_offset || m->configs_sum != s->configs_sum ||
          m->partition_count != s->topic->partition_count))
         return true;
-    return r->wants_manifest || upload_start(&s->tiered, &s->replica) < s->upload_limit ||
-           is_retention_due(r, s);
+    return r->wants_manifest || (has_due_records(s) && !r->is_held) || is_retention_due(r, s);
+}
+
+/* TS6. If the bucket cannot be used, expired records must still leave the disks. The objects then
+ * count as one piece, and a later manifest drops them, as after DeleteRecords. */
+static void retain_without_manifest(struct tier_round *r, const struct situation *s)
+{
+    const struct tier_summary *m = &r->memory.summary;
+    struct tier_retention retention = begin_retention(r, s);
+    bool is_known = m->is_known && tier_name_eq(m->name, r->task.current);
+    const struct tier_entry objects = {.end_offset = s->tiered.end_offset,
+                                       .size_bytes = s->tiered.size_bytes,
+                                       .youngest_ms = is_known ? m->youngest_ms : retention.now_ms};
+
+    if (s->tiered.generation == 0 || tier_retention_drops(&retention, &objects))
+        retain_local_pieces(&retention, s);
+    r->item.manifest = NULL;
+    r->item.start_offset = MAX(r->item.start_offset, retention.start_offset);
+    r->item.configs_sum = s->configs_sum;
+    r->has_item = r->item.has_configs_sum = r->item.start_offset > s->tiered.start_offset;
 }
 
 /* ---- the committed manifest ---- */
@@ -291,15 +314,15 @@ static bool upload(struct tier_round *r, const struct situation *s, struct tier_
         size_t bytes;
 
         r->has_more = from < s->upload_limit;
-        if (!r->has_more || count == TIER_ROUND_OBJECTS_MAX ||
-            (count > 0 && (now_ns >= until_ns || throttle_until_ns(r->throttle, now_ns) != 0)))
+        if (!r->has_more || r->is_held || count == TIER_ROUND_OBJECTS_MAX ||
+            (count > 0 && (now_ns >= until_ns || tier_quota_is_used_up(r->quota, now_ns))))
             return true;
         if (!tier_upload(&r->task, s->log, from, s->upload_limit, m, &bytes))
             return false;
         r->has_more = bytes > 0;
         if (!r->has_more)
             return true;
-        throttle_count(r->throttle, bytes, env_now_ns(env));
+        tier_quota_charge(r->quota, bytes, env_now_ns(env));
         if (r->next.oldest.size_bytes == 0)
             r->next.oldest = m->objects.v[m->objects.count - 1];
     }
@@ -351,6 +374,15 @@ static void add_manifest_to_item(struct tier_round *r, const struct situation *s
     r->item.owner = binary(&r->owner);
 }
 
+static int64_t youngest_of(const struct tier_entries *entries)
+{
+    int64_t ms = 0;
+
+    for (int32_t i = 0; i < entries->count; i++)
+        ms = MAX(ms, entries->v[i].youngest_ms);
+    return ms;
+}
+
 static void summarize(struct tier_summary *out, const struct situation *s,
                       const struct tier_manifest *m)
 {
@@ -361,6 +393,7 @@ static void summarize(struct tier_summary *out, const struct situation *s,
     out->configs_sum = s->configs_sum;
     out->partition_count = m->partition_count;
     out->is_known = true;
+    out->youngest_ms = MAX(youngest_of(&m->pages), youngest_of(&m->objects));
 }
 
 static void advance(struct tier_round *r, const struct situation *s, struct tier_manifest *m)
@@ -396,9 +429,9 @@ static void run(struct tier_round *r, struct situation *s)
     struct tier_manifest manifest = {.topic = NULL};
 
     look(r, s);
+    r->has_more = has_due_records(s);
     if (r->is_only_head && tier_name_eq(r->memory.summary.name, t->current)) {
         r->memory.summary.has_head = tier_task_is_owner(t, s->image) && store_head(t);
-        r->has_more = upload_start(&s->tiered, &s->replica) < s->upload_limit;
     } else if (is_anything_due(r, s) && tier_task_is_owner(t, s->image) &&
                load_manifest(t, &manifest)) {
         advance(r, s, &manifest);
@@ -406,6 +439,8 @@ static void run(struct tier_round *r, struct situation *s)
     /* The records that have arrived since the last look begin a new wait. */
     if (r->has_item && !r->has_more && r->memory.is_flush_due)
         r->memory.waiting_since_ns = 0;
+    if (t->failure.problem == TIER_PROBLEM_STORE || t->failure.problem == TIER_PROBLEM_LOCAL_READ)
+        retain_without_manifest(r, s);
     tier_manifest_deinit(&manifest);
     free(s->pieces);
 }

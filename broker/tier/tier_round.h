@@ -9,6 +9,7 @@
 #ifndef FLUXMQ_BROKER_TIER_ROUND_H
 #define FLUXMQ_BROKER_TIER_ROUND_H
 
+#include "broker/tier/tier_quota.h"
 #include "broker/tier/tier_task.h"
 
 #define TIER_ROUND_OBJECTS_MAX 8
@@ -20,6 +21,7 @@ struct tier_summary {
     int64_t start_offset;
     int64_t gap_offset, gap_end_offset;
     struct tier_entry oldest; /* its size is 0 if the manifest has no object */
+    int64_t youngest_ms;      /* of all its objects */
     uint64_t configs_sum;     /* of an image with whose configs the manifest agrees */
     int32_t partition_count;
     bool is_known, has_head;
@@ -35,10 +37,11 @@ struct tier_memory {
 
 struct tier_round {
     struct tier_task task;
-    struct throttle *throttle;
+    struct tier_quota *quota;
     struct tier_memory memory; /* in and out */
     bool wants_manifest;       /* even if nothing has changed, so that a sweep can find orphans */
     bool is_only_head;         /* the last round has just been committed */
+    bool is_held;              /* by the quota, so it uploads no records */
     /* The results. The item points into this struct. */
     bool has_item, has_more; /* further records are due */
     MetaTierAdvance__Item item;
