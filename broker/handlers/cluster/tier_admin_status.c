@@ -128,7 +128,7 @@ void tier_admin_status(struct tier_call *c)
     struct tier_cursor at = tier_cursor_at(c->image, &c->in.topic_id, c->in.partition);
     const struct tier_read_failure read = tier_reader_last_failure(tier_reader_of(r->home));
     const struct str_array *names = &c->in.topics;
-    const struct topic_image *wanted = NULL;
+    const struct tier_topic *wanted = NULL;
 
     if (names->n > 0)
         qsort(names->v, (size_t)names->n, sizeof *names->v, by_name);
@@ -136,14 +136,14 @@ void tier_admin_status(struct tier_call *c)
     for (int visits = 0;
          at.tiered != NULL && visits < VISITS_MAX && c->out.partitions.n < TIER_CALL_ITEMS_MAX;
          visits++) {
-        if (at.topic != wanted &&
+        if (at.tiered != wanted &&
             ((names->n > 0 && bsearch(&at.topic->name, names->v, (size_t)names->n, sizeof *names->v,
                                       by_name) == NULL) ||
              !tier_call_may_describe(c, at.topic->name))) {
             tier_cursor_next_topic(c->image, &at);
             continue;
         }
-        wanted = at.topic;
+        wanted = at.tiered;
         show_partition(c, &at, shows_errors, &read);
         tier_cursor_next(c->image, &at);
     }
@@ -242,7 +242,7 @@ static void find_partition_problems(struct request *r, struct tier_admin_problem
     }
     if (failing > 0)
         out->uploads = request_text(r,
-                                    "cannot tier %" PRId64 " partition%s, so their local logs grow "
+                                    "cannot tier %" PRId64 " partition%s, so its disks fill "
                                     "(see `fluxmq tier status`): %s",
                                     failing, failing == 1 ? "" : "s", first.why.text);
     if (gaps > 0)

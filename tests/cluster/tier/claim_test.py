@@ -76,9 +76,10 @@ def restore_metadata(c: TieredCluster, backup: str) -> str:
 
 def call(c: TieredCluster, action: bytes) -> bytes:
     """Sends a PeerTierCall whose other fields are zeros, and returns the encoded result."""
-    fields = bytes([len(action) + 1]) + action + b"\xff" * 4 + bytes(20) + b"\1" + bytes(33) + b"\1" + bytes(3) + b"\1\0"
-    return c.ask(lambda conn: schema.call(conn, "DescribeCluster", 2, {schema.TAGS: {TIER_TAG: fields}}))[
-        schema.TAGS][TIER_TAG]
+    any_node, empty = b"\xff" * 4, b"\1"
+    fields = [bytes([len(action) + 1]), action, any_node, bytes(20), empty, bytes(33), empty, bytes(3), empty, b"\0"]
+    request = {schema.TAGS: {TIER_TAG: b"".join(fields)}}
+    return c.ask(lambda conn: schema.call(conn, "DescribeCluster", 2, request))[schema.TAGS][TIER_TAG]
 
 
 def test_restored_metadata_is_behind_the_bucket(tiered: TieredCluster, bucket: FaultyStore, tmp_path: Path) -> None:

@@ -138,10 +138,10 @@ def test_a_store_that_hangs(tiered: TieredCluster, bucket: FaultyStore) -> None:
     for partition in range(40):
         bucket.objects[f"fluxmq/{'ab' * 16}/{partition}/x"] = bucket.objects["fluxmq/owner"]
     bucket.hang("LIST", "/heads/")
+    command = [str(node.binary), "tier", "list", "--bootstrap", node.bootstrap]
     with ExitStack() as stack:
         for held in (16, 32):
-            lister = stack.enter_context(subprocess.Popen([str(node.binary), "tier", "list", "--bootstrap", node.bootstrap],
-                                                          stderr=subprocess.DEVNULL))
+            lister = stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL))
             stack.callback(lister.kill)
             patiently(lambda held=held: bucket.held >= held, tiered.patience, what=f"{held} requests")
         refuses(tiered, "busy with other", "tier", "list", "--timeout", "1s")
@@ -180,7 +180,7 @@ def test_the_console_shows_the_bucket(options: Any, tiered: TieredCluster) -> No
     with sync_api().sync_playwright() as playwright:
         t = Tab(launch(playwright, options), Client(tiered.nodes[1]).node, options.screenshots)
         t.open("topics/t/partitions")
-        t.shows("a tiered topic has its range", words("0", "0", str(end), r"[\d.]+ KiB"), t.rows("Tiered storage"))
+        t.shows("a tiered topic has its range", words("0", "0", str(end), r"[\d.]+ kB"), t.rows("Tiered storage"))
         t.shoot("tiered-topic")
         t.open("topics/plain/partitions")
         t.shows("another topic has loaded", "Retained offsets")
