@@ -173,7 +173,7 @@ void tier_admin_survey(struct tier_call *c)
 /* If the image knows the folder, its name for the topic replaces the manifest's. */
 static void send_heads(struct tier_call *c)
 {
-    const struct tier_topic *users = sort_users(c);
+    const struct tier_topic *users = c->state;
 
     tier_call_reserve_rows(c, c->item_count);
     for (const struct tier_item *t = c->items; t < c->items + c->item_count; t++) {
@@ -197,6 +197,14 @@ static void send_heads(struct tier_call *c)
 
 void tier_admin_heads(struct tier_call *c)
 {
-    if (take_items(c))
-        tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_item_find_head, send_heads);
+    if (!take_items(c))
+        return;
+    c->state = sort_users(c);
+    for (struct tier_item *t = c->items; t < c->items + c->item_count; t++) {
+        struct peer_tier_result_peer_tier_folder folder;
+
+        describe_folder(c, c->state, &t->place.folder, &folder);
+        t->is_in_use = str_eq_lit(folder.state, "in-use");
+    }
+    tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_item_find_head, send_heads);
 }

@@ -11,6 +11,9 @@
 #include "broker/tier/tier.h"
 #include "protocol/wire/own_tags.h"
 
+/* Each failed upload leaves keys in the generation that it has tried. */
+#define SUCCESSOR_KEYS_MAX 10000
+
 /* ---- the result ---- */
 
 /* TA3 */
@@ -497,6 +500,42 @@ void tier_item_read_head(struct tier_call *c, struct tier_item *t)
     }
 }
 
+void tier_item_read_successor(struct tier_call *c, struct tier_item *t, int64_t end_offset)
+{
+    const char *prefix = tier_bucket_prefix(c->bucket);
+    struct tier_name name = {.generation = t->heads.count > 0 ? t->heads.v[0].generation + 1 : 1};
+    struct tier_key generation = tier_key_of(prefix, &t->place, TIER_MANIFEST, name);
+    struct s3_query query = {.prefix = generation.text,
+                             .entries_max = SUCCESSOR_KEYS_MAX - 1,
+                             .may_be_incomplete = true};
+    struct s3_listing listing;
+    struct s3_failure f;
+
+    if (t->failure.status != S3_OK)
+        return;
+    strrchr(generation.text, '-')[1] = '\0';
+    if (tier_bucket_list(c->bucket, &query, &listing, &f) != S3_OK)
+        t->failure = f;
+    for (size_t n = 0; n < listing.count && t->failure.status == S3_OK; n++) {
+        struct tier_manifest m;
+        struct tier_place place;
+        enum tier_kind kind;
+
+        if (!tier_key_parse(prefix, listing.entries[n].key, &place, &kind, &name) ||
+            kind != TIER_MANIFEST)
+            continue;
+        if (tier_bucket_manifest(c->bucket, &t->place, name, &m, &f) != S3_OK) {
+            if (!concerns_one_object(f.status))
+                t->failure = f;
+        } else if (m.end_offset > end_offset) {
+            take_manifest(t, &m);
+            end_offset = m.end_offset;
+        }
+        tier_manifest_deinit(&m);
+    }
+    s3_listing_deinit(&listing);
+}
+
 void tier_item_find_head(struct tier_call *c, struct tier_item *t)
 {
     struct s3_failure f;
@@ -505,4 +544,6 @@ void tier_item_find_head(struct tier_call *c, struct tier_item *t)
         tier_item_read_head(c, t);
     else
         t->failure = f;
+    if (!t->is_in_use)
+        tier_item_read_successor(c, t, t->state.end_offset);
 }

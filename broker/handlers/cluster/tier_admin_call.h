@@ -41,6 +41,7 @@ struct tier_item {
     struct tier_name *rivals;
     int32_t rival_count;
     bool adopts;
+    bool is_in_use; /* a topic is tiered in the folder, so an upload may be on its way */
     int64_t next_offset, object_count, read_bytes; /* of verify */
 };
 
@@ -131,7 +132,12 @@ bool tier_call_is_slice_over(const struct tier_call *c);
 void tier_item_list_partitions(struct tier_call *c, struct tier_item *t);
 /* Reads the manifests of `heads`, and takes the one with the highest tiered end. */
 void tier_item_read_head(struct tier_call *c, struct tier_item *t);
-/* Lists the newest heads, and does the same. */
+/* Replicas delete records once a manifest is committed, and its head may never have followed. So
+ * this takes the manifest of the generation after the newest head that ends highest, if it ends
+ * above `end_offset`. It may not have been committed, but its objects were stored before it, its
+ * records were below the last stable offset (TS2), and no sweep reaches its generation (TS7). */
+void tier_item_read_successor(struct tier_call *c, struct tier_item *t, int64_t end_offset);
+/* Lists the newest heads, and calls both. It looks for no successor if `is_in_use` is set. */
 void tier_item_find_head(struct tier_call *c, struct tier_item *t);
 
 /* Fills a row with what tier_item_read_head() has found, or with its failure. */

@@ -111,13 +111,20 @@ static void find_own_manifest(struct tier_call *c, struct tier_item *t, struct t
 static void compare(struct tier_call *c, struct tier_item *t)
 {
     struct tier_name own = name_of(image_state(c->image, t));
+    struct tier_owner owner = tier_table_owner(image_tiers(c->image));
+    uint64_t newest = t->heads.count > 0 ? t->heads.v[0].generation : 0;
 
     if (t->failure.status != S3_OK || !is_still_tiered(c, t))
         return;
-    t->adopts = has_foreign_head(t, own);
-    if (t->adopts)
+    if (has_foreign_head(t, own)) {
         tier_item_read_head(c, t);
-    else if (own.generation > 0)
+        tier_item_read_successor(c, t, t->state.end_offset);
+    } else if (uuid_is_zero(&owner.token) && own.generation == newest) {
+        /* Without a token this cluster uploads nothing, so a successor is another cluster's. */
+        tier_item_read_successor(c, t, image_state(c->image, t).end_offset);
+    }
+    t->adopts = t->state.generation > 0;
+    if (!t->adopts && t->failure.status == S3_OK && own.generation > 0)
         find_own_manifest(c, t, own);
 }
 

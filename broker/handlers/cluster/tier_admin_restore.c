@@ -235,7 +235,7 @@ static void on_heads_read(struct tier_call *c)
                              t->place.partition, t->failure.why.text);
             return;
         }
-        if (t->heads.count == 0)
+        if (t->state.generation == 0)
             continue;
         count = MAX(count, MAX((int64_t)t->partition_count, (int64_t)t->place.partition + 1));
         if (s->newest == NULL || t->written_ms > s->newest->written_ms)

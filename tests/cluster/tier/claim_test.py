@@ -155,16 +155,17 @@ def test_claims_of_the_healthy_owner(tiered: TieredCluster, bucket: FaultyStore)
 
 @pytest.mark.parametrize("winner", ["own", "other"])
 def test_two_clusters_upload_one_generation(start_tiered: Start, bucket: FaultyStore, winner: str) -> None:
-    """The first cluster's heads are late, so the second one restores an earlier generation, and goes on from there."""
+    """The second cluster does not see the first one's last uploads, and goes on from an earlier generation."""
     first = start_tiered()
     first.create_tiered("t", configs={"segment.ms": 1, "local.retention.bytes": -2})
     shared_end = first.fill("t", 0.05)
     await_uploads(first, "t", above=shared_end - 1)
-    shared = bucket.keys("/heads/")
+    shared, shared_keys = bucket.keys("/heads/"), bucket.keys()
     for _ in range(2):
         await_uploads(first, "t", above=first.fill("t", 0.05) - 1)
     first.stop(1)
-    late_heads = {key: bucket.objects.pop(key) for key in bucket.keys("/heads/") if key not in shared}
+    hidden = {key: bucket.objects.pop(key) for key in bucket.keys() if key not in shared_keys}
+    late_heads = [key for key in hidden if "/heads/" in key]
     late = min(late_heads)
 
     second = start_tiered()
@@ -178,8 +179,7 @@ def test_two_clusters_upload_one_generation(start_tiered: Start, bucket: FaultyS
     assert other != late and other[:-16] == late[:-16]
     second.kill(1)
 
-    if winner == "own":
-        bucket.objects.update(late_heads)
+    bucket.objects.update({key: found for key, found in hidden.items() if winner == "own" or key not in late_heads})
     first.start()
     assert ("Two clusters have uploaded" in out(first, "tier", "claim", "--dry-run")) == (winner == "own")
     claim = result(first, "tier", "claim", "--yes")
@@ -213,3 +213,30 @@ def test_a_gap_is_reported(tiered: TieredCluster, bucket: FaultyStore, tmp_path:
     assert "lost before their upload" in out(c, "status")
     out(c, "topic", "delete-records", "t", "--before-offset", str(local_start), "--yes")
     assert status(c)["well"] and "lost" not in out(c, "status")
+
+
+def test_the_last_upload_has_no_head(start_tiered: Start, bucket: FaultyStore, tmp_path: Path) -> None:
+    """The replicas delete a manifest's records once it is committed, so the bucket has their only copy."""
+    c, backup = start_tiered(), str(tmp_path / "backup")
+    c.create_tiered("t")
+    c.fill("t", 1.5)
+    (first_end,) = await_uploads(c, "t", above=0)
+    out(c, "metadata", "backup", backup)
+    bucket.deny("PUT", "/heads/")
+    c.create_tiered("later")
+    c.fill("later", 1.5)
+    log_end = c.fill("t", 1)
+    c.wait_offloaded("t", above=first_end)
+    later_end = c.wait_offloaded("later")
+    c.stop(1)
+    bucket.heal()
+    assert len(bucket.keys("/heads/")) == 1
+
+    restore_metadata(c, backup)
+    c.start()
+    assert result(c, "tier", "claim", "--yes")["adopted_count"] == 1
+    inherit(c, "t", c.written["t", 0], log_end)
+    out(c, "tier", "restore", "later", "--as", "again", "--yes")
+    inherit(c, "again", c.written["later", 0], later_end)
+    await_uploads(c, "t", above=first_end)
+    await_uploads(c, "again", above=0)
