@@ -18,6 +18,7 @@
     X(NOT_OWNER, "not-owner") /* the prefix has another owner or none, or the image no token */    \
     X(FOREIGN_HEAD, "foreign-head") /* the bucket has a newer or another head than the image */    \
     X(LOCAL_READ, "local-read")     /* the local log cannot be read */                             \
+    X(NOT_LEADING, "not-leading")   /* TS5 holds the leader back */                                \
     X(QUORUM, "quorum")             /* a proposal has failed */
 
 enum tier_problem {

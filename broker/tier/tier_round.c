@@ -10,6 +10,8 @@
 #include "storage/tier/tier_draft.h"
 #include "storage/tier/tier_retention.h"
 
+#define IDLE_LEADER_NS UINT64_C(5000000000)
+
 /* The partition as a round finds it. The replica led in the task's epoch at that time. If its log
  * is truncated later, the epoch has ended, and the quorum refuses the result (TS1). */
 struct situation {
@@ -445,6 +447,29 @@ static void run(struct tier_round *r, struct situation *s)
     free(s->pieces);
 }
 
+/* TS5 can hold a leader back for as long as the store is down. The metadata still names it as the
+ * leader, so nothing else would report that clients cannot use the partition. */
+static void watch_idle_leader(struct tier_round *r, const struct situation *s)
+{
+    struct tier_task *t = &r->task;
+    struct tier_memory *m = &r->memory;
+    uint64_t now_ns = env_now_ns(t->node->env);
+
+    if (s->log == NULL || s->replica.role == PARTITION_LEADER ||
+        s->replica.leader_epoch != t->leader_epoch || s->replica.offline_reason != NULL ||
+        !tier_task_still_leads(t, s->image))
+        return;
+    if (m->idle_since_ns == 0)
+        m->idle_since_ns = now_ns;
+    if (elapsed_ns(now_ns, m->idle_since_ns) < IDLE_LEADER_NS)
+        return;
+    t->is_outdated = false;
+    tier_task_fail(t, TIER_PROBLEM_NOT_LEADING,
+                   "the leader serves no clients until its log continues the bucket, for which it "
+                   "needs the manifest and free disk space. The log of node %d has the cause",
+                   t->node->config->node_id);
+}
+
 void tier_round_run(struct tier_round *r)
 {
     struct tier_task *t = &r->task;
@@ -467,7 +492,9 @@ void tier_round_run(struct tier_round *r)
     t->is_outdated = replica == NULL || s.replica.role != PARTITION_LEADER ||
                      s.replica.leader_epoch != t->leader_epoch ||
                      s.replica.offline_reason != NULL || !tier_task_still_leads(t, image);
-    if (!t->is_outdated)
+    if (t->is_outdated)
+        watch_idle_leader(r, &s);
+    else
         run(r, &s);
     replica_unref(replica);
     image_unref(image);

@@ -32,7 +32,8 @@ struct tier_memory {
     struct tier_summary summary;
     /* Since when the active segment has records above the tiered end. 0: it has none. */
     uint64_t waiting_since_ns;
-    bool is_flush_due; /* they have waited long enough to be uploaded without a roll */
+    uint64_t idle_since_ns; /* when a round first found that the replica does not lead yet */
+    bool is_flush_due;      /* they have waited long enough to be uploaded without a roll */
 };
 
 struct tier_round {

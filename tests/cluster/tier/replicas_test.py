@@ -132,6 +132,8 @@ def test_an_unclean_leader_continues_the_bucket_and_ends_its_transactions(site):
     patiently(lambda: "t-0 cannot lead until its manifest is read" in c.nodes[3].log_since_start(), what="the warning")
     with c.nodes[3].connect() as conn:
         assert wire.produce(conn, "t", 0, filled_batch(b"early"), check=False).error == 6  # NOT_LEADER_OR_FOLLOWER
+    patiently(lambda: c.nodes[3].metric('fluxmq_tier_failing_partitions{problem="not-leading"}'), what="the metric")
+    assert "the leader serves no clients" in c.cli("tier", "status").stdout
     c.store.hang("GET", r"\.manifest$")
     patiently(lambda: c.store.held > 0, what="another attempt to read the manifest")
     stop(c, 3)
