@@ -1,7 +1,9 @@
 """Situations in which tiering meets another feature, an unusual topic or an unusual size."""
 
+import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -22,13 +24,15 @@ from tests.cluster.tier.tiered_cluster import (
     EARLIEST_LOCAL,
     LATEST_TIERED,
     MIB,
+    OFFSET_OUT_OF_RANGE,
     SHORT_INTERVALS,
     TIERED_TOPIC,
     TieredCluster,
+    filled_batch,
 )
 from tests.support.harness.wait import eventually, patiently
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import schema
+from tests.support.harness.wire import schema, txn
 
 Start = Callable[..., TieredCluster]
 BY_TIME = {"local.retention.bytes": -2, "local.retention.ms": 1}
@@ -143,7 +147,86 @@ def test_disabled_copying_keeps_the_records_and_their_retention(tiered: TieredCl
     c.check_readable("t", start=local_start)
 
 
+def test_retention_passes_a_transaction_that_holds_up_the_uploads(start_tiered: Start) -> None:
+    c = start_tiered(properties=PATIENT)
+    c.create_tiered("t")
+    with c.nodes[1].connect() as conn:
+        _, producer = patiently(lambda: (result := txn.init(conn, "long"))[0] == NONE and result)
+        assert txn.add_partitions(conn, producer, [("t", 0)]) == {("t", 0): NONE}
+
+        def write(sequence: int) -> None:
+            batch = filled_batch(b"aborted", producer_id=producer.id, epoch=producer.epoch, sequence=sequence,
+                                 attributes=txn.TRANSACTIONAL)
+            assert txn.produce_batch(conn, producer, ("t", 0), batch) == NONE
+
+        write(0)
+        end = c.fill("t", mib=1.2)
+        configure(c, {"retention.bytes": 1})
+        start = offload(c)
+        assert not c.store.keys(DATA)
+        configure(c, {"retention.bytes": -1})
+        write(4)
+        assert txn.end(conn, producer, commit=False)[0] == NONE
+        c.fill("t", mib=1)
+        c.wait_offloaded("t", above=end)
+        c.check_readable("t", start=start)
+        assert [t["ProducerId"] for t in fetch(conn, end, IsolationLevel=1)["AbortedTransactions"]] == [producer.id]
+
+
+def test_records_without_timestamps_age_from_their_upload(tiered: TieredCluster) -> None:
+    c = tiered
+    c.create_tiered("t", configs=BY_TIME | {"retention.ms": HOUR_MS})
+    end = c.fill("t", mib=1.2, timestamp_ms=-1)
+    c.wait_offloaded("t", above=end - 1)
+    c.check_readable("t")
+    assert c.offset("t", 0) == -1
+    configure(c, {"retention.ms": 1})
+    wait_for_start(c, end)
+
+
 # ---- unusual logs ----
+
+def test_uploads_go_on_after_all_records_were_deleted(start_tiered: Start) -> None:
+    c = with_observer(start_tiered, {"remote.log.delete.delay.ms": 0})
+    c.create_tiered("t", replicas=[[1]])
+    end = c.fill("t", mib=1.2)
+    offload(c)
+    assert c.ask(lambda conn: wire.delete_records(conn, [("t", [(0, -1)])])) == {("t", 0): (NONE, end)}
+    move(c, [2])
+    patiently(lambda: not c.store.keys(DATA), what="the sweep")
+    assert [c.offset("t", t) for t in (wire.EARLIEST, EARLIEST_LOCAL, wire.LATEST, 0)] == [end, end, end, -1]
+    c.fill("t", mib=1.2)
+    c.wait_offloaded("t", above=end)
+    c.check_readable("t", start=end)
+    assert c.nodes[2].metric("fluxmq_tier_gap_partitions") == 0
+
+
+@pytest.mark.slow
+def test_a_consumer_is_never_out_of_range_while_its_partition_moves(start_tiered: Start) -> None:
+    c, done = with_observer(start_tiered), threading.Event()
+    c.create_tiered("t", replicas=[[1]])
+    c.fill("t", mib=1.2)
+    offload(c)
+
+    def consume(node: int) -> None:
+        with c.nodes[node].connect() as conn:
+            while not done.wait(0.002):
+                assert fetch(conn, 5)["ErrorCode"] != OFFSET_OUT_OF_RANGE
+                error, _, start, _ = list_offset(conn, wire.EARLIEST)
+                assert error != NONE or start == 0
+
+    with ThreadPoolExecutor() as pool:
+        consumers = [pool.submit(consume, node) for node in (1, 2)]
+        try:
+            for node in (2, 1) * 4:
+                move(c, [node])
+                c.fill("t", mib=0.5)
+        finally:
+            done.set()
+    for consumer in consumers:
+        consumer.result()
+    c.check_readable("t")
+
 
 def test_a_partition_without_local_records_moves_and_restarts(start_tiered: Start) -> None:
     """Several leader epochs have no record, and the only local segment is empty."""
