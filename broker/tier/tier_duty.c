@@ -242,10 +242,11 @@ static void on_outcome(struct proposal *p)
     bool has_items =
         p->err == ERR_NONE && p->outcome != NULL && p->outcome->n_items == c->body.n_items;
     enum err whole = p->err != ERR_NONE ? p->err : ERR_UNKNOWN_SERVER_ERROR;
+    size_t i = 0;
 
-    for (size_t i = 0; i < c->body.n_items; i++)
-        on_item_outcome(k, list_entry(list_pop_front(&c->runs), struct run, node),
-                        has_items ? (enum err)p->outcome->items[i]->error : whole);
+    list_for_each_safe (n, &c->runs)
+        on_item_outcome(k, list_entry(n, struct run, node),
+                        has_items ? (enum err)p->outcome->items[i++]->error : whole);
     proposal_release(p);
     free(c);
     k->commit = NULL;
@@ -255,8 +256,12 @@ static void on_outcome(struct proposal *p)
 
 static void propose_uncommitted(struct tier_keeper *k)
 {
-    while (k->is_ended && !list_empty(&k->uncommitted))
-        end_run(list_entry(list_pop_front(&k->uncommitted), struct run, node), 0);
+    if (k->is_ended) {
+        list_for_each_safe (n, &k->uncommitted)
+            end_run(list_entry(n, struct run, node), 0);
+        list_init(&k->uncommitted);
+        return;
+    }
     if (k->commit != NULL || list_empty(&k->uncommitted))
         return;
 
