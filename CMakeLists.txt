@@ -191,7 +191,8 @@ if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)
     target_compile_options(fluxmq_node PRIVATE -O0)
     target_compile_options(fluxmq_broker PRIVATE -O0)
     file(GLOB cold_sources CONFIGURE_DEPENDS raft-meta/groups/*.c storage/tools/*.c tests/sim/*.c
-        tests/sim/checkers/*.c tests/sim/workloads/*.c tests/sim/queue/*.c tests/sim/streams/*.c)
+        tests/sim/checkers/*.c tests/sim/workloads/*.c tests/sim/queue/*.c tests/sim/streams/*.c
+        tests/sim/tier/*.c)
     set_property(SOURCE ${cold_sources} APPEND PROPERTY COMPILE_OPTIONS -O0)
 endif()
 
@@ -288,13 +289,14 @@ if(FLUXMQ_TESTS)
     set_tests_properties(sim.core PROPERTIES TIMEOUT 120 ENVIRONMENT
         "ASAN_OPTIONS=detect_leaks=0:detect_stack_use_after_return=0")
     file(GLOB SIM CONFIGURE_DEPENDS tests/sim/*.c tests/sim/workloads/*.c tests/sim/checkers/*.c
-        tests/sim/links/*.c tests/sim/recovery/*.c tests/sim/queue/*.c tests/sim/streams/*.c)
+        tests/sim/links/*.c tests/sim/recovery/*.c tests/sim/queue/*.c tests/sim/streams/*.c
+        tests/sim/tier/*.c)
     list(FILTER SIM EXCLUDE REGEX "_check\\.c$")
     if(EXISTS ${CMAKE_SOURCE_DIR}/tests/sim/main.c)
         add_executable(fluxmq_sim ${SIM})
         target_link_libraries(fluxmq_sim PRIVATE fluxmq_warnings fluxmq_sim_core)
-        target_link_options(fluxmq_sim PRIVATE # schema_history.c
-            -Wl,--wrap=fsm_change_subject,--wrap=fsm_split_schema_settings)
+        target_link_options(fluxmq_sim PRIVATE # schema_history.c and tiered.c
+            -Wl,--wrap=fsm_change_subject,--wrap=fsm_split_schema_settings,--wrap=image_slot_publish)
         add_executable(sim_oracle_check tests/sim/checkers/oracle_check.c tests/sim/checkers/oracle.c
             tests/sim/checkers/oracle_topic.c)
         target_link_libraries(sim_oracle_check PRIVATE fluxmq_warnings fluxmq_sim_core dep_cmocka)

@@ -52,15 +52,18 @@ static struct volume *volume_of(const struct machine *m)
     return disk_volume(machine_disk(m));
 }
 
-/* The copy's file has voter N at machine `others_first` + N, and the copy at its own machine. */
-static struct machine *copy_of(struct run *r, int node, int own_first, int others_first)
+struct machine *copies_copy(const struct machine *original, int number, int others_first)
 {
-    struct machine *original = run_machine(r, node);
-    struct machine *copy = machine_clone(original, own_first + node, others_first);
+    struct machine *copy = machine_clone(original, number, others_first);
 
     copy_directory(volume_of(original)->root, volume_of(copy)->root);
     volume_commit(volume_of(copy));
     return copy;
+}
+
+static struct machine *copy_of(struct run *r, int node, int own_first, int others_first)
+{
+    return copies_copy(run_machine(r, node), own_first + node, others_first);
 }
 
 /* A backup is taken of a cluster at rest, where each node has noted the address of every voter. */

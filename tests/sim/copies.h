@@ -14,6 +14,9 @@
 /* Starts a fiber that restores some or all nodes on new addresses, crashes and restarts them for a
  * while, and has removed them by `until`. */
 void copies_begin(struct run *r, uint64_t until);
+/* Returns machine `number` with a copy of the original's disk. Its file has each other voter N at
+ * machine `others_first` + N. */
+struct machine *copies_copy(const struct machine *original, int number, int others_first);
 /* Starts a twin of one node and waits until it has given up. The cluster must be whole. */
 void copies_try_twin(struct run *r);
 

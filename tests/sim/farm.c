@@ -365,6 +365,8 @@ void plan_format(const struct plan *p, char out[96])
         snprintf(out + strlen(out), 96 - strlen(out), ",q=%x", p->queue_kinds);
     if (p->streams_kinds != 0)
         snprintf(out + strlen(out), 96 - strlen(out), ",t=%x", p->streams_kinds);
+    if (p->tier_kinds != 0)
+        snprintf(out + strlen(out), 96 - strlen(out), ",b=%x", p->tier_kinds);
 }
 
 static void limit_clients(struct plan *p, int most)
@@ -391,6 +393,7 @@ bool plan_apply(struct plan *p, const char *text)
     p->disasters = 0;
     p->queue_kinds = 0;
     p->streams_kinds = 0;
+    p->tier_kinds = 0;
     while (*text != '\0') {
         char *end = NULL;
         char key = *text;
@@ -398,7 +401,7 @@ bool plan_apply(struct plan *p, const char *text)
 
         if (text[1] != '=')
             return false;
-        value = strtoull(text + 2, &end, strchr("wfekoqt", key) != NULL ? 16 : 10);
+        value = strtoull(text + 2, &end, strchr("wfekoqtb", key) != NULL ? 16 : 10);
         if (end == text + 2 || (*end != '\0' && *end != ','))
             return false;
         if (key == 'n' && (value == 1 || value == 3 || value == 5))
@@ -425,12 +428,15 @@ bool plan_apply(struct plan *p, const char *text)
             p->queue_kinds = (uint32_t)value;
         else if (key == 't')
             p->streams_kinds = (uint32_t)value;
+        else if (key == 'b')
+            p->tier_kinds = (uint32_t)value;
         else if (key == 'o')
             p->rescue_kinds = (uint32_t)value;
         else
             return false;
         text = *end == ',' ? end + 1 : end;
     }
+    plan_fit_tiers(p);
     limit_clients(p, clients);
     return true;
 }

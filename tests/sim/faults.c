@@ -121,6 +121,11 @@ void faults_disturb(struct faults *f, bool begins)
     disturb_by(f, begins, false);
 }
 
+void faults_disturb_clients(struct faults *f, bool begins)
+{
+    disturb_by(f, begins, true);
+}
+
 static void began(struct faults *f, enum fault_kind kind)
 {
     char what[80];

@@ -21,6 +21,8 @@ bool faults_are_over(const struct faults *f);
 void faults_starve(struct faults *f, int node, bool on);
 /* A fault that the caller makes itself begins or ends. */
 void faults_disturb(struct faults *f, bool begins);
+/* The same for a fault that may delay clients, but must not fence a node or move a leader. */
+void faults_disturb_clients(struct faults *f, bool begins);
 /* Returns 0 if no node that can be looked at knows one. */
 int faults_quorum_leader(const struct faults *f);
 /* Takes everything back; starts anew who is down or has an error of its disk. */

@@ -1,7 +1,7 @@
 /* tests/sim/main.c -- fluxmq_sim: many seeds, one seed, the planted bugs, a smaller failing seed.
  *
  *   fluxmq_sim --seeds N [--first S] [--jobs J] [--plan PLAN | --resume LEDGER --tree HASH]
- *   fluxmq_sim --seeds N [--queues] [--streams] [--first S] [--jobs J] [--plan PLAN]
+ *   fluxmq_sim --seeds N [--queues] [--streams] [--tiers] [--first S] [--jobs J] [--plan PLAN]
  *   fluxmq_sim SEED [--trace] [--plan PLAN] [--mutant M]
  *   fluxmq_sim --mutants [--seeds N] [--first S] [--only M] [--plan PLAN] [--resume LEDGER ...]
  *   fluxmq_sim --shrink SEED [--mutant M]
@@ -244,6 +244,31 @@ static const char *const expected_of_streams[] = {
 };
 static const char *const checked_of_streams[] = {"ST1", "ST2", "ST3"};
 
+/* The same for the seeds with tiered topics. */
+static const char *const expected_of_tiers[] = {
+    "tier: object committed",
+    "tier: range downloaded",
+    "tier: tiered offset found by time",
+    "tier: tiered epoch looked up",
+    "tier: transaction open at the tiered end",
+    "tier: start offset raised",
+    "tier: obsolete key swept",
+    "tier: orphan swept",
+    "tier: folder emptied",
+    "tier: late PUT",
+    "tier: late DELETE",
+    "tier: response damaged",
+    "tier: request cancelled",
+    "tier: copying paused",
+    "tier: tiering ended",
+    "tier: topic restored",
+    "tier: stale replica elected",
+    "tier: prefix claimed",
+};
+static const char *const checked_of_tiers[] = {"TS1",     "TS2",     "TS3",    "TS5",  "TS6",
+                                               "TS7",     "TS8",     "TS9",    "TS10", "retention",
+                                               "restore", "backlog", "garbage"};
+
 struct total {
     char what[72];
     bool is_check;
@@ -259,7 +284,7 @@ struct totals {
 
 struct arguments {
     uint64_t seeds, first, seed;
-    bool has_seed, trace, mutants, shrink, queues, streams;
+    bool has_seed, trace, mutants, shrink, queues, streams, tiers;
     int jobs, mutant, only;
     const char *ledger, *tree, *plan, *regressions;
     unsigned limit_s;
@@ -481,6 +506,8 @@ static void run_chunk(struct many *m, struct ledger *l, uint64_t first, uint64_t
             plan_add_queue(&p);
         if (m->a->streams)
             plan_add_streams(&p);
+        if (m->a->tiers)
+            plan_add_tiers(&p);
         if (farm_running(m->farm) >= m->a->jobs)
             take_one(m);
         farm_start(m->farm, &p);
@@ -608,6 +635,19 @@ static int check_rare_of_streams(struct totals *t)
     return rare;
 }
 
+static int check_rare_of_tiers(struct totals *t)
+{
+    uint64_t all = t->seeds;
+    int rare = 0;
+
+    t->seeds = total_of(t, TIER_RUN, false)->seeds;
+    if (t->seeds >= CHUNK)
+        rare = check_all(t, expected_of_tiers, ARRAY_COUNT(expected_of_tiers), false) +
+               check_all(t, checked_of_tiers, ARRAY_COUNT(checked_of_tiers), true);
+    t->seeds = all;
+    return rare;
+}
+
 static int compare_totals(const void *a, const void *b)
 {
     return strcmp(((const struct total *)a)->what, ((const struct total *)b)->what);
@@ -661,7 +701,7 @@ static int run_many(const struct arguments *a)
         rare = check_rare(t, a->plan);
     rare += check_rare_of_links(t) + check_rare_of_rescues(t);
     if (a->plan == NULL)
-        rare += check_rare_of_queues(t) + check_rare_of_streams(t);
+        rare += check_rare_of_queues(t) + check_rare_of_streams(t) + check_rare_of_tiers(t);
     ledger_close(&l);
     farm_free(farm);
 
@@ -680,7 +720,7 @@ static bool draw_plan(const struct arguments *a, uint64_t seed, struct plan *p)
         return true;
     fprintf(stderr,
             "--plan: expected n=NODES,w=HEX,f=HEX,s=MILLISECONDS,c=CLIENTS,m=0|1,e=HEX,"
-            "l=0|1,k=HEX,d=DISASTERS,o=HEX,q=HEX,t=HEX, found %s\n",
+            "l=0|1,k=HEX,d=DISASTERS,o=HEX,q=HEX,t=HEX,b=HEX, found %s\n",
             a->plan);
     return false;
 }
@@ -697,6 +737,9 @@ static void print_plan(const struct plan *p)
     for (int i = 0; i < STREAMS_KIND_COUNT; i++)
         if ((p->streams_kinds & 1u << i) != 0)
             printf(" [%s]", streams_kind_name((enum streams_kind)i));
+    for (int i = 0; i < TIER_RUN_KIND_COUNT; i++)
+        if ((p->tier_kinds & 1u << i) != 0)
+            printf(" [%s]", tier_run_kind_name((enum tier_run_kind)i));
     if (p->disasters > 0) {
         for (int i = 0; i < RESCUE_KIND_COUNT; i++)
             if ((p->rescue_kinds & 1u << i) != 0)
@@ -787,6 +830,7 @@ static int run_regressions(const struct arguments *a)
         p.disasters = 0;
         p.queue_kinds = 0;
         p.streams_kinds = 0;
+        p.tier_kinds = 0;
         if (fields == 2 && !plan_apply(&p, plan)) {
             fprintf(stderr, "%s: not a plan: %s\n", a->regressions, plan);
             fclose(f);
@@ -921,15 +965,15 @@ static int run_mutants(const struct arguments *a)
 
 static int usage(void)
 {
-    fprintf(
-        stderr,
-        "usage: fluxmq_sim --seeds N [--first S] [--jobs J] [--plan PLAN | --resume LEDGER "
-        "--tree HASH]\n"
-        "       fluxmq_sim --seeds N [--queues] [--streams] [--first S] [--jobs J] [--plan PLAN]\n"
-        "       fluxmq_sim SEED [--trace] [--plan PLAN] [--mutant M]\n"
-        "       fluxmq_sim --mutants [--seeds N] [--only M] [--resume LEDGER --tree HASH]\n"
-        "       fluxmq_sim --shrink SEED [--plan PLAN] [--mutant M]\n"
-        "       fluxmq_sim --regressions FILE\n");
+    fprintf(stderr,
+            "usage: fluxmq_sim --seeds N [--first S] [--jobs J] [--plan PLAN | --resume LEDGER "
+            "--tree HASH]\n"
+            "       fluxmq_sim --seeds N [--queues] [--streams] [--tiers] [--first S] [--jobs J] "
+            "[--plan PLAN]\n"
+            "       fluxmq_sim SEED [--trace] [--plan PLAN] [--mutant M]\n"
+            "       fluxmq_sim --mutants [--seeds N] [--only M] [--resume LEDGER --tree HASH]\n"
+            "       fluxmq_sim --shrink SEED [--plan PLAN] [--mutant M]\n"
+            "       fluxmq_sim --regressions FILE\n");
     return 2;
 }
 
@@ -989,6 +1033,8 @@ static bool parse_arguments(struct arguments *a, int argc, char **argv)
             a->queues = true;
         } else if (strcmp(argv[i], "--streams") == 0) {
             a->streams = true;
+        } else if (strcmp(argv[i], "--tiers") == 0) {
+            a->tiers = true;
         } else if (argv[i][0] != '-') {
             if (a->has_seed || !parse_number(argv[i], &a->seed))
                 return false;
@@ -1007,7 +1053,7 @@ int main(int argc, char **argv)
     struct arguments a;
 
     if (!parse_arguments(&a, argc, argv) || (a.ledger != NULL && a.plan != NULL) ||
-        ((a.queues || a.streams) && (a.ledger != NULL || a.mutants || a.seeds == 0)))
+        ((a.queues || a.streams || a.tiers) && (a.ledger != NULL || a.mutants || a.seeds == 0)))
         return usage();
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (a.mutants) {

@@ -16,6 +16,7 @@
 #include "tests/sim/recovery/rescue.h"
 #include "tests/sim/retirement.h"
 #include "tests/sim/streams/streams.h"
+#include "tests/sim/tier/tiered.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/checkers/schema_history.h"
@@ -100,6 +101,17 @@ const char *streams_kind_name(enum streams_kind k)
 #define STREAMS_KIND_TEXT_(name, text) text,
         STREAMS_KINDS(STREAMS_KIND_TEXT_)
 #undef STREAMS_KIND_TEXT_
+    };
+
+    return names[k];
+}
+
+const char *tier_run_kind_name(enum tier_run_kind k)
+{
+    static const char *const names[] = {
+#define TIER_RUN_KIND_TEXT_(name, text) text,
+        TIER_RUN_KINDS(TIER_RUN_KIND_TEXT_)
+#undef TIER_RUN_KIND_TEXT_
     };
 
     return names[k];
@@ -329,6 +341,38 @@ static void draw_streams(struct plan *p)
         plan_add_streams(p);
 }
 
+void plan_fit_tiers(struct plan *p)
+{
+    if (p->tier_kinds == 0)
+        return;
+    p->has_link = false;
+    p->workloads &= ~(1u << WORKLOAD_UPGRADE);
+    p->clients[WORKLOAD_UPGRADE] = 0;
+    p->rescue_kinds &= ~(1u << RESCUE_LEVEL_13);
+}
+
+void plan_add_tiers(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x4b33a62ed433d4a3) + 16;
+
+    p->tier_kinds = 1u << TIER_RUN_PLAIN;
+    for (int i = 0; i < TIER_RUN_KIND_COUNT; i++)
+        if (draw_chance(&x, i <= TIER_RUN_LATE_WRITES ? 70 : 40))
+            p->tier_kinds |= 1u << i;
+    plan_fit_tiers(p);
+}
+
+/* It takes nothing away from the plan, because a recorded seed may rely on what it has drawn. */
+static void draw_tiers(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x4d5a2da51de1aa47) + 17;
+
+    if (draw_chance(&x, 30) && p->seed > 100 && !p->has_link &&
+        (p->workloads & 1u << WORKLOAD_UPGRADE) == 0 &&
+        (p->rescue_kinds & 1u << RESCUE_LEVEL_13) == 0)
+        plan_add_tiers(p);
+}
+
 void plan_draw(struct plan *p, uint64_t seed)
 {
     static const int64_t index_bytes[] = {8, 16, 24, 64, 400, 1 << 20};
@@ -364,6 +408,7 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_disasters(p);
     draw_queue(p);
     draw_streams(p);
+    draw_tiers(p);
 }
 
 int32_t plan_first_partitions(const struct plan *p, int topic)
@@ -492,28 +537,30 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
         override_timers(o);
     if ((p->workloads & (1u << WORKLOAD_KEYED)) != 0 || p->queue_kinds != 0)
         override_cleaner(o, p);
-    CHECK(o->count + QUEUE_SETTINGS_MAX + STREAMS_SETTINGS_MAX <= OVERRIDES_MAX);
+    CHECK(o->count + QUEUE_SETTINGS_MAX + STREAMS_SETTINGS_MAX + TIERED_BROKER_SETTINGS_MAX <=
+          OVERRIDES_MAX);
     o->count += queue_broker_settings(p, o->v + o->count);
     o->count += streams_broker_settings(p, o->v + o->count);
-    return machine_new(
-        r->sim, &(struct machine_options){
-                    .number = node,
-                    .voters = has_observers(p) ? 3 : p->nodes,
-                    .founder = has_founder(p),
-                    .workers = p->workers,
-                    .two_directories = p->nodes > 1 && (p->faults & (1u << FAULT_DIRECTORY)) != 0,
-                    .disk_bytes = DISK_BYTES,
-                    /* With a segment for every batch there are thousands: a slow disk would be busy
-                     * with them for minutes. */
-                    .sync_ns_max = p->segment_index_bytes < 64 ? SIM_US(400) : SIM_MS(10),
-                    .real_write_back =
-                        drills_have_slow_disks(p) ? drills_have_slow_syncs(p) : node % 3 == 0,
-                    .piece_bytes = draw_piece_bytes(p),
-                    .overrides = o->v,
-                    .override_count = o->count,
-                    .ballots = ballots,
-                    .outdated = (p->workloads & (1u << WORKLOAD_UPGRADE)) != 0 && p->nodes > 1,
-                });
+
+    struct machine_options options = {
+        .number = node,
+        .voters = has_observers(p) ? 3 : p->nodes,
+        .founder = has_founder(p),
+        .workers = p->workers,
+        .two_directories = p->nodes > 1 && (p->faults & (1u << FAULT_DIRECTORY)) != 0,
+        .disk_bytes = DISK_BYTES,
+        /* With a segment for every batch there are thousands: a slow disk would be busy
+         * with them for minutes. */
+        .sync_ns_max = p->segment_index_bytes < 64 ? SIM_US(400) : SIM_MS(10),
+        .real_write_back = drills_have_slow_disks(p) ? drills_have_slow_syncs(p) : node % 3 == 0,
+        .piece_bytes = draw_piece_bytes(p),
+        .overrides = o->v,
+        .ballots = ballots,
+        .outdated = (p->workloads & (1u << WORKLOAD_UPGRADE)) != 0 && p->nodes > 1,
+    };
+
+    options.override_count = o->count + tiered_equip(r->tiered, &options, o->v + o->count);
+    return machine_new(r->sim, &options);
 }
 
 static void make_machines(struct run *r)
@@ -585,20 +632,34 @@ static enum client_age draw_age(struct run *r, enum workload w)
     return (enum client_age)sim_below(r->sim, DICE_CLIENTS, 3);
 }
 
-static void start_client(struct run *r, enum workload w, void (*work)(struct client *c))
+static void start_named(struct run *r, const char *name, enum client_age age,
+                        void (*work)(struct client *c))
 {
     struct client_start *s = xcalloc(1, sizeof *s);
-    struct process *p = process_new(r->sim, r->next_client++, workload_name(w));
+    struct process *p = process_new(r->sim, r->next_client++, name);
     char what[80];
 
     s->run = r;
     s->work = work;
-    client_init(&s->client, r, p, draw_age(r, w));
+    client_init(&s->client, r, p, age);
     r->clients_running++;
     r->clients_mask |= UINT64_C(1) << (s->client.number - CLIENT_MACHINE_FIRST);
-    snprintf(what, sizeof what, "client: %s", workload_name(w));
+    snprintf(what, sizeof what, "client: %s", name);
     sim_count(r->sim, what);
     (void)fiber_spawn(p, "client", run_client, s);
+}
+
+static void start_client(struct run *r, enum workload w, void (*work)(struct client *c))
+{
+    start_named(r, workload_name(w), draw_age(r, w), work);
+}
+
+static void start_tier_clients(struct run *r)
+{
+    start_named(r, "reader of the bucket", CLIENT_NEWEST, tiered_consumer);
+    start_named(r, "operator of the bucket", CLIENT_NEWEST, tiered_operator);
+    if (tiered_has(r->tiered, TIER_RUN_TRIMMING) && !run_has_workload(r, WORKLOAD_DELETER))
+        start_client(r, WORKLOAD_DELETER, workload_deleter);
 }
 
 static bool of_clusters(int w)
@@ -688,6 +749,8 @@ static void start_work(struct run *r, struct client *c)
 
     if (plan_has_outages(&r->plan, EXTRA_TOMBSTONE) && r->keyed != NULL)
         keyed_miss_tombstones(c);
+    if (r->tiered != NULL && tiered_has(r->tiered, TIER_RUN_UNCLEAN) && r->node_count > 1)
+        tiered_elect_stale_replicas(c);
     if (r->plan.queue_kinds != 0)
         queue_run_begin(c);
     if (r->plan.streams_kinds != 0)
@@ -699,6 +762,10 @@ static void start_work(struct run *r, struct client *c)
     if (has_drills)
         drills_run(r);
     start_clients(r, later);
+    if (r->tiered != NULL) {
+        start_tier_clients(r);
+        tiered_allow_faults(r->tiered, true);
+    }
 }
 
 static void wait_for_clients(struct run *r)
@@ -834,9 +901,13 @@ static void serve(struct run *r, struct client *c)
         txn_await_all_ended(c);
         watch_await_markers_retired(r);
     }
+    if (r->tiered != NULL)
+        tiered_settle(c);
     write_everywhere(r, c, 0);
     if (r->watch != NULL)
         await_cluster(r, watch_is_level, SERVE_NS);
+    if (r->tiered != NULL)
+        tiered_audit(c);
 }
 
 static void drive(void *arg)
@@ -856,6 +927,8 @@ static void drive(void *arg)
         /* Faults can keep the others away for any time, and then no default is long enough. */
         machine_set_founding_wait(run_machine(r, 1), INT32_MAX);
     }
+    if (r->tiered != NULL)
+        tiered_begin(r->tiered, r->driver);
     make_topics(r, &c);
     start_work(r, &c);
     faults_begin(r->faults, sim_now(r->sim) + r->plan.faults_ns);
@@ -867,6 +940,8 @@ static void drive(void *arg)
     sim_trace(r->sim, "healing");
     if (r->streams != NULL)
         streams_calm(r->streams);
+    if (r->tiered != NULL)
+        tiered_allow_faults(r->tiered, false);
     faults_heal(r->faults);
     fiber_sleep(r->sim, run_has(r, EXTRA_PEACE) ? LONG_PEACE_NS : PEACE_NS);
     /* Where most of the time was an outage the clients get some more. */
@@ -913,6 +988,8 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
     (void)net_new(r->sim);
     drills_prepare_network(r);
     r->oracle = oracle_new(r->sim, count_nodes(p));
+    if (p->tier_kinds != 0)
+        r->tiered = tiered_new(r);
     make_machines(r);
     if (has_observers(p))
         sim_count(r->sim, "observers from the start");

@@ -224,6 +224,28 @@ enum streams_kind {
 const char *streams_kind_name(enum streams_kind k);
 #define STREAMS_RUN "streams: group" /* is counted once in each such run */
 
+/* What a run with tiered topics may have (tests/sim/tier/tiered.h). */
+#define TIER_RUN_KINDS(X)                                                                          \
+    X(PLAIN, "tiered topics")                                                                      \
+    X(STORE_FAULTS, "faults of the store")                                                         \
+    X(LATE_WRITES, "writes that complete late")                                                    \
+    X(TRIMMING, "DeleteRecords and retention of tiered topics")                                    \
+    X(PAUSES, "pauses of the copying")                                                             \
+    X(SWITCHES, "tiering that ends and begins")                                                    \
+    X(RESTORES, "restores of deleted topics")                                                      \
+    X(UNCLEAN, "unclean elections of a tiered partition")                                          \
+    X(CLAIMS, "claims of the prefix")                                                              \
+    X(COPIES, "a backup that is restored beside the cluster")
+
+enum tier_run_kind {
+#define TIER_RUN_KIND_ENUM_(name, text) TIER_RUN_##name,
+    TIER_RUN_KINDS(TIER_RUN_KIND_ENUM_)
+#undef TIER_RUN_KIND_ENUM_
+        TIER_RUN_KIND_COUNT
+};
+const char *tier_run_kind_name(enum tier_run_kind k);
+#define TIER_RUN "tier: store" /* is counted once in each such run */
+
 #define SCHEMA_CLIENTS 4
 
 #define NODES_MAX ORACLE_NODES_MAX
@@ -260,6 +282,7 @@ struct plan {
     uint32_t rescue_kinds;
     uint32_t queue_kinds;   /* 0: the run has no share group */
     uint32_t streams_kinds; /* 0: it has no streams group; ignored with a link or disasters */
+    uint32_t tier_kinds;    /* 0: the nodes have no object store */
 };
 /* The kinds from WORKLOAD_LATER and FAULT_LATER on are drawn apart, so that what older seeds and
  * plans do stays as it was: a plan that is written down has only those of them that it names. So it
@@ -270,6 +293,10 @@ void plan_add_queue(struct plan *p);
 bool plan_queue_has(const struct plan *p, enum queue_kind k);
 /* Gives the plan a streams group, and takes away its link and its disasters. */
 void plan_add_streams(struct plan *p);
+/* Gives the plan tiered topics, and calls plan_fit_tiers(). */
+void plan_add_tiers(struct plan *p);
+/* If the plan has tiered topics, takes away what cannot have them: a link, and older levels. */
+void plan_fit_tiers(struct plan *p);
 /* How many partitions one of the plan's first topics is created with. */
 int32_t plan_first_partitions(const struct plan *p, int topic);
 /* Whether the run has the single outages of this extra. */
@@ -282,6 +309,7 @@ struct keyed;
 struct queue;
 struct schema_history;
 struct streams;
+struct tiered;
 struct txn_oracle;
 struct watch;
 
@@ -295,6 +323,7 @@ struct run {
     struct schema_history *schemas;      /* NULL without WORKLOAD_SCHEMAS */
     struct queue *queue;                 /* NULL without a share group */
     struct streams *streams;             /* NULL without a streams group */
+    struct tiered *tiered;               /* NULL without an object store */
     struct machine *machines[NODES_MAX]; /* [i]: node i + 1 */
     int node_count;
     struct faults *faults;

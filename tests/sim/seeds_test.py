@@ -42,6 +42,15 @@ def test_seeds_with_a_streams_group(seeds, plan):
     assert subprocess.call([SIMULATOR, "--seeds", seeds, "--first", "1", "--plan", plan]) == 0
 
 
+@pytest.mark.parametrize(
+    ("seeds", "plan"),
+    [("4", "n=1,w=40007,f=17,s=15000,b=17f"), ("3", "n=3,w=40407,f=180017,s=15000,b=1ff"), ("2", "d=2,o=141,b=207")],
+    ids=["one_node", "failovers", "disasters"],
+)
+def test_seeds_with_tiered_topics(seeds, plan):
+    assert subprocess.call([SIMULATOR, "--seeds", seeds, "--first", "1", "--plan", plan]) == 0
+
+
 @pytest.mark.build("asan", "fluxmq_sim")
 @pytest.mark.parametrize(
     "seeds",
@@ -52,6 +61,7 @@ def test_seeds_with_a_streams_group(seeds, plan):
         pytest.param("20 --plan d=3", marks=pytest.mark.slow, id="disasters"),
         pytest.param("10 --queues", marks=pytest.mark.slow, id="queues"),
         pytest.param("10 --streams", marks=pytest.mark.slow, id="streams"),
+        pytest.param("10 --tiers", marks=pytest.mark.slow, id="tiers"),
     ],
 )
 def test_gcc_and_clang_give_the_same_trace(seeds):

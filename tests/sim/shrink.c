@@ -68,6 +68,17 @@ static void drop_streams_kinds(struct shrinking *s, struct plan *p)
     }
 }
 
+static void drop_tier_kinds(struct shrinking *s, struct plan *p)
+{
+    for (int i = TIER_RUN_KIND_COUNT - 1; i >= 0; i--) {
+        struct plan smaller = *p;
+
+        smaller.tier_kinds &= i == TIER_RUN_PLAIN ? 0 : ~(1u << i);
+        if (smaller.tier_kinds != p->tier_kinds)
+            keep_if_fails(s, p, &smaller, tier_run_kind_name((enum tier_run_kind)i));
+    }
+}
+
 static void drop_kinds(struct shrinking *s, struct plan *p)
 {
     for (int i = 0; i < FAULT_COUNT; i++) {
@@ -118,6 +129,7 @@ void shrink(const struct farm_options *o, struct plan *p)
     }
     drop_queue_kinds(&s, p);
     drop_streams_kinds(&s, p);
+    drop_tier_kinds(&s, p);
     if (p->disasters > 0) {
         drop_rescue_kinds(&s, p);
         return;

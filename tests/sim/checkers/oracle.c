@@ -437,7 +437,8 @@ bool oracle_damaged(struct oracle *o, int node, const char *path)
                 continue;
             if (strstr(path, ".log") != NULL)
                 damage(o, t, i, node);
-            else if (strstr(path, ".snapshot") != NULL && oracle_is_trimmed(o, t, i))
+            else if (strstr(path, ".snapshot") != NULL &&
+                     (topic->was_tiered || oracle_is_trimmed(o, t, i)))
                 part_at(o, t, i)->damaged = true; /* it alone knew who wrote what was deleted */
             return true;
         }
@@ -450,6 +451,14 @@ bool oracle_is_trimmed(const struct oracle *o, int topic, int32_t partition)
     const struct part *p = part_at(o, topic, partition);
 
     return p->delete_asked > 0 || p->deletions_open > 0 || topic_at(o, topic)->retentions > 0;
+}
+
+bool oracle_is_trimmed_by_size(const struct oracle *o, int topic, int32_t partition, int64_t start)
+{
+    const struct part *p = part_at(o, topic, partition);
+
+    return start > p->delete_asked && p->deletions_open == 0 &&
+           !topic_at(o, topic)->had_retention_ms;
 }
 
 bool oracle_is_damaged(const struct oracle *o, int topic, int32_t partition)
@@ -1123,6 +1132,25 @@ void oracle_deleted(struct oracle *o, int topic, int32_t partition, int64_t befo
     if (!p->deletion_undone)
         p->start_floor = MAX(p->start_floor, low_watermark);
     p->delete_asked = MAX(p->delete_asked, low_watermark);
+}
+
+void oracle_tiering_begins(struct oracle *o, int topic)
+{
+    topic_at(o, topic)->was_tiered = true;
+}
+
+bool oracle_may_have_restarted(const struct oracle *o, int topic, int32_t partition)
+{
+    const struct topic *t = topic_at(o, topic);
+
+    return t->was_tiered && (t->unclean || part_at(o, topic, partition)->cut_count > 0);
+}
+
+void oracle_tiering_ends(struct oracle *o, int topic)
+{
+    /* The request may arrive after further partitions were added. */
+    for (int32_t i = 0; i < ORACLE_PARTITIONS_MAX; i++)
+        oracle_deleting(o, topic, i, INT64_MAX);
 }
 
 void oracle_deleted_may_return(struct oracle *o, int topic, int32_t partition)

@@ -83,7 +83,8 @@ void oracle_partitions_added(struct oracle *o, int topic, int node, int count);
 /* Settings that change what is promised. While a change is under way the weaker of both counts;
  * with retention until all nodes have heard of it. */
 enum oracle_setting { SETTING_FLUSH, SETTING_RETENTION_BYTES, SETTING_RETENTION_MS, SETTING_COUNT };
-#define ORACLE_RETENTION_MS 5000 /* what retention.ms is, where it is set */
+#define ORACLE_RETENTION_MS    5000  /* what retention.ms is, where it is set */
+#define ORACLE_RETENTION_BYTES 30000 /* the same of retention.bytes */
 void oracle_setting_changing(struct oracle *o, int topic, enum oracle_setting s, bool on);
 void oracle_setting_changed(struct oracle *o, int topic, enum oracle_setting s, bool on);
 
@@ -231,6 +232,14 @@ void oracle_deleting(struct oracle *o, int topic, int32_t partition, int64_t bef
 void oracle_deleted(struct oracle *o, int topic, int32_t partition, int64_t before,
                     int64_t low_watermark);
 
+/* The topic may be tiered from now on, so its local logs may lack records that clients can read. */
+void oracle_tiering_begins(struct oracle *o, int topic);
+/* Whether the topic was tiered and may have lost records. A leader may then have restarted its log
+ * at the tiered end, without its producers and with the markers that TS5 adds. */
+bool oracle_may_have_restarted(const struct oracle *o, int topic, int32_t partition);
+/* The end of its tiering is asked for. That deletes all records that have left the local logs. */
+void oracle_tiering_ends(struct oracle *o, int topic);
+
 /* Somebody leads who was not in sync, and so may have been away when records were deleted: they are
  * there again, as in Kafka. */
 void oracle_deleted_may_return(struct oracle *o, int topic, int32_t partition);
@@ -267,6 +276,8 @@ void oracle_sync_failing(struct oracle *o, int node);
 bool oracle_damaged(struct oracle *o, int node, const char *path);
 /* Records of it may have been deleted on request, or by retention. */
 bool oracle_is_trimmed(const struct oracle *o, int topic, int32_t partition);
+/* Whether only retention.bytes can have raised the start offset that far. */
+bool oracle_is_trimmed_by_size(const struct oracle *o, int topic, int32_t partition, int64_t start);
 /* What it had nobody else has for certain: nothing is believed of it any more. */
 bool oracle_is_damaged(const struct oracle *o, int topic, int32_t partition);
 /* Whose replicas may be offline for good (bits). */

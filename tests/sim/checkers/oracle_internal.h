@@ -82,7 +82,8 @@ struct topic {
     int partitions, partitions_asked;
     int replicas, min_isr;
     bool is_apart; /* see oracle_set_apart() */
-    bool unclean;  /* any replica may lead it, whatever the others had */
+    bool was_tiered, had_retention_ms;
+    bool unclean; /* any replica may lead it, whatever the others had */
     /* Since when there are at least how many: an answer may be much older than its arrival. */
     struct {
         struct shown_since since;

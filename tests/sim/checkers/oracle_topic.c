@@ -165,6 +165,7 @@ void oracle_setting_changing(struct oracle *o, int topic, enum oracle_setting s,
         return;
     t->setting_on[s] = true;
     t->retentions++;
+    t->had_retention_ms |= s == SETTING_RETENTION_MS;
     if (s == SETTING_RETENTION_BYTES)
         t->retentions_by_bytes = t->retentions;
 }

@@ -421,11 +421,25 @@ static void check_stable(const struct txn_oracle *o, const struct place_read *at
                       s->last_stable_offset, s->high_watermark, span->first, span->marker);
 }
 
-static bool names_span(const struct aborted *a, const struct span *span)
+/* The latest offset at which a response may let the span begin. A replica of a tiered topic may
+ * have begun its log inside the span. Then it knows only the span's later batches, or just its
+ * marker. */
+static int64_t latest_first(const struct txn_oracle *o, const struct place_read *at,
+                            const struct sight *s, const struct span *span)
 {
-    return span->aborted && a->producer_id == span->producer_id &&
-           (span->may_begin_earlier ? a->first_offset <= span->first
-                                    : a->first_offset == span->first);
+    if (!topic_at(o->records, at->topic)->was_tiered || span->first >= s->first)
+        return span->first;
+    for (int i = 0; i < o->replay.log.n; i++)
+        if (o->replay.log.v[i].producer_id == span->producer_id &&
+            o->replay.log.v[i].offset >= s->first)
+            return MIN(o->replay.log.v[i].offset, span->marker);
+    return span->marker;
+}
+
+static bool names_span(const struct aborted *a, const struct span *span, int64_t latest)
+{
+    return span->aborted && a->producer_id == span->producer_id && a->first_offset <= latest &&
+           (span->may_begin_earlier || a->first_offset >= span->first);
 }
 
 static bool overlaps(const struct span *span, const struct sight *s)
@@ -442,11 +456,12 @@ static void check_aborted(const struct txn_oracle *o, const struct place_read *a
     sim_checked(o->sim, "T3");
     for (int k = 0; k < spans->n; k++) {
         const struct span *span = &spans->v[k];
-        bool is_fine = !span->aborted || span->first == span->marker || span->first > s->last ||
-                       span->marker < s->first;
+        int64_t latest = latest_first(o, at, s, span);
+        bool is_fine =
+            !span->aborted || latest == span->marker || latest > s->last || span->marker < s->first;
 
         for (int i = 0; i < s->aborted_count && !is_fine; i++)
-            is_fine = names_span(&list[i], span);
+            is_fine = names_span(&list[i], span, latest);
         if (!is_fine)
             sim_violation(o->sim, "T3",
                           "%s-%d: m%d returned [%" PRId64 ", %" PRId64 "] without the aborted "
@@ -458,7 +473,8 @@ static void check_aborted(const struct txn_oracle *o, const struct place_read *a
         bool is_fine = false;
 
         for (int k = 0; k < spans->n && !is_fine; k++)
-            is_fine = names_span(&list[i], &spans->v[k]) && overlaps(&spans->v[k], s);
+            is_fine = names_span(&list[i], &spans->v[k], latest_first(o, at, s, &spans->v[k])) &&
+                      overlaps(&spans->v[k], s);
         if (!is_fine)
             sim_violation(o->sim, "T3",
                           "%s-%d: m%d returned [%" PRId64 ", %" PRId64 "] with producer %" PRId64

@@ -9,6 +9,7 @@
 #include "storage/log/log.h"
 #include "tests/sim/checkers/watch_events.h"
 #include "tests/sim/checkers/watch_time.h"
+#include "tests/sim/tier/tiered.h"
 
 #define LOOK_NS           SIM_MS(40)
 #define UNHARMED_NS       SIM_S(10) /* longer than any session */
@@ -306,7 +307,8 @@ static void check_members(struct watch *w, const struct watched *p, int topic,
             oracle_is_at_risk(o, topic, p->partition))
             continue;
         sim_checked(sim_of(w), invariant);
-        if (v.log_end_offset < p->high_watermark)
+        /* After TS5, the followers are in the ISR before they have restarted at the tiered end. */
+        if (MAX(v.log_end_offset, tiered_limit(w->run, topic, p->partition)) < p->high_watermark)
             sim_violation(sim_of(w), invariant,
                           "%s-%d: the log of node %d ends at %lld, a high watermark was %lld, and "
                           "it is in the %s of index %llu",
@@ -894,7 +896,8 @@ void watch_compare_producers(struct watch *w)
         int topic = topic_of(w, &w->partitions[i].topic_id);
 
         /* A follower whose log began anew behind what was deleted has not seen who wrote that. */
-        if (topic >= 0 && !oracle_is_trimmed(w->run->oracle, topic, w->partitions[i].partition))
+        if (topic >= 0 && !oracle_is_trimmed(w->run->oracle, topic, w->partitions[i].partition) &&
+            !oracle_may_have_restarted(w->run->oracle, topic, w->partitions[i].partition))
             compare_producers(w, &w->partitions[i], topic);
     }
     drop_views(w);

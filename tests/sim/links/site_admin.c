@@ -1,9 +1,10 @@
 /* tests/sim/links/site_admin.c -- the requests that change topics and links. */
 #include "protocol/wire/own_tags.h"
 #include "tests/sim/links/site_client.h"
+#include "tests/sim/tier/tiered.h"
 
 #define TIMEOUT_MS       3000
-#define CONFIGS_MAX      8
+#define CONFIGS_MAX      12
 #define OPERATION_DELETE 1
 #define ELECTION_UNCLEAN 1
 
@@ -22,13 +23,19 @@ static void set(struct configs *c, const char *key, const char *value)
 int site_create_topic(struct site_client *a, const struct site_topic *t)
 {
     int nodes = site_node_count(a->w, a->site);
+    const struct tiered *tiered = a->w->sites[a->site].run.tiered;
+    bool is_tiered =
+        tiered != NULL && (t->number == EVENTS || t->number == ORDERS || t->number == RISKY);
+    struct topic_setting tiering[TIERED_TOPIC_SETTINGS_MAX];
     struct configs c = {.count = 0};
     char retention[24];
 
     snprintf(retention, sizeof retention, "%lld", (long long)a->w->delete_retention_ms);
     if (t->number != EXPIRING)
         set(&c, "retention.ms", "-1");
-    if (t->number == KEYED || t->number == EXPIRING)
+    for (int i = 0; is_tiered && i < tiered_topic_settings(tiered, TIERED_COPYING, tiering); i++)
+        set(&c, tiering[i].key, tiering[i].value);
+    if (t->number == KEYED || t->number == EXPIRING || is_tiered)
         set(&c, "segment.ms", "1000");
     else if (site_client_chance(a, 0.4))
         set(&c, "segment.ms", "7000");

@@ -3,6 +3,7 @@
 #include "tests/sim/recovery/chores.h"
 #include "tests/sim/recovery/last_copy.h"
 #include "tests/sim/recovery/repairs.h"
+#include "tests/sim/tier/tiered_rescue.h"
 
 #define ALL_TOPICS       (~0u)
 #define EXIT_CODE_CONFIG 2
@@ -199,8 +200,9 @@ static void damage_only_voter(struct rescue *r)
     bool is_alone = r->nodes == r->voters, adopts = is_alone && rescue_chance(r, 0.8);
 
     crash_all_voters(r);
-    /* Without its log, the node forms a new cluster. Only the adoption continues the old one. */
-    if (adopts && rescue_chance(r, 0.3)) {
+    /* Without its log, the node forms a new cluster. Only the adoption continues the old one.
+     * It adopts no tiered topic's folder. */
+    if (adopts && rescue_tiered(r) == NULL && rescue_chance(r, 0.3)) {
         repairs_remove_metadata_log(r, 1, true);
         r->backup_count = 0; /* they are of another cluster id */
     } else if (!repairs_damage_and_repair(r, 1)) {

@@ -57,6 +57,11 @@ static void add_batches(struct disk_scan *s, const uint8_t *bytes, size_t size,
     }
 }
 
+void disk_scan_batch(struct disk_scan *s, const struct record_batch *b)
+{
+    add_batches(s, b->ptr, (size_t)b->size_bytes, (struct record_copy){.place = IN_REPLICA});
+}
+
 /* ---- the files ---- */
 
 /* As in Kafka, a power failure may take the topic id of a log that was never synced. */

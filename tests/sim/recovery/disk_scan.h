@@ -2,6 +2,7 @@
 #ifndef FLUXMQ_TESTS_SIM_DISK_SCAN_H
 #define FLUXMQ_TESTS_SIM_DISK_SCAN_H
 
+#include "protocol/records/record_batch.h"
 #include "tests/sim/world/machine.h"
 
 enum copy_place { IN_REPLICA, IN_SALVAGE, IN_STRAY };
@@ -25,5 +26,6 @@ void disk_scan_files(struct disk_scan *s, const struct machine *m);
 /* Adds what an operator can get from the running node: the salvage entries that it lists, as the
  * product's reader returns them. */
 void disk_scan_salvage(struct disk_scan *s, struct machine *m);
+void disk_scan_batch(struct disk_scan *s, const struct record_batch *b);
 
 #endif

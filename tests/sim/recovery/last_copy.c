@@ -5,6 +5,7 @@
 
 #include "tests/sim/links/mirror_history.h"
 #include "tests/sim/recovery/disk_scan.h"
+#include "tests/sim/tier/tiered_rescue.h"
 
 /* A new leader's high watermark and a node's list of salvage may lag for this long. */
 #define AUDIT_NS SIM_S(5)
@@ -12,9 +13,10 @@
 struct record_fate {
     bool is_acknowledged, is_excused;
     struct uuid topic_id;
-    uint32_t next_record;            /* the first record that was made after the acknowledgement */
-    int64_t offset;                  /* where it was acknowledged, or else last seen */
-    unsigned synced_on, promised_by; /* nodes */
+    uint32_t next_record; /* the first record that was made after the acknowledgement */
+    int64_t offset;       /* where it was acknowledged, or else last seen */
+    int64_t served_at;
+    unsigned synced_on, promised_by;       /* nodes */
     bool is_served, is_salvaged, is_stray; /* in the current audit */
 };
 
@@ -232,6 +234,16 @@ void last_copy_excuse_salvage(struct rescue *r, int node)
     excuse_destroyed(r, before, find_holders(r, 1u << node), false);
 }
 
+void last_copy_excuse_batch(struct rescue *r, const struct record_batch *b)
+{
+    struct disk_scan s = {0};
+
+    disk_scan_batch(&s, b);
+    for (size_t i = 0; i < s.count; i++)
+        fates_of(r)[s.v[i].record].is_excused = true;
+    free(s.v);
+}
+
 /* ---- the audit ---- */
 
 static void read_site(struct rescue *r, int site)
@@ -244,9 +256,15 @@ static void read_site(struct rescue *r, int site)
     EACH_PARTITION (t, p, &r->w, site) {
         while (!history_read(r->admin, t, p, false, &copy))
             sites_wait(&r->w, since, "rescue", "%s-%d cannot be read", t->name, p);
-        for (size_t i = 0; i < copy.count; i++)
-            if (copy.v[i].known.record < ABORT_MARKER)
-                note_offset(r, copy.v[i].known.record, copy.v[i].offset)->is_served = true;
+        for (size_t i = 0; i < copy.count; i++) {
+            if (copy.v[i].known.record >= ABORT_MARKER)
+                continue;
+
+            struct record_fate *f = note_offset(r, copy.v[i].known.record, copy.v[i].offset);
+
+            f->is_served = true;
+            f->served_at = copy.v[i].offset;
+        }
     }
     r->admin->site = HOME;
     for (int node = 1; node <= site_node_count(&r->w, site); node++)
@@ -343,6 +361,18 @@ static void read_all(struct rescue *r)
         read_site(r, PARTNER);
 }
 
+static bool is_tiered(struct rescue *r, uint32_t record)
+{
+    const struct site_record *x = &r->w.records[record];
+    const struct bucket_folder *f =
+        rescue_tiered(r) != NULL
+            ? bucket_history_folder_of(&rescue_tiered(r)->history, &r->w.topics[x->topic].id[HOME])
+            : NULL;
+
+    return f != NULL &&
+           fates_of(r)[record].served_at < f->partitions[x->partition].state.end_offset;
+}
+
 /* If a leader epoch is used twice, a follower may keep other records than its leader has. */
 static void check_replicas(struct rescue *r)
 {
@@ -355,7 +385,7 @@ static void check_replicas(struct rescue *r)
         const struct site_topic *t = &r->w.topics[x->topic];
         const struct partition_image *p = site_partition_image(&r->w, HOME, t, x->partition);
 
-        if (!fates_of(r)[i].is_served || x->topic == KEYED || x->topic == OUTPUT)
+        if (!fates_of(r)[i].is_served || x->topic == KEYED || x->topic == OUTPUT || is_tiered(r, i))
             continue;
         sim_checked(r->w.sim, "P4");
         for (int16_t k = 0; k < p->isr_count; k++)

@@ -13,6 +13,7 @@
 struct command {
     struct rescue *r;
     int node;
+    struct machine *copy;              /* NULL: the command runs on the node's own machine */
     const struct saved_backup *backup; /* NULL: --sole-voter */
     bool also_identity;
     bool ok;
@@ -22,7 +23,7 @@ struct command {
 
 static void run(struct command *c, void (*fn)(struct env *env, void *arg))
 {
-    (void)machine_run_command(rescue_machine(c->r, c->node), fn, c, 0);
+    (void)machine_run_command(c->copy != NULL ? c->copy : rescue_machine(c->r, c->node), fn, c, 0);
     if (!c->ok)
         sim_violation(c->r->w.sim, "rescue", "a command fails on node %d: %s", c->node,
                       c->why.text);
@@ -189,6 +190,16 @@ static void remove_log(struct env *env, void *arg)
             (!c->also_identity ||
              disk_unlink(env, DATA_DIRECTORY "/meta.properties", &c->why) == ERR_NONE) &&
             dir_sync(env, DATA_DIRECTORY, &c->why) == ERR_NONE;
+}
+
+void repairs_restore_copy(struct rescue *r, struct machine *copy, int node, int backup)
+{
+    struct command c = {.r = r, .node = node, .copy = copy, .also_identity = true};
+
+    run(&c, remove_log);
+    c.backup = &r->backups[backup];
+    run(&c, recover);
+    fiber_sleep(r->w.sim, SIM_MS(c.wait_ms));
 }
 
 void repairs_remove_metadata_log(struct rescue *r, int node, bool also_identity)

@@ -17,5 +17,7 @@ void repairs_make_sole_voter(struct rescue *r, int node);
 bool repairs_damage_and_repair(struct rescue *r, int node);
 /* Removes fluxmq-raft, and with `also_identity` meta.properties too. */
 void repairs_remove_metadata_log(struct rescue *r, int node, bool also_identity);
+/* Restores the backup on a machine that has a copy of the node's disk. */
+void repairs_restore_copy(struct rescue *r, struct machine *copy, int node, int backup);
 
 #endif

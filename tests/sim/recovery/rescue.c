@@ -8,6 +8,7 @@
 #include "tests/sim/recovery/rescue_clients.h"
 #include "tests/sim/recovery/surroundings.h"
 #include "tests/sim/recovery/unique_ids.h"
+#include "tests/sim/tier/tiered_rescue.h"
 
 #define PARTNER_BASE 10
 #define LOOK_NS      SIM_MS(30)
@@ -95,6 +96,8 @@ void rescue_forget_image(struct rescue *r)
         r->obsolete[node] = machine_is_ready(m) ? machine_process(m) : NULL;
     }
     r->needs_image = true;
+    if (rescue_tiered(r) != NULL)
+        bucket_history_on_recovery(&rescue_tiered(r)->history);
 }
 
 static void take_image(struct rescue *r, int site, struct image *i)
@@ -116,6 +119,8 @@ static void take_image(struct rescue *r, int site, struct image *i)
     if (site == HOME) {
         r->needs_image = false;
         unique_ids_check_image(r->ids, i);
+        if (rescue_tiered(r) != NULL)
+            bucket_history_on_image(&rescue_tiered(r)->history, i);
     }
 }
 
@@ -179,14 +184,16 @@ static void make_site(struct rescue *r, int site, int nodes, int voters)
         "controller.quorum.auto.join.enable=true", /* the last one is only for voters */
     };
 
-    const char *settings[QUEUE_SETTINGS_MAX + ARRAY_COUNT(overrides)];
-    int count = queue_broker_settings(&w->run->plan, settings);
-
-    for (size_t i = 0; i < ARRAY_COUNT(overrides); i++)
-        settings[count++] = overrides[i];
     *run = (struct run){
         .sim = w->sim, .plan = w->run->plan, .node_count = nodes, .disturbed_ns = UINT64_MAX};
+    if (site == HOME)
+        tiered_rescue_prepare(r);
     for (int node = 1; node <= nodes; node++) {
+        /* A copy of the machine reads them later. */
+        const char **settings =
+            xcalloc(QUEUE_SETTINGS_MAX + TIERED_BROKER_SETTINGS_MAX + ARRAY_COUNT(overrides),
+                    sizeof *settings);
+        int count = queue_broker_settings(&w->run->plan, settings);
         struct machine_options o = {.number = site * PARTNER_BASE + node,
                                     .base = site * PARTNER_BASE,
                                     .voters = voters,
@@ -196,9 +203,11 @@ static void make_site(struct rescue *r, int site, int nodes, int voters)
                                     .sync_ns_max = SIM_MS(5),
                                     .real_write_back = node % 2 == 1,
                                     .features = rescue_has(r, RESCUE_LEVEL_13) ? level_13 : NULL,
-                                    .overrides = settings,
-                                    .override_count = count - (voters == 1 || node > voters)};
+                                    .overrides = settings};
 
+        o.override_count = count + tiered_equip(run->tiered, &o, settings + count);
+        for (size_t i = 0; i < ARRAY_COUNT(overrides) - (voters == 1 || node > voters); i++)
+            settings[o.override_count++] = overrides[i];
         run->machines[node - 1] = machine_new(w->sim, &o);
         machine_set_wall_skew_ms(run->machines[node - 1], w->wall_skew_ms);
         machine_start(run->machines[node - 1]);
@@ -240,6 +249,7 @@ static void run_phases(void *arg)
 
     start_sites(r);
     r->admin = site_client_new(&r->w);
+    tiered_rescue_begin(r);
     chores_set_up(r);
     rescue_clients_begin(r);
     if (r->w.run->plan.queue_kinds != 0 && !rescue_has(r, RESCUE_LEVEL_13))
@@ -247,10 +257,12 @@ static void run_phases(void *arg)
     for (int i = 0; i < r->w.run->plan.disasters; i++) {
         if (rescue_has(r, RESCUE_RECREATE) && rescue_chance(r, 0.6))
             chores_recreate_topic(r);
+        tiered_rescue_before_disaster(r);
         chores_do_some(r, 2 + rescue_below(r, 5));
         mark_disaster(r, true);
         disaster_strike(r);
         chores_settle(r);
+        tiered_rescue_after_disaster(r);
         last_copy_audit(r);
         rescue_clients_await_steps(r);
         surroundings_fail(r);
@@ -260,6 +272,7 @@ static void run_phases(void *arg)
     rescue_clients_end(r);
     if (r->w.run->queue != NULL)
         queue_audit(r->w.run->queue);
+    tiered_rescue_audit(r);
     last_copy_audit(r);
     sites_end(&r->w);
 }

@@ -203,6 +203,13 @@ struct topic_setting {
  * it. The settings replace those that are drawn. */
 int workload_create_apart(struct client *c, const char *name, int partitions,
                           const struct topic_setting *settings, int count);
+/* The same as workload_create_topic(), but the topic is tiered, and has these settings too. */
+bool workload_create_tiered(struct client *c, const char *name, int partitions,
+                            const struct topic_setting *settings, int count);
+/* It returns false if the clients finish first. */
+bool workload_delete_topic(struct client *c, int topic);
+/* Gives one of the first topics a short retention for a while. */
+void workload_apply_retention(struct client *c);
 /* These ask once, and return whether the change was acknowledged. */
 bool client_set_config(struct client *c, int topic, const struct topic_setting *s);
 bool client_set_group_config(struct client *c, const char *group, const struct topic_setting *s);

@@ -9,6 +9,7 @@
 
 #include "tests/sim/workloads/client.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/tier/tiered.h"
 
 #define TIMEOUT_MS  4000
 #define CONFIGS_MAX 16
@@ -143,7 +144,31 @@ static void wish_setting(struct topic_wish *w, const struct topic_setting *s)
     w->configs[i].value = str_from(s->value);
 }
 
-static bool create_topic(struct client *c, const char *name, int partitions,
+static bool is_compacted(const struct topic_wish *w)
+{
+    for (int32_t i = 0; i < w->count; i++)
+        if (str_eq_lit(w->configs[i].name, "cleanup.policy"))
+            return true;
+    return false;
+}
+
+/* The first topic of a run with a store is always tiered, and most others are. */
+static void wish_tiering(struct client *c, int topic, bool is_forced, struct topic_wish *w)
+{
+    struct topic_setting settings[TIERED_TOPIC_SETTINGS_MAX];
+
+    if (c->run->tiered == NULL || is_compacted(w) ||
+        (!is_forced && topic > 0 && client_chance(c, 0.2)))
+        return;
+
+    int count = tiered_topic_settings(c->run->tiered, TIERED_COPYING, settings);
+
+    for (int i = 0; i < count; i++)
+        wish_setting(w, &settings[i]);
+    oracle_tiering_begins(oracle_of(c), topic);
+}
+
+static bool create_topic(struct client *c, const char *name, int partitions, bool is_tiered,
                          const struct topic_setting *settings, int count)
 {
     struct oracle *o = oracle_of(c);
@@ -154,6 +179,7 @@ static bool create_topic(struct client *c, const char *name, int partitions,
     draw_wish(c, &w);
     for (int i = 0; i < count; i++)
         wish_setting(&w, &settings[i]);
+    wish_tiering(c, topic, is_tiered, &w);
     oracle_replication(o, topic, w.replicas, w.min_isr);
     if (w.unclean)
         oracle_may_elect_unclean(o, topic);
@@ -182,7 +208,13 @@ static bool create_topic(struct client *c, const char *name, int partitions,
 
 bool workload_create_topic(struct client *c, const char *name, int partitions)
 {
-    return create_topic(c, name, partitions, NULL, 0);
+    return create_topic(c, name, partitions, false, NULL, 0);
+}
+
+bool workload_create_tiered(struct client *c, const char *name, int partitions,
+                            const struct topic_setting *settings, int count)
+{
+    return create_topic(c, name, partitions, true, settings, count);
 }
 
 int workload_create_apart(struct client *c, const char *name, int partitions,
@@ -190,7 +222,7 @@ int workload_create_apart(struct client *c, const char *name, int partitions,
 {
     int topic = oracle_topic_count(oracle_of(c));
 
-    CHECK(create_topic(c, name, partitions, settings, count));
+    CHECK(create_topic(c, name, partitions, false, settings, count));
     oracle_set_apart(oracle_of(c), topic);
     return topic;
 }
@@ -228,7 +260,7 @@ static int delete_once(struct client *c, int topic)
     return a->responses.v[0].error_code;
 }
 
-static bool delete_topic(struct client *c, int topic)
+bool workload_delete_topic(struct client *c, int topic)
 {
     bool uncertain = false;
 
@@ -280,7 +312,7 @@ void workload_topics(struct client *c)
             return;
         client_pause(c, SIM_S(3));
         topic = topic_named(c, name);
-        if (topic < 0 || c->run->stopping || !delete_topic(c, topic))
+        if (topic < 0 || c->run->stopping || !workload_delete_topic(c, topic))
             return;
         if (client_chance(c, 0.3))
             client_pause(c, SIM_S(1));
@@ -365,7 +397,7 @@ static const struct change changes[] = {
     {"flush.messages", "1", SETTING_FLUSH, true},
     {"flush.messages", "1", SETTING_FLUSH, true},
     {"flush.messages", NULL, SETTING_FLUSH, false},
-    {"retention.bytes", "30000", SETTING_RETENTION_BYTES, true},
+    {"retention.bytes", "30000", SETTING_RETENTION_BYTES, true}, /* ORACLE_RETENTION_BYTES */
     {"retention.bytes", NULL, SETTING_RETENTION_BYTES, false},
     {"retention.ms", "5000", SETTING_RETENTION_MS, true}, /* ORACLE_RETENTION_MS */
     {"retention.ms", NULL, SETTING_RETENTION_MS, false},
@@ -598,6 +630,21 @@ static void try_change(struct client *c, int topic, const struct change *g)
 {
     if (!may_be_undone(c, topic, g))
         change_config(c, topic, g);
+}
+
+void workload_apply_retention(struct client *c)
+{
+    int topic = client_pick_lasting(c);
+    int setting = client_chance(c, 0.5) ? SETTING_RETENTION_BYTES : SETTING_RETENTION_MS;
+    const struct change *g = changes;
+
+    if (topic < 0)
+        return;
+    while (g->setting != setting)
+        g++;
+    try_change(c, topic, g);
+    client_pause(c, SIM_S(2));
+    try_change(c, topic, g + 1);
 }
 
 void workload_configs(struct client *c)

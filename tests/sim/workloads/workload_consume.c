@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "tests/sim/checkers/oracle_txn.h"
+#include "tests/sim/tier/tiered.h"
 #include "tests/sim/workloads/client.h"
 
 #define CURSORS_MAX 6
@@ -321,13 +322,22 @@ static int32_t take_partition(struct consumer *k, struct cursor *at,
     return d->records.len;
 }
 
+/* A response does not wait for a download if it sends the consumer to another replica. Otherwise
+ * only a fault can make the download take too long. */
+static bool may_await_download(const struct consumer *k, const struct cursor *at, bool redirects)
+{
+    return at->position < tiered_limit(k->c->run, at->topic, at->partition) &&
+           (redirects || !run_was_quiet(k->c->run, at->mark.asked_ns));
+}
+
 /* An empty answer that waited as long as it may: there was nothing. */
-static void check_nothing(struct consumer *k)
+static void check_nothing(struct consumer *k, bool redirects)
 {
     for (int i = 0; i < k->count; i++) {
         const struct cursor *at = &k->cursors[i];
 
-        if (!at->lost && at->position >= 0 && at->node == k->node)
+        if (!at->lost && at->position >= 0 && at->node == k->node &&
+            !may_await_download(k, at, redirects))
             oracle_read_nothing(oracle_of(k->c), &at->mark, at->topic, at->partition, at->position);
     }
 }
@@ -366,7 +376,7 @@ static void take_answer(struct consumer *k, const struct fetch_response *a)
 {
     struct client *c = k->c;
     int64_t bytes = 0;
-    bool failed = false;
+    bool failed = false, redirects = false;
 
     client_check_error(c, API_FETCH, a->error_code);
     if (a->error_code != ERR_NONE) {
@@ -383,11 +393,12 @@ static void take_answer(struct consumer *k, const struct fetch_response *a)
                 sim_violation(c->run->sim, "P9", "a fetch is answered with partition %d, %s",
                               d->partition_index, at == NULL ? "not asked for" : "twice");
             failed = failed || d->error_code != ERR_NONE;
+            redirects = redirects || d->preferred_read_replica >= 0;
             bytes += take_partition(k, at, d);
         }
     }
     if (bytes == 0 && !failed && !is_held_back(k))
-        check_nothing(k);
+        check_nothing(k, redirects);
     if (k->session && a->session_id != 0) {
         session_of(k)->id = a->session_id;
         session_of(k)->epoch++;

@@ -165,6 +165,8 @@ static enum err boot(struct incarnation *i, struct errmsg *why)
     i->config->adopt_log_dirs = m->adopts;
     config_report(i->config, &i->logger);
     o.config = i->config;
+    if (m->o.store_new != NULL)
+        o.store = m->o.store_new(m->o.store_ctx, i->env);
     return node_start(&o, &i->node, why);
 }
 

@@ -35,6 +35,9 @@ struct machine_options {
     struct ballots *ballots;                  /* of the cluster (raft_disk_sim.h); may be NULL */
     bool outdated;                            /* it runs older software until machine_upgrade() */
     const struct supported_feature *features; /* what it offers until then; NULL: all */
+    /* Makes the object store of each process. NULL: the node has none. */
+    struct object_store *(*store_new)(void *ctx, struct env *env);
+    void *store_ctx;
 };
 
 struct machine *machine_new(struct sim *s, const struct machine_options *o);

@@ -1,0 +1,150 @@
+#include "tests/sim/tier/tiered_rescue.h"
+
+#include <stdlib.h>
+
+#include "tests/sim/copies.h"
+#include "tests/sim/recovery/chores.h"
+#include "tests/sim/recovery/last_copy.h"
+#include "tests/sim/recovery/repairs.h"
+
+#define COPY_BASE 20 /* the copy of node N runs on machine 20 + N */
+
+static bool is_current(void *ctx, int node)
+{
+    const struct rescue *r = ctx;
+    const struct machine *m = rescue_machine(r, node);
+
+    return machine_is_ready(m) && machine_process(m) != r->obsolete[node] &&
+           (r->returning & 1u << node) == 0;
+}
+
+void tiered_rescue_prepare(struct rescue *r)
+{
+    struct run *run = &r->w.sites[HOME].run;
+
+    if (run->plan.tier_kinds == 0)
+        return;
+    run->tiered = tiered_new(run);
+    run->tiered->is_current = is_current;
+    run->tiered->ctx = r;
+}
+
+static struct client *new_client(struct rescue *r)
+{
+    struct client *c = xmalloc(sizeof *c);
+
+    client_init(c, &r->w.sites[HOME].run, r->w.run->driver, CLIENT_NEWEST);
+    return c;
+}
+
+static void free_client(struct client *c)
+{
+    client_deinit(c);
+    free(c);
+}
+
+static void consume(void *arg)
+{
+    tiered_consumer(arg);
+}
+
+void tiered_rescue_begin(struct rescue *r)
+{
+    if (rescue_tiered(r) == NULL)
+        return;
+    tiered_begin(rescue_tiered(r), r->w.run->driver);
+    (void)fiber_spawn(r->w.run->driver, "reader of the bucket", consume, new_client(r));
+}
+
+/* The copy has the logs of a node and the store's credentials. tiered.c reports any write of it. */
+static void run_copy(struct rescue *r)
+{
+    int node = rescue_draw_node(r, r->voters);
+    struct machine *copy = copies_copy(rescue_machine(r, node), COPY_BASE + node, COPY_BASE);
+    uint64_t since = sim_now(r->w.sim);
+
+    repairs_restore_copy(r, copy, node, rescue_below(r, r->backup_count));
+    machine_start(copy);
+    while (!machine_is_ready(copy))
+        sites_wait(&r->w, since, "rescue", "the copy of node %d does not start: %s", node,
+                   machine_exit_reason(copy));
+    fiber_sleep(r->w.sim, SIM_MS(RECOVERY_WAIT_MS + 3000));
+    machine_crash(copy, CRASH_PROCESS);
+    tiered_count(rescue_tiered(r), "backup restored beside the cluster");
+}
+
+void tiered_rescue_before_disaster(struct rescue *r)
+{
+    struct tiered *t = rescue_tiered(r);
+
+    if (t == NULL)
+        return;
+    if (tiered_has(t, TIER_RUN_COPIES) && rescue_chance(r, 0.4))
+        run_copy(r);
+    tiered_allow_faults(t, true);
+}
+
+/* Only a head leads back to a manifest, and only for a partition that the metadata has. */
+static void excuse_unreachable(struct rescue *r, const struct bucket_folder *f,
+                               const struct bucket_partition *p)
+{
+    const struct bucket_history *h = &rescue_tiered(r)->history;
+    const struct topic_image *topic = image_topic_by_id(h->image, &f->topic_id);
+    struct tier_manifest head = {.end_offset = 0};
+
+    if (topic != NULL && p->place.partition < topic->partition_count)
+        (void)bucket_history_head(h, &p->place, &head);
+    for (size_t i = 0; i < p->batch_count; i++)
+        if (p->batches[i].base_offset >= head.end_offset)
+            last_copy_excuse_batch(r, &p->batches[i]);
+    tier_manifest_deinit(&head);
+}
+
+static void claim(struct rescue *r)
+{
+    struct bucket_history *h = &rescue_tiered(r)->history;
+    struct client *c = new_client(r);
+    uint64_t since = sim_now(r->w.sim);
+    int code;
+
+    for (int i = 0; i < h->folder_count; i++)
+        for (int32_t k = 0; k < h->folders[i]->partition_count; k++)
+            excuse_unreachable(r, h->folders[i], &h->folders[i]->partitions[k]);
+    while ((code = tiered_claim(c)) != ERR_NONE)
+        sites_wait(&r->w, since, "rescue", "the prefix cannot be claimed: %d", code);
+    free_client(c);
+    bucket_history_on_claim(h);
+    fiber_sleep(r->w.sim, SIM_MS(100)); /* the operator sees the new leader epochs */
+    chores_settle(r);
+}
+
+void tiered_rescue_after_disaster(struct rescue *r)
+{
+    struct tiered *t = rescue_tiered(r);
+    uint64_t since = sim_now(r->w.sim);
+
+    if (t == NULL)
+        return;
+    tiered_allow_faults(t, false);
+    while (sim_store_has_pending_writes(t->store))
+        sites_wait(&r->w, since, "rescue", "the store is never idle");
+    if (t->history.is_recovering)
+        claim(r);
+}
+
+void tiered_rescue_audit(struct rescue *r)
+{
+    if (rescue_tiered(r) == NULL)
+        return;
+
+    struct client *c = new_client(r);
+
+    /* A partition that was added again after a recovery meets the heads of its predecessor. */
+    if (rescue_has(r, RESCUE_GROWTH)) {
+        bucket_history_on_recovery(&rescue_tiered(r)->history);
+        bucket_history_on_image(&rescue_tiered(r)->history, r->w.sites[HOME].image);
+        claim(r);
+    }
+    tiered_audit(c);
+    free_client(c);
+}
