@@ -3,6 +3,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "protocol/base/mutant.h"
+
 #define CLAIM_ADVICE                                                                               \
     "If the other cluster is gone, run `fluxmq tier claim`. Otherwise give this cluster its own "  \
     "remote.log.storage.s3.prefix"
@@ -70,7 +72,7 @@ bool tier_task_is_owner(struct tier_task *t, const struct image *i)
                               prefix);
     if (!tier_task_succeeds(t, status, &f))
         return false;
-    return uuid_eq(&stored, &own.token) ||
+    return uuid_eq(&stored, &own.token) || MUTANT(328) ||
            tier_task_fail(t, TIER_PROBLEM_NOT_OWNER,
                           "another cluster owns the prefix %s of the bucket. " CLAIM_ADVICE,
                           prefix);

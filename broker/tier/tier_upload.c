@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/ioqueue_copy.h"
+#include "protocol/base/mutant.h"
 #include "storage/log/log_upload.h"
 #include "storage/tier/tier_builder.h"
 
@@ -87,7 +88,9 @@ bool tier_upload(struct tier_task *t, struct log *log, int64_t from, int64_t lim
         struct s3_failure f;
 
         ok = tier_task_succeeds(
-            t, tier_bucket_put(t->bucket, &key, (struct bytes){b.bytes, (int32_t)b.size}, &f), &f);
+                 t, tier_bucket_put(t->bucket, &key, (struct bytes){b.bytes, (int32_t)b.size}, &f),
+                 &f) ||
+             MUTANT(321);
     }
     *bytes = b.size;
     tier_builder_deinit(&b);

@@ -1,5 +1,6 @@
 #include "raft-meta/fsm/fsm_tier.h"
 
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/fsm/tier_state.h"
@@ -98,7 +99,7 @@ static bool advance_one(struct fsm_step *s, int32_t node, const MetaTierAdvance_
 
     if (!find_target(s, &in->topic_id, &in->folder, in->partition, &t, item))
         return false;
-    if (!is_from_leader(&t, node, in->leader_epoch))
+    if (!is_from_leader(&t, node, in->leader_epoch) && !MUTANT(322))
         return refuse(item, ERR_FENCED_LEADER_EPOCH, "The node does not lead in that epoch.");
     if (in->start_offset < 0)
         return refuse(item, ERR_INVALID_REQUEST, "The start offset is negative.");

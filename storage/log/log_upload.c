@@ -1,5 +1,6 @@
 #include "storage/log/log_upload.h"
 
+#include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
 
 int64_t log_upload_rolled_end(struct log *l, int64_t limit)
@@ -44,7 +45,7 @@ static bool collect(const struct txn_index *x, int64_t from, int64_t to,
 
     *out = xrealloc(*out, (*count + x->count - first + 1) * sizeof **out);
     for (uint32_t i = first; i < x->count; i++) {
-        if (x->v[i].first_offset < to)
+        if (x->v[i].first_offset < to && !(MUTANT(324) && x->v[i].last_offset >= to))
             (*out)[(*count)++] = x->v[i];
         if (x->v[i].last_stable_offset >= to)
             return true;

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
+
 void tier_heads_add(struct tier_heads *h, struct tier_name name, int64_t modified_ms)
 {
     if (name.generation == h->last.generation ||
@@ -42,7 +44,7 @@ static int by_name(const void *a, const void *b)
 
 bool tier_garbage_has(struct tier_garbage *g, struct tier_name name)
 {
-    if (name.generation > g->generation)
+    if (name.generation > g->generation && !(MUTANT(327) && g->count > 0))
         return false;
     CHECK(g->count > 0); /* G needs itself */
     if (!g->is_sorted)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/tier/tier_reader.h"
+#include "protocol/base/mutant.h"
 
 struct fetch_tier {
     struct tier_reader *reader; /* NULL if this node has no store */
@@ -102,7 +103,9 @@ static void replace_result(struct fetch_item *item, enum err e)
 /* FT2, FT4 */
 static void wait_for_bucket(struct fetch *s, struct fetch_item *item, enum err e)
 {
-    replace_result(item, e != ERR_AGAIN && s->last ? ERR_NOT_LEADER_OR_FOLLOWER : ERR_NONE);
+    enum err failure = MUTANT(329) ? ERR_OFFSET_OUT_OF_RANGE : ERR_NOT_LEADER_OR_FOLLOWER;
+
+    replace_result(item, e != ERR_AGAIN && s->last ? failure : ERR_NONE);
     s->tier->has_waited = true;
     s->bytes_min = MAX(s->bytes_min, (size_t)1);
 }
