@@ -17,6 +17,7 @@ struct tier_view {
     struct uuid topic_id;
     struct tier_place place;
     struct tier_partition state;
+    int32_t leader;           /* -1: none */
     int32_t recovering_epoch; /* the partition's; it changes if another manifest is adopted */
     /* The metadata was recovered, so the bucket may hold more than `state` says (TS9). */
     bool is_recovered;
@@ -40,6 +41,7 @@ MUST_USE static inline bool tier_view_of(const struct image *i, const struct uui
         .topic_id = *topic_id,
         .place = {tiered->folder, partition},
         .state = tier_table_partition(tiers, topic_id, partition),
+        .leader = p->leader,
         .recovering_epoch = p->recovering_epoch,
         .is_recovered = owner.is_stored && uuid_is_zero(&owner.token),
     };

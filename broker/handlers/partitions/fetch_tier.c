@@ -194,6 +194,19 @@ int64_t fetch_tier_local_offset(const struct fetch *s, const struct fetch_item *
     return MAX(offset, v.state.end_offset);
 }
 
+/* FT5 */
+static bool lags_behind_bucket(const struct fetch *s, const struct fetch_item *item,
+                               const struct tier_view *v, int64_t local_start)
+{
+    int64_t offset = item->at->fetch_offset;
+
+    if (leads(s, item))
+        return false;
+    return v->leader == s->request->home->config->node_id ||
+           (item->err == ERR_OFFSET_OUT_OF_RANGE && offset >= local_start &&
+            offset <= tier_partition_limit(&v->state));
+}
+
 void fetch_tier_read(struct fetch *s, struct fetch_item *item, const struct replica_read *q)
 {
     if (s->replica_id >= 0 ||
@@ -210,6 +223,10 @@ void fetch_tier_read(struct fetch *s, struct fetch_item *item, const struct repl
     item->read.log_start_offset = tier_view_start(&v, local_start);
     if (q->log.offset < item->read.log_start_offset) { /* FT1 */
         replace_result(item, error_below_start(s, item, &v));
+        return;
+    }
+    if (lags_behind_bucket(s, item, &v, local_start)) {
+        replace_result(item, ERR_NOT_LEADER_OR_FOLLOWER);
         return;
     }
     if (q->last_fetched_epoch >= 0 && item->read.log_start_offset < local_start &&
