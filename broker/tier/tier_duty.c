@@ -13,6 +13,7 @@
 
 #define ITEMS_MAX      1000 /* in one command */
 #define RETRY_MS_FIRST 1000
+#define SYNC_MS        100 /* a round that waits for a sync is repeated after this time */
 /* A partition is swept at most this often within one delete delay. */
 #define SWEEPS_PER_DELAY 24
 /* Of each kind. JOB_TIER_COPY has 64 threads or more, which leaves some for an operator's calls. */
@@ -295,6 +296,8 @@ static void end_round(struct tier_keeper *k, struct run *r)
     if (r->round.has_item) {
         list_push_back(&k->uncommitted, &r->node);
         propose_uncommitted(k);
+    } else if (r->round.awaits_sync) {
+        end_run(r, MIN(setting(k, TIER_INTERVAL), (int64_t)SYNC_MS));
     } else {
         end_run(r, r->round.has_more && !is_held(r) ? 0 : setting(k, TIER_INTERVAL));
     }

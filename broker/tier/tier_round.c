@@ -81,6 +81,27 @@ static void time_active_segment(struct tier_round *r, const struct situation *s)
         m->waiting_since_ns != 0 && elapsed_ns(now_ns, m->waiting_since_ns) > ns_of_ms(wait_ms);
 }
 
+/* TS2. If a power failure took records that the bucket has, TS5 would restart the log without its
+ * producers, and their retries would be stored twice. The markers of those records' transactions
+ * are below the high watermark, so they are synced too. */
+static int64_t synced_limit(struct tier_round *r, const struct situation *s, int64_t limit)
+{
+    struct tier_memory *m = &r->memory;
+    int64_t start = upload_start(&s->tiered, &s->replica);
+
+    if (limit <= start || s->replica.durable_end_offset >= s->replica.high_watermark)
+        return limit;
+    if (m->sync_limit <= start) {
+        m->sync_limit = limit;
+        m->sync_end = s->replica.high_watermark;
+    }
+    if (s->replica.durable_end_offset >= m->sync_end)
+        return m->sync_limit;
+    log_request_sync(s->log);
+    r->awaits_sync = true;
+    return 0;
+}
+
 static void look(struct tier_round *r, struct situation *s)
 {
     const struct tier_task *t = &r->task;
@@ -98,6 +119,7 @@ static void look(struct tier_round *r, struct situation *s)
     s->upload_limit = s->settings.is_copy_disabled
                           ? 0
                           : upload_limit(s->log, &s->replica, r->memory.is_flush_due);
+    s->upload_limit = synced_limit(r, s, s->upload_limit);
     r->task.current = (struct tier_name){s->tiered.generation, s->tiered.manifest_id};
 }
 
@@ -439,7 +461,7 @@ static void run(struct tier_round *r, struct situation *s)
         advance(r, s, &manifest);
     }
     /* The records that have arrived since the last look begin a new wait. */
-    if (r->has_item && !r->has_more && r->memory.is_flush_due)
+    if (r->has_item && !r->has_more && !r->awaits_sync && r->memory.is_flush_due)
         r->memory.waiting_since_ns = 0;
     if (t->failure.problem == TIER_PROBLEM_STORE || t->failure.problem == TIER_PROBLEM_LOCAL_READ)
         retain_without_manifest(r, s);

@@ -34,6 +34,8 @@ struct tier_memory {
     uint64_t waiting_since_ns;
     uint64_t idle_since_ns; /* when a round first found that the replica does not lead yet */
     bool is_flush_due;      /* they have waited long enough to be uploaded without a roll */
+    /* The records below `sync_limit` may be uploaded once the log is synced up to `sync_end`. */
+    int64_t sync_limit, sync_end;
 };
 
 struct tier_round {
@@ -45,6 +47,7 @@ struct tier_round {
     bool is_held;              /* by the quota, so it uploads no records */
     /* The results. The item points into this struct. */
     bool has_item, has_more; /* further records are due */
+    bool awaits_sync;        /* records are due, but are not synced yet */
     MetaTierAdvance__Item item;
     MetaTierState state;
     struct uuid owner;
