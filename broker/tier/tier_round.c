@@ -193,7 +193,8 @@ static void retain_without_manifest(struct tier_round *r, const struct situation
     r->item.manifest = NULL;
     r->item.start_offset = MAX(r->item.start_offset, retention.start_offset);
     r->item.configs_sum = s->configs_sum;
-    r->has_item = r->item.has_configs_sum = r->item.start_offset > s->tiered.start_offset;
+    r->item.has_configs_sum = r->item.start_offset > s->tiered.start_offset;
+    r->has_item = r->item.has_configs_sum;
 }
 
 /* ---- the committed manifest ---- */
