@@ -86,11 +86,10 @@ bool tier_upload(struct tier_task *t, struct log *log, int64_t from, int64_t lim
         struct tier_key key =
             tier_key_of(tier_bucket_prefix(t->bucket), &t->place, TIER_DATA, b.entry.name);
         struct s3_failure f;
+        enum s3_status status =
+            tier_bucket_put(t->bucket, &key, (struct bytes){b.bytes, (int32_t)b.size}, &f);
 
-        ok = tier_task_succeeds(
-                 t, tier_bucket_put(t->bucket, &key, (struct bytes){b.bytes, (int32_t)b.size}, &f),
-                 &f) ||
-             MUTANT(321);
+        ok = MUTANT(321) || tier_task_succeeds(t, status, &f);
     }
     *bytes = b.size;
     tier_builder_deinit(&b);
