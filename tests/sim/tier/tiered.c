@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/tier/tier_cache.h"
 #include "protocol/records/crc32c.h"
 #include "replication/replica_manager.h"
 #include "storage/log/log.h"
@@ -37,6 +38,12 @@ int64_t tiered_limit(const struct run *r, int topic, int32_t partition)
             : NULL;
 
     return f != NULL ? tier_partition_limit(&f->partitions[partition].state) : 0;
+}
+
+bool tiered_may_delay_download(const struct run *r, uint64_t asked_ns)
+{
+    return r->tiered != NULL && (r->tiered->has_small_cache ||
+                                 !run_was_quiet(r, asked_ns - MIN(asked_ns, TIER_PAUSE_MAX_NS)));
 }
 
 static uint64_t below(const struct tiered *t, uint64_t n)
@@ -324,6 +331,7 @@ struct tiered *tiered_new(struct run *r)
 
     t->run = r;
     t->restore.topic = -1;
+    t->has_small_cache = r->plan.seed % 3 == 0;
     t->local_retention_ms = retentions_ms[below(t, ARRAY_COUNT(retentions_ms))];
     t->local_retention_bytes = retentions_bytes[below(t, ARRAY_COUNT(retentions_bytes))];
     t->store = sim_store_new(r->sim, &(struct store_observer){on_write_sent, on_write_effect, t});
@@ -353,7 +361,8 @@ int tiered_equip(struct tiered *t, struct machine_options *o,
         return 0;
 
     const char *const settings[] = {
-        "remote.log.storage.system.enable=true", "remote.log.cache.bytes=1048576",
+        "remote.log.storage.system.enable=true",
+        t->has_small_cache ? "remote.log.cache.bytes=1048576" : "remote.log.cache.bytes=268435456",
         "log.retention.check.interval.ms=300", t->settings[0], t->settings[1]};
 
     _Static_assert(ARRAY_COUNT(settings) == TIERED_BROKER_SETTINGS_MAX, "they fill the array");

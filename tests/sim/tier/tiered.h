@@ -34,6 +34,7 @@ struct tiered {
     bool (*is_current)(void *ctx, int node);
     void *ctx;
 
+    bool has_small_cache;
     bool has_faults; /* the store's faults may begin */
     bool is_in_fault;
     uint64_t foreign_since_ns; /* since when another cluster owns the prefix; 0: none does */
@@ -64,6 +65,9 @@ void tiered_allow_faults(struct tiered *t, bool on);
 /* The offset below which the local logs of the topic's partition may lack records. It is 0 if the
  * run has no store, or if the topic is not tiered. */
 int64_t tiered_limit(const struct run *r, int topic, int32_t partition);
+/* Whether a download for a request of that time may wait for some seconds. It may wait for space in
+ * a small cache (TC3), and for the end of the pause after a failure (TC6). */
+bool tiered_may_delay_download(const struct run *r, uint64_t asked_ns);
 /* Another cluster claims the prefix. */
 void tiered_lose_prefix(struct tiered *t);
 /* Whether the bucket has an owner, and the newest image has no such token. */

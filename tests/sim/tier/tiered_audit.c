@@ -124,6 +124,9 @@ static bool is_garbage(const struct client *c, const struct stored_object *o)
     const struct bucket_folder *f = bucket_history_folder(h, &place.folder);
     const struct tier_partition *state = &f->partitions[place.partition].state;
 
+    /* TS8: if a recovery has lost the topic, the image does not know its folder. */
+    if (!f->is_in_use && c->run->plan.disasters > 0)
+        return false;
     if (!f->is_in_use)
         return f->emptying_ns == 0 || o->stored_ns < f->emptying_ns;
     if (!can_work(c, f, place.partition) || name.generation > state->generation)

@@ -3,8 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/tier/tier_cache.h"
 #include "protocol/wire/frame.h"
 #include "protocol/records/record_batch.h"
+#include "tests/sim/tier/tiered.h"
 
 #define ARENA_MAX      ((size_t)64 << 20)
 #define FRAME_MAX      (32 << 20)
@@ -280,6 +282,8 @@ static void check_in_time(struct client *c, const struct client_request *q, uint
 
     if (q->unbounded || !run_was_quiet(c->run, q->sent_ns))
         return;
+    if (q->api_key == API_LIST_OFFSETS && tiered_may_delay_download(c->run, q->sent_ns))
+        wait_ns += TIER_LEASE_NS;
     sim_checked(s, "H48e");
     if (sim_now(s) > q->sent_ns + wait_ns + PEACE_BOUND_NS &&
         sim_now(s) > since_ns + PEACE_BOUND_NS)
@@ -827,7 +831,8 @@ static const int16_t share_errors[] = {
     ERR_SHARE_SESSION_NOT_FOUND,
     ERR_INVALID_SHARE_SESSION_EPOCH,
     ERR_COORDINATOR_NOT_AVAILABLE,
-    ERR_INVALID_REQUEST, /* for an offset beyond a state that was loaded again */
+    ERR_OFFSET_NOT_AVAILABLE, /* between the tiered end and the local start (TS10) */
+    ERR_INVALID_REQUEST,      /* for an offset beyond a state that was loaded again */
 };
 
 static const int16_t feature_errors[] = {

@@ -322,12 +322,11 @@ static int32_t take_partition(struct consumer *k, struct cursor *at,
     return d->records.len;
 }
 
-/* A response does not wait for a download if it sends the consumer to another replica. Otherwise
- * only a fault can make the download take too long. */
+/* A response does not wait for a download if it sends the consumer to another replica. */
 static bool may_await_download(const struct consumer *k, const struct cursor *at, bool redirects)
 {
     return at->position < tiered_limit(k->c->run, at->topic, at->partition) &&
-           (redirects || !run_was_quiet(k->c->run, at->mark.asked_ns));
+           (redirects || tiered_may_delay_download(k->c->run, at->mark.asked_ns));
 }
 
 /* An empty answer that waited as long as it may: there was nothing. */
@@ -419,7 +418,7 @@ static void check_woken(const struct consumer *k, uint64_t sent_ns)
         const struct cursor *at = &k->cursors[i];
         uint64_t since_ns;
 
-        if (at->lost || at->node != k->node)
+        if (at->lost || at->node != k->node || may_await_download(k, at, false))
             continue;
         since_ns = oracle_known_since(oracle_of(k->c), at->topic, at->partition, at->position);
         if (is_held_back(k)) {
