@@ -80,7 +80,7 @@ struct node {
     struct registry *registry;
     struct schema_cache *schemas;
     struct links *links;
-    struct tier *tier; /* NULL without remote.log.storage.system.enable */
+    struct tier *tier;                           /* NULL without tiered storage */
     _Atomic(struct share_stores *) share_stores; /* NULL until its first use */
     _Atomic int64_t share_sequence;              /* the last one of share_client_send() */
     _Atomic(struct share_leader *) share_leader; /* NULL until a share group is used */
