@@ -57,6 +57,7 @@ type command struct {
 	Starts      []start           `json:"starts"`
 	Committed   bool              `json:"committed"`
 	FetchBytes  int32             `json:"fetch_bytes"`
+	Failover    bool              `json:"failover"`
 	Limit       int32             `json:"limit"`
 	Types       []string          `json:"types"`
 }

@@ -256,7 +256,10 @@ func saramaRecords(ctx context.Context, c *command, deliver func(line)) error {
 			case <-ctx.Done():
 				return ctx.Err()
 			case err := <-partition.Errors():
-				return err
+				// Sarama reports each lost connection and each missing leader, and then goes on.
+				if !c.Failover || err == nil || errors.Is(err, sarama.ErrOffsetOutOfRange) {
+					return err
+				}
 			case m := <-partition.Messages():
 				headers := [][]*string{}
 				for _, header := range m.Headers {

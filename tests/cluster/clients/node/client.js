@@ -179,11 +179,14 @@ const follow = async c => {
   const out = fs.openSync(c.out, 'w')
   let crashed
 
-  consumer.on(consumer.events.CRASH, ({ payload: { error } }) => (crashed = error))
+  // After a change of the leader, kafkajs joins its group again and goes on at the committed offsets.
+  consumer.on(consumer.events.CRASH, ({ payload: { error, restart } }) => {
+    if (!c.failover || !restart) crashed = error
+  })
   await consumer.connect()
   await consumer.subscribe({ topics: [...new Set(c.starts.map(s => s.topic))] })
   const running = consumer.run({
-    autoCommit: false,
+    autoCommit: Boolean(c.failover),
     eachMessage: async ({ topic, partition, message: m }) => {
       const line = {
         topic,

@@ -13,10 +13,10 @@ import commands
 
 
 def as_bytes(text):
-    return None if text is None else text.encode()
+    return None if text is None else text.encode(errors="surrogateescape")
 
 
-def note(notes, start, text):
+def note(notes, start, text, failover):
     """Takes a line that kcat printed: a record, the end of the partition, or an error."""
     if text.startswith("{"):
         m = json.loads(text)
@@ -26,7 +26,7 @@ def note(notes, start, text):
             as_bytes(m["payload"]), zip(headers[::2], map(as_bytes, headers[1::2]), strict=True)))
     elif end := re.match(r"% Reached end of topic .* at offset (\d+)", text):
         notes.position(start["topic"], start["partition"], int(end[1]))
-    elif text.startswith("% ERROR"):
+    elif text.startswith("% ERROR") and not (failover and "Broker transport failure" in text):
         raise RuntimeError(text)
 
 
@@ -34,7 +34,7 @@ class Client:
     def version(self):
         return {"version": re.search(r"Version (\S+)", subprocess.check_output(["kcat", "-V"], text=True))[1]}
 
-    def follow(self, bootstrap, group, starts, committed, fetch_bytes, out, until):
+    def follow(self, bootstrap, group, starts, committed, fetch_bytes, out, until, failover=False):
         notes = commands.Following(out, until)
         common = ["kcat", "-C", "-J", "-u", "-b", bootstrap, "-m", "30", "-X", "auto.offset.reset=error",
                   "-X", f"isolation.level={commands.isolation(committed)}",
@@ -55,7 +55,7 @@ class Client:
                         raise RuntimeError(f"kcat has quit on {start['topic']}-{start['partition']}")
                     *lines, pending[:] = (pending + chunk).split(b"\n")
                     for line in lines:
-                        note(notes, start, line.decode())
+                        note(notes, start, line.decode(errors="surrogateescape"), failover)
 
 
 commands.serve(Client(), lambda _: None)
