@@ -11,9 +11,10 @@
 
 #include "broker/tier/tier_sweep.h"
 
-#define ITEMS_MAX      1000 /* in one command */
-#define RETRY_MS_FIRST 1000
-#define SYNC_MS        100 /* a round that waits for a sync is repeated after this time */
+#define ITEMS_MAX          1000 /* in one command */
+#define RETRY_MS_FIRST     1000
+#define OWNER_CHECK_MS_MIN 2000
+#define SYNC_MS            100 /* a round that waits for a sync is repeated after this time */
 /* A partition is swept at most this often within one delete delay. */
 #define SWEEPS_PER_DELAY 24
 /* Of each kind. JOB_TIER_COPY has 64 threads or more, which leaves some for an operator's calls. */
@@ -337,6 +338,19 @@ static void work(struct job *j)
         tier_sweep_run(&r->sweep);
 }
 
+/* An idle node must also learn that its store is gone, or that another cluster has claimed the
+ * prefix. So its first partition reads the owner object now and then. If a partition has failed,
+ * only a request that succeeds ends the failure. */
+static bool checks_owner(struct tier_keeper *k, const struct duty *d)
+{
+    uint64_t now_ns = env_now_ns(k->node->env);
+
+    if (list_first(&k->partitions) != &d->partition->node || now_ns < k->owner_check_ns)
+        return d->failure != NULL;
+    k->owner_check_ns = after_ms(now_ns, OWNER_CHECK_MS_MIN);
+    return true;
+}
+
 static void start(struct tier_keeper *k, struct duty *d, bool may_upload)
 {
     struct led_partition *p = d->partition;
@@ -346,6 +360,7 @@ static void start(struct tier_keeper *k, struct duty *d, bool may_upload)
         r->task = &r->round.task;
         r->round.quota = &k->quota;
         r->round.is_held = !may_upload;
+        r->round.checks_owner = checks_owner(k, d);
         r->round.memory = p->memory;
         r->round.wants_manifest = p->wants_manifest;
         r->round.is_only_head = p->needs_head;

@@ -76,6 +76,16 @@ static void add_if_new(struct tier_keeper *k, const struct tier_topic *t, int32_
     mutex_unlock(&k->lock);
 }
 
+/* A restore takes the manifest's start offset, so the manifest follows DeleteRecords at once. */
+static bool has_outdated_start(const struct led_partition *p, const struct image *i)
+{
+    struct tier_partition now =
+        tier_table_partition(image_tiers(i), &p->topic_id, p->place.partition);
+
+    return now.generation > 0 && now.start_offset > p->memory.summary.start_offset &&
+           p->duties[DUTY_ROUND].failure == NULL;
+}
+
 static void follow_leaderships(struct tier_keeper *k, const struct image *i)
 {
     list_for_each_safe (n, &k->partitions) {
@@ -83,6 +93,8 @@ static void follow_leaderships(struct tier_keeper *k, const struct image *i)
 
         if (!tier_is_led(k->node, i, &p->topic_id, &p->place, p->leader_epoch))
             drop(k, p);
+        else if (has_outdated_start(p, i))
+            p->duties[DUTY_ROUND].due_ns = 0;
     }
     for (const struct tier_topic *t = tier_table_topic_next(image_tiers(i), NULL); t != NULL;
          t = tier_table_topic_next(image_tiers(i), &t->topic_id)) {

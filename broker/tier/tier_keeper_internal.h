@@ -49,7 +49,8 @@ struct tier_keeper {
     struct loop_timer tick;
     bool is_started, is_ended, is_image_new;
     struct message *over;
-    struct uuid token; /* that the image had at the last tick */
+    uint64_t owner_check_ns; /* when an idle round next reads the owner object */
+    struct uuid token;       /* that the image had at the last tick */
 
     struct mutex lock;
     struct hmap map GUARDED_BY(lock); /* by topic id and partition */

@@ -457,8 +457,10 @@ static void run(struct tier_round *r, struct situation *s)
     r->has_more = has_due_records(s);
     if (r->is_only_head && tier_name_eq(r->memory.summary.name, t->current)) {
         r->memory.summary.has_head = tier_task_is_owner(t, s->image) && store_head(t);
-    } else if (is_anything_due(r, s) && tier_task_is_owner(t, s->image) &&
-               load_manifest(t, &manifest)) {
+    } else if (!is_anything_due(r, s)) {
+        if (r->checks_owner)
+            (void)!tier_task_is_owner(t, s->image);
+    } else if (tier_task_is_owner(t, s->image) && load_manifest(t, &manifest)) {
         advance(r, s, &manifest);
     }
     /* The records that have arrived since the last look begin a new wait. */

@@ -44,6 +44,7 @@ struct tier_round {
     struct tier_memory memory; /* in and out */
     bool wants_manifest;       /* even if nothing has changed, so that a sweep can find orphans */
     bool is_only_head;         /* the last round has just been committed */
+    bool checks_owner;         /* even if nothing is due */
     bool is_held;              /* by the quota, so it uploads no records */
     /* The results. The item points into this struct. */
     bool has_item, has_more; /* further records are due */

@@ -28,16 +28,33 @@ def wait_until_swept(bucket):
     patiently(lambda: len(bucket.keys(MANIFESTS)) == len(bucket.keys(HEADS)) == 1, what="one manifest and its head")
 
 
-def test_an_idle_partition_sends_no_request(tiered, bucket):
+def test_an_idle_node_only_watches_the_owner(tiered, bucket):
     tiered.create_tiered("t")
     tiered.fill("t")
     tiered.wait_offloaded("t")
     patiently(lambda: tiered.nodes[1].metric("fluxmq_tier_backlog_bytes") == 0
               and len(bucket.keys(HEADS)) == len(bucket.keys(MANIFESTS)), what="the last head")
     assert tiered.nodes[1].metric("fluxmq_tier_size_bytes") > MIB
-    before = bucket.count()
-    time.sleep(0.5)  # five rounds
-    assert bucket.count() == before
+    before, owner = len(bucket.calls), bucket.objects.pop("fluxmq/owner")
+    patiently(lambda: failing(tiered, "not-owner"), what="the missing owner's discovery")
+    assert tiered.cli("status").returncode == 1
+    bucket.objects["fluxmq/owner"] = owner
+    patiently(lambda: not failing(tiered, "not-owner"), what="the end of the failure")
+    assert {(call.operation, call.key) for call in bucket.calls[before:]} == {("GET", "fluxmq/owner")}
+
+
+def test_the_manifest_follows_deleted_records_at_once(start_tiered, bucket):
+    cluster = start_tiered()
+    cluster.create_tiered("t")
+    cluster.fill("t", 1.25)
+    patiently(lambda: bucket.keys(HEADS), what="an upload")
+    cluster.stop(1)
+    cluster.nodes[1].properties["remote.log.manager.task.interval.ms"] = 3_600_000
+    reads = bucket.count("GET", MANIFESTS)
+    cluster.start()
+    patiently(lambda: bucket.count("GET", MANIFESTS) > reads, what="the new leader's only round")
+    cluster.on_leader("t", 0, lambda conn: wire.delete_records(conn, [("t", [(0, 8)])]))
+    patiently(lambda: len(bucket.keys(HEADS)) == 2, what="another manifest")
 
 
 def test_nothing_local_is_deleted_before_the_commit(start_tiered, bucket):
