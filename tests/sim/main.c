@@ -696,7 +696,7 @@ static int run_many(const struct arguments *a)
     print_totals(t, wall_s() - begin);
     if (skipped > 0)
         printf("%" PRIu64 " seeds more had passed before, by the ledger\n", skipped);
-    if (t->seeds >= CHUNK &&
+    if (t->seeds >= CHUNK && !a->tiers &&
         (a->plan == NULL || (strstr(a->plan, "l=1") == NULL && strstr(a->plan, "d=") == NULL)))
         rare = check_rare(t, a->plan);
     rare += check_rare_of_links(t) + check_rare_of_rescues(t);
