@@ -259,6 +259,9 @@ static bool admits_restore(const struct fsm_step *s, const MetaTierRestore *r,
     else if (retired != NULL && retired->is_being_emptied)
         item_set(item, ERR_INVALID_REQUEST,
                  "The folder is being emptied, because remote.log.delete.delay.ms has passed.");
+    else if (retired == NULL && r->was_retired)
+        item_set(item, ERR_INVALID_REQUEST,
+                 "The folder has been emptied, because remote.log.delete.delay.ms has passed.");
     else
         return retired != NULL || admits_new_folder(s->after, item);
     return false;

@@ -130,6 +130,7 @@ static MetaTierRestore *restore_message(struct tier_call *c, const struct restor
 
     meta_tier_restore__init(m);
     m->folder = (ProtobufCBinaryData){sizeof c->in.folder.b, c->in.folder.b};
+    m->was_retired = tier_table_retired(image_tiers(c->image), &c->in.folder) != NULL;
     m->partitions = (MetaTierState **)tier_call_array(c, s->partition_count, sizeof *m->partitions);
     tier_call_reserve_rows(c, s->partition_count);
     for (int32_t p = 0; p < s->partition_count; p++) {

@@ -471,6 +471,23 @@ static void a_restore_cancels_the_retirement(void **state)
     }
 }
 
+/* The broker has read the heads, and its command arrives after the folder was emptied. */
+static void a_late_restore_is_refused(void **state)
+{
+    struct meta *m = *state;
+    const struct uuid folder = tiered(m, "t")->folder;
+    MetaCommand *c = tier_restore("u", folder, manifest_of(4, 400, 40));
+
+    topic_of(c)->restore->was_retired = true;
+    assert_applies(m, delete_topic("t"));
+
+    int64_t retired_ms = retired(m, folder)->retired_ms;
+
+    assert_applies(m, tier_folder(folder, EMPTY, retired_ms));
+    assert_applies(m, tier_folder(folder, FORGET, retired_ms));
+    assert_refused(m, c, ERR_INVALID_REQUEST);
+}
+
 static void many_retired_folders_stop_new_ones_but_no_deletion(void **state)
 {
     struct meta *m = *state;
@@ -818,6 +835,7 @@ int main(void)
         TEST(a_partition_without_a_leader_can_adopt),
         TEST(a_retired_folder_is_emptied_before_it_is_forgotten),
         TEST(a_restore_cancels_the_retirement),
+        TEST(a_late_restore_is_refused),
         TEST(many_retired_folders_stop_new_ones_but_no_deletion),
         TEST(tiering_ends_only_with_delete_on_disable),
         TEST(each_beginning_gets_a_new_folder),
