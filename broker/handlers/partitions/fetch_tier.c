@@ -200,6 +200,8 @@ static bool lags_behind_bucket(const struct fetch *s, const struct fetch_item *i
 {
     int64_t offset = item->at->fetch_offset;
 
+    if (item->read.high_watermark < v->state.start_offset)
+        return true;
     if (leads(s, item))
         return false;
     return v->leader == s->request->home->config->node_id ||
@@ -229,14 +231,13 @@ void fetch_tier_read(struct fetch *s, struct fetch_item *item, const struct repl
         replace_result(item, ERR_NOT_LEADER_OR_FOLLOWER);
         return;
     }
+    /* The local start follows the image's only after a moment. */
+    item->read.last_stable_offset = MAX(item->read.last_stable_offset, v.state.start_offset);
     if (q->last_fetched_epoch >= 0 && item->read.log_start_offset < local_start &&
         check_divergence(s, item, &v, q))
         return;
     if (q->log.offset < local_start)
         read_bucket(s, item, &v, q);
-    else if (item->err == ERR_OFFSET_OUT_OF_RANGE && !leads(s, item) &&
-             q->log.offset <= v.state.end_offset)
-        replace_result(item, ERR_NOT_LEADER_OR_FOLLOWER); /* this log is behind the bucket */
     else if (item->tier_wait != NULL)
         tier_reader_end_wait(s->tier->reader, &item->tier_wait->wait);
 }

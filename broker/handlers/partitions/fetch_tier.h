@@ -12,7 +12,8 @@
  *  FT4  If the bucket cannot be read, the partition gets NOT_LEADER_OR_FOLLOWER, which every client
  *       retries. That happens at the end of the wait, so the client does not spin.
  *  FT5  A new leader that is still held for TS5 responds with NOT_LEADER_OR_FOLLOWER. So does a
- *       follower whose log ends before an offset that the bucket has (TS10).
+ *       follower whose log ends before an offset that the bucket has (TS10), and a replica whose
+ *       high watermark is still below the image's start offset.
  *
  * Thread: the request's worker.
  */
