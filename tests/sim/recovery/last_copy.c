@@ -148,6 +148,13 @@ void last_copy_promise(struct rescue *r, unsigned nodes, unsigned topics)
     free(holders);
 }
 
+void last_copy_withdraw_promise(struct rescue *r, const struct uuid *topic_id, int32_t partition)
+{
+    for (uint32_t i = 1; i < r->w.record_count; i++)
+        if (uuid_eq(&fates_of(r)[i].topic_id, topic_id) && r->w.records[i].partition == partition)
+            fates_of(r)[i].promised_by = 0;
+}
+
 /* ---- the faults ---- */
 
 /* A record without an acknowledgement is excused too, because its response may be on the way. This

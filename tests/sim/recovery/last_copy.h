@@ -33,6 +33,7 @@ void last_copy_excuse_batch(struct rescue *r, const struct record_batch *b);
 /* At the next audit, best-log applies to what the replicas on these nodes hold now. `topics` has a
  * bit for each topic. Without nodes, this withdraws the promise. */
 void last_copy_promise(struct rescue *r, unsigned nodes, unsigned topics);
+void last_copy_withdraw_promise(struct rescue *r, const struct uuid *topic_id, int32_t partition);
 /* Reads all partitions and salvage of the settled cluster, and checks both rules. */
 void last_copy_audit(struct rescue *r);
 

@@ -261,8 +261,8 @@ static void run_phases(void *arg)
         chores_do_some(r, 2 + rescue_below(r, 5));
         mark_disaster(r, true);
         disaster_strike(r);
-        chores_settle(r);
         tiered_rescue_after_disaster(r);
+        chores_settle(r);
         last_copy_audit(r);
         rescue_clients_await_steps(r);
         surroundings_fail(r);

@@ -417,7 +417,7 @@ static void take_topic(struct bucket_history *h, const struct image *i, const st
     f->retired_ns = f->emptying_ns = 0;
     /* A recovery may take partitions away. If they are added again, they begin anew. */
     for (int32_t k = topic->partition_count; k < f->partition_count; k++)
-        f->partitions[k] = (struct bucket_partition){.place = {f->id, k}};
+        f->partitions[k] = (struct bucket_partition){.place = {f->id, k}, .was_lost = true};
     f->partition_count = topic->partition_count;
     for (int32_t k = 0; k < f->partition_count; k++) {
         if (returns)

@@ -35,6 +35,7 @@ struct bucket_partition {
     struct tier_partition state; /* of the newest image */
     int32_t leader;              /* in that image */
     int32_t start_epoch; /* the leader epoch that raised the start offset; -1: it is not known */
+    bool was_lost;       /* a recovery has taken an earlier partition of this number away */
     /* Every batch that was ever committed, in the order of the offsets. They own their bytes. */
     struct record_batch *batches;
     size_t batch_count;

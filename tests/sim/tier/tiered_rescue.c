@@ -98,6 +98,9 @@ static void excuse_unreachable(struct rescue *r, const struct bucket_folder *f,
         if (p->batches[i].base_offset >= head.end_offset)
             last_copy_excuse_batch(r, &p->batches[i]);
     tier_manifest_deinit(&head);
+    /* The claim adopts the heads of the earlier partition, and TS5 salvages this one's records. */
+    if (p->was_lost && p->state.generation == 0)
+        last_copy_withdraw_promise(r, &f->topic_id, p->place.partition);
 }
 
 static void claim(struct rescue *r)
@@ -114,8 +117,6 @@ static void claim(struct rescue *r)
         sites_wait(&r->w, since, "rescue", "the prefix cannot be claimed: %d", code);
     free_client(c);
     bucket_history_on_claim(h);
-    fiber_sleep(r->w.sim, SIM_MS(100)); /* the operator sees the new leader epochs */
-    chores_settle(r);
 }
 
 void tiered_rescue_after_disaster(struct rescue *r)
@@ -126,6 +127,7 @@ void tiered_rescue_after_disaster(struct rescue *r)
     if (t == NULL)
         return;
     tiered_allow_faults(t, false);
+    rescue_await_ready(r, r->nodes);
     while (sim_store_has_pending_writes(t->store))
         sites_wait(&r->w, since, "rescue", "the store is never idle");
     if (t->history.is_recovering)
@@ -144,6 +146,7 @@ void tiered_rescue_audit(struct rescue *r)
         bucket_history_on_recovery(&rescue_tiered(r)->history);
         bucket_history_on_image(&rescue_tiered(r)->history, r->w.sites[HOME].image);
         claim(r);
+        chores_settle(r);
     }
     tiered_audit(c);
     free_client(c);

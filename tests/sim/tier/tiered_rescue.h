@@ -24,7 +24,8 @@ void tiered_rescue_prepare(struct rescue *r);
 void tiered_rescue_begin(struct rescue *r);
 /* The store's faults begin, and a backup may be restored beside the cluster. */
 void tiered_rescue_before_disaster(struct rescue *r);
-/* The store's faults end. If the metadata was replaced, the operator claims the prefix. */
+/* The store's faults end. If the metadata was replaced, the operator claims the prefix. Before
+ * that, a leader may wait for a manifest that an old backup names, and that has been swept. */
 void tiered_rescue_after_disaster(struct rescue *r);
 /* Call this after the clients have ended. */
 void tiered_rescue_audit(struct rescue *r);
