@@ -4,10 +4,11 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#define BLANKS   " \t"
-#define DIGITS   "0123456789"
-#define NOT_HTTP "the response is not HTTP"
-#define TOO_LONG "the response is longer than 1 MiB"
+#define MAPPED_BYTES ((size_t)1 << 20)
+#define BLANKS       " \t"
+#define DIGITS       "0123456789"
+#define NOT_HTTP     "the response is not HTTP"
+#define TOO_LONG     "the response is longer than 1 MiB"
 
 enum { HTTP_OK = 200, HTTP_NO_CONTENT = 204, HTTP_NOT_MODIFIED = 304 };
 
@@ -46,6 +47,10 @@ static void reserve(struct http_reader *r, size_t size)
     if (needed <= r->body_capacity)
         return;
     r->body_capacity = MAX(needed, MIN(2 * r->body_capacity, r->body_bytes_max + 1));
+    /* A node maps each block of this size by itself, so that freeing it leaves no hole in the heap.
+     * The pages beyond the body are never touched. */
+    if (r->body_capacity >= MAPPED_BYTES / 4)
+        r->body_capacity = MAX(r->body_capacity, MAPPED_BYTES);
     r->body = xrealloc(r->body, r->body_capacity);
 }
 

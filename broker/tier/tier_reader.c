@@ -253,7 +253,8 @@ static struct tier_cache_limits limits_of(const struct config *c, const struct i
     int64_t rate = config_number(c, i, "remote.log.manager.fetch.max.bytes.per.second");
 
     return (struct tier_cache_limits){
-        .bytes = (size_t)config_number(c, i, "remote.log.cache.bytes"),
+        /* The rest is left for the downloads' threads and connections, and for the allocator. */
+        .bytes = (size_t)config_number(c, i, "remote.log.cache.bytes") / 32 * 31,
         .downloads = (int)MIN(config_number(c, i, "remote.log.reader.threads"), DOWNLOADS_MAX),
         .bytes_per_second = rate == INT64_MAX ? 0 : rate,
         .burst_ns = ns_of_ms(MIN((samples - 1) * sample_s, INT32_MAX) * 1000),

@@ -53,6 +53,8 @@ int64_t tier_round_backlog(struct node *n, const struct image *i, const struct u
     if (r == NULL)
         return 0;
     replica_look(r, &v);
+    v.last_stable_offset =
+        v.high_watermark; /* what an open transaction holds up fills the disk too */
 
     int64_t bytes = log_bytes_between(replica_log(r), upload_start(&p, &v),
                                       upload_limit(replica_log(r), &v, is_flush_due));
