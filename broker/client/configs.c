@@ -266,7 +266,7 @@ static bool may_delete_records(struct str key, const json_t *row, struct str aft
         return is_word(before, "true") && !is_word(after, "true");
     if (!str_eq_lit(key, "retention.ms") && !str_eq_lit(key, "retention.bytes") &&
         !str_eq_lit(key, "min.compaction.lag.ms") && !str_eq_lit(key, "delete.retention.ms") &&
-        !str_eq_lit(key, "salvage.retention.ms"))
+        !str_eq_lit(key, "salvage.retention.ms") && !str_eq_lit(key, "remote.log.delete.delay.ms"))
         return false;
     if (str_is_null(after) || !parse_int64(after, &new_limit))
         return true;

@@ -178,6 +178,9 @@ static int change(struct cli *cli, bool deletes)
     group_advice_on_configs(cli->admin, &c);
     if (c.may_delete_records)
         cli_say(cli, "This change can delete records.");
+    if (configs_row(plan, STR_LIT("remote.log.delete.delay.ms")) != NULL)
+        cli_say(cli, "The new delay also applies to tiered topics that are already deleted. "
+                     "`fluxmq tier status` lists those that can still be restored.");
     if (!cli_confirm_if(cli, c.may_delete_records, "make this change") ||
         !configs_apply(cli->admin, &c))
         return cli->admin->failure;

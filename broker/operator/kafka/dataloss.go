@@ -39,7 +39,8 @@ func MayDeleteRecords(key, before string, after *string) bool {
 		return !SameValue(before, "true") && (after == nil || !SameValue(*after, "false"))
 	case "remote.storage.enable":
 		return SameValue(before, "true")
-	case "retention.ms", "retention.bytes", "min.compaction.lag.ms", "delete.retention.ms", "salvage.retention.ms":
+	case "retention.ms", "retention.bytes", "min.compaction.lag.ms", "delete.retention.ms", "salvage.retention.ms",
+		"remote.log.delete.delay.ms":
 		return after == nil || !keepsAsMuch(before, *after)
 	}
 	return false
@@ -63,6 +64,7 @@ var brokerDefaults = map[string]string{
 	"log.retention.bytes":               "-1",
 	"log.retention.ms":                  "604800000",
 	"log.salvage.retention.ms":          "604800000",
+	"remote.log.delete.delay.ms":        "86400000",
 	"unclean.leader.election.enable":    "false",
 }
 

@@ -37,6 +37,8 @@ func TestMayDeleteRecords(t *testing.T) {
 		{"remote.storage.enable", "true", new("TRUE"), false},
 		{"remote.storage.enable", "false", new("true"), false},
 		{"remote.storage.enable", "false", nil, false},
+		{"remote.log.delete.delay.ms", "1000", new("999"), true},
+		{"remote.log.delete.delay.ms", "1000", new("1001"), false},
 		{"segment.ms", "1000", nil, false},
 	} {
 		if got := MayDeleteRecords(c.key, c.before, c.after); got != c.want {

@@ -110,6 +110,15 @@ def test_deleted_topics(tiered: TieredCluster, bucket: FaultyStore) -> None:
     c.check_readable("old-t")
 
 
+def test_a_shorter_delete_delay_needs_a_confirmation(tiered: TieredCluster) -> None:
+    key = "remote.log.delete.delay.ms"
+    assert "already deleted" in refuses(tiered, "--yes", "config", "set", "--cluster", f"{key}=1000")
+    out(tiered, "config", "set", "--cluster", f"{key}=172800000", "--yes")
+    out(tiered, "config", "set", "--cluster", f"{key}=259200000")
+    refuses(tiered, "--yes", "config", "set", "--cluster", f"{key}=172800000")
+    refuses(tiered, "--yes", "config", "unset", "--cluster", key)
+
+
 def forge(bucket: FaultyStore, key: str, *changes: tuple[bytes, bytes]) -> None:
     """Replaces bytes of a manifest, and gives it a matching CRC."""
     body = bucket.objects[key].body[:-4]
