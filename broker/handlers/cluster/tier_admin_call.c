@@ -159,14 +159,17 @@ void tier_call_describe_folder(const struct tier_call *c, const struct uuid *fol
         out->topic = user->name;
         out->partition_count = user->partition_count;
     } else if (retired != NULL) {
-        int64_t delay_ms =
-            config_number(c->request->home->config, c->image, "remote.log.delete.delay.ms");
+        const struct node *n = c->request->home;
+        int64_t delay_ms = config_number(n->config, c->image, "remote.log.delete.delay.ms");
+        int64_t unix_ms = env_unix_ms(n->env);
+        int64_t age_ms =
+            cluster_time_age_ms(&n->images.time, retired->retired_ms, env_now_ns(n->env));
 
         out->state = str_from(retired->is_being_emptied ? "emptying" : "retired");
         out->topic = retired->topic;
         out->partition_count = retired->partition_count;
-        out->retired_ms = retired->retired_ms;
-        if (__builtin_add_overflow(retired->retired_ms, delay_ms, &out->emptied_ms))
+        out->retired_ms = unix_ms - age_ms; /* the image has cluster time */
+        if (__builtin_add_overflow(out->retired_ms, delay_ms, &out->emptied_ms))
             out->emptied_ms = -1;
     }
 }

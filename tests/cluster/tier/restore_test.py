@@ -1,5 +1,6 @@
 """`fluxmq tier list` and `fluxmq tier restore` (docs/operate/tiered-restore.md)."""
 
+import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -117,6 +118,19 @@ def test_a_shorter_delete_delay_needs_a_confirmation(tiered: TieredCluster) -> N
     out(tiered, "config", "set", "--cluster", f"{key}=259200000")
     refuses(tiered, "--yes", "config", "set", "--cluster", f"{key}=172800000")
     refuses(tiered, "--yes", "config", "unset", "--cluster", key)
+
+
+def test_the_times_of_a_retired_folder_are_wall_times(tiered: TieredCluster) -> None:
+    """The cluster's own clock stands still while all nodes are stopped."""
+    tiered.create_tiered("t")
+    deleted_ms = time.time() * 1000
+    out(tiered, "topic", "delete", "t", "--yes")
+    tiered.stop(1)
+    time.sleep(2)
+    tiered.start()
+    (folder,) = status(tiered)["retired"]
+    assert deleted_ms + 2000 <= folder["retired_time_ms"] <= time.time() * 1000
+    assert folder["emptied_time_ms"] == folder["retired_time_ms"] + 86400000
 
 
 def forge(bucket: FaultyStore, key: str, *changes: tuple[bytes, bytes]) -> None:
