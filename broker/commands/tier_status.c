@@ -53,10 +53,13 @@ static void take_partition(struct report *s, int32_t node,
 
     if (row == NULL || !uuid_eq(&row->folder, &in->folder))
         return;
-    if (in->problem.len > 0)
-        add_finding(s, str_eq_lit(in->problem, "read") ? "read" : "upload",
-                    "%.*s-%d: %s on node %d since %s: %.*s", STR_ARG(in->topic), in->partition,
-                    str_eq_lit(in->problem, "read") ? "reads fail" : "tiering fails", node,
+    if (str_eq_lit(in->problem, "read"))
+        add_finding(s, "read", "%.*s-%d: reads fail on node %d (last tried at %s): %.*s",
+                    STR_ARG(in->topic), in->partition, node,
+                    units_format_time(in->problem_ms, since), STR_ARG(in->error));
+    else if (in->problem.len > 0)
+        add_finding(s, "upload", "%.*s-%d: tiering fails on node %d since %s: %.*s",
+                    STR_ARG(in->topic), in->partition, node,
                     units_format_time(in->problem_ms, since), STR_ARG(in->error));
 
     const struct peer_tier_result_peer_tier_partition before = *row;
@@ -127,20 +130,25 @@ static bool ask_broker(struct report *s, int32_t node, json_t *row)
     led.node_id = retired.node_id = node;
     led.topics = s->topics;
     led.only_led = true;
-    if (!tier_calls_ask_pages(s->admin, led, &rows) ||
-        !tier_calls_ask(s->admin, &retired, &emptying))
+    if (!tier_calls_ask(s->admin, &retired, &emptying))
         return false;
+    s->store_count += emptying.has_store;
+    if (!emptying.has_store)
+        json_object_set_new(row, "store", json_string("off"));
+
+    /* The probe comes first, because its success may end a failure of reads. */
+    bool has_responded = !emptying.has_store || probe_store(s, node, row);
+    const struct errmsg why = s->admin->why;
+
+    if (!tier_calls_ask_pages(s->admin, led, &rows))
+        return false;
+    s->admin->why = why;
     for (int32_t n = 0; n < rows.partition_count; n++)
         take_partition(s, node, &rows.partitions[n]);
     if (emptying.emptying_error.len > 0)
         add_finding(s, "emptying", "node %d cannot delete a retired folder: %.*s", node,
                     STR_ARG(emptying.emptying_error));
-    if (!emptying.has_store) {
-        json_object_set_new(row, "store", json_string("off"));
-        return true;
-    }
-    s->store_count++;
-    return probe_store(s, node, row);
+    return has_responded;
 }
 
 static const char *key_of(struct report *s, int32_t node)

@@ -13,6 +13,7 @@ struct tier_bucket {
     struct object_store *store;
     char *prefix;
     atomic_bool is_cancelled;
+    _Atomic uint64_t success_count;
     /* Several threads add to these. */
     struct counter requests[OP_COUNT], failures[OP_COUNT];
     struct counter uploaded_bytes, downloaded_bytes, deleted_objects;
@@ -68,6 +69,11 @@ const char *tier_bucket_prefix(const struct tier_bucket *b)
     return b->prefix;
 }
 
+uint64_t tier_bucket_success_count(const struct tier_bucket *b)
+{
+    return atomic_load(&b->success_count);
+}
+
 /* ---- requests ---- */
 
 static void add(struct counter *c, size_t n)
@@ -83,6 +89,7 @@ static struct s3_limit limit_of(const struct tier_bucket *b, int64_t timeout_ms)
 static enum s3_status count(struct tier_bucket *b, enum operation op, enum s3_status status)
 {
     add(&b->requests[op], 1);
+    (void)atomic_fetch_add(&b->success_count, status == S3_OK);
     add(&b->failures[op], status != S3_OK && status != S3_CANCELLED && status != S3_EXISTS);
     return status;
 }

@@ -28,6 +28,8 @@ void tier_bucket_free(struct tier_bucket *b);
 /* Any thread. All running and later requests end with S3_CANCELLED. */
 void tier_bucket_cancel(struct tier_bucket *b);
 const char *tier_bucket_prefix(const struct tier_bucket *b);
+/* Any thread. How many requests have succeeded since the node started. */
+uint64_t tier_bucket_success_count(const struct tier_bucket *b);
 
 MUST_USE enum s3_status tier_bucket_put(struct tier_bucket *b, const struct tier_key *key,
                                         struct bytes content, struct s3_failure *f);

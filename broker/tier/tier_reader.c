@@ -15,6 +15,15 @@
 #define FAILURE_LOG_INTERVAL_NS UINT64_C(30000000000)
 /* The pool has this many threads at least. Further jobs would only hold memory in its queue. */
 #define DOWNLOADS_MAX 64
+/* A client that retries a read asks again within this time. */
+#define RETRY_NS UINT64_C(2000000000)
+
+struct failed_download {
+    struct tier_read_failure shown;
+    struct tier_item_key key;
+    int32_t block;
+    uint64_t success_count; /* the bucket's, at the time of the failure */
+};
 
 struct tier_reader {
     struct node *node;
@@ -25,14 +34,13 @@ struct tier_reader {
     struct mutex lock;
     struct tier_cache cache GUARDED_BY(lock);
     bool is_cancelled GUARDED_BY(lock), is_posted GUARDED_BY(lock);
-    struct tier_read_failure failure GUARDED_BY(lock);
+    /* The last of each kind, so that an outage does not hide a bad object. */
+    struct failed_download of_store GUARDED_BY(lock), of_object GUARDED_BY(lock);
 
     /* Of the meta thread. */
     struct message run;
     struct loop_timer tick;
     struct message *over;
-    struct tier_item_key failed_key; /* of `failure` */
-    int32_t failed_block;
     uint64_t logged_ns, unlogged_count;
 };
 
@@ -119,9 +127,9 @@ static void log_failure(struct tier_reader *r, const struct download *d, uint64_
 }
 
 /* A newer manifest replaces the one that has failed, and a range may have other bounds now. */
-static bool repeats_failed(const struct tier_reader *r, const struct tier_item *item)
+static bool repeats_failed(const struct failed_download *f, const struct tier_item *item)
 {
-    const struct tier_item_key *a = &r->failed_key, *b = &item->key;
+    const struct tier_item_key *a = &f->key, *b = &item->key;
 
     if (a->kind != b->kind || a->place.partition != b->place.partition ||
         !uuid_eq(&a->place.folder, &b->place.folder))
@@ -130,23 +138,38 @@ static bool repeats_failed(const struct tier_reader *r, const struct tier_item *
         return true;
     return tier_name_eq(a->name, b->name) &&
            (a->kind != TIER_ITEM_RANGE ||
-            (r->failed_block >= item->first_block &&
-             r->failed_block < item->first_block + item->range.footer.block_count));
+            (f->block >= item->first_block &&
+             f->block < item->first_block + item->range.footer.block_count));
+}
+
+/* A policy or a storage class can refuse some objects while all other requests succeed. */
+static bool may_concern_one_object(enum s3_status status)
+{
+    return status == S3_NO_SUCH_KEY || status == S3_DAMAGED || status == S3_OUT_OF_RANGE ||
+           status == S3_TOO_LARGE || status == S3_INVALID || status == S3_DENIED ||
+           status == S3_REFUSED;
 }
 
 static void note_outcome(struct tier_reader *r, const struct download *d, int64_t unix_ms)
     REQUIRES(r->lock)
 {
     if (d->status == S3_OK) {
-        r->failure.is_over = r->failure.is_over || repeats_failed(r, d->item);
+        r->of_store.shown.is_over |= repeats_failed(&r->of_store, d->item);
+        r->of_object.shown.is_over |= repeats_failed(&r->of_object, d->item);
     } else if (d->status != S3_CANCELLED) {
+        struct failed_download *f =
+            may_concern_one_object(d->status) ? &r->of_object : &r->of_store;
+
         counter_add(&r->failures, 1);
-        r->failure = (struct tier_read_failure){.status = d->status,
-                                                .at_ms = unix_ms,
-                                                .place = d->item->key.place,
-                                                .why = d->failure.why};
-        r->failed_key = d->item->key;
-        r->failed_block = d->item->first_block;
+        *f = (struct failed_download){
+            .shown = {.status = d->status,
+                      .at_ms = unix_ms,
+                      .place = d->item->key.place,
+                      .why = d->failure.why},
+            .key = d->item->key,
+            .block = d->item->first_block,
+            .success_count = tier_bucket_success_count(r->bucket),
+        };
     }
 }
 
@@ -330,16 +353,40 @@ struct tier_reader *tier_reader_of(const struct node *n)
     return n->tier != NULL ? n->tier->reader : NULL;
 }
 
+static bool is_retried(const struct tier_cache *c, const struct tier_item_key *key, uint64_t now_ns)
+{
+    for (const struct tier_item *item = tier_cache_sibling(c, key, NULL); item != NULL;
+         item = tier_cache_sibling(c, key, item))
+        if (item->failures > 0 && (item->pins > 0 || elapsed_ns(now_ns, item->used_ns) < RETRY_NS))
+            return true;
+    return false;
+}
+
+static bool lasts(const struct tier_read_failure *f)
+{
+    return f->status != S3_OK && !f->is_over;
+}
+
 struct tier_read_failure tier_reader_last_failure(struct tier_reader *r)
 {
-    struct tier_read_failure f = {.status = S3_OK};
+    if (r == NULL)
+        return (struct tier_read_failure){.status = S3_OK};
 
-    if (r != NULL) {
-        mutex_lock(&r->lock);
-        f = r->failure;
-        mutex_unlock(&r->lock);
-    }
-    return f;
+    uint64_t now_ns = env_now_ns(r->node->env);
+
+    mutex_lock(&r->lock);
+    /* While a client retries the read, its own outcome decides. Large downloads may time out
+     * although small requests succeed. */
+    if (lasts(&r->of_store.shown) &&
+        tier_bucket_success_count(r->bucket) > r->of_store.success_count)
+        r->of_store.shown.is_over = !is_retried(&r->cache, &r->of_store.key, now_ns);
+
+    const struct tier_read_failure store = r->of_store.shown, object = r->of_object.shown;
+
+    mutex_unlock(&r->lock);
+    if (lasts(&store) != lasts(&object))
+        return lasts(&store) ? store : object;
+    return store.at_ms > object.at_ms ? store : object;
 }
 
 /* ---- waits and loans ---- */

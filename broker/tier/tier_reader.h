@@ -89,12 +89,14 @@ MUST_USE enum err tier_reader_epoch_end(struct tier_reader *r, const struct tier
 struct tier_read_failure {
     enum s3_status status; /* S3_OK: no download has failed since the node started */
     int64_t at_ms;         /* wall time */
-    bool is_over;          /* the same download has succeeded since */
+    bool is_over;
     struct tier_place place;
     struct errmsg why;
 };
 
-/* The last download that failed. */
+/* The last failed download that is not over, or else the last one. A failure is over once the same
+ * download has succeeded. If its cause was the store as a whole, it is also over once any request
+ * has succeeded and no client retries the read. */
 struct tier_read_failure tier_reader_last_failure(struct tier_reader *r);
 
 #endif

@@ -281,7 +281,9 @@ struct tier_admin_problems tier_admin_problems(struct request *r)
 
     find_partition_problems(r, &out);
     if (read.status != S3_OK && !read.is_over)
-        out.reads = request_text(r, "cannot read tiered records: %s", read.why.text);
+        out.reads =
+            request_text(r, "cannot read tiered records (last tried %" PRId64 " s ago): %s",
+                         MAX(env_unix_ms(n->env) - read.at_ms, INT64_C(0)) / 1000, read.why.text);
     if (emptying.problem != TIER_PROBLEM_NONE)
         out.emptying = request_text(r, "cannot delete a retired folder from the bucket: %s",
                                     emptying.why.text);

@@ -131,6 +131,40 @@ def test_offsets_failures_and_damage(tiered: TieredCluster, bucket: FaultyStore)
     patiently(has_failed_read, c.patience, 0.1)
 
 
+def test_a_failed_read_ends_with_its_cause(tiered: TieredCluster, bucket: FaultyStore) -> None:
+    c = tiered
+    for topic in ("t", "bad"):
+        c.create_tiered(topic)
+        c.fill(topic, 1.5)
+        await_uploads(c, topic, above=0)
+        c.wait_offloaded(topic)
+
+    def fail_to_read(topic: str, cause: str) -> None:
+        def has_failed() -> bool:
+            c.on_leader(topic, 0, lambda conn: wire.fetch(conn, [(topic, [(0, 0)])], max_wait_ms=100, min_bytes=1))
+            return cause in problems(c).get("tier_reads", "")
+        patiently(has_failed, c.patience, 0.1, f"a read that fails with {cause}")
+
+    def refuse_the_key(pattern: str = "") -> None:
+        bucket.inject(lambda _: error(403, "InvalidAccessKeyId"), pattern=pattern)
+
+    refuse_the_key(r"\.data$")
+    fail_to_read("t", "InvalidAccessKeyId")
+    patiently(lambda: fail_to_read("t", "InvalidAccessKeyId") or findings(c, "read"), c.patience, 0.1,
+              "a finding that the probe does not end while a consumer fails")
+    bucket.heal()
+    patiently(lambda: status(c)["well"] and not problems(c), c.patience, 0.2, "the end of the finding")
+
+    del bucket.objects[bucket.keys(status(c, "bad")["partitions"][0]["folder"] + r".*\.data$")[0]]
+    fail_to_read("bad", "NoSuchKey")
+    refuse_the_key()
+    fail_to_read("t", "InvalidAccessKeyId")
+    bucket.heal()
+    await_finding(c, "read", "NoSuchKey")
+    assert re.match(r"bad-0: reads fail on node 1 \(last tried at 2", findings(c, "read")[0])
+    assert re.search(r"last tried \d+ s ago.*NoSuchKey", problems(c)["tier_reads"])
+
+
 def test_a_store_that_hangs(tiered: TieredCluster, bucket: FaultyStore) -> None:
     """The commands together get 32 requests, and do not keep the node from stopping."""
     node = tiered.nodes[1]
