@@ -195,6 +195,8 @@ int tier_run_restore(struct cli *cli)
     }
     cli_say(cli, "Records that were only on the brokers' disks are lost, and new records get their "
                  "offsets, from END on.");
+    cli_say(cli, "Records that delete-records or retention removed in the last seconds before the "
+                 "topic was deleted or lost can come back, so check START.");
     cli_say(cli, "The offsets of groups and the ACLs are not restored.");
     if (!cli_confirm(cli, count == 1 ? "restore this topic" : "restore these topics"))
         return a->failure;

@@ -1,9 +1,12 @@
 /* broker/commands/tier_topics.c -- what `fluxmq topic` says of tiered topics. */
+#include <inttypes.h>
+
 #include "broker/cli/output.h"
 #include "broker/client/tier_calls.h"
 #include "broker/commands/tier.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
+#include "broker/text/words.h"
 
 static void mark_topic(const struct tier_rows *rows, json_t *topic)
 {
@@ -44,20 +47,59 @@ void tier_mark_topics(struct admin *a, json_t *topics)
     a->why = why;
 }
 
+/* Returns -1 if a partition's offsets are not known. */
+static int64_t count_not_uploaded(const json_t *topic)
+{
+    const json_t *partitions = json_object_get(topic, "partitions");
+    int64_t sum = 0;
+
+    for (size_t n = 0; n < json_array_size(partitions); n++) {
+        const json_t *p = json_array_get(partitions, n);
+        const json_t *start = json_object_get(p, "start_offset"),
+                     *end = json_object_get(p, "end_offset");
+        const json_t *tiered_end = json_object_get(p, "tiered_end_offset");
+        int64_t first = MAX(json_integer_value(start), json_integer_value(tiered_end));
+
+        if (!json_is_integer(start) || !json_is_integer(end) || !json_is_integer(tiered_end) ||
+            __builtin_add_overflow(sum, MAX(json_integer_value(end), first) - first, &sum))
+            return -1;
+    }
+    return sum;
+}
+
+static void say_deletion(struct cli *cli, const json_t *topic, const json_t *size)
+{
+    struct str name = row_text(topic, "topic");
+    int64_t lost = count_not_uploaded(topic);
+    char text[UNITS_TEXT_SIZE];
+
+    if (json_is_integer(size) && json_integer_value(size) == 0) {
+        cli_say(cli, "Topic %.*s has no records in the bucket, so it cannot be restored.",
+                STR_ARG(name));
+        return;
+    }
+    cli_say(cli,
+            "Topic %.*s also has %s in the bucket, which is deleted after "
+            "remote.log.delete.delay.ms. Until then, `fluxmq tier restore` brings back the "
+            "uploaded records.",
+            STR_ARG(name),
+            json_is_integer(size) ? units_format_bytes(json_integer_value(size), text) : "records");
+    if (lost < 0)
+        cli_say(cli, "Records that are not uploaded cannot be restored. Their number is not known, "
+                     "because a leader has not responded.");
+    else if (lost > 0)
+        cli_say(cli,
+                "The records of %" PRId64 " offset%s are not uploaded, and cannot be restored.",
+                lost, words_plural(lost));
+}
+
 void tier_say_deletion(struct cli *cli, const json_t *topics)
 {
     for (size_t n = 0; n < json_array_size(topics); n++) {
         const json_t *topic = json_array_get(topics, n);
         const json_t *size = json_object_get(topic, "tiered_size_bytes");
-        char text[UNITS_TEXT_SIZE];
 
         if (size != NULL)
-            cli_say(cli,
-                    "Topic %.*s also has %s in the bucket, which is deleted after "
-                    "remote.log.delete.delay.ms. Until then, `fluxmq tier restore` brings back the "
-                    "uploaded records.",
-                    STR_ARG(row_text(topic, "topic")),
-                    json_is_integer(size) ? units_format_bytes(json_integer_value(size), text)
-                                          : "records");
+            say_deletion(cli, topic, size);
     }
 }

@@ -298,10 +298,6 @@ static int run_delete(struct cli *cli)
     if (topics == NULL)
         return cli->admin->failure;
     tier_mark_topics(cli->admin, topics);
-    for (size_t i = 0; i < json_array_size(topics); i++) {
-        json_object_del(json_array_get(topics, i), "partitions");
-        json_object_set_new(json_array_get(topics, i), "deleted", json_false());
-    }
     cli->result = topics;
     if (m->topics.n == 0) {
         cli_say(cli, "There is no such topic, so nothing was deleted.");
@@ -309,6 +305,10 @@ static int run_delete(struct cli *cli)
     }
     cli_print_table(cli, topics, "topic PARTITIONS=partition_count offsets SIZE=size_bytes");
     tier_say_deletion(cli, topics);
+    for (size_t i = 0; i < json_array_size(topics); i++) {
+        json_object_del(json_array_get(topics, i), "partitions");
+        json_object_set_new(json_array_get(topics, i), "deleted", json_false());
+    }
     salvage_loss_of_topics(cli, m);
     group_advice_on_topic_deletion(cli, m);
     topic_name_stopped_mirrors(cli, topics);

@@ -42,6 +42,7 @@ def lose_all_nodes_and_restore(start_tiered: Start, nodes: int, **options: Any) 
 
     plan = refuses(new, "add --yes", "tier", "restore", "events")
     assert "LEFT OUT    retention.ms=86400000" in plan and "are lost" in plan and "groups" in plan
+    assert "can come back" in plan
     assert not result(new, "topic", "list")
     (restored,) = result(new, "tier", "restore", "events", "--yes")
     assert restored["restored"] and restored["replication_factor"] == nodes
@@ -72,10 +73,13 @@ def test_three_new_nodes_restore_a_topic_from_seaweedfs(start_tiered: Start, sea
 def fill_and_delete(c: TieredCluster, topic: str) -> tuple[str, dict[int, int], int]:
     """Returns the folder, the batches and the tiered end."""
     c.create_tiered(topic)
-    c.fill(topic, 1.5)
+    empty = out(c, "topic", "delete", topic, "--dry-run")
+    assert "no records in the bucket" in empty and "tier restore" not in empty
+    log_end = c.fill(topic, 1.5)
     (end,) = await_uploads(c, topic, above=0)
     folder = status(c, topic)["partitions"][0]["folder"]
-    assert "`fluxmq tier restore` brings back" in out(c, "topic", "delete", topic, "--yes")
+    plan = out(c, "topic", "delete", topic, "--yes")
+    assert "`fluxmq tier restore` brings back" in plan and f"of {log_end - end} offsets are not uploaded" in plan
     return folder, c.written.pop((topic, 0)), end
 
 
