@@ -348,6 +348,14 @@ static bool take_partition(struct consumer *c, int32_t at, struct fetch_response
         return move_into_range(c, at);
     if (r->error_code != 0) {
         admin_refused(c->a, r->error_code, STR_NULL, "read %.*s-%d", STR_ARG(p->topic), p->index);
+        /* A leader that cannot read the bucket gives this error too. */
+        if (r->error_code == ERR_NOT_LEADER_OR_FOLLOWER && p->leader >= 0)
+            admin_fail(
+                c->a, EXIT_FINDING,
+                "cannot read %.*s-%d: its leader, node %d, does not serve offset %lld; for a "
+                "tiered topic `fluxmq tier status` shows why, and otherwise `fluxmq status` (%s)",
+                STR_ARG(p->topic), p->index, p->leader, (long long)p->offset,
+                err_name(r->error_code));
         c->is_troubled = true;
         return admin_is_leader_error(r->error_code);
     }

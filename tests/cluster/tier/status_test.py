@@ -152,6 +152,7 @@ def test_a_failed_read_ends_with_its_cause(tiered: TieredCluster, bucket: Faulty
     fail_to_read("t", "InvalidAccessKeyId")
     patiently(lambda: fail_to_read("t", "InvalidAccessKeyId") or findings(c, "read"), c.patience, 0.1,
               "a finding that the probe does not end while a consumer fails")
+    refuses(c, "its leader, node 1, does not serve offset 0", "consume", "t", "--offset", "0:1", "--timeout", "1s")
     bucket.heal()
     patiently(lambda: status(c)["well"] and not problems(c), c.patience, 0.2, "the end of the finding")
 
