@@ -142,6 +142,24 @@ static void describe_folder(const struct tier_call *c, const struct tier_topic *
         c, folder, user != NULL ? image_topic_by_id(c->image, &user->topic_id) : NULL, out);
 }
 
+/* SeaweedFS goes on listing a folder and its partitions after their last key was deleted. */
+static void survey_folder(struct tier_call *c, struct tier_item *t)
+{
+    struct tier_key folder = tier_key_of_folder(tier_bucket_prefix(c->bucket), &t->place.folder);
+    struct s3_query query = {
+        .prefix = folder.text, .page_size = 16, .entries_max = 1, .may_be_incomplete = true};
+    struct s3_listing listing = {0};
+    struct s3_failure f;
+
+    if (tier_bucket_list(c->bucket, &query, &listing, &f) != S3_OK)
+        t->failure = f;
+    else if (listing.count == 0)
+        t->is_empty = true;
+    else
+        tier_item_list_partitions(c, t);
+    s3_listing_deinit(&listing);
+}
+
 static void send_survey(struct tier_call *c)
 {
     const struct tier_topic *users = sort_users(c);
@@ -153,7 +171,7 @@ static void send_survey(struct tier_call *c)
         struct peer_tier_result_peer_tier_folder *row = &c->out.folders.v[c->out.folders.n];
 
         describe_folder(c, users, &t->place.folder, row);
-        if (row->topic.len > 0 && !tier_call_may_describe(c, row->topic))
+        if (t->is_empty || (row->topic.len > 0 && !tier_call_may_describe(c, row->topic)))
             continue;
         row->partitions = t->partitions;
         if (t->failure.status != S3_OK)
@@ -167,7 +185,7 @@ static void send_survey(struct tier_call *c)
 void tier_admin_survey(struct tier_call *c)
 {
     if (take_items(c))
-        tier_call_run_slice(c, TIER_CALL_JOBS_MAX, tier_item_list_partitions, send_survey);
+        tier_call_run_slice(c, TIER_CALL_JOBS_MAX, survey_folder, send_survey);
 }
 
 /* If the image knows the folder, its name for the topic replaces the manifest's. */

@@ -41,6 +41,7 @@ struct tier_item {
     struct tier_name *rivals;
     int32_t rival_count;
     bool adopts;
+    bool is_empty;  /* of a survey: the folder has no key */
     bool is_in_use; /* a topic is tiered in the folder, so an upload may be on its way */
     int64_t next_offset, object_count, read_bytes; /* of verify */
 };

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.tier.commands import result
 from tests.cluster.tier.tiered_cluster import S3, TieredCluster
 from tests.support.harness.certificates import Authority
 from tests.support.harness.object_store import ObjectStore
@@ -42,3 +43,4 @@ def test_a_topic_on_seaweedfs(start_tiered: Callable[..., TieredCluster], tmp_pa
 
         c.ask(lambda conn: wire.delete_topics(conn, ["t"]))
         patiently(lambda: store.keys() == ["fluxmq/owner"], 120, 1, "a bucket with only the owner object")
+        assert result(c, "tier", "list")["folders"] == []  # SeaweedFS still lists the empty directories.

@@ -12,6 +12,8 @@ from tests.cluster.links.commands_test import login
 from tests.cluster.operations.tool import Tool
 from tests.cluster.tier.commands import await_uploads, findings, inherit, out, refuses, result, status
 from tests.cluster.tier.faulty_store import FaultyStore
+from tests.cluster.tier.mock_store import page
+from tests.cluster.tier.scripted_server import Reply
 from tests.cluster.tier.tiered_cluster import (SHORT_INTERVALS, STATIC_KEYS, TIERED_TOPIC, TieredCluster,
                                                store_properties)
 from tests.support.harness.wait import patiently
@@ -135,6 +137,14 @@ def test_the_times_of_a_retired_folder_are_wall_times(tiered: TieredCluster) -> 
     (folder,) = status(tiered)["retired"]
     assert deleted_ms + 2000 <= folder["retired_time_ms"] <= time.time() * 1000
     assert folder["emptied_time_ms"] == folder["retired_time_ms"] + 86400000
+
+
+def test_the_list_leaves_out_empty_directories(tiered: TieredCluster, bucket: FaultyStore) -> None:
+    """SeaweedFS has them only in listings with a delimiter."""
+    empty, used = "ab" * 16, "cd" * 16
+    bucket.objects |= {f"fluxmq/{folder}/0/x": Reply() for folder in (empty, used)}
+    bucket.inject(lambda request: bucket.answer(request) if "delimiter" in request.target else page([]), "LIST", empty)
+    assert [f["folder"] for f in result(tiered, "tier", "list")["folders"]] == [used]
 
 
 def forge(bucket: FaultyStore, key: str, *changes: tuple[bytes, bytes]) -> None:
