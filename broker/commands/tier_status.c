@@ -197,10 +197,16 @@ static void judge_cluster(struct report *s, const struct peer_members *all)
                     TIERED_STORAGE_LEVEL);
     if (s->admin->is_stale)
         add_finding(s, "stale", "a node is out of touch with the quorum; run `fluxmq status`");
-    if (str_eq_lit(s->owner, "other"))
+    if (str_eq_lit(s->owner, "other") && image->is_owner_stored && image->has_token)
+        add_finding(s, "owner",
+                    "node %d finds another owner, although this cluster has uploaded before; first "
+                    "check that node's endpoint, bucket and prefix; if they are right, and a claim "
+                    "was interrupted or the other cluster is gone, run `fluxmq tier claim`",
+                    s->owner_node);
+    else if (str_eq_lit(s->owner, "other"))
         add_finding(
             s, "owner", "%s",
-            image->is_owner_stored && !image->has_token
+            image->is_owner_stored
                 ? "the metadata was recovered, so this cluster does not own the prefix and "
                   "uploads nothing; if the original cluster is gone, run `fluxmq tier claim`"
                 : "another cluster owns the prefix, or a claim was interrupted, so this "

@@ -72,8 +72,16 @@ bool tier_task_is_owner(struct tier_task *t, const struct image *i)
                               prefix);
     if (!tier_task_succeeds(t, status, &f))
         return false;
-    return uuid_eq(&stored, &own.token) || MUTANT(328) ||
-           tier_task_fail(t, TIER_PROBLEM_NOT_OWNER,
+    if (uuid_eq(&stored, &own.token) || MUTANT(328))
+        return true;
+    if (own.is_stored)
+        return tier_task_fail(
+            t, TIER_PROBLEM_NOT_OWNER,
+            "another cluster owns the prefix %s of the bucket, although this cluster has uploaded "
+            "before. First check the endpoint, the bucket and the prefix of this node. If they are "
+            "right and the other cluster is gone, run `fluxmq tier claim`",
+            prefix);
+    return tier_task_fail(t, TIER_PROBLEM_NOT_OWNER,
                           "another cluster owns the prefix %s of the bucket. " CLAIM_ADVICE,
                           prefix);
 }

@@ -70,6 +70,21 @@ def test_each_broker_probes_the_store(tiered: TieredCluster, bucket: FaultyStore
     assert [text[:6] for text in findings(c, "unknown_node")] == ["node 2", "node 3"]
 
 
+def test_a_broker_with_the_prefix_of_another_cluster(start_tiered: Start) -> None:
+    """A claim would stop the other cluster, so the advice begins with the broker's settings."""
+    out(start_tiered(properties={f"{S3}prefix": "theirs"}), "tier", "claim", "--yes")
+    c = start_tiered()
+    c.create_tiered("t")
+    c.fill("t", 1.2)
+    await_uploads(c, "t", above=0)
+    c.stop(1)
+    c.nodes[1].properties[f"{S3}prefix"] = "theirs"
+    c.start()
+    c.fill("t", 1.2)
+    await_finding(c, "upload", "First check the endpoint, the bucket and the prefix of this node")
+    assert "first check that node's endpoint, bucket and prefix" in findings(c, "owner")[0]
+
+
 def test_without_tiered_storage(start_tiered: Start) -> None:
     c = start_tiered(properties=NO_STORE)
     assert "off on all brokers" in out(c, "tier", "status")
