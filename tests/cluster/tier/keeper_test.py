@@ -24,6 +24,13 @@ def set_configs(cluster, topic, configs):
     cluster.ask(lambda conn: wire.set_topic_configs(conn, topic, configs))
 
 
+def has_each_record_once(cluster, bucket):
+    """How many objects hold the records depends on the rounds, so this compares bytes. A footer has few of them."""
+    with bucket.lock:
+        stored = sum(len(bucket.objects[key].body) for key in bucket.keys(DATA))
+    return 0 < stored - sum(cluster.nodes[i].metric("fluxmq_tier_size_bytes") for i in cluster.running()) < 10_000
+
+
 def wait_until_swept(bucket):
     patiently(lambda: len(bucket.keys(MANIFESTS)) == len(bucket.keys(HEADS)) == 1, what="one manifest and its head")
 
@@ -58,7 +65,7 @@ def test_the_manifest_follows_deleted_records_at_once(start_tiered, bucket):
 
 
 def test_nothing_local_is_deleted_before_the_commit(start_tiered, bucket):
-    """TS1, TS3. The objects are stored again and again, but never a manifest. A sweep then collects all but the last."""
+    """TS1, TS3. The objects are stored again and again, but never a manifest. A sweep then collects the repeats."""
     cluster = start_tiered(properties=NO_DELAY)
     bucket.deny("PUT", MANIFESTS)
     cluster.create_tiered("t")
@@ -69,7 +76,8 @@ def test_nothing_local_is_deleted_before_the_commit(start_tiered, bucket):
     assert "uploads and retention have stopped" in cluster.nodes[1].log_tail()
     bucket.heal()
     cluster.wait_offloaded("t")
-    patiently(lambda: len(bucket.keys(DATA)) == 1 and failing(cluster, "store") == 0, what="the orphans' deletion")
+    patiently(lambda: has_each_record_once(cluster, bucket) and not failing(cluster, "store"),
+              what="the orphans' deletion")
     wait_until_swept(bucket)
     cluster.check_readable("t")
 
@@ -197,7 +205,7 @@ def test_a_replaced_leader_leaves_only_garbage(start_tiered, bucket):
     is_replaced.set()
     cluster.resume(first)
     cluster.fill("t", 1)
-    patiently(lambda: len(bucket.keys(DATA)) == 2 and len(bucket.keys(MANIFESTS)) == 1
+    patiently(lambda: has_each_record_once(cluster, bucket) and len(bucket.keys(MANIFESTS)) == 1
               and cluster.offset("t", LATEST_TIERED) > 64, what="the garbage's deletion")
     cluster.check_readable("t")
     assert not failing(cluster, "foreign-head")
