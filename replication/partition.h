@@ -69,6 +69,9 @@ struct partition_state {
     int32_t recovering_epoch; /* the last that began so, also when it has been settled; -1: none */
     int64_t removal_offset;   /* tombstones and markers are removed only below it (R14) */
     bool is_electable;        /* this node is in the ISR or the ELR */
+    /* The tiered end, and the leader epoch of the batch before it. Both are 0 without a bucket. */
+    int64_t tiered_end_offset;
+    int32_t tiered_end_epoch;
     /* A disaster recovery has left fewer replicas than the min ISR, and the ELR is empty. */
     bool lacks_replicas;
     enum partition_link_mode link_mode;

@@ -814,6 +814,10 @@ static enum fetch_trouble frame_trouble(enum err e)
  * lead next: it drops nothing before it is told who had written (F10). */
 static bool is_not_compared(const struct followed *p, const struct fetch_part *part)
 {
+    /* The bucket stands in for the leader's log (TS5). An idle tiered partition would otherwise
+     * restart its followers for each new leader, and a crash in that loses their producers. */
+    if (p->log.ends_with_bucket && !may_lose_committed(p))
+        return false;
     return !p->compared && !is_empty(p) && part->log_start_offset >= p->log.log_end_offset;
 }
 

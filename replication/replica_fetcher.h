@@ -104,7 +104,8 @@ struct fetch_log_view {
     bool durable_counts; /* flush.messages=1: the leader is told durable_end_offset [H12] */
     /* log_wants_producers(): nothing is taken before the leader has told who had written (F10). */
     bool wants_producers;
-    bool has_consumers; /* one has read from this replica lately */
+    bool ends_with_bucket; /* at the tiered end, and with the bucket's last leader epoch */
+    bool has_consumers;    /* one has read from this replica lately */
     /* Of compaction (storage/log/log_cleaning.h). All are 0 for a log that was never compacted. */
     int64_t cleaned_offset, touched_offset, leader_cleaned_offset;
     int64_t removal_offset, began_under_offset;

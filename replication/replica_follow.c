@@ -45,6 +45,8 @@ bool replica_fetch_view(struct replica *r, struct fetch_log_view *out)
         .removal_offset = partition_removal_offset(r->partition),
         .confirmed_epoch = r->is_electable ? INT32_MAX : r->confirmed_epoch,
     };
+    out->ends_with_bucket =
+        r->tiered_end_offset == out->log_end_offset && r->tiered_end_epoch == out->last_epoch;
     if (out->log_start_offset == out->log_end_offset)
         out->wants_producers = log_wants_producers(r->log);
     if (out->log_end_offset < out->removal_offset)

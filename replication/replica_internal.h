@@ -75,6 +75,8 @@ struct replica {
     unsigned counted_in GUARDED_BY(lock);          /* one bit for each enum replica_total */
     int64_t delete_retention_ms GUARDED_BY(lock);
     bool is_electable GUARDED_BY(lock); /* in the ISR or the ELR */
+    int32_t tiered_end_epoch GUARDED_BY(lock);
+    int64_t tiered_end_offset GUARDED_BY(lock);
     bool is_tiered GUARDED_BY(lock);
     /* A consumer's read sets it, and each advance of a follower's high watermark lowers it (F15).
      */

@@ -463,6 +463,8 @@ void replica_take_state(struct replica *r, const struct partition_state *s, stru
     if (s->partition_epoch >= r->partition_epoch) {
         r->durable_promised = s->durable;
         r->is_electable = s->is_electable;
+        r->tiered_end_offset = s->tiered_end_offset;
+        r->tiered_end_epoch = s->tiered_end_epoch;
         replica_link_take_state(r, s);
     }
     r->partition_epoch = MAX(r->partition_epoch, s->partition_epoch);

@@ -151,14 +151,22 @@ static bool is_electable(const struct partition_image *p, int32_t node_id)
 static void tell_replica(struct node *n, const struct image *i, const struct partition_image *p,
                          struct replica *r)
 {
+    const struct log_identity *id = log_identity(replica_log(r));
     struct partition_state state;
 
-    fill_state(i, p, log_identity(replica_log(r)), &state);
+    fill_state(i, p, id, &state);
     /* R1: what an earlier life led this one does not, for its log may have lost its end: the epoch
      * would begin a second time, at another offset. */
     if (state.leader == n->config->node_id && !node_is_registered(n, i))
         state.leader = -1;
     state.is_electable = is_electable(p, n->config->node_id);
+    if (tier_table_topic(image_tiers(i), &id->topic_id) != NULL && node_is_registered(n, i)) {
+        struct tier_partition tier =
+            tier_table_partition(image_tiers(i), &id->topic_id, id->partition);
+
+        state.tiered_end_offset = tier.end_offset;
+        state.tiered_end_epoch = tier.end_epoch;
+    }
     /* An image from before this registration may be older than the log, and an unclean election
      * may have reset the removal offset in between. */
     log_set_removal_offset(replica_log(r), node_is_registered(n, i) ? p->removal_offset : 0);

@@ -1141,6 +1141,26 @@ static void a_log_that_was_compared_stays(void **state)
     assert_int_equal(f->effect.leader_log_start_offset, 100);
 }
 
+/* The bucket shows that the log is valid, although the new leader has compared nothing. */
+static void a_log_that_ends_with_the_bucket_stays(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_log_view log = log_to(100);
+    struct fetch_part part = records_part(f, 0);
+
+    part.high_watermark = 100;
+    part.log_start_offset = 99;
+    answer(f, part);
+    expect_effect(f, FETCH_EFFECT_TAKE);
+    log.ends_with_bucket = true;
+    done(f, ERR_NONE, log);
+    follow_as(f, 0, EPOCH + 1, log);
+    expect_send(f, 1, 0);
+    part.log_start_offset = 100;
+    answer(f, part);
+    expect_effect(f, FETCH_EFFECT_TAKE);
+}
+
 /* F10: a log that begins anew asks who had written before, and takes nothing until it is told. */
 static void producers_come_before_records(void **state)
 {
@@ -1628,6 +1648,7 @@ int main(void)
         t(offsets_may_be_missing),
         t(an_empty_log_takes_the_batch_that_holds_its_start),
         t(a_log_of_which_nothing_was_compared_begins_anew),
+        t(a_log_that_ends_with_the_bucket_stays),
         t(a_log_that_was_compared_stays),
         t(producers_come_before_records),
         t(a_log_below_the_removal_offset_is_copied_again),
