@@ -862,6 +862,17 @@ static bool same_producers(const struct known *a, const struct known *b)
     return a->count == b->count;
 }
 
+/* A marker of TS5 leaves an entry without an epoch for a producer that stays unknown. */
+static void drop_unknown_producers(struct known *k)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < k->count; i++)
+        if (k->v[i].producer_epoch >= 0)
+            k->v[count++] = k->v[i];
+    k->count = count;
+}
+
 static void compare_producers(struct watch *w, const struct watched *p, int topic)
 {
     struct known first = {.node = 0};
@@ -869,6 +880,8 @@ static void compare_producers(struct watch *w, const struct watched *p, int topi
     for (int node = 1; node <= w->run->node_count; node++) {
         struct known k = producers_of(w, p, node);
 
+        if (tiered_limit(w->run, topic, p->partition) > 0)
+            drop_unknown_producers(&k);
         if (k.node != 0 && first.node != 0 && k.end == first.end) {
             sim_checked(sim_of(w), "H48i");
             if (!same_producers(&first, &k)) {
