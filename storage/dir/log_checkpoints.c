@@ -233,6 +233,10 @@ static enum err write_starts(struct log_dir *d, struct errmsg *why) REQUIRES(d->
         if (all[i]->dir == d) {
             all[i]->writing_start = start;
             all[i]->written_max = MAX(all[i]->written_max, start);
+            /* Without its start, an older recovery point claims records. So the next restart must
+             * write all checkpoints before it removes the last segment. */
+            if (start < 0 && all[i]->written_max > 0)
+                all[i]->written_max = INT64_MAX;
         }
         mutex_unlock(&all[i]->lock);
         if (all[i]->dir == d && start > 0)
