@@ -1146,6 +1146,11 @@ bool oracle_may_have_restarted(const struct oracle *o, int topic, int32_t partit
     return t->was_tiered && (t->unclean || part_at(o, topic, partition)->cut_count > 0);
 }
 
+void oracle_tiered(struct oracle *o, int topic, int32_t partition, int64_t end)
+{
+    part_at(o, topic, partition)->tiered_end = end;
+}
+
 void oracle_tiering_ends(struct oracle *o, int topic)
 {
     /* The request may arrive after further partitions were added. */

@@ -237,6 +237,8 @@ void oracle_tiering_begins(struct oracle *o, int topic);
 /* Whether the topic was tiered and may have lost records. A leader may then have restarted its log
  * at the tiered end, without its producers and with the markers that TS5 adds. */
 bool oracle_may_have_restarted(const struct oracle *o, int topic, int32_t partition);
+/* The bucket has the partition up to this offset. */
+void oracle_tiered(struct oracle *o, int topic, int32_t partition, int64_t end);
 /* The end of its tiering is asked for. That deletes all records that have left the local logs. */
 void oracle_tiering_ends(struct oracle *o, int topic);
 

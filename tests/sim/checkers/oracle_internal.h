@@ -42,6 +42,7 @@ struct part {
     int64_t durable_end; /* below it nothing may be lost */
     int64_t kept_end;    /* greatest end acknowledged or read, since the last cut */
     int64_t start_floor;
+    int64_t tiered_end;
     int64_t delete_asked; /* someone has asked to delete up to here, or retention may have been */
     int deletions_open;   /* up to the high watermark, wherever that is */
     uint64_t deletion_ns; /* when the last of them was asked for */

@@ -64,6 +64,7 @@ struct txn_offset {
 
 /* What one Fetch response said of a partition. */
 struct sight {
+    int64_t tiered_end;
     int node, lives, cuts;
     int64_t log_start_offset, last_stable_offset, high_watermark;
     int64_t first, last; /* of the batches of a read_committed response; -1: none */

@@ -271,6 +271,7 @@ void txn_oracle_fetched(struct txn_oracle *o, const struct oracle_mark *m, int t
         sim_count(o->sim, "last stable offset below the high watermark");
         check_not_held(o, m, &at, d->last_stable_offset, d->log_start_offset);
     }
+    sight.tiered_end = topic_at(o->records, topic)->parts[at.partition]->tiered_end;
     keep_sight(o, txn_part_at(o, topic, at.partition), &sight, d);
 }
 
@@ -412,6 +413,10 @@ static void check_stable(const struct txn_oracle *o, const struct place_read *at
                           : oracle_is_trimmed(o->records, at->topic, at->partition);
 
     if (span->batch < 0 || o->batches.v[span->batch].lives[s->node] != s->lives)
+        return;
+    /* By TS2 its marker is replicated. A follower whose local log begins inside it lets it pass.
+     */
+    if (span->first < s->tiered_end)
         return;
     if (span->first < s->last_stable_offset && span->marker >= s->high_watermark && !is_clamped)
         sim_violation(o->sim, "T2",

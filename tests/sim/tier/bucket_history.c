@@ -179,6 +179,7 @@ static void show_to_oracle(struct bucket_history *h, const struct bucket_folder 
                                  .fetch_offset = (int64_t)load_be64(batches.ptr),
                                  .high_watermark = end};
 
+    oracle_tiered(h->run->oracle, topic, p->place.partition, end);
     mark.diverged = false;
     (void)client_check_records(&reader, &mark, &fetch,
                                &(struct records){.ptr = batches.ptr, .len = batches.len});
