@@ -636,6 +636,20 @@ static bool lacks_nobody(const struct watch *w, int topic, int32_t partition,
                       : lacking & ~oracle_damaged_nodes(w->run->oracle, topic, partition)) == 0;
 }
 
+/* A last-known election always waits for the replica that left last. If that replica is offline
+ * because the simulator has damaged its log, only an operator can give the partition a leader. */
+static bool awaits_damaged_replica(const struct watch *w, int topic, int32_t partition,
+                                   const struct partition_image *p)
+{
+    if (topic < 0 || !partition_is_lost(p) || oracle_is_unclean(w->run->oracle, topic))
+        return false;
+
+    unsigned left_last = 1u << p->last_known_elr[p->last_known_elr_count - 1];
+
+    return (left_last & bits_of(p->offline, p->offline_count) &
+            oracle_damaged_nodes(w->run->oracle, topic, partition)) != 0;
+}
+
 static bool topic_is_whole(struct watch *w, int node, const struct image *image,
                            const struct topic_image *t)
 {
@@ -648,6 +662,8 @@ static bool topic_is_whole(struct watch *w, int node, const struct image *image,
             continue;
         }
         if (topic >= 0 && oracle_is_damaged(w->run->oracle, topic, i))
+            continue;
+        if (awaits_damaged_replica(w, topic, i, p))
             continue;
         /* Also for the oracle, which learns of it by a look: else it counts nothing as read. */
         if (p->leader >= 0 && lacks_nobody(w, topic, i, p) &&
@@ -784,6 +800,8 @@ bool watch_serves_without(struct watch *w, int topic, int32_t partition, int nod
         least = MAX(p->effective_min_isr, 1);
         others = __builtin_popcount(bits_of(p->replicas, p->replica_count) & ~(1u << node) &
                                     ~oracle_damaged_nodes(w->run->oracle, topic, partition));
+        if (awaits_damaged_replica(w, topic, partition, p))
+            others = 0;
     }
     drop_views(w);
     return others >= least;
@@ -796,7 +814,8 @@ static bool partition_is_level(struct watch *w, const struct topic_image *t, int
     int topic = topic_of(w, &t->id);
     int64_t end = -1;
 
-    if (topic < 0 || oracle_is_damaged(w->run->oracle, topic, partition))
+    if (topic < 0 || oracle_is_damaged(w->run->oracle, topic, partition) ||
+        awaits_damaged_replica(w, topic, partition, p))
         return true;
 
     unsigned damaged = oracle_damaged_nodes(w->run->oracle, topic, partition);
