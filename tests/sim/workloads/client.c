@@ -831,8 +831,7 @@ static const int16_t share_errors[] = {
     ERR_SHARE_SESSION_NOT_FOUND,
     ERR_INVALID_SHARE_SESSION_EPOCH,
     ERR_COORDINATOR_NOT_AVAILABLE,
-    ERR_OFFSET_NOT_AVAILABLE, /* between the tiered end and the local start (TS10) */
-    ERR_INVALID_REQUEST,      /* for an offset beyond a state that was loaded again */
+    ERR_INVALID_REQUEST, /* for an offset beyond a state that was loaded again */
 };
 
 static const int16_t feature_errors[] = {
@@ -906,6 +905,8 @@ void client_check_error(struct client *c, int16_t api_key, int16_t code)
     }
     if (code == ERR_UNSUPPORTED_VERSION && is_too_new(c, api_key))
         return;
+    if (api_key == API_SHARE_FETCH && code == ERR_OFFSET_NOT_AVAILABLE && c->run->tiered != NULL)
+        return; /* between the tiered end and the local start (TS10) */
     sim_checked(c->run->sim, "P9");
     for (size_t i = 0; i < count; i++)
         if (legal[i] == code)
