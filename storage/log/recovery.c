@@ -102,6 +102,7 @@ static enum err store_when_large(struct recovery *r, struct segment *s)
 struct walk {
     uint64_t end; /* do not look further */
     bool check_crc, epochs;
+    bool check_times;  /* no time index confirms the timestamps; see next_batch() */
     int64_t next_base; /* of the segment behind it, INT64_MAX: none */
     bool dense;        /* no cleaner works on an active segment: only a follower copies gaps */
     int64_t doubtful;  /* out: position of a batch that its successor contradicts, -1 */
@@ -136,6 +137,27 @@ static bool fits(struct recovery *r, const struct segment *s, const struct recor
     return true;
 }
 
+/* Lookups by time and retention rely on a segment's greatest timestamp without reading the segment,
+ * so a damaged header must not lower it. With `check_times`, a batch with a wrong CRC therefore
+ * counts as written no earlier than now. A lookup then searches the segment and finds the damage,
+ * as any other reader would (S12). */
+static enum err next_batch(struct recovery *r, struct batch_reader *reader, const struct walk *w,
+                           int64_t now_unix_ms, struct record_batch *b)
+{
+    if (!w->check_times)
+        return batch_reader_next(reader, w->check_crc && !MUTANT(19), b, &r->why);
+
+    enum err e = batch_reader_next(reader, true, b, &r->why);
+
+    if (e != ERR_CORRUPT)
+        return e;
+    r->why.text[0] = '\0';
+    e = batch_reader_next(reader, false, b, &r->why);
+    if (e == ERR_NONE)
+        b->max_timestamp = MAX(b->max_timestamp, now_unix_ms);
+    return e;
+}
+
 /* Accounts for the batches from `position` on until the first that does not fit, or the end.
  * ERR_CORRUPT: r->why says what ended them; s->size_bytes is where. */
 static enum err walk(struct recovery *r, struct segment *s, struct file *f, uint64_t position,
@@ -152,8 +174,8 @@ static enum err walk(struct recovery *r, struct segment *s, struct file *f, uint
     w->unsynced = UINT64_MAX;
     r->why.text[0] = '\0';
     batch_reader_init(&reader, f, position, MIN(w->end, file_size(f)), r->buffer,
-                      w->check_crc ? BATCH_READER_LARGE : BATCH_READER_SMALL);
-    while ((e = batch_reader_next(&reader, w->check_crc && !MUTANT(19), &b, &r->why)) == ERR_NONE) {
+                      w->check_crc || w->check_times ? BATCH_READER_LARGE : BATCH_READER_SMALL);
+    while ((e = next_batch(r, &reader, w, s->modified_ms, &b)) == ERR_NONE) {
         bool gap = b.base_offset != s->next_offset;
 
         if (!fits(r, s, &b, w, epoch)) {
@@ -322,13 +344,16 @@ static enum err recover_sealed(struct recovery *r, struct segment *s, struct fil
 {
     bool sound, resumed = false;
     enum err e = load_indexes(r, s, file_size(f), next_base, &sound);
+    bool times_fit = e == ERR_NONE && sound && s->times.stored_count > 0 && last_time_fits(r, s, f);
+    struct walk w = {
+        .end = UINT64_MAX, .check_times = !times_fit || !r->indexes_synced, .next_base = INT64_MAX};
 
-    if (e == ERR_NONE && sound && s->times.stored_count > 0 && last_time_fits(r, s, f))
+    if (times_fit)
         e = resume(r, s, f, r->indexes_synced ? INT64_MAX : end_of_times(s), false, &resumed);
     if (e == ERR_NONE && !resumed)
         e = start_over(r, s);
     if (e == ERR_NONE)
-        e = walk(r, s, f, s->size_bytes, &(struct walk){.end = UINT64_MAX, .next_base = INT64_MAX});
+        e = walk(r, s, f, s->size_bytes, &w);
     if (e == ERR_CORRUPT)
         e = drop_room(r, s, f, next_base);
     if (e != ERR_NONE)

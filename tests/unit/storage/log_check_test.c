@@ -321,15 +321,52 @@ static void lookup_by_time_checks_what_it_passes(void **state)
     assert_non_null(strstr(log_offline_reason(f->log), "position"));
 }
 
+/* The greatest timestamp of a rolled segment is damaged, so recovery rebuilds the time index. If it
+ * believed the header, a lookup would skip the segment and return an offset of the next one. */
+static void lookup_by_time_does_not_skip_a_damaged_segment(void **state)
+{
+    struct log_fixture *f = *state;
+    struct timestamp_offset found;
+    int64_t greatest_ms = T0 + (COUNT - 1) * 10;
+    uint64_t last = batch_bytes(f) * (COUNT - 1);
+    uint8_t lower[8];
+
+    f->config.segment_bytes = (int64_t)log_fixture_file_size(f, FIRST);
+    log_fixture_open(f);
+    assert_int_equal(log_fixture_append(f, .timestamp_ms = greatest_ms + 10), ERR_NONE);
+    assert_int_equal(f->log->segment_count, 2);
+    log_fixture_close(f);
+    store_be64(lower, (uint64_t)T0);
+    patch(f, FIRST, last + 35, lower, sizeof lower);
+
+    /* The second start finds no indexes, because the failed lookup has removed them. */
+    for (int start = 0; start < 2; start++) {
+        log_fixture_open(f);
+        log_fixture_close(f); /* the rebuilt index must not hide the damage from the next start */
+        log_fixture_open(f);
+        assert_null(log_offline_reason(f->log));
+        assert_int_equal(log_offset_for_timestamp(f->log, greatest_ms, INT64_MAX, &found),
+                         ERR_KAFKA_STORAGE_ERROR);
+        assert_non_null(strstr(log_offline_reason(f->log), "CRC"));
+        log_fixture_crash(f);
+    }
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(flipped_bit_is_never_served),     TEST(changed_base_offset_is_never_served),
-        TEST(changed_epoch_is_never_served),   TEST(ends_of_a_segment_are_checked),
-        TEST(each_byte_is_checked_once),       TEST(ranges_are_merged_and_bounded),
-        TEST(damaged_index_is_made_anew),      TEST(a_long_walk_is_no_stuck_disk),
-        TEST(truncation_checks_what_it_keeps), TEST(lookup_by_time_checks_what_it_passes),
+        TEST(flipped_bit_is_never_served),
+        TEST(changed_base_offset_is_never_served),
+        TEST(changed_epoch_is_never_served),
+        TEST(ends_of_a_segment_are_checked),
+        TEST(each_byte_is_checked_once),
+        TEST(ranges_are_merged_and_bounded),
+        TEST(damaged_index_is_made_anew),
+        TEST(a_long_walk_is_no_stuck_disk),
+        TEST(truncation_checks_what_it_keeps),
+        TEST(lookup_by_time_checks_what_it_passes),
+        TEST(lookup_by_time_does_not_skip_a_damaged_segment),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
