@@ -7,11 +7,13 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <poll.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "broker/os/clock.h"
 #include "broker/os/env_uv_resolver.h"
 
+#define LARGE_BODY_BYTES ((size_t)256 << 10)
 #define LINE_READ_BYTES  (16 << 10)
 #define TLS_BUFFER_BYTES (128 << 10) /* one system call reads several records */
 
@@ -23,7 +25,8 @@ struct run {
     struct http_connection *c;
     struct http_exchange *x;
     int64_t progress_ms;
-    short events; /* what the blocked transfers wait for */
+    bool has_pages; /* of the response's body */
+    short events;   /* what the blocked transfers wait for */
 };
 
 bool http_limit_is_cancelled(const struct http_limit *limit)
@@ -195,11 +198,27 @@ static ssize_t send_request(struct run *r, size_t sent)
                       x->body_size - (sent - head_size));
 }
 
+/* A large body gets new memory, and a fault for each page would cost more than receiving it. Both
+ * calls are hints, which older kernels refuse. */
+static void prepare_pages(char *content, size_t size)
+{
+    size_t page = (size_t)getpagesize(), skipped = (page - (uintptr_t)content % page) % page;
+
+    size = (size - skipped) / page * page;
+    (void)madvise(content + skipped, size, MADV_HUGEPAGE);
+    (void)madvise(content + skipped, size, MADV_POPULATE_WRITE);
+}
+
 static ssize_t receive_response(struct run *r, struct evbuffer *in)
 {
     char lines[LINE_READ_BYTES];
     size_t size = sizeof lines;
     char *content = http_reader_space(r->x->reader, &size);
+
+    if (content != NULL && size >= LARGE_BODY_BYTES && !r->has_pages)
+        prepare_pages(content, size);
+    r->has_pages = r->has_pages || content != NULL;
+
     ssize_t received = receive_bytes(r, content != NULL ? content : lines, size);
 
     if (received > 0 && content != NULL) {
