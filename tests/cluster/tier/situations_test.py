@@ -161,7 +161,7 @@ def test_retention_passes_a_transaction_that_holds_up_the_uploads(start_tiered: 
 
         write(0)
         end = c.fill("t", mib=1.2)
-        assert c.nodes[1].metric("fluxmq_tier_backlog_bytes") > 500_000
+        patiently(lambda: c.nodes[1].metric("fluxmq_tier_backlog_bytes") > 500_000, what="the backlog")
         configure(c, {"retention.bytes": 1})
         start = offload(c)
         assert not c.store.keys(DATA)
