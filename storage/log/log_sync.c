@@ -68,10 +68,12 @@ static bool is_trimmed_to(const struct log *l, int64_t offset) REQUIRES(l->lock)
 }
 
 /* S13: whether the log start offset at the beginning of a completed sync may be checkpointed. A
- * deletion during the sync must not prevent that, because deletions can be faster than syncs. */
+ * deletion during the sync must not prevent that, because deletions can be faster than syncs.
+ * If that deletion has failed, the log is offline, and its segments' files are still there. */
 static bool settles_start(const struct log *l, const struct sync_set *set) REQUIRES(l->lock)
 {
-    if (set->truncations != l->truncations || set->start_offset <= l->settled_start)
+    if (set->truncations != l->truncations || set->start_offset <= l->settled_start ||
+        log_offline_reason(l) != NULL)
         return false;
     return (set->is_trimmed && !set->lacks_epochs) ||
            (!epochs_are_due(l) && is_trimmed_to(l, set->start_offset));

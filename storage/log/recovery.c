@@ -868,6 +868,29 @@ static enum err recover_epochs(struct recovery *r)
     return e;
 }
 
+/* S13 stores the epochs before the log start offset, so a crash can leave records below the first
+ * stored epoch. If those records are damaged, their first reader reports it (S12). */
+static void recover_earlier_epochs(struct log *l)
+{
+    struct leader_epochs *stored = &l->epochs;
+    struct replay p = {.l = l,
+                       .epochs = true,
+                       .from = l->start_offset,
+                       .until = stored->count > 0 ? stored->v[0].start_offset : INT64_MAX};
+    struct errmsg ignored;
+
+    if (MIN(p.until, l->end_offset) > p.from && log_replay(&p, &ignored) == ERR_NONE &&
+        p.found.count > 0) {
+        for (int32_t i = 0; i < stored->count; i++)
+            leader_epochs_assign(&p.found, stored->v[i].epoch, stored->v[i].start_offset);
+        leader_epochs_truncate_start(&p.found, l->start_offset);
+        leader_epochs_deinit(stored);
+        *stored = p.found;
+    } else {
+        leader_epochs_deinit(&p.found);
+    }
+}
+
 /* The first offset in [from, to) of which an index is there and no segment; -1: none. */
 static int64_t first_orphan(const struct folder *f, int64_t from, int64_t to)
 {
@@ -976,6 +999,8 @@ static enum err recover(struct recovery *r, const struct folder *f, int64_t star
         e = set_numbers(r, start_offset);
     if (e != ERR_NONE)
         return e;
+    if (epochs_sound)
+        recover_earlier_epochs(r->l);
     tell_missing_front(r, f);
     tell_missing_segment(r, f);
     e = log_recover_producers(r->l, &r->why);

@@ -12,6 +12,7 @@
 #include "storage/os/disk_posix.h"
 #include "storage/log/log_link.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_locks.h"
 #include "storage/log/recovery.h"
 #include "tests/support/c/log_fixture.h"
 
@@ -726,6 +727,92 @@ static void deleted_start_survives_a_crash(void **state)
         assert_int_equal(log_start_offset(f->log), starts[i]);
         assert_int_equal(log_end_offset(f->log), 300);
     }
+}
+
+/* Offsets 0 to 299 in several segments, with a new leader epoch after every 50. */
+static void fill_epochs(struct log_fixture *f)
+{
+    f->config.segment_bytes = 10000;
+    log_configure(f->log, &f->config);
+    for (int i = 0; i < 300; i++)
+        assert_int_equal(log_fixture_append(f, .value_bytes = 200, .leader_epoch = 1 + i / 50),
+                         ERR_NONE);
+    sync_and_checkpoint(f);
+}
+
+/* S13 stores the epochs before the log start offset, so a crash can leave records below them. */
+static void records_below_the_stored_epochs_get_theirs_back(void **state)
+{
+    struct log_fixture *f = *state;
+    static const char *const files[] = {"0\n4\n3 120\n4 150\n5 200\n6 250\n", "0\n1\n6 250\n",
+                                        "0\n0\n"};
+    char path[1024];
+
+    fill_epochs(f);
+    for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
+        log_fixture_crash(f);
+
+        FILE *file = fopen(log_fixture_path(f, path, "leader-epoch-checkpoint"), "w");
+
+        assert_true(fputs(files[i], file) >= 0);
+        assert_int_equal(fclose(file), 0);
+        log_fixture_open(f);
+        assert_int_equal(log_start_offset(f->log), 0);
+        for (int offset = 0; offset < 300; offset++)
+            assert_int_equal(log_leader_epoch_at(f->log, offset), 1 + offset / 50);
+    }
+}
+
+static struct log_fixture *syncing;
+
+static enum err refuse_rename(struct env *env, const char *from, const char *to, struct errmsg *why)
+{
+    (void)env, (void)from, (void)to;
+    errmsg_set(why, "Input/output error");
+    return ERR_IO;
+}
+
+static enum err refuse_unlink(struct env *env, const char *path, struct errmsg *why)
+{
+    return refuse_rename(env, path, path, why);
+}
+
+static enum err fail_a_deletion(struct file *file, struct errmsg *why)
+{
+    struct disk_ops real = syncing->t.disk;
+
+    (void)file, (void)why;
+    syncing->t.disk.rename = refuse_rename;
+    syncing->t.disk.unlink = refuse_unlink;
+    log_lock_upkeep(syncing->log);
+    assert_true(log_delete_below_start(syncing->log) > 0);
+    log_unlock_upkeep(syncing->log);
+    syncing->t.disk = real;
+    return ERR_NONE;
+}
+
+/* S13: the segments have left the log, but their files are still there. */
+static void a_failed_deletion_during_a_sync_settles_no_start(void **state)
+{
+    struct log_fixture *f = syncing = *state;
+
+    fill_epochs(f);
+    assert_int_equal(log_fixture_append(f, .leader_epoch = 6), ERR_NONE);
+
+    struct file *file = log_active(f->log)->file;
+    const struct file_ops *real = file->ops;
+
+    f->t.pool_at_once = false;
+    assert_int_equal(log_advance_start(f->log, 260), ERR_NONE);
+    f->broken = *real;
+    f->broken.sync = fail_a_deletion;
+    file->ops = &f->broken;
+    log_sync(f->log);
+    file->ops = real;
+    assert_non_null(log_offline_reason(f->log));
+    assert_int_equal(f->log->settled_start, 0);
+    f->t.pool_at_once = true;
+    (void)test_env_run(&f->t);
 }
 
 /* Above the recovery point too: a batch that leaps over what follows it is the one that lies, in
@@ -1891,6 +1978,8 @@ int main(void)
         TEST(damaged_start_hides_nothing),
         TEST(leap_into_the_next_segment_ends_the_log),
         TEST(deleted_start_survives_a_crash),
+        TEST(records_below_the_stored_epochs_get_theirs_back),
+        TEST(a_failed_deletion_during_a_sync_settles_no_start),
         TEST(torn_snapshot_is_passed_over),
         TEST(any_flipped_byte_is_survived),
         TEST(empty_active_segment_takes_appends),
