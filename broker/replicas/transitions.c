@@ -9,9 +9,9 @@
 #include "broker/replicas/follower_token.h"
 #include "broker/replicas/salvage_rules.h"
 #include "broker/replicas/tier_order.h"
+#include "broker/replicas/topic_rules.h"
 #include "broker/replicas/truncation_order.h"
 #include "broker/config/config_keys.h"
-#include "broker/config/config_tier.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/line_budget.h"
@@ -58,7 +58,8 @@ struct transitions {
     bool begun GUARDED_BY(lock), running GUARDED_BY(lock);
     _Atomic bool ended, incomplete;
     bool has_truncations, is_truncation_queued; /* of the job */
-    uint64_t retried_ns;                        /* by its caller's thread */
+    int64_t tiered_broker_epoch; /* of the job: all tiered logs know this registration */
+    uint64_t retried_ns;         /* by its caller's thread */
     struct topic_settings_cache *settings;
     struct tier_orders *tier_orders;
     struct message tier_orders_over, *over; /* of transitions_end() */
@@ -178,80 +179,6 @@ static void tell_replica(struct node *n, const struct image *i, const struct par
     }
     replica_set_state(r, &state);
     log_set_in_sync(replica_log(r), in_sync(n, i, p), p->replica_count == 1);
-}
-
-/* What a topic's configuration says of its replicas here. */
-struct topic_rules {
-    struct topic_settings settings;
-    bool *leaders, *followers; /* that are throttled, by partition; NULL: none */
-    const struct topic_image *topic;
-    /* If the topic is tiered, the table whose offsets its logs may act on. Otherwise NULL. */
-    const struct tier_table *tiers;
-};
-
-/* The log applies the local retention, also to a mirror. The leader applies the total retention,
- * by raising the image's start offset (TS6). */
-static void read_tier_rules(const struct node *n, const struct image *i, struct topic_rules *out)
-{
-    struct log_config *log = &out->settings.log;
-    struct tier_settings tier;
-
-    config_tier_settings(n->config, i, out->topic->name, &tier);
-    log->is_tiered = log->cleanup_delete = true;
-    log->cleanup_compact = false;
-    log->retention_ms = tier.local_retention_ms;
-    log->retention_bytes = tier.local_retention_bytes;
-    /* An image from before this registration may be older than the log, and its offsets may have
-     * been written again since. The limit then stays 0 (TS3). */
-    out->tiers = node_is_registered(n, i) ? image_tiers(i) : NULL;
-}
-
-static struct log_config log_config_of(const struct topic_rules *rules, int32_t partition)
-{
-    struct log_config log = rules->settings.log;
-
-    if (rules->tiers != NULL) {
-        struct tier_partition tier =
-            tier_table_partition(rules->tiers, &rules->topic->id, partition);
-
-        log.tier_start_offset = tier.start_offset;
-        log.tier_limit_offset = tier_partition_limit(&tier);
-        log.tier_recovering_epoch = topic_partition(rules->topic, partition)->recovering_epoch;
-    }
-    return log;
-}
-
-static void read_rules(const struct node *n, const struct transition *x,
-                       const struct topic_image *t, struct topic_rules *out)
-{
-    out->settings = *topic_settings_cache_get(x->settings, x->after, t);
-    if (mirror_is_read_only(link_table_mirror(image_links(x->after), &t->id)))
-        out->settings.log.retention_ms = out->settings.log.retention_bytes = -1; /* N5 */
-    out->topic = t;
-    out->tiers = NULL;
-    if (tier_table_topic(image_tiers(x->after), &t->id) != NULL)
-        read_tier_rules(n, x->after, out);
-    out->leaders =
-        config_throttled(n->config, x->after, t, "leader.replication.throttled.replicas");
-    out->followers =
-        config_throttled(n->config, x->after, t, "follower.replication.throttled.replicas");
-}
-
-static void drop_rules(struct topic_rules *rules)
-{
-    free(rules->leaders);
-    free(rules->followers);
-}
-
-static void configure_replica(struct replica *r, int32_t partition, const struct topic_rules *rules)
-{
-    struct log_config log = log_config_of(rules, partition);
-
-    replica_configure(r, &log);
-    replica_set_throttled(
-        r, &(struct replica_throttled){
-               .as_leader = rules->leaders != NULL && rules->leaders[partition],
-               .as_follower = rules->followers != NULL && rules->followers[partition]});
 }
 
 /* Whether a replica that a reassignment removes may hold records that an unclean election dropped,
@@ -393,10 +320,10 @@ static void follow_partition(struct node *n, const struct transition *x,
             report_if_new(n, p, l);
         log_configure(l, &rules->settings.log);
         r = replica_manager_add(n->replicas, l, log_checkpointed_high_watermark(l));
-        configure_replica(r, partition, rules);
+        topic_rules_apply(rules, r, partition);
         log_unref(l);
     } else if (rules->settings.log.is_tiered || changes_mode(x, &t->id)) {
-        configure_replica(r, partition, rules);
+        topic_rules_apply(rules, r, partition);
     }
     tell_replica(n, x->after, p, r);
     replica_unref(r);
@@ -452,7 +379,7 @@ static void change_topic(struct node *n, const struct transition *x, const struc
     bool is_new_mode = changes_mode(x, topic_id);
 
     if (after != NULL)
-        read_rules(n, x, after, &rules);
+        topic_rules_read(n, x->settings, x->after, after, &rules);
     for (int32_t p = 0; p < MAX(was, is) && !atomic_load(x->ended); p++) {
         const struct partition_image *old = p < was ? topic_partition(before, p) : NULL;
         const struct partition_image *new = p < is ? topic_partition(after, p) : NULL;
@@ -469,23 +396,23 @@ static void change_topic(struct node *n, const struct transition *x, const struc
         else if (!is_here && was_here)
             drop_partition(n, topic_id, p, old, new);
     }
-    drop_rules(&rules);
+    topic_rules_deinit(&rules);
 }
 
 static void configure_topic(struct node *n, const struct transition *x, const struct topic_image *t)
 {
     struct topic_rules rules;
 
-    read_rules(n, x, t, &rules);
+    topic_rules_read(n, x->settings, x->after, t, &rules);
     for (int32_t p = 0; p < t->partition_count; p++) {
         struct replica *r = replica_manager_find(n->replicas, &t->id, p);
 
         if (r != NULL) {
-            configure_replica(r, p, &rules);
+            topic_rules_apply(&rules, r, p);
             replica_unref(r);
         }
     }
-    drop_rules(&rules);
+    topic_rules_deinit(&rules);
 }
 
 /* ---- the brokers ---- */
@@ -561,11 +488,17 @@ static bool follow_brokers(struct node *n, const struct transition *x)
 }
 
 /* A registration lets the tiered logs act on the image's offsets. They get these before any state
- * of the same image, as in follow_partition(). */
+ * of the same image, as in follow_partition(). The failure of another broker changes nothing here.
+ */
 static void configure_tiered_topics(struct node *n, const struct transition *x)
 {
     const struct tier_table *tiers = image_tiers(x->after);
+    int64_t epoch =
+        node_is_registered(n, x->after) ? image_broker(x->after, n->config->node_id)->epoch : -1;
 
+    if (epoch >= 0 && epoch == n->transitions->tiered_broker_epoch)
+        return;
+    n->transitions->tiered_broker_epoch = epoch;
     for (const struct tier_topic *t = tier_table_topic_next(tiers, NULL); t != NULL;
          t = tier_table_topic_next(tiers, &t->topic_id))
         configure_topic(n, x, image_topic_by_id(x->after, &t->topic_id));
@@ -700,16 +633,21 @@ static void truncate_some(struct transitions *t, const struct transition *x)
         atomic_store(&t->incomplete, true);
 }
 
+static void queue_orders(struct transitions *t) REQUIRES(t->lock)
+{
+    struct transition *x = xcalloc(1, sizeof *x);
+
+    x->after = image_slot_acquire(&t->owner->images);
+    x->truncates = true;
+    enqueue(t, x);
+}
+
 static void queue_truncations(struct transitions *t) REQUIRES(t->lock)
 {
     if (!t->has_truncations || t->is_truncation_queued || !t->begun)
         return;
-
-    struct transition *x = xcalloc(1, sizeof *x);
-
-    x->after = image_slot_acquire(&t->owner->images);
-    x->truncates = t->is_truncation_queued = true;
-    enqueue(t, x);
+    t->is_truncation_queued = true;
+    queue_orders(t);
 }
 
 static enum salvage_review review_salvage(void *ctx, const struct salvage_manifest *m)
@@ -769,13 +707,8 @@ static void on_tier_orders_due(struct node *n)
     struct transitions *t = n->transitions;
 
     mutex_lock(&t->lock);
-    if (t->begun) {
-        struct transition *x = xcalloc(1, sizeof *x);
-
-        x->after = image_slot_acquire(&n->images);
-        x->truncates = true;
-        enqueue(t, x);
-    }
+    if (t->begun)
+        queue_orders(t);
     mutex_unlock(&t->lock);
 }
 
@@ -784,6 +717,7 @@ struct transitions *transitions_new(struct node *n)
     struct transitions *t = xcalloc(1, sizeof *t);
 
     t->owner = n;
+    t->tiered_broker_epoch = -1;
     t->settings = topic_settings_cache_new(n->config, env_random_u64(n->env));
     t->tier_orders = tier_orders_new(n, on_tier_orders_due);
     mutex_init(&t->lock, n->env);

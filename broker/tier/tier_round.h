@@ -2,7 +2,7 @@
  *
  * A round applies retention, uploads records and stores the next manifest. The keeper then proposes
  * the result, and only its commit makes it count (TS1). If nothing is due, a round sends no
- * request.
+ * request, except that one partition of each node reads the owner object.
  *
  * Thread: a job of the class JOB_TIER_COPY. A partition has one round at a time.
  */

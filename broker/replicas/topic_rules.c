@@ -1,0 +1,70 @@
+#include "broker/replicas/topic_rules.h"
+
+#include <stdlib.h>
+
+#include "broker/config/config_keys.h"
+#include "broker/config/config_tier.h"
+#include "raft-meta/image/link_table.h"
+
+/* The log applies the local retention, also to a mirror. The leader applies the total retention,
+ * by raising the image's start offset (TS6). */
+static void read_tier_rules(const struct node *n, const struct image *i, struct topic_rules *out)
+{
+    struct log_config *log = &out->settings.log;
+    struct tier_settings tier;
+
+    config_tier_settings(n->config, i, out->topic->name, &tier);
+    log->is_tiered = log->cleanup_delete = true;
+    log->cleanup_compact = false;
+    log->retention_ms = tier.local_retention_ms;
+    log->retention_bytes = tier.local_retention_bytes;
+    /* An image from before this registration may be older than the log, and its offsets may have
+     * been written again since. The limit then stays 0 (TS3). */
+    out->tiers = node_is_registered(n, i) ? image_tiers(i) : NULL;
+}
+
+static struct log_config log_config_of(const struct topic_rules *rules, int32_t partition)
+{
+    struct log_config log = rules->settings.log;
+
+    if (rules->tiers != NULL) {
+        struct tier_partition tier =
+            tier_table_partition(rules->tiers, &rules->topic->id, partition);
+
+        log.tier_start_offset = tier.start_offset;
+        log.tier_limit_offset = tier_partition_limit(&tier);
+        log.tier_recovering_epoch = topic_partition(rules->topic, partition)->recovering_epoch;
+    }
+    return log;
+}
+
+void topic_rules_read(const struct node *n, struct topic_settings_cache *cache,
+                      const struct image *i, const struct topic_image *t, struct topic_rules *out)
+{
+    out->settings = *topic_settings_cache_get(cache, i, t);
+    if (mirror_is_read_only(link_table_mirror(image_links(i), &t->id)))
+        out->settings.log.retention_ms = out->settings.log.retention_bytes = -1; /* N5 */
+    out->topic = t;
+    out->tiers = NULL;
+    if (tier_table_topic(image_tiers(i), &t->id) != NULL)
+        read_tier_rules(n, i, out);
+    out->leaders = config_throttled(n->config, i, t, "leader.replication.throttled.replicas");
+    out->followers = config_throttled(n->config, i, t, "follower.replication.throttled.replicas");
+}
+
+void topic_rules_deinit(struct topic_rules *rules)
+{
+    free(rules->leaders);
+    free(rules->followers);
+}
+
+void topic_rules_apply(const struct topic_rules *rules, struct replica *r, int32_t partition)
+{
+    struct log_config log = log_config_of(rules, partition);
+
+    replica_configure(r, &log);
+    replica_set_throttled(
+        r, &(struct replica_throttled){
+               .as_leader = rules->leaders != NULL && rules->leaders[partition],
+               .as_follower = rules->followers != NULL && rules->followers[partition]});
+}
