@@ -79,6 +79,7 @@ static enum err gather_topics(struct adopted_log *logs, size_t count, bool fills
             goto fail;
         }
         add_partition(t, logs[i].latest_epoch);
+        t->is_trimmed = t->is_trimmed || logs[i].start_offset > 0;
     }
     out->empty = out->count == 0;
     return ERR_NONE;
@@ -111,7 +112,8 @@ static void take_log(void *ctx, struct log *l)
         all->capacity = all->capacity == 0 ? 64 : all->capacity * 2;
         all->v = xrealloc(all->v, all->capacity * sizeof *all->v);
     }
-    all->v[all->count++] = (struct adopted_log){*log_identity(l), log_latest_epoch(l)};
+    all->v[all->count++] =
+        (struct adopted_log){*log_identity(l), log_latest_epoch(l), log_start_offset(l)};
 }
 
 enum err adoption_collect(struct log_manager *m, bool fills_gaps, struct adoption *out,

@@ -28,6 +28,7 @@ struct adopted_config {
 struct adopted_log {
     struct log_identity id;
     int32_t latest_epoch; /* -1: it is empty */
+    int64_t start_offset;
 };
 
 struct adopted_topic {
@@ -35,6 +36,7 @@ struct adopted_topic {
     struct uuid id;
     int32_t partition_count;
     int32_t *leader_epochs; /* with which each partition begins: above all in its log */
+    bool is_trimmed;        /* one of its logs starts above offset 0 */
     struct adopted_config *configs;
     size_t config_count;
 };

@@ -58,6 +58,22 @@ static void jump_leader_epochs(struct adopt_join *m)
     }
 }
 
+/* The lost metadata named the topic's folder in the bucket, and its logs do not. */
+static void warn_of_tiered_records(struct adopt_join *m, const struct image *image)
+{
+    for (size_t i = 0; m->node->tier != NULL && i < m->adoption.count; i++) {
+        const struct adopted_topic *t = &m->adoption.v[i];
+
+        if (t->is_trimmed && image_topic_by_id(image, &t->id) == NULL)
+            log_warn(m->node->logger, "node",
+                     "--adopt-log-dirs: topic %s is adopted without tiered storage, and its logs "
+                     "start above offset 0. If it was tiered, its older records are only in the "
+                     "bucket. See `fluxmq tier list`, and restore them with `fluxmq tier restore "
+                     "%s --as NAME`",
+                     t->name, t->name);
+    }
+}
+
 static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
 {
     const struct config *c = m->node->config;
@@ -67,6 +83,8 @@ static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
     bool is_recovered = m->had_no_cluster_id || raft_id_generation(image_next_raft_id(image)) > 0;
     enum err e = adoption_collect(m->node->logs, is_recovered, &m->adoption, why);
 
+    if (e == ERR_NONE)
+        warn_of_tiered_records(m, image);
     image_unref(image);
     if (e != ERR_NONE)
         return e;

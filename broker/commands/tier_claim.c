@@ -223,6 +223,21 @@ static int64_t adopt(struct admin *a, const struct uuid *token)
     return count;
 }
 
+/* A recovery may have lost topics, and nothing else shows that the bucket has their records. */
+static void say_unknown_folders(struct cli *cli)
+{
+    int64_t count = tier_count_unknown_folders(cli->admin);
+
+    json_object_set_new(cli->result, "unknown_folders", json_of_count(count));
+    if (count < 0)
+        admin_warn(cli->admin, "the bucket's folders could not be listed; run `fluxmq tier list`");
+    else if (count > 0)
+        cli_say(cli,
+                "The bucket has %" PRId64 " folder%s that this cluster does not know. See `fluxmq "
+                "tier list`, and bring the records back with `fluxmq tier restore`.",
+                count, words_plural(count));
+}
+
 int tier_run_claim(struct cli *cli)
 {
     struct admin *a = cli->admin;
@@ -250,5 +265,6 @@ int tier_run_claim(struct cli *cli)
     if (count > 0)
         cli_say(cli, "The bucket's records were adopted for %" PRId64 " partition%s.", count,
                 words_plural(count));
+    say_unknown_folders(cli);
     return EXIT_OK;
 }

@@ -10,6 +10,7 @@ import pytest
 
 from tests.cluster.links.commands_test import login
 from tests.cluster.operations.tool import Tool
+from tests.cluster.share.recovery_test import adopt
 from tests.cluster.tier.commands import await_uploads, findings, inherit, out, refuses, result, status
 from tests.cluster.tier.faulty_store import FaultyStore
 from tests.cluster.tier.mock_store import page
@@ -70,6 +71,21 @@ def test_a_new_cluster_restores_a_topic(start_tiered: Start) -> None:
 @pytest.mark.slow
 def test_three_new_nodes_restore_a_topic_from_seaweedfs(start_tiered: Start, seaweedfs: Any) -> None:
     lose_all_nodes_and_restore(start_tiered, 3, store=seaweedfs)
+
+
+def test_the_older_records_of_an_adopted_topic(tiered: TieredCluster) -> None:
+    c, node = tiered, tiered.nodes[1]
+    c.create_tiered("t")
+    log_end = c.fill("t", 2.5)
+    c.wait_offloaded("t")
+    (end,) = await_uploads(c, "t")
+    adopt(c)
+    assert "topic t is adopted without tiered storage" in node.log_since_start()
+    assert 0 < c.offset("t", wire.EARLIEST) <= end and c.offset("t", wire.LATEST) == log_end
+    assert "1 folder that this cluster does not know" in out(c, "tier", "claim", "--yes")
+    out(c, "tier", "restore", "t", "--as", "t-old", "--yes")
+    inherit(c, "t-old", c.written["t", 0], end)
+    assert result(c, "tier", "claim", "--yes")["unknown_folders"] == 0
 
 
 def fill_and_delete(c: TieredCluster, topic: str) -> tuple[str, dict[int, int], int]:

@@ -27,7 +27,7 @@ void last_copy_cut_power(struct rescue *r, unsigned nodes);
 void last_copy_lose_disks(struct rescue *r, unsigned nodes);
 /* The node's disk is about to refuse writes, so its salvage may give way. */
 void last_copy_excuse_salvage(struct rescue *r, int node);
-/* A recovery cannot find this batch in the bucket. */
+/* After a recovery, this batch of the bucket is lost, or it waits for `fluxmq tier restore`. */
 void last_copy_excuse_batch(struct rescue *r, const struct record_batch *b);
 
 /* At the next audit, best-log applies to what the replicas on these nodes hold now. `topics` has a

@@ -85,6 +85,9 @@ int tiered_read_whole(struct client *c, const struct bucket_folder *f, int32_t p
 void tiered_operator(struct client *c);
 /* These make one attempt, and return an error code or TIERED_UNANSWERED. */
 int tiered_claim(struct client *c);
+/* `ends` gets the offsets at which the restored partitions would end. */
+int tiered_plan_restore(struct client *c, const struct uuid *folder,
+                        int64_t ends[ORACLE_PARTITIONS_MAX]);
 int tiered_set_mode(struct client *c, const char *topic, enum tiered_mode mode);
 /* Tells the oracle of a restored topic as soon as a node shows it. */
 void tiered_look_for_restored(struct tiered *t);

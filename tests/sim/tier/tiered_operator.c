@@ -215,6 +215,27 @@ static void restore(struct client *c, const struct bucket_folder *f, int deleted
     }
 }
 
+int tiered_plan_restore(struct client *c, const struct uuid *folder,
+                        int64_t ends[ORACLE_PARTITIONS_MAX])
+{
+    struct peer_tier_result result;
+    struct peer_tier_call call;
+
+    codec_init(&peer_tier_call_desc, &call);
+    call.action = STR_LIT("restore");
+    call.folder = *folder;
+    call.name = STR_LIT("restored");
+    call.replication_factor = 1;
+    call.validate_only = true;
+
+    int code = send_call(c, &call, &result);
+
+    for (int32_t i = 0; i < ORACLE_PARTITIONS_MAX; i++)
+        ends[i] =
+            code == ERR_NONE && i < result.partitions.n ? result.partitions.v[i].end_offset : 0;
+    return code;
+}
+
 static void delete_and_restore(struct client *c)
 {
     struct oracle *o = c->run->oracle;

@@ -84,7 +84,8 @@ void tiered_rescue_before_disaster(struct rescue *r)
     tiered_allow_faults(t, true);
 }
 
-/* Only a head leads back to a manifest, and only for a partition that the metadata has. */
+/* Only a head leads back to a manifest. A claim adopts it for a partition that the metadata has,
+ * and a restore does so for a topic that the metadata has lost. */
 static void excuse_unreachable(struct rescue *r, const struct bucket_folder *f,
                                const struct bucket_partition *p)
 {
@@ -92,7 +93,7 @@ static void excuse_unreachable(struct rescue *r, const struct bucket_folder *f,
     const struct topic_image *topic = image_topic_by_id(h->image, &f->topic_id);
     struct tier_manifest head = {.end_offset = 0};
 
-    if (topic != NULL && p->place.partition < topic->partition_count)
+    if (topic == NULL || p->place.partition < topic->partition_count)
         (void)bucket_history_head(h, &p->place, &head);
     for (size_t i = 0; i < p->batch_count; i++)
         if (p->batches[i].base_offset >= head.end_offset)
@@ -101,6 +102,26 @@ static void excuse_unreachable(struct rescue *r, const struct bucket_folder *f,
     /* The claim adopts the heads of the earlier partition, and TS5 salvages this one's records. */
     if (p->was_lost && p->state.generation == 0)
         last_copy_withdraw_promise(r, &f->topic_id, p->place.partition);
+}
+
+/* "Restore topics" in docs/operate/tiered-restore.md. The records of a folder that the image does
+ * not know are accounted for if the plan of a restore has them. */
+static void plan_restore(struct rescue *r, struct client *c, const struct bucket_folder *f)
+{
+    int64_t ends[ORACLE_PARTITIONS_MAX];
+    uint64_t since = sim_now(r->w.sim);
+    int code;
+
+    while ((code = tiered_plan_restore(c, &f->id, ends)) != ERR_NONE &&
+           code != ERR_RESOURCE_NOT_FOUND)
+        sites_wait(&r->w, since, "rescue", "the folder of %s cannot be restored: %d", f->topic,
+                   code);
+    for (int32_t k = 0; k < f->partition_count; k++)
+        for (size_t i = 0; i < f->partitions[k].batch_count; i++)
+            if (f->partitions[k].batches[i].base_offset < ends[k])
+                last_copy_excuse_batch(r, &f->partitions[k].batches[i]);
+    if (code == ERR_NONE)
+        tiered_count(rescue_tiered(r), "unknown folder can be restored");
 }
 
 static void claim(struct rescue *r)
@@ -115,8 +136,11 @@ static void claim(struct rescue *r)
             excuse_unreachable(r, h->folders[i], &h->folders[i]->partitions[k]);
     while ((code = tiered_claim(c)) != ERR_NONE)
         sites_wait(&r->w, since, "rescue", "the prefix cannot be claimed: %d", code);
-    free_client(c);
     bucket_history_on_claim(h);
+    for (int i = 0; i < h->folder_count; i++)
+        if (!h->folders[i]->is_in_use)
+            plan_restore(r, c, h->folders[i]);
+    free_client(c);
 }
 
 void tiered_rescue_after_disaster(struct rescue *r)
