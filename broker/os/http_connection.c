@@ -4,6 +4,7 @@
 #include <event2/buffer.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <malloc.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <poll.h>
@@ -199,14 +200,14 @@ static ssize_t send_request(struct run *r, size_t sent)
 }
 
 /* A large body gets new memory, and a fault for each page would cost more than receiving it. Both
- * calls are hints, which older kernels refuse. */
-static void prepare_pages(char *content, size_t size)
+ * calls are hints, which older kernels refuse. They cover the block's first and last page too,
+ * because realloc() cannot move a mapping whose parts differ. */
+static void prepare_pages(char *body, size_t size)
 {
-    size_t page = (size_t)getpagesize(), skipped = (page - (uintptr_t)content % page) % page;
+    size_t before = (uintptr_t)body % (size_t)getpagesize();
 
-    size = (size - skipped) / page * page;
-    (void)madvise(content + skipped, size, MADV_HUGEPAGE);
-    (void)madvise(content + skipped, size, MADV_POPULATE_WRITE);
+    (void)madvise(body - before, before + malloc_usable_size(body), MADV_HUGEPAGE);
+    (void)madvise(body - before, before + size, MADV_POPULATE_WRITE);
 }
 
 static ssize_t receive_response(struct run *r, struct evbuffer *in)
@@ -216,7 +217,7 @@ static ssize_t receive_response(struct run *r, struct evbuffer *in)
     char *content = http_reader_space(r->x->reader, &size);
 
     if (content != NULL && size >= LARGE_BODY_BYTES && !r->has_pages)
-        prepare_pages(content, size);
+        prepare_pages(r->x->reader->body, r->x->reader->body_size + size);
     r->has_pages = r->has_pages || content != NULL;
 
     ssize_t received = receive_bytes(r, content != NULL ? content : lines, size);

@@ -34,7 +34,9 @@ struct http_reader {
     int status;
     char *location;        /* the header's value; NULL: none */
     struct buffer headers; /* the lines of the final response, each terminated */
-    char *body; /* terminated in HTTP_READER_DONE; http_reader_take_body() moves it out */
+    /* It is terminated in HTTP_READER_DONE, and http_reader_take_body() moves it out. Before the
+     * first input, the caller may put a malloc'ed block here, to have its pages used again. */
+    char *body;
     size_t body_size, body_capacity;
     size_t body_bytes_max; /* HTTP_READER_BODY_BYTES_MAX, unless the caller changes it */
     /* The caller sets this if another response may follow. Then the reader also awaits the

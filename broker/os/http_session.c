@@ -84,8 +84,10 @@ static void empty_reader(struct http_reader *r)
 {
     const struct http_reader old = *r;
 
+    r->body = NULL;
     http_reader_deinit(r);
     http_reader_init(r);
+    r->body = old.body; /* only as a spare block */
     r->body_bytes_max = old.body_bytes_max;
     r->is_connection_kept = old.is_connection_kept;
 }

@@ -22,8 +22,8 @@ struct object_store_ops {
     enum s3_status (*get)(struct object_store *s, const char *key, size_t size_max,
                           struct s3_limit limit, struct s3_object *out, struct s3_failure *f);
     enum s3_status (*get_range)(struct object_store *s, const char *key, int64_t offset,
-                                size_t size, struct s3_limit limit, struct s3_object *out,
-                                struct s3_failure *f);
+                                size_t size, char *spare, struct s3_limit limit,
+                                struct s3_object *out, struct s3_failure *f);
     enum s3_status (*list)(struct object_store *s, const struct s3_query *query,
                            struct s3_limit limit, struct s3_listing *out, struct s3_failure *f);
     enum s3_status (*remove)(struct object_store *s, const char *key, struct s3_limit limit,

@@ -233,6 +233,7 @@ static enum s3_status get(struct s3_client *c, struct s3_request *r, struct s3_l
         out->bytes = http_reader_take_body(&r->response);
     }
     http_reader_deinit(&r->response);
+    free(r->spare);
     return end_call(c, status, "read", r->key, f);
 }
 
@@ -245,11 +246,12 @@ enum s3_status s3_client_get(struct s3_client *c, const char *key, size_t size_m
 }
 
 enum s3_status s3_client_get_range(struct s3_client *c, const char *key, int64_t offset,
-                                   size_t size, struct s3_limit limit, struct s3_object *out,
-                                   struct s3_failure *f)
+                                   size_t size, char *spare, struct s3_limit limit,
+                                   struct s3_object *out, struct s3_failure *f)
 {
     if (offset < 0 || size == 0 || size > S3_OBJECT_BYTES_MAX ||
         offset > INT64_MAX - (int64_t)size) {
+        free(spare);
         *out = (struct s3_object){.bytes = NULL};
         return end_call(c, s3_failure_set(f, S3_INVALID, "the range is empty or too large"), "read",
                         key, f);
@@ -263,6 +265,7 @@ enum s3_status s3_client_get_range(struct s3_client *c, const char *key, int64_t
     r.message.headers[0] = (struct s3_field){"range", header};
     r.accept = accept_range;
     r.ctx = &range;
+    r.spare = spare;
     if (get(c, &r, limit, out, f) == S3_OK)
         out->object_size = range.object_size;
     return f->status;

@@ -74,9 +74,10 @@ MUST_USE enum s3_status s3_client_create(struct s3_client *c, const char *key, s
 MUST_USE enum s3_status s3_client_get(struct s3_client *c, const char *key, size_t size_max,
                                       struct s3_limit limit, struct s3_object *out,
                                       struct s3_failure *f);
-/* Gives exactly `size` bytes, which must be at least 1. */
+/* Gives exactly `size` bytes, which must be at least 1. `spare` is NULL or a malloc'ed block of any
+ * size. The call takes it, and receives into its pages, because new ones are costly. */
 MUST_USE enum s3_status s3_client_get_range(struct s3_client *c, const char *key, int64_t offset,
-                                            size_t size, struct s3_limit limit,
+                                            size_t size, char *spare, struct s3_limit limit,
                                             struct s3_object *out, struct s3_failure *f);
 /* After a failure, `out` is empty. Otherwise the caller calls s3_listing_deinit(). */
 MUST_USE enum s3_status s3_client_list(struct s3_client *c, const struct s3_query *query,

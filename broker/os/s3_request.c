@@ -83,6 +83,8 @@ static enum s3_status try_once(struct attempt *a, struct s3_failure *f)
     http_reader_init(&r->response);
     r->response.body_bytes_max = MAX(r->response_bytes_max, ERROR_BYTES_MAX);
     r->response.is_connection_kept = true;
+    r->response.body = r->spare;
+    r->spare = NULL;
     http_session_exchange(&c->session, &x);
     buffer_deinit(&head);
     c->counts.requests += MAX(x.sends, 1);

@@ -22,6 +22,7 @@ struct s3_request {
     struct s3_message message; /* without host and path */
     struct bytes content;
     size_t response_bytes_max;
+    char *spare; /* see s3_client_get_range(); the first attempt takes it */
     /* Judges a response with a 2xx status. Its body may have been too long to be read. */
     enum s3_status (*accept)(const struct s3_request *r, struct s3_failure *f);
     void *ctx;

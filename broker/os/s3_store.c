@@ -72,12 +72,12 @@ static enum s3_status store_get(struct object_store *s, const char *key, size_t 
 }
 
 static enum s3_status store_get_range(struct object_store *s, const char *key, int64_t offset,
-                                      size_t size, struct s3_limit limit, struct s3_object *out,
-                                      struct s3_failure *f)
+                                      size_t size, char *spare, struct s3_limit limit,
+                                      struct s3_object *out, struct s3_failure *f)
 {
     struct s3_client *c = borrow(s);
 
-    return release(s, c, s3_client_get_range(c, key, offset, size, limit, out, f));
+    return release(s, c, s3_client_get_range(c, key, offset, size, spare, limit, out, f));
 }
 
 static enum s3_status store_list(struct object_store *s, const struct s3_query *query,

@@ -151,12 +151,14 @@ static enum s3_status get(struct tier_bucket *b, const struct tier_key *key, siz
 }
 
 static enum s3_status get_range(struct tier_bucket *b, const struct tier_key *key, int64_t position,
-                                size_t size, struct s3_object *out, struct s3_failure *f)
+                                size_t size, char *spare, struct s3_object *out,
+                                struct s3_failure *f)
 {
     struct s3_limit limit = limit_of(b, TIER_REQUEST_TIMEOUT_MS);
 
     return count_get(
-        b, b->store->ops->get_range(b->store, key->text, position, size, limit, out, f), out);
+        b, b->store->ops->get_range(b->store, key->text, position, size, spare, limit, out, f),
+        out);
 }
 
 /* ---- objects ---- */
@@ -257,7 +259,7 @@ enum s3_status tier_bucket_footer(struct tier_bucket *b, const struct tier_place
     struct tier_key key = tier_key_of(b->prefix, place, TIER_DATA, object->name);
     struct s3_object o;
     enum s3_status status =
-        get_range(b, &key, object->size_bytes, (size_t)object->footer_bytes, &o, f);
+        get_range(b, &key, object->size_bytes, (size_t)object->footer_bytes, NULL, &o, f);
 
     *out = (struct tier_footer){.blocks = NULL};
     if (status == S3_OK && !(tier_footer_decode(bytes_of(&o), out) &&
@@ -270,7 +272,7 @@ enum s3_status tier_bucket_footer(struct tier_bucket *b, const struct tier_place
 }
 
 enum s3_status tier_bucket_blocks(struct tier_bucket *b, const struct tier_footer *footer,
-                                  int32_t first, int32_t count, struct s3_object *out,
+                                  int32_t first, int32_t count, char *spare, struct s3_object *out,
                                   struct s3_failure *f)
 {
     CHECK(first >= 0 && count > 0 && count <= footer->block_count - first);
@@ -279,7 +281,7 @@ enum s3_status tier_bucket_blocks(struct tier_bucket *b, const struct tier_foote
     const struct tier_block *block = &footer->blocks[first], *last = block + count - 1;
     uint32_t position = block->position;
     enum s3_status status =
-        get_range(b, &key, position, last->position + last->size_bytes - position, out, f);
+        get_range(b, &key, position, last->position + last->size_bytes - position, spare, out, f);
 
     for (; status == S3_OK && block <= last; block++) {
         if (tier_block_is_intact(block, (uint8_t *)out->bytes + (block->position - position)))

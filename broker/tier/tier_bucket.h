@@ -53,10 +53,11 @@ MUST_USE enum s3_status tier_bucket_walk(struct tier_bucket *b, const struct tie
 MUST_USE enum s3_status tier_bucket_footer(struct tier_bucket *b, const struct tier_place *place,
                                            const struct tier_entry *object, struct tier_footer *out,
                                            struct s3_failure *f);
-/* Reads `count` blocks from `first` on with one request. The caller frees `out->bytes`. */
+/* Reads `count` blocks from `first` on with one request. The caller frees `out->bytes`. For
+ * `spare`, see s3_client_get_range(). */
 MUST_USE enum s3_status tier_bucket_blocks(struct tier_bucket *b, const struct tier_footer *footer,
-                                           int32_t first, int32_t count, struct s3_object *out,
-                                           struct s3_failure *f);
+                                           int32_t first, int32_t count, char *spare,
+                                           struct s3_object *out, struct s3_failure *f);
 
 /* The heads of the highest generation. There are several only if two clusters have written. */
 #define TIER_NEWEST_HEADS_MAX 4

@@ -50,16 +50,18 @@ struct download {
     struct job job;
     struct tier_reader *reader;
     struct tier_item *item;
+    char *spare; /* the memory of an evicted range, or NULL */
     enum s3_status status;
     struct s3_failure failure;
 };
 
-static enum s3_status download_range(struct tier_bucket *b, struct tier_range *range,
+static enum s3_status download_range(struct tier_bucket *b, struct tier_range *range, char *spare,
                                      struct s3_failure *f)
 {
     const struct tier_footer *blocks = &range->footer;
     struct s3_object object;
-    enum s3_status status = tier_bucket_blocks(b, blocks, 0, blocks->block_count, &object, f);
+    enum s3_status status =
+        tier_bucket_blocks(b, blocks, 0, blocks->block_count, spare, &object, f);
 
     if (status != S3_OK || tier_range_accept(range, (uint8_t *)object.bytes))
         return status;
@@ -87,7 +89,7 @@ static void download(struct job *j)
         d->status = tier_bucket_footer(b, place, &item->entry, &item->footer, &d->failure);
         break;
     case TIER_ITEM_RANGE:
-        d->status = download_range(b, &item->range, &d->failure);
+        d->status = download_range(b, &item->range, d->spare, &d->failure);
         break;
     }
 }
@@ -197,11 +199,32 @@ static void set_counter(struct counter *c, uint64_t value)
     atomic_store_explicit(&c->value, value, memory_order_relaxed);
 }
 
+/* Takes the bytes of an evicted range. TC1: they must not be more than the new item counts for,
+ * except for the margin of limits_of(). */
+static char *take_spare(struct list *evicted, const struct tier_item *item)
+{
+    if (item->key.kind != TIER_ITEM_RANGE)
+        return NULL;
+    list_for_each (n, evicted) {
+        struct tier_item *old = list_entry(n, struct tier_item, link);
+
+        if (old->key.kind == TIER_ITEM_RANGE && old->range.bytes != NULL &&
+            old->range.size <= item->range.size + item->range.size / 64) {
+            char *spare = (char *)old->range.bytes;
+
+            old->range.bytes = NULL;
+            return spare;
+        }
+    }
+    return NULL;
+}
+
 /* Evicted items are freed without the lock, and before a download takes their memory. */
 static void begin_downloads(struct tier_reader *r)
 {
     uint64_t now_ns = env_now_ns(r->node->env);
     struct tier_item *items[DOWNLOADS_MAX];
+    char *spares[DOWNLOADS_MAX];
     struct list evicted;
     int count = 0;
 
@@ -218,6 +241,8 @@ static void begin_downloads(struct tier_reader *r)
     bool is_over = r->over != NULL && r->cache.downloads == 0 && !r->is_posted;
 
     mutex_unlock(&r->lock);
+    for (int i = 0; i < count; i++)
+        spares[i] = take_spare(&evicted, items[i]);
     list_for_each_safe (n, &evicted)
         tier_item_free(list_entry(n, struct tier_item, link));
     for (int i = 0; i < count; i++) {
@@ -227,6 +252,7 @@ static void begin_downloads(struct tier_reader *r)
             (struct job){.work = download, .report_to = r->node->meta_loop, .done = on_downloaded};
         d->reader = r;
         d->item = items[i];
+        d->spare = spares[i];
         env_pool_submit(r->node->env, JOB_TIER_READ, &d->job);
     }
     if (!has_work)

@@ -187,8 +187,8 @@ static enum s3_status call_once(struct call *c)
     if (strcmp(op, "get") == 0)
         return s3_client_get(c->client, key, size, c->limit, &c->object, &c->failure);
     if (strcmp(op, "range") == 0)
-        return s3_client_get_range(c->client, key, number(c->in, "offset"), size, c->limit,
-                                   &c->object, &c->failure);
+        return s3_client_get_range(c->client, key, number(c->in, "offset"), size, xmalloc(100),
+                                   c->limit, &c->object, &c->failure);
     if (strcmp(op, "delete") == 0)
         return s3_client_delete(c->client, key, c->limit, &c->failure);
     CHECK(strcmp(op, "list") == 0);

@@ -35,7 +35,7 @@ static enum s3_status read_object(struct tier_call *c, const struct tier_item *t
         struct s3_object blocks = {0};
 
         status = tier_bucket_blocks(c->bucket, &footer, n,
-                                    MIN(BLOCKS_PER_READ, footer.block_count - n), &blocks, f);
+                                    MIN(BLOCKS_PER_READ, footer.block_count - n), NULL, &blocks, f);
         free(blocks.bytes);
     }
     tier_footer_deinit(&footer);

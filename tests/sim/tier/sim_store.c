@@ -450,10 +450,11 @@ static enum s3_status store_get(struct object_store *s, const char *key, size_t 
 }
 
 static enum s3_status store_get_range(struct object_store *s, const char *key, int64_t offset,
-                                      size_t size, struct s3_limit limit, struct s3_object *out,
-                                      struct s3_failure *f)
+                                      size_t size, char *spare, struct s3_limit limit,
+                                      struct s3_object *out, struct s3_failure *f)
 {
     CHECK(offset >= 0 && size > 0);
+    free(spare);
     return read_object(begin_call(s, key, limit, f), offset, size, out);
 }
 
