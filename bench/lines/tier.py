@@ -9,9 +9,10 @@ from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 
 from bench.lines import scale
+from bench.lines.schemas import AS_LEFT, FROM_SNAPSHOT, force_snapshot
 from bench.runner import machine
 from bench.runner.distant_store import NICE, Relay, data_objects, distant_store, plain_gets
-from bench.runner.figures import ALONE, FLUXMQ, PLAIN_GETS, TENTH, Cases, Figures
+from bench.runner.figures import ALONE, FLUXMQ, PLAIN_GETS, TENTH, Cases, Figures, case_name
 from bench.runner.line import Line
 from bench.runner.servers import Server, Settings, Topic
 from bench.runner.session import PROMPT_DELETION, Session, latency_of
@@ -33,9 +34,12 @@ def a_store(session: Session, delay_ms: float = DELAY_MS) -> AbstractContextMana
     return distant_store(session.clients.work / "store", delay_ms)
 
 
-def start_node(session: Session, store: Relay, name: str = "", more: Settings | None = None) -> Server:
+def start_node(session: Session, store: Relay, name: str = "", more: Settings | None = None,
+               registry: bool = False) -> Server:
     properties = PROMPT_DELETION | store_properties(store.url) | STATIC_KEYS | {INTERVAL: 500} | dict(more or {})
-    return session.start(FLUXMQ, name=name, properties=properties)
+    server = session.add(FLUXMQ, name=name, properties=properties, registry=registry)
+    server.cluster.start()
+    return server
 
 
 def wait_until_remote(server: Server, topic: Topic, pause_s: float = 0.2) -> None:
@@ -137,7 +141,8 @@ def memory(session: Session) -> Cases:
 def start_time(session: Session) -> Cases:
     def filled(name: str, uploads: int) -> Server:
         server = start_node(session, store, name, {INTERVAL: 20, "log.retention.check.interval.ms": 20,
-                                                   "remote.log.storage.s3.prefix": f"uploads{uploads}"})
+                                                   "remote.log.storage.s3.prefix": f"uploads{uploads}"},
+                            registry=True)
         topic = server.create(session.options.partitions, TIERED | {"local.retention.ms": "1"})
         for _ in range(uploads):
             scale.write_each(server, topic)
@@ -151,10 +156,17 @@ def start_time(session: Session) -> Cases:
         figures = scale.timed_start(server, probes[server.name])
         return figures | {"image_kb": server.first.metric('fluxmq_metadata_bytes{kind="topics"}') / 1000}
 
+    def measured(variant: str) -> Cases:
+        cases = session.in_turns({server.name: partial(case, server) for server in servers})
+        return {case_name(name, variant): rounds for name, rounds in cases.items()}
+
     probes: dict[str, Topic] = {}
     with a_store(session, 0) as store:
         servers = [filled(FLUXMQ, 100), filled(TENTH, 10)]
-        return session.in_turns({server.name: partial(case, server) for server in servers})
+        as_left = measured(AS_LEFT)
+        for server in servers:
+            force_snapshot(server)
+        return as_left | measured(FROM_SNAPSHOT)
 
 
 STORE = f"The store is SeaweedFS on the same machine, with {DELAY_MS} ms added to each request."
@@ -181,7 +193,8 @@ LINES = {
     "tier-start": Line(
         "Ten times the objects",
         "A node with {partitions} tiered partitions starts after a clean stop. The ratio is of 100 objects in each "
-        "partition to 10.",
-        start_time, {"rounds": 9, "partitions": 50}, ["start_s", "image_kb"],
-        [Target("start_s", TENTH, 1.1), Target("image_kb", TENTH, 1)], relative_to=TENTH),
+        "partition to 10. Each upload is an entry of the metadata log until the next snapshot.",
+        start_time, {"rounds": 21, "partitions": 50}, ["start_s", "image_kb"],
+        [Target("start_s", TENTH, 1.1, variant=variant) for variant in (AS_LEFT, FROM_SNAPSHOT)]
+        + [Target("image_kb", TENTH, 1, variant=AS_LEFT)], relative_to=TENTH),
 }
