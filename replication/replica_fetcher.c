@@ -243,7 +243,7 @@ static struct fetch_ask ask_of(const struct followed *p)
         /* Also where that counts here alone, or there: by a file that others have not got yet. */
         .durable_end_offset = log->durable_end_offset,
         .high_watermark = log->high_watermark,
-        .wants_producers = wants_producers(p),
+        .wants_producers = wants_producers(p) || log->lacks_producers,
         .cleaning = cleaning_of(p),
     };
 }
@@ -1032,6 +1032,8 @@ static void take_records(struct replica_fetcher *f, struct followed *p,
     e->offset = p->log.log_end_offset;
     e->records = part->records;
     e->records_size = part->records_size;
+    e->producers = part->producers;
+    e->producers_size = part->producers_size;
     e->leader_high_watermark = part->high_watermark;
     e->leader_log_start_offset = part->log_start_offset;
     e->leader_cleaning = part->cleaning;

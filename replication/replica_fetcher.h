@@ -104,6 +104,7 @@ struct fetch_log_view {
     bool durable_counts; /* flush.messages=1: the leader is told durable_end_offset [H12] */
     /* log_wants_producers(): nothing is taken before the leader has told who had written (F10). */
     bool wants_producers;
+    bool lacks_producers;  /* log_lacks_producers(): it asks for them too, but keeps its records */
     bool ends_with_bucket; /* at the tiered end, and with the bucket's last leader epoch */
     bool has_consumers;    /* one has read from this replica lately */
     /* Of compaction (storage/log/log_cleaning.h). All are 0 for a log that was never compacted. */

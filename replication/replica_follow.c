@@ -37,6 +37,7 @@ bool replica_fetch_view(struct replica *r, struct fetch_log_view *out)
         .high_watermark = partition_high_watermark(r->partition),
         .last_epoch = log_latest_epoch(r->log),
         .durable_end_offset = log_durable_end_offset(r->log),
+        .lacks_producers = log_lacks_producers(r->log),
         .durable_counts = replica_counts_durable(r),
         .has_consumers = r->consumer_credit > 0,
         .cleaned_offset = log_cleaned_offset(r->log),
@@ -133,6 +134,8 @@ static enum err take(struct replica *r, const struct replica_take *t, size_t *ta
         e = ERR_OFFSET_OUT_OF_RANGE;
     if (e != ERR_NONE)
         return e;
+    if (t->producers != NULL && log_lacks_producers(r->log))
+        log_add_producers(r->log, t->producers, t->producers_size);
     follow_cleaning(r, t);
     e = append_batches(r, t, taken, room);
 

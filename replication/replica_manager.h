@@ -203,6 +203,8 @@ struct replica_take {
     int64_t expected_end;
     const uint8_t *records;
     size_t records_size;
+    const uint8_t *producers; /* for log_add_producers(), or NULL */
+    size_t producers_size;
     int64_t leader_high_watermark, leader_log_start_offset;
     struct leader_cleaning leader_cleaning;
     int64_t now_unix_ms;

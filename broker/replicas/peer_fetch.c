@@ -346,6 +346,8 @@ static enum err try_take(struct peer_fetch *f, struct fetch_effect *e, struct re
         .expected_end = e->offset,
         .records = e->records,
         .records_size = e->records_size,
+        .producers = e->producers,
+        .producers_size = e->producers_size,
         .leader_high_watermark = e->leader_high_watermark,
         .leader_log_start_offset = e->leader_log_start_offset,
         .leader_cleaning = e->leader_cleaning,
@@ -354,6 +356,7 @@ static enum err try_take(struct peer_fetch *f, struct fetch_effect *e, struct re
     size_t taken;
     enum err err = replica_take(r, &t, &taken, room);
 
+    e->producers = NULL; /* a repetition may outlive the response */
     if (err == ERR_AGAIN) {
         e->records += taken;
         e->records_size -= taken;

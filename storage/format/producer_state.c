@@ -747,6 +747,24 @@ uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t of
     return out;
 }
 
+void producer_state_add_unknown(struct producer_state *s, const struct producer_state *from)
+{
+    for (const struct producer *told = from->oldest;
+         told != NULL && producer_state_count(s) < PRODUCERS_PER_LOG_MAX; told = told->newer) {
+        if (find(s, told->producer_id) != NULL)
+            continue;
+
+        struct producer *p = add(s, told->producer_id);
+
+        p->producer_epoch = told->producer_epoch;
+        p->last_timestamp_ms = told->last_timestamp_ms;
+        p->last_data_offset = told->last_data_offset;
+        p->batch_count = told->batch_count;
+        memcpy(p->batches, told->batches, sizeof p->batches);
+        set_serial(s, p, told->coordinator_epoch);
+    }
+}
+
 static bool decode_entry(struct producer_state *s, const uint8_t *at)
 {
     int64_t producer_id = (int64_t)load_be64(at), last_offset = (int64_t)load_be64(at + 14);

@@ -180,6 +180,9 @@ uint8_t *producer_state_encode(const struct producer_state *s, size_t *size);
  */
 uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t offset,
                                       uint32_t count_max, size_t *size);
+/* Adds the producers of `from` that `s` does not know. Their records are gone, so none of their
+ * transactions counts as open. */
+void producer_state_add_unknown(struct producer_state *s, const struct producer_state *from);
 /* Adds the section "FMQ4" to a malloc'ed snapshot, unless `leader_epoch` is 0 or less. */
 uint8_t *producer_snapshot_add_epoch(uint8_t *snapshot, size_t *size, int32_t leader_epoch);
 /* A copy of a snapshot with the section "FMQ3" at its end; malloc'ed. */

@@ -247,6 +247,10 @@ MUST_USE enum err log_restart(struct log *l, int64_t offset, const uint8_t *prod
 /* The log is empty and begins behind offset 0, and nothing is known of who had written before: a
  * retry of what was deleted would be stored a second time (P5). */
 bool log_wants_producers(const struct log *l);
+/* Whether the only snapshot with the producers of the deleted segments was damaged (F10). */
+bool log_lacks_producers(const struct log *l);
+/* Ends that. `producers` is another replica's log_producers_before() of this log's end. */
+void log_add_producers(struct log *l, const uint8_t *producers, size_t size);
 /* What is remembered of the producers that wrote before `offset`, as a snapshot; malloc'ed. */
 uint8_t *log_producers_before(const struct log *l, int64_t offset, size_t *size);
 /* After a crash the high watermark is no greater than it is now, once this returns: before a cut

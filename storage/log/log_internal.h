@@ -221,10 +221,12 @@ struct log {
     bool start_awaited;        /* log_keep_start() */
     bool start_is_provisional; /* the last truncation was log_restart() without producers */
     bool wants_producers;      /* log_wants_producers() */
-    bool found_offline;        /* by this start */
-    uint32_t truncations;      /* a sync that began before one says nothing */
-    int64_t rebuilt_offset;    /* below it, `producers` was loaded, or was copied across a gap */
-    int64_t stray_snapshot;    /* offset of a producer snapshot that belongs to no segment, -1 */
+    /* The first stays set, because older snapshots lack what log_add_producers() has added. */
+    _Atomic bool has_lost_snapshot, lacks_producers;
+    bool found_offline;     /* by this start */
+    uint32_t truncations;   /* a sync that began before one says nothing */
+    int64_t rebuilt_offset; /* below it, `producers` was loaded, or was copied across a gap */
+    int64_t stray_snapshot; /* offset of a producer snapshot that belongs to no segment, -1 */
     int64_t checkpointed_high_watermark;
     int64_t synced_at_start; /* the recovery point that this start found */
     int64_t reached; /* known to have been published before this start, -1: there was no log */

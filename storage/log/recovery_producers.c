@@ -86,6 +86,7 @@ static bool load_snapshot(struct log *l, struct producer_state *into, const stru
                           int64_t end, int64_t *offset)
 {
     char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
+    bool has_damage = false;
 
     *offset = first_record(l, end);
     for (int i = f->snapshot_count - 1; i >= 0 && f->snapshots[i] >= first_record(l, end); i--) {
@@ -114,7 +115,10 @@ static bool load_snapshot(struct log *l, struct producer_state *into, const stru
         log_warn(l->logger, "storage",
                  "%s: %s; the producer state is rebuilt without this snapshot", path, why.text);
         log_discard_file(l, f->snapshots[i], ".snapshot");
+        has_damage = true;
     }
+    if (has_damage && *offset > 0)
+        atomic_store(&l->has_lost_snapshot, true);
     producer_state_clear(into);
     return false;
 }
@@ -209,6 +213,7 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
         e = recover_aborted(l, &f, &state, p.from, files, why);
     mutex_lock(&l->lock);
     l->wants_producers = !told && knows_nothing(l);
+    atomic_store(&l->lacks_producers, atomic_load(&l->has_lost_snapshot));
     load_remembered(l, &state, &p.from);
     mutex_unlock(&l->lock);
     folder_deinit(&f);
@@ -247,6 +252,27 @@ enum err log_recover_producers(struct log *l, struct errmsg *why)
         e = log_aborted_correct(l, &files, why);
     aborted_files_deinit(&files);
     return e;
+}
+
+bool log_lacks_producers(const struct log *l)
+{
+    return atomic_load_explicit(&l->lacks_producers, memory_order_relaxed);
+}
+
+void log_add_producers(struct log *l, const uint8_t *producers, size_t size)
+{
+    struct producer_state told;
+    struct errmsg why = {""};
+
+    producer_state_init(&told, env_random_u64(l->env));
+    if (producer_state_decode(&told, producers, size, &why) != ERR_NONE)
+        log_warn(l->logger, "storage", "%s-%d: the leader's producer state is ignored: %s",
+                 log_identity(l)->topic, log_identity(l)->partition, why.text);
+    mutex_lock(&l->lock);
+    producer_state_add_unknown(log_own_producers(l), &told);
+    atomic_store(&l->lacks_producers, false);
+    mutex_unlock(&l->lock);
+    producer_state_deinit(&told);
 }
 
 /* True: there is a sound one, which is on stable storage now. */

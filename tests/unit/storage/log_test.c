@@ -1164,6 +1164,37 @@ static void a_log_that_begins_anew_knows_the_producers(void **state)
     assert_int_equal(log_end_offset(f->log), 6);
 }
 
+/* F10: the producer's only batch is in a deleted segment, and the snapshot after it is damaged. */
+static void a_log_that_lost_its_snapshot_takes_the_leaders_producers(void **state)
+{
+    struct log_fixture *f = *state;
+    const struct batch_spec deleted = {.records = 2, .producer_id = 7};
+    struct log_append_result r;
+    size_t size;
+
+    assert_int_equal(log_fixture_append_spec(f, deleted, &r), ERR_NONE);
+    assert_int_equal(log_advance_start(f->log, 2), ERR_NONE);
+    log_settle_start(f->log);
+    assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 8), ERR_NONE);
+
+    uint8_t *told = log_producers_before(f->log, 4, &size);
+
+    log_fixture_crash(f);
+    log_fixture_open(f);
+    assert_false(log_lacks_producers(f->log));
+    log_fixture_crash(f);
+    log_fixture_flip(f, "00000000000000000002.snapshot", 8);
+    log_fixture_open(f);
+    assert_true(log_lacks_producers(f->log));
+    log_add_producers(f->log, told, size);
+    free(told);
+    assert_false(log_lacks_producers(f->log));
+    assert_int_equal(log_fixture_append_spec(f, deleted, &r), ERR_NONE);
+    assert_true(r.duplicate);
+    assert_int_equal(log_truncate(f->log, 2), ERR_NONE);
+    assert_true(log_lacks_producers(f->log)); /* the state was rebuilt from the files */
+}
+
 /* P5: a log that is cut to its start may lead next, and has nobody to ask who wrote before it. */
 static void a_log_cut_to_its_start_knows_the_producers(void **state)
 {
@@ -1323,6 +1354,7 @@ int main(void)
         TEST(a_cut_at_the_end_drops_epochs_without_records),
         TEST(a_log_begins_anew),
         TEST(a_log_that_begins_anew_knows_the_producers),
+        TEST(a_log_that_lost_its_snapshot_takes_the_leaders_producers),
         TEST(a_log_cut_to_its_start_knows_the_producers),
         TEST(a_log_that_begins_anew_forgets_its_own_snapshots),
         TEST(timestamps_are_found_by_record),
