@@ -420,7 +420,7 @@ static void sync_once_more(struct log_dir *d)
     if (d->clean || d->doubt.text[0] != '\0' || atomic_load(&d->log_count) == 0)
         return;
     log_dir_write_back_all(d);
-    e = file_sync_all(d->lock_file, &why);
+    e = file_sync_all(d->registered_file, &why);
     if (e == ERR_NO_SPACE) { /* recovery has rewritten what is unsynced, and each log syncs that */
         log_dir_end_life(d);
         log_dir_no_space(d);
@@ -439,11 +439,16 @@ static void registered_job(struct job *j)
         log_dir_forget_earlier_lives(&m->dirs[i]);
         sync_once_more(&m->dirs[i]);
     }
+    for (int i = 0; i < m->dir_count; i++)
+        if (m->dirs[i].registered_file != NULL)
+            file_unref(m->dirs[i].registered_file);
     log_manager_unref(m);
 }
 
 void log_manager_on_registered(struct log_manager *m)
 {
+    for (struct log_dir *d = m->dirs; d < m->dirs + m->dir_count; d++)
+        d->registered_file = d->lock_file != NULL ? file_ref(d->lock_file) : NULL;
     m->registered_job.work = registered_job;
     log_manager_ref(m);
     env_pool_submit(m->env, JOB_LONG, &m->registered_job);

@@ -294,6 +294,8 @@ struct log_dir {
     char *path;
     struct meta_properties meta;
     struct file *lock_file;
+    /* The same file for the job of log_manager_on_registered(), which a stop does not wait for. */
+    struct file *registered_file;
     bool clean;         /* it had a marker at start */
     enum marker marker; /* who had left that, adopted or not */
     bool adopted;       /* it was Kafka's until this start */
