@@ -423,6 +423,12 @@ TOOL_RUNS = [
 ]
 
 
+def sort_mechanisms(line):
+    """Kafka lists a user's mechanisms from a hash map, whose order differs between its runs."""
+    user, are, mechanisms = line.partition(" are ")
+    return user + are + ", ".join(sorted(mechanisms.split(", ")))
+
+
 def tool_outputs(broker, runner):
     name, flag = stock_tools.TOOLS["configs"][:2]
     path = Path(broker.dir, "client.properties")
@@ -433,7 +439,8 @@ def tool_outputs(broker, runner):
             time.sleep(1)  # Kafka's broker learns of a change after its controller has answered
         code, out, err = runner.run(name, "", [flag, f"{broker.host}:{broker.secure_port}", "--command-config",
                                                str(path), *run.split()])
-        yield code, sorted(out.splitlines()), [line for line in err.splitlines() if "Exception: " in line]
+        errors = [line for line in err.splitlines() if "Exception: " in line]
+        yield code, sorted(map(sort_mechanisms, out.splitlines())), errors
 
 
 @pytest.mark.slow
