@@ -358,6 +358,19 @@ bool log_wants_producers(const struct log *l)
     return false;
 }
 
+bool log_lacks_producers(const struct log *l)
+{
+    (void)l;
+    return false;
+}
+
+void log_add_producers(struct log *l, const uint8_t *producers, size_t size)
+{
+    (void)l;
+    (void)producers;
+    (void)size;
+}
+
 uint8_t *log_producers_before(const struct log *l, int64_t offset, size_t *size)
 {
     (void)l;
