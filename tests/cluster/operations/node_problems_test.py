@@ -67,8 +67,13 @@ def test_another_listener_refuses_connections(fluxmq, key):
             "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,OUTSIDE:PLAINTEXT"}
         status_says(node.start(), 0, "all is well")
         with contextlib.ExitStack() as held:
-            for _ in range(50):
-                held.enter_context(socket.create_connection((node.host, port)))
+            def fill():
+                """The last command's connections may still count, and leave room when the node closes them."""
+                for _ in range(10):
+                    held.enter_context(socket.create_connection((node.host, port)))
+                return run(node, "status").returncode == 1
+
+            assert eventually(fill, 40, 1)
             status_says(node, 1, "node 1 closes new connections of clients on listener OUTSIDE")
         status_says(node, 0, "all is well")
 
