@@ -14,6 +14,7 @@
 #include "broker/os/clock.h"
 #include "broker/os/env_uv_resolver.h"
 
+#define HUGE_PAGE_BYTES  ((size_t)2 << 20)
 #define LARGE_BODY_BYTES ((size_t)256 << 10)
 #define LINE_READ_BYTES  (16 << 10)
 #define TLS_BUFFER_BYTES (128 << 10) /* one system call reads several records */
@@ -206,7 +207,9 @@ static void prepare_pages(char *body, size_t size)
 {
     size_t before = (uintptr_t)body % (size_t)getpagesize();
 
-    (void)madvise(body - before, before + malloc_usable_size(body), MADV_HUGEPAGE);
+    /* A small body's block has unused pages, which a huge page would make resident. */
+    if (size >= HUGE_PAGE_BYTES)
+        (void)madvise(body - before, before + malloc_usable_size(body), MADV_HUGEPAGE);
     (void)madvise(body - before, before + size, MADV_POPULATE_WRITE);
 }
 
