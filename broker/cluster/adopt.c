@@ -511,6 +511,14 @@ static bool was_adopted(struct env *env, const char *dir)
     return true;
 }
 
+bool adoption_has_ended(struct env *env, const char *const *dirs, int dir_count)
+{
+    for (int i = 0; i < dir_count; i++)
+        if (was_adopted(env, dirs[i]))
+            return true;
+    return false;
+}
+
 enum err adoption_read_offsets(struct adoption *a, struct env *env, const char *const *dirs,
                                int dir_count, struct errmsg *why)
 {

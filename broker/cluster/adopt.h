@@ -77,6 +77,8 @@ MUST_USE enum err adoption_read_offsets(struct adoption *a, struct env *env,
 /* The cluster has them all: writes that down in the directories. */
 MUST_USE enum err adoption_end_offsets(struct env *env, const char *const *dirs, int dir_count,
                                        struct errmsg *why);
+/* Whether an earlier adoption has written that down in any of the directories. */
+bool adoption_has_ended(struct env *env, const char *const *dirs, int dir_count);
 
 /* The next command: CreateTopics for topics from *at on that `image` has not, all on `node`; moves
  * *at behind them. NULL when none is left. ERR_EXISTS, with the topic, when the image has a name

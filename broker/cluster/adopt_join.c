@@ -59,19 +59,26 @@ static void jump_leader_epochs(struct adopt_join *m)
 }
 
 /* The lost metadata named the topic's folder in the bucket, and its logs do not. */
-static void warn_of_tiered_records(struct adopt_join *m, const struct image *image)
+static void warn_of_tiered_records(struct adopt_join *m)
 {
-    for (size_t i = 0; m->node->tier != NULL && i < m->adoption.count; i++) {
+    struct image *image = image_slot_acquire(&m->node->images);
+    const char *example = NULL;
+    size_t count = 0;
+
+    for (size_t i = 0; i < m->adoption.count; i++) {
         const struct adopted_topic *t = &m->adoption.v[i];
 
-        if (t->is_trimmed && image_topic_by_id(image, &t->id) == NULL)
-            log_warn(m->node->logger, "node",
-                     "--adopt-log-dirs: topic %s is adopted without tiered storage, and its logs "
-                     "start above offset 0. If it was tiered, its older records are only in the "
-                     "bucket. See `fluxmq tier list`, and restore them with `fluxmq tier restore "
-                     "%s --as NAME`",
-                     t->name, t->name);
+        if (t->is_trimmed && image_topic_by_id(image, &t->id) == NULL && count++ == 0)
+            example = t->name;
     }
+    image_unref(image);
+    if (count > 0)
+        log_warn(m->node->logger, "node",
+                 "--adopt-log-dirs: topic %s is adopted without tiered storage, and its logs start "
+                 "above offset 0 (such topics: %zu). If a topic was tiered, its older records are "
+                 "only in the bucket. See `fluxmq tier list`, and restore them with `fluxmq tier "
+                 "restore TOPIC --as NAME`",
+                 example, count);
 }
 
 static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
@@ -83,17 +90,25 @@ static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
     bool is_recovered = m->had_no_cluster_id || raft_id_generation(image_next_raft_id(image)) > 0;
     enum err e = adoption_collect(m->node->logs, is_recovered, &m->adoption, why);
 
-    if (e == ERR_NONE)
-        warn_of_tiered_records(m, image);
     image_unref(image);
     if (e != ERR_NONE)
         return e;
     m->adoption_read = true;
-    e = adoption_read_configs(&m->adoption, m->node->env, c->log_dirs, c->log_dir_count, why);
+    /* If fluxmq has run on these directories, Kafka's configs are outdated, and an old retention
+     * would delete records. */
+    if (is_recovered && adoption_has_ended(m->node->env, c->log_dirs, c->log_dir_count))
+        e = ERR_NOT_FOUND;
+    else
+        e = adoption_read_configs(&m->adoption, m->node->env, c->log_dirs, c->log_dir_count, why);
     if (e != ERR_NONE && e != ERR_NOT_FOUND)
         return e;
-    if (e == ERR_NOT_FOUND) /* the logs are not Kafka's, so their metadata is lost */
+    /* Kafka's metadata folder does not prove that the logs are Kafka's, because formatting with
+     * initial voters also creates it. */
+    if (is_recovered || e == ERR_NOT_FOUND) {
         jump_leader_epochs(m);
+        if (m->node->tier != NULL)
+            warn_of_tiered_records(m);
+    }
     id_keeper_on_adoption(m->ids);
     return adoption_read_offsets(&m->adoption, m->node->env, c->log_dirs, c->log_dir_count, why);
 }

@@ -11,6 +11,7 @@ without the flag, is refused.
 """
 import contextlib
 import os
+import shutil
 import subprocess
 import time
 
@@ -149,3 +150,11 @@ def test_a_kafka_directory_is_adopted(options):
             check(all(read_all(f.bootstrap, t) == more[t] for t in topics), "a kill -9 loses none of it")
             told = f.log_tail(200) if hasattr(f, "log_tail") else ""
             check("__cluster_metadata" in open(f.log_path).read(), "internal folders are named and left alone", str(told))
+            f.kill()
+            shutil.rmtree(os.path.join(k.log_dirs[0], "fluxmq-raft"))
+            os.unlink(os.path.join(k.log_dirs[0], "meta.properties"))
+            f.properties["adopt.log.dirs"] = "true"
+            f.start()
+            now = "\n".join(describe(tools, f.bootstrap))
+            check("Topic: settings" in now and "retention.ms" not in now,
+                  "after a loss of the metadata, Kafka's outdated retention does not return", now)

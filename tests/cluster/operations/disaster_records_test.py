@@ -10,6 +10,7 @@ import pytest
 
 from tests.cluster.operations.disaster_test import (FAST, PATIENCE, add_brokers, admin, data, expect_records, run,
                                                     strays, wait_for_exit, wait_for_log, write)
+from tests.support.harness.broker import CLUSTER_ID
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.registry import Registry
@@ -164,6 +165,27 @@ def test_ids_after_the_only_voter_is_damaged(fluxmq, loss):
             check(c.partitions(["t"])["t", 0].leader_epoch > 1000000, "the leader epoch has jumped")
         again = take_ids(c, "new") & lost
         check(not again, "no id is used twice", again)
+
+
+def test_adoption_on_a_node_that_was_formatted_as_standalone(fluxmq):
+    """Such a node has a folder with the name of Kafka's metadata log."""
+    with Cluster(nodes=1, fluxmq=fluxmq, properties=FAST) as c:
+        node = c.nodes[1]
+        node.properties |= {"controller.quorum.voters": "",
+                            "controller.quorum.bootstrap.servers": f"{node.host}:{node.controller_port}"}
+        node.write_config()
+        code, text = run(fluxmq, "format", "-c", node.config, "-t", CLUSTER_ID, "--standalone")
+        assert code == 0, text
+        c.start()
+        c.create("t", replicas=[[1]])
+        write(c, "t", b"a")
+        c.kill(1)
+        damage_metadata(node, b"min.insync.replicas")
+        repair(node)
+        node.properties["adopt.log.dirs"] = "true"
+        c.start()
+        expect_records(c, "t", [b"a"], "the records are served")
+        check(c.partitions(["t"])["t", 0].leader_epoch > 1000000, "the leader epoch has jumped")
 
 
 @pytest.mark.parametrize("text", [b"bad-sector", b"min.insync.replicas"], ids=["entry", "first_entry"])
