@@ -51,6 +51,8 @@ static const struct cli_action actions[] = {
          "metadata, and before a new cluster restores topics. The previous owner then stops its "
          "uploads. If the bucket is ahead of a tiered partition, the partition takes the bucket's "
          "records, and the plan lists the local records that it drops.\n\n"
+         "At the end, the command counts the bucket's folders that this cluster does not know "
+         "(unknown_folders in JSON). `fluxmq tier restore` brings their records back.\n\n"
          "If the command is interrupted, no cluster uploads until you run it again.",
      .examples = "fluxmq tier claim --dry-run\n"
                  "fluxmq tier claim --yes\n",

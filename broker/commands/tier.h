@@ -19,7 +19,8 @@ json_t *tier_json_of_folder(const struct uuid *folder);
  * no head of a folder that is in use, so only the name and the state of those are known. */
 json_t *tier_list_folders(struct admin *a, bool only_unused, struct str *owner,
                           int64_t *hidden_count);
-/* How many of those rows have the state `unknown`, or -1 after a failure. It reads no head. */
+/* How many of those rows have the state `unknown`, or -1 after a failure. It reads no head, and
+ * lists no folder that the cluster knows. */
 int64_t tier_count_unknown_folders(struct admin *a);
 
 /* Adds "tiered_size_bytes" to each tiered topic of topic_details(), and that and

@@ -86,7 +86,8 @@ static bool ask_heads(struct admin *a, const struct tier_rows *survey, bool only
     return tier_calls_ask_items(a, call, out);
 }
 
-static bool ask_survey(struct admin *a, struct str *owner, struct tier_rows *out)
+static bool ask_survey(struct admin *a, const char *action, struct str *owner,
+                       struct tier_rows *out)
 {
     struct peer_tier_call call = tier_calls_new("folders");
     struct peer_tier_result all;
@@ -94,7 +95,7 @@ static bool ask_survey(struct admin *a, struct str *owner, struct tier_rows *out
     if (!tier_calls_ask(a, &call, &all))
         return false;
     *owner = all.owner;
-    call = tier_calls_new("survey");
+    call = tier_calls_new(action);
     call.items.v = admin_alloc(a, (size_t)MAX(all.folder_ids.n, 0) + 1, sizeof *call.items.v);
     for (; call.items.n < all.folder_ids.n; call.items.n++)
         call.items.v[call.items.n].folder = all.folder_ids.v[call.items.n];
@@ -105,13 +106,8 @@ int64_t tier_count_unknown_folders(struct admin *a)
 {
     struct tier_rows survey = {0};
     struct str owner;
-    int64_t count = 0;
 
-    if (!ask_survey(a, &owner, &survey))
-        return -1;
-    for (int32_t n = 0; n < survey.folder_count; n++)
-        count += str_eq_lit(survey.folders[n].state, "unknown");
-    return count;
+    return ask_survey(a, "unknown", &owner, &survey) ? survey.folder_count : -1;
 }
 
 json_t *tier_list_folders(struct admin *a, bool only_unused, struct str *owner,
@@ -119,7 +115,7 @@ json_t *tier_list_folders(struct admin *a, bool only_unused, struct str *owner,
 {
     struct tier_rows survey = {0}, heads = {0};
 
-    if (!ask_survey(a, owner, &survey) || !ask_heads(a, &survey, only_unused, &heads))
+    if (!ask_survey(a, "survey", owner, &survey) || !ask_heads(a, &survey, only_unused, &heads))
         return NULL;
 
     json_t *rows = json_array();

@@ -25,6 +25,7 @@ static const struct action ACTIONS[] = {
     {"probe", tier_admin_probe, RIGHT_DESCRIBE, .needs_store = true},
     {"folders", tier_admin_folders, RIGHT_DESCRIBE, .needs_store = true},
     {"survey", tier_admin_survey, RIGHT_DESCRIBE, .needs_store = true},
+    {"unknown", tier_admin_unknown, RIGHT_DESCRIBE, .needs_store = true},
     {"heads", tier_admin_heads, RIGHT_DESCRIBE, .needs_store = true},
     {"verify", tier_admin_verify, RIGHT_DESCRIBE, .needs_store = true},
     {"compare", tier_admin_compare, .right = RIGHT_ALTER},

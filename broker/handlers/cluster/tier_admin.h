@@ -10,6 +10,7 @@
  *   probe    reads the owner object, and lists the prefix       the same
  *   folders  lists the bucket's folders                         the same
  *   survey   lists the partitions of some folders               the same
+ *   unknown  a survey of only the folders that the image lacks  the same
  *   heads    reads the newest manifests of some partitions      the same
  *   verify   reads the objects of some partitions               the same, and Read on each topic
  *   compare  says whether TS5 would restart the leader's log    Alter on the cluster

@@ -1,5 +1,5 @@
 /* broker/handlers/cluster/tier_admin_bucket.c -- the actions that show what the bucket holds:
- * probe, folders, survey and heads. */
+ * probe, folders, survey, unknown and heads. */
 #include <stdlib.h>
 
 #include "broker/handlers/cluster/tier_admin_call.h"
@@ -93,7 +93,7 @@ void tier_admin_folders(struct tier_call *c)
     tier_call_read_owner(c, find_folders);
 }
 
-/* ---- survey and heads ---- */
+/* ---- survey, unknown and heads ---- */
 
 static bool take_items(struct tier_call *c)
 {
@@ -154,7 +154,7 @@ static void survey_folder(struct tier_call *c, struct tier_item *t)
     if (tier_bucket_list(c->bucket, &query, &listing, &f) != S3_OK)
         t->failure = f;
     else if (listing.count == 0)
-        t->is_empty = true;
+        t->is_left_out = true;
     else
         tier_item_list_partitions(c, t);
     s3_listing_deinit(&listing);
@@ -171,7 +171,7 @@ static void send_survey(struct tier_call *c)
         struct peer_tier_result_peer_tier_folder *row = &c->out.folders.v[c->out.folders.n];
 
         describe_folder(c, users, &t->place.folder, row);
-        if (t->is_empty || (row->topic.len > 0 && !tier_call_may_describe(c, row->topic)))
+        if (t->is_left_out || (row->topic.len > 0 && !tier_call_may_describe(c, row->topic)))
             continue;
         row->partitions = t->partitions;
         if (t->failure.status != S3_OK)
@@ -186,6 +186,28 @@ void tier_admin_survey(struct tier_call *c)
 {
     if (take_items(c))
         tier_call_run_slice(c, TIER_CALL_JOBS_MAX, survey_folder, send_survey);
+}
+
+static void survey_if_unknown(struct tier_call *c, struct tier_item *t)
+{
+    if (!t->is_left_out)
+        survey_folder(c, t);
+}
+
+void tier_admin_unknown(struct tier_call *c)
+{
+    if (!take_items(c))
+        return;
+
+    const struct tier_topic *users = sort_users(c);
+
+    for (struct tier_item *t = c->items; t < c->items + c->item_count; t++) {
+        struct peer_tier_result_peer_tier_folder folder;
+
+        describe_folder(c, users, &t->place.folder, &folder);
+        t->is_left_out = !str_eq_lit(folder.state, "unknown");
+    }
+    tier_call_run_slice(c, TIER_CALL_JOBS_MAX, survey_if_unknown, send_survey);
 }
 
 /* If the image knows the folder, its name for the topic replaces the manifest's. */

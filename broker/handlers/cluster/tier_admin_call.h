@@ -41,8 +41,8 @@ struct tier_item {
     struct tier_name *rivals;
     int32_t rival_count;
     bool adopts;
-    bool is_empty;  /* of a survey: the folder has no key */
-    bool is_in_use; /* a topic is tiered in the folder, so an upload may be on its way */
+    bool is_left_out; /* of a survey: the folder has no key, or was not asked for */
+    bool is_in_use;   /* a topic is tiered in the folder, so an upload may be on its way */
     int64_t next_offset, object_count, read_bytes; /* of verify */
 };
 
@@ -148,7 +148,8 @@ MetaTierState *tier_call_state_message(struct tier_call *c, const struct tier_pa
 
 /* The actions. */
 tier_step_fn tier_admin_status, tier_admin_retired, tier_admin_compare;
-tier_step_fn tier_admin_probe, tier_admin_folders, tier_admin_survey, tier_admin_heads;
+tier_step_fn tier_admin_probe, tier_admin_folders, tier_admin_survey, tier_admin_unknown,
+    tier_admin_heads;
 tier_step_fn tier_admin_verify;
 tier_step_fn tier_admin_plan, tier_admin_fence, tier_admin_adopt, tier_admin_commit;
 tier_step_fn tier_admin_restore;

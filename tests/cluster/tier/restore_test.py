@@ -73,7 +73,7 @@ def test_three_new_nodes_restore_a_topic_from_seaweedfs(start_tiered: Start, sea
     lose_all_nodes_and_restore(start_tiered, 3, store=seaweedfs)
 
 
-def test_the_older_records_of_an_adopted_topic(tiered: TieredCluster) -> None:
+def test_the_older_records_of_an_adopted_topic(tiered: TieredCluster, bucket: FaultyStore) -> None:
     c, node = tiered, tiered.nodes[1]
     c.create_tiered("t")
     log_end = c.fill("t", 2.5)
@@ -85,7 +85,10 @@ def test_the_older_records_of_an_adopted_topic(tiered: TieredCluster) -> None:
     assert "1 folder that this cluster does not know" in out(c, "tier", "claim", "--yes")
     out(c, "tier", "restore", "t", "--as", "t-old", "--yes")
     inherit(c, "t-old", c.written["t", 0], end)
+    whole_folder = status(c, "t-old")["partitions"][0]["folder"] + "/$"
+    listings = bucket.count("LIST", whole_folder)
     assert result(c, "tier", "claim", "--yes")["unknown_folders"] == 0
+    assert bucket.count("LIST", whole_folder) == listings > 0  # A folder in use costs no listing.
 
 
 def fill_and_delete(c: TieredCluster, topic: str) -> tuple[str, dict[int, int], int]:
