@@ -138,13 +138,17 @@ static struct tier_retention begin_retention(const struct tier_round *r, const s
     return retention;
 }
 
+static struct tier_entry entry_of(const struct log_piece *p)
+{
+    return (struct tier_entry){.end_offset = p->end_offset,
+                               .size_bytes = p->size_bytes,
+                               .youngest_ms = MAX(p->youngest_ms, (int64_t)0)};
+}
+
 static void retain_local_pieces(struct tier_retention *retention, const struct situation *s)
 {
     for (size_t i = 0; i < s->piece_count; i++) {
-        const struct log_piece *p = &s->pieces[i];
-        const struct tier_entry piece = {.end_offset = p->end_offset,
-                                         .size_bytes = p->size_bytes,
-                                         .youngest_ms = MAX(p->youngest_ms, (int64_t)0)};
+        const struct tier_entry piece = entry_of(&s->pieces[i]);
 
         if (piece.end_offset > s->replica.high_watermark ||
             !tier_retention_drops(retention, &piece))
@@ -176,7 +180,8 @@ static bool is_anything_due(const struct tier_round *r, const struct situation *
          m->start_offset < s->tiered.start_offset || m->configs_sum != s->configs_sum ||
          m->partition_count != s->topic->partition_count))
         return true;
-    return r->wants_manifest || (has_due_records(s) && !r->is_held) || is_retention_due(r, s);
+    return r->wants_manifest || (has_due_records(s) && !r->is_held) || is_retention_due(r, s) ||
+           tier_forecast_is_due(&r->memory.forecast, s->tiered.end_offset);
 }
 
 /* TS6. If the bucket cannot be used, expired records must still leave the disks. The objects then
@@ -197,6 +202,50 @@ static void retain_without_manifest(struct tier_round *r, const struct situation
     r->item.configs_sum = s->configs_sum;
     r->item.has_configs_sum = r->item.start_offset > s->tiered.start_offset;
     r->has_item = r->item.has_configs_sum;
+}
+
+/* ---- what expires soon ---- */
+
+static void begin_forecast(struct tier_round *r, const struct situation *s)
+{
+    struct tier_memory *m = &r->memory;
+
+    tier_forecast_begin(&m->forecast, s->settings.retention_ms, env_unix_ms(r->task.node->env),
+                        s->tiered.start_offset);
+    if (tier_name_eq(m->summary.name, r->task.current))
+        (void)tier_forecast_passes(&m->forecast, &m->summary.oldest);
+}
+
+static bool visit_for_forecast(void *forecast, const struct tier_entry *object)
+{
+    return tier_forecast_passes(forecast, object);
+}
+
+/* A page that cannot be read must not stop the uploads. The next round tries it again. */
+static void forecast_objects(struct tier_round *r, const struct tier_manifest *m)
+{
+    struct tier_forecast *f = &r->memory.forecast;
+    struct s3_failure ignored;
+
+    if (!tier_forecast_is_due(f, m->end_offset) ||
+        tier_bucket_walk(r->task.bucket, m, f->offset, visit_for_forecast, f, &ignored) != S3_OK)
+        return;
+    if (tier_forecast_is_due(f, m->end_offset)) /* No object covers the rest. */
+        f->offset = m->end_offset;
+}
+
+/* Local segments can still grow, so only a copy of the forecast sees them. */
+static void publish_forecast(const struct tier_round *r, const struct situation *s)
+{
+    struct tier_forecast f = r->memory.forecast;
+
+    for (size_t i = 0; i < s->piece_count && f.offset >= s->tiered.end_offset; i++) {
+        const struct tier_entry piece = entry_of(&s->pieces[i]);
+
+        if (!tier_forecast_passes(&f, &piece))
+            break;
+    }
+    log_upload_set_start_soon(s->log, f.offset);
 }
 
 /* ---- the committed manifest ---- */
@@ -456,6 +505,7 @@ static void run(struct tier_round *r, struct situation *s)
     struct tier_manifest manifest = {.topic = NULL};
 
     look(r, s);
+    begin_forecast(r, s);
     r->has_more = has_due_records(s);
     if (r->is_only_head && tier_name_eq(r->memory.summary.name, t->current)) {
         r->memory.summary.has_head = tier_task_is_owner(t, s->image) && store_head(t);
@@ -463,8 +513,10 @@ static void run(struct tier_round *r, struct situation *s)
         if (r->checks_owner)
             (void)!tier_task_is_owner(t, s->image);
     } else if (tier_task_is_owner(t, s->image) && load_manifest(t, &manifest)) {
+        forecast_objects(r, &manifest);
         advance(r, s, &manifest);
     }
+    publish_forecast(r, s);
     /* The records that have arrived since the last look begin a new wait. */
     if (r->has_item && !r->has_more && !r->awaits_sync && r->memory.is_flush_due)
         r->memory.waiting_since_ns = 0;

@@ -11,6 +11,7 @@
 
 #include "broker/tier/tier_quota.h"
 #include "broker/tier/tier_task.h"
+#include "storage/tier/tier_forecast.h"
 
 #define TIER_ROUND_OBJECTS_MAX 8
 
@@ -30,6 +31,7 @@ struct tier_summary {
 /* It passes from each round to the next. It is all zeros before a leader's first round. */
 struct tier_memory {
     struct tier_summary summary;
+    struct tier_forecast forecast; /* it has seen only committed objects */
     /* Since when the active segment has records above the tiered end. 0: it has none. */
     uint64_t waiting_since_ns;
     uint64_t idle_since_ns; /* when a round first found that the replica does not lead yet */

@@ -211,7 +211,7 @@ MUST_USE enum err log_sum(struct log *l, int64_t from, int64_t limit, int64_t by
 /* ---- trimming ---- */
 
 /* Where retention will have the log begin when another tenth of retention.ms is over. A tiered
- * log gives the image's start offset, because its own retention takes no record from a client. */
+ * log gives its leader's last forecast, because its own retention takes no record from a client. */
 int64_t log_start_soon(struct log *l, int64_t now_unix_ms);
 
 /* DeleteRecords [H34]: moves the start to `offset` (<= log_end_offset; segments that lie wholly

@@ -142,7 +142,8 @@ struct log {
     struct log_identity id;
 
     _Atomic int64_t start_offset, end_offset, recovery_point;
-    _Atomic(const char *) offline; /* NULL: whole */
+    _Atomic int64_t tier_start_soon; /* from log_upload_set_start_soon() */
+    _Atomic(const char *) offline;   /* NULL: whole */
 
     struct mutex sync_lock;
     struct mutex upkeep, naming, structure, storing_cleaned;

@@ -309,7 +309,7 @@ int64_t log_start_soon(struct log *l, int64_t now_unix_ms)
 
     mutex_lock(&l->lock);
     if (l->config->is_tiered)
-        start = l->config->tier_start_offset;
+        start = l->tier_start_soon;
     else
         start =
             log_retained_start(l, INT64_MAX, now_unix_ms + MAX(l->config->retention_ms, 0) / 10);

@@ -69,3 +69,8 @@ bool log_upload_aborted(struct log *l, int64_t from, int64_t to, struct complete
     mutex_unlock(&l->lock);
     return is_there;
 }
+
+void log_upload_set_start_soon(struct log *l, int64_t offset)
+{
+    l->tier_start_soon = offset;
+}

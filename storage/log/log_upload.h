@@ -1,6 +1,6 @@
 /* storage/log/log_upload.h -- what the leader of a tiered partition asks of its log.
  *
- * Thread: any. Each call takes the log's short lock.
+ * Thread: any. Each query takes the log's short lock.
  */
 #ifndef FLUXMQ_STORAGE_LOG_UPLOAD_H
 #define FLUXMQ_STORAGE_LOG_UPLOAD_H
@@ -22,5 +22,8 @@ size_t log_upload_pieces(struct log *l, int64_t from, struct log_piece **out);
  * back to `from` any more. */
 MUST_USE bool log_upload_aborted(struct log *l, int64_t from, int64_t to,
                                  struct completed_transaction **out, size_t *count);
+
+/* Sets what log_start_soon() returns. The log does not know the ages of the tiered records. */
+void log_upload_set_start_soon(struct log *l, int64_t offset);
 
 #endif
