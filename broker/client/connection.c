@@ -575,7 +575,7 @@ void connections_open(const struct client_security *security, struct connection_
         left += v[i].client != NULL;
     }
 
-    int64_t deadline_ms = now_ms() + answer_ms;
+    int64_t began_ms = now_ms(), deadline_ms = began_ms + answer_ms;
 
     waiting[count] = cancellation_of(security);
     while (left > 0 && poll_until(waiting, (nfds_t)count + 1, deadline_ms) > 0 &&
@@ -591,6 +591,7 @@ void connections_open(const struct client_security *security, struct connection_
                 continue;
             waiting[i].fd = -1;
             left--;
+            v[i].took_ms = now_ms() - began_ms;
             if (!has_asked || !learn_versions(c, deadline_ms, &v[i].why))
                 give_up_with_hint(&v[i]);
             else if (security_protocol_has_sasl((int)security->protocol) && !log_in(c, &v[i].why))

@@ -52,6 +52,7 @@ struct connection_opening {
     struct connection *client; /* the result; NULL: `failure` and `why` give the cause */
     enum client_failure failure;
     struct errmsg why;
+    int64_t took_ms; /* with a client: from the end of all connects until its node responded */
 };
 /* Opens at most NODE_ADDRESSES_MAX clients. It connects to all addresses together, and then
  * waits for all responses together: `answer_ms` in total, and at most `grace_ms` after the

@@ -35,6 +35,7 @@
 #define GRACE_MS          4000 /* the same for an unfenced node, at the default timeout */
 #define FENCED_MS         1000 /* and for one that is fenced */
 #define GROUPS_MS         2000 /* for a node's list of streams groups */
+#define SLOWER_MS         250 /* a witness that responds this much later than another is replaced */
 #define SECOND_LOOK_US    500000
 
 struct gathering {
@@ -251,6 +252,30 @@ static void open_new_addresses(struct gathering *g)
     }
 }
 
+static bool ask_candidate(struct gathering *g, struct connection_opening *o)
+{
+    if (o->client != NULL && !ask_cluster(g, o->client)) {
+        warn_of_address(g, &o->address);
+        connection_close(o->client);
+        o->client = NULL;
+    }
+    return o->client != NULL;
+}
+
+/* Most requests go to the witness, one after another. If it is behind a slow connection, a faster
+ * node of the same cluster that also hears from the quorum's leader takes its place. */
+static struct connection_opening *prefer_faster(struct gathering *g,
+                                                struct connection_opening *found)
+{
+    struct str cluster_id = g->s.cluster_id;
+
+    for (struct connection_opening *o = found + 1; o < g->opened + g->opened_count; o++)
+        if (o->took_ms + SLOWER_MS < found->took_ms && ask_candidate(g, o) &&
+            g->knowledge == QUORUM_CURRENT && str_eq(g->s.cluster_id, cluster_id))
+            return o;
+    return found;
+}
+
 /* Returns the first node that hears from the quorum's leader, or else the one that knows most. A
  * node that was cut off or removed may show what was long ago, so those that it names are tried. */
 static struct connection *find_witness(struct gathering *g)
@@ -264,14 +289,8 @@ static struct connection *find_witness(struct gathering *g)
 
         if (i == g->opened_count)
             open_new_addresses(g);
-        if (o->client == NULL)
+        if (!ask_candidate(g, o))
             continue;
-        if (!ask_cluster(g, o->client)) {
-            warn_of_address(g, &o->address);
-            connection_close(o->client);
-            o->client = NULL;
-            continue;
-        }
         if (g->knowledge == QUORUM_REMOVED) {
             errmsg_set(&g->error.why, "this node has been removed from the cluster; stop it");
             warn_of_address(g, &o->address);
@@ -290,6 +309,8 @@ static struct connection *find_witness(struct gathering *g)
     }
     if (best == NULL)
         return NULL;
+    if (best_knowledge == QUORUM_CURRENT)
+        best = prefer_faster(g, best);
 
     struct connection *c = best->client;
 
