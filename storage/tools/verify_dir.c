@@ -308,8 +308,7 @@ static void read_clean_state(struct log_dir_facts *f, struct env *env, struct ve
  * synced for lost, and writes it anew: no record is wrong for it. */
 static void read_lives(const struct log_dir_facts *f, struct env *env, struct verify_report *r)
 {
-    static const char *const names[] = {FILE_STORAGE_LIFE, FILE_DISK_LIFE, FILE_PUBLISHED,
-                                        FILE_RESERVE};
+    static const char *const names[] = {FILE_STORAGE_LIFE, FILE_DISK_LIFE, FILE_PUBLISHED};
 
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         struct published_entry *entries = NULL;
@@ -354,9 +353,10 @@ static const char *stray_reason(const struct dir_entry *e)
         return NULL; /* the quorum's: whoever knows it looks at it */
 
     static const char *const files[] = {
-        "meta.properties", ".lock",          ".kafka_cleanshutdown", "fluxmq-clean-state",
-        "fluxmq-format",   "fluxmq-adopted", "bootstrap.checkpoint", FILE_STORAGE_LIFE,
-        FILE_DISK_LIFE,    FILE_PUBLISHED};
+        "meta.properties",      ".lock",           ".kafka_cleanshutdown",
+        "fluxmq-clean-state",   "fluxmq-format",   "fluxmq-adopted",
+        "bootstrap.checkpoint", FILE_STORAGE_LIFE, FILE_DISK_LIFE,
+        FILE_PUBLISHED,         FILE_RESERVE};
 
     if (ends_with(e->name, "-delete"))
         return "old segments or a deleted replica, which the node removes when it runs";
