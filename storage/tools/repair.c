@@ -224,26 +224,36 @@ static void plan_epochs(struct repair_plan *p, const char *folder)
         (void)add_step(p, REPAIR_REBUILD_EPOCHS, folder, path, "rebuild it from the batches");
 }
 
-/* The epoch that leader-epoch-checkpoint gives the batch, at the end of the finding's text. */
+/* The epoch that leader-epoch-checkpoint gives the batch, at the end of the finding's text, or -1.
+ */
+static int32_t checkpoint_epoch(const struct finding *f)
+{
+    const char *says = f->kind == FINDING_EPOCHS ? strstr(f->text, "checkpoint says ") : NULL;
+    int32_t epoch;
+
+    return says != NULL && parse_int32(str_from(says + 16), &epoch) ? epoch : -1;
+}
+
+static void plan_epoch_patch(struct repair_plan *p, const char *folder, const char *path,
+                             uint64_t position, int32_t epoch)
+{
+    struct repair_step *s =
+        add_step(p, REPAIR_PATCH_EPOCH, folder, path,
+                 "write leader epoch %d into the batch at byte %" PRIu64, epoch, position);
+
+    s->position = position;
+    s->value = epoch;
+}
+
 static void plan_epoch(struct repair_plan *p, const char *folder, const struct finding *f,
                        bool epochs_go_back)
 {
-    const char *says = strstr(f->text, "checkpoint says ");
-    int32_t epoch;
-
     if (strstr(f->text, FINDING_TEXT_EPOCH_GOES_BACK) != NULL)
-        return; /* the batch before it is the wrong one */
-    if (!epochs_go_back || says == NULL || !parse_int32(str_from(says + 16), &epoch) || epoch < 0) {
+        return; /* the checkpoint or plan_descent() says which batch is wrong */
+    if (epochs_go_back && checkpoint_epoch(f) >= 0)
+        plan_epoch_patch(p, folder, f->path, f->position, checkpoint_epoch(f));
+    else
         plan_epochs(p, folder);
-        return;
-    }
-
-    struct repair_step *s =
-        add_step(p, REPAIR_PATCH_EPOCH, folder, f->path,
-                 "write leader epoch %d into the batch at byte %" PRIu64, epoch, f->position);
-
-    s->position = f->position;
-    s->value = epoch;
 }
 
 static void plan_finding(struct repair_plan *p, const char *folder, const struct finding *f,
@@ -301,12 +311,40 @@ static void plan_finding(struct repair_plan *p, const char *folder, const struct
     }
 }
 
-static bool epoch_is_planned(const struct repair_plan *p, const char *folder)
+static struct finding finding_at(struct epoch_place batch)
 {
-    for (size_t i = 0; i < p->count; i++) {
-        if (p->v[i].kind == REPAIR_PATCH_EPOCH && strcmp(p->v[i].folder, folder) == 0)
-            return true;
+    return (struct finding){
+        .position = batch.position, .base_offset = batch.segment_base, .offset = batch.offset};
+}
+
+/* Handles leader epochs that go back before `cut`, unless the checkpoint corrects them. It patches
+ * the wrong epoch if the neighbours prove it. Otherwise it returns true, with the place at which to
+ * truncate, because a guessed epoch could hide that the replica has diverged. */
+static bool plan_descent(struct repair_plan *p, const char *folder, const struct verify_report *r,
+                         const struct finding *cut, struct finding *earlier_cut)
+{
+    const struct finding low = finding_at(r->descent.low);
+    char path[VERIFY_PATH_MAX];
+
+    if (r->descent.count == 0 || (cut != NULL && !is_before(&low, cut)))
+        return false;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct finding *f = &r->v[i];
+
+        if (f->weight == FINDING_DAMAGE && checkpoint_epoch(f) >= 0 &&
+            (cut == NULL || is_before(f, cut)))
+            return false;
     }
+
+    struct epoch_place suspect = epoch_descent_suspect(&r->descent);
+
+    if (suspect.epoch < 0) {
+        *earlier_cut = finding_at(suspect);
+        return true;
+    }
+    segment_path(folder, suspect.segment_base, ".log", path);
+    plan_epoch_patch(p, folder, path, suspect.position, suspect.epoch);
+    plan_epochs(p, folder);
     return false;
 }
 
@@ -333,10 +371,13 @@ void repair_plan_partition(struct repair_plan *p, struct env *env, const char *f
                            const struct partition_facts *facts, const struct verify_report *r)
 {
     bool epochs_go_back;
-    const struct finding *cut = first_damage(env, r, &epochs_go_back), *goes_back = NULL;
+    const struct finding *cut = first_damage(env, r, &epochs_go_back);
+    struct finding earlier_cut;
 
     if (r->weights[FINDING_DAMAGE] == 0 || plan_swap(p, env, folder))
         return;
+    if (plan_descent(p, folder, r, cut, &earlier_cut))
+        cut = &earlier_cut;
     if (cut != NULL) {
         plan_cut(p, env, folder, cut);
         plan_epochs(p, folder);
@@ -352,15 +393,8 @@ void repair_plan_partition(struct repair_plan *p, struct env *env, const char *f
             continue;
         if (cut != NULL && f->kind == FINDING_EPOCHS && !epochs_go_back)
             continue;
-        if (f->kind == FINDING_EPOCHS && strstr(f->text, FINDING_TEXT_EPOCH_GOES_BACK) != NULL &&
-            goes_back == NULL)
-            goes_back = f;
         plan_finding(p, folder, f, facts, epochs_go_back);
     }
-    /* Of two batches one is wrong, and nothing says which. */
-    if (goes_back != NULL && !epoch_is_planned(p, folder))
-        (void)add_step(p, REPAIR_IMPOSSIBLE, folder, goes_back->path, "cannot be repaired: %s",
-                       goes_back->text);
 }
 
 void repair_plan_dir(struct repair_plan *p, const struct log_dir_facts *d,

@@ -366,6 +366,7 @@ static void walk_init(struct walk *w)
 {
     w->next_offset = w->other_next = -1;
     w->last_epoch = -1;
+    w->report->descent = (struct epoch_descent){.count = 0};
     w->complained_epoch = w->complained_expected = -2;
     w->whole = true;
     w->buffer_size = (size_t)1 << 20;

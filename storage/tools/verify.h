@@ -28,6 +28,7 @@
 #include "protocol/base/env.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/partition_files.h"
+#include "storage/tools/epoch_descent.h"
 
 enum finding_kind {
     FINDING_IO,
@@ -78,6 +79,7 @@ struct verify_report {
     uint64_t weights[3]; /* all findings, by weight */
     uint64_t bytes, partitions, segments, batches, records;
     uint64_t compacted; /* the partitions in which verify_compare() compared last values */
+    struct epoch_descent descent; /* of the last partition; a merge does not move it */
 };
 void verify_report_deinit(struct verify_report *r);
 /* Moves everything of `from` behind `to`. */

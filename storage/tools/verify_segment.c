@@ -159,16 +159,20 @@ static void pass_epoch_starts(struct walk *w, const struct segment_walk *s, uint
 }
 
 static void check_epoch(struct walk *w, const struct segment_walk *s, uint64_t position,
-                        const struct record_batch *b)
+                        int64_t end_before, const struct record_batch *b)
 {
     int32_t epoch = b->partition_leader_epoch, expected;
 
     if (epoch == RECORD_NO_LEADER_EPOCH && !w->has_epochs)
         return;
-    if (epoch < w->last_epoch)
+
+    int32_t previous = epoch_descent_see(
+        &w->report->descent, (struct epoch_place){s->base, position, end_before, epoch});
+
+    if (epoch < previous)
         verify_report_add(
             w->report, FINDING_EPOCHS, FINDING_DAMAGE, s->path, position, s->base, b->base_offset,
-            "leader epoch: found %d" FINDING_TEXT_EPOCH_GOES_BACK "%d", epoch, w->last_epoch);
+            "leader epoch: found %d" FINDING_TEXT_EPOCH_GOES_BACK "%d", epoch, previous);
     if (w->has_epochs && b->base_offset >= w->log_start) {
         expected = leader_epochs_at(&w->epochs, b->base_offset);
         if (epoch != expected &&
@@ -369,13 +373,14 @@ static void check_records(struct walk *w, const struct segment_walk *s, uint64_t
 static void take_batch(struct walk *w, struct segment_walk *s, uint64_t position,
                        const struct record_batch *b)
 {
+    int64_t end_before = position == 0 ? s->base : w->next_offset;
     struct record_batch parsed;
 
     w->report->batches++;
     w->report->records += (uint64_t)MAX(b->record_count, 0);
     walk_check_snapshots(w, b->base_offset);
     check_offsets(w, s, position, b);
-    check_epoch(w, s, position, b);
+    check_epoch(w, s, position, end_before, b);
     check_index_entries(w, s, position, b);
     check_time_entries(w, s, b);
     walk_producers(w, s, b);

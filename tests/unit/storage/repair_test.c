@@ -125,6 +125,56 @@ static void a_leader_epoch_is_patched(void **state)
     assert_true(fixture_has(f, FIXTURE_LOG_60));
 }
 
+static void damage_epoch(struct folder_fixture *f, const char *log, int batch, uint8_t high_bits)
+{
+    char path[512];
+
+    assert_int_equal(remove(fixture_path(f, path, "orders-0/leader-epoch-checkpoint")), 0);
+    fixture_flip(f, log, f->positions[batch] + 12, high_bits);
+}
+
+/* Without a checkpoint, equal epochs on both sides prove the right one, so no record is lost. */
+static void neighbours_correct_a_leader_epoch(void **state)
+{
+    static const int BATCHES[] = {0, 5, 18, 21, 30}; /* epoch 2 and a segment begin at batch 20 */
+    struct folder_fixture *f = *state;
+    uint64_t size = fixture_size(f, FIXTURE_LOG_60);
+
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(BATCHES); i++) {
+        int batch = BATCHES[i / 2];
+
+        damage_epoch(f, batch < 20 ? FIXTURE_LOG_0 : FIXTURE_LOG_60, batch, i % 2 ? 0x80 : 0x40);
+        repair(f, REPAIR_PATCH_EPOCH);
+        fixture_put_text(f, "orders-0/leader-epoch-checkpoint", "0\n2\n0 0\n2 60\n");
+        fixture_expect_clean(f);
+        assert_int_equal(fixture_size(f, FIXTURE_LOG_60), size);
+    }
+}
+
+/* At an epoch boundary, the batch may have either epoch. */
+static void an_unknown_leader_epoch_is_not_guessed(void **state)
+{
+    struct folder_fixture *f = *state;
+
+    damage_epoch(f, FIXTURE_LOG_0, 19, 0x40);
+    repair(f, REPAIR_CUT);
+    fixture_expect_clean(f);
+    assert_int_equal(fixture_size(f, FIXTURE_LOG_0), f->positions[19]);
+    assert_true(fixture_has(f, "orders-0/00000000000000000000.57.cut"));
+    assert_true(fixture_has(f, FIXTURE_LOG_60 ".cut"));
+}
+
+/* A crash leaves the file that holds space for the node. */
+static void the_reserve_file_is_no_finding(void **state)
+{
+    struct verify_report r;
+
+    fixture_put_text(*state, "fluxmq.ballast", "anything");
+    fixture_verify(*state, &r);
+    assert_int_equal(r.count, 0);
+    verify_report_deinit(&r);
+}
+
 /* Hints are made anew. */
 static void hints_are_rebuilt(void **state)
 {
@@ -200,6 +250,9 @@ int main(void)
         TEST(segments_behind_a_gap_are_set_aside),
         TEST(a_base_offset_is_patched),
         TEST(a_leader_epoch_is_patched),
+        TEST(neighbours_correct_a_leader_epoch),
+        TEST(an_unknown_leader_epoch_is_not_guessed),
+        TEST(the_reserve_file_is_no_finding),
         TEST(hints_are_rebuilt),
         TEST(a_shortened_log_ends_where_it_ends),
         TEST(an_unknown_high_watermark_stays_unknown),
