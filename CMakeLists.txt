@@ -88,7 +88,11 @@ debian_library(lz4 liblz4)
 # raft-meta/libraft/raft_descriptors.c wraps calls of libraft, which needs its static library in every build.
 if(NOT FLUXMQ_STATIC)
     find_library(static_raft NAMES libraft.a HINTS ${raft_LIBRARY_DIRS} REQUIRED)
-    set_property(TARGET dep_raft PROPERTY INTERFACE_LINK_LIBRARIES ${static_raft} dep_uv dep_lz4)
+    # GNU ld needs lz4 after libraft, and CMake keeps that order only for the dependencies of a target.
+    add_library(raft_archive STATIC IMPORTED)
+    set_target_properties(raft_archive PROPERTIES IMPORTED_LOCATION ${static_raft}
+        INTERFACE_LINK_LIBRARIES "dep_uv;dep_lz4")
+    set_property(TARGET dep_raft PROPERTY INTERFACE_LINK_LIBRARIES raft_archive)
 endif()
 foreach(call uv_fs_open uv_fs_scandir eventfd
         # for raft-meta/libraft/raft_no_space.c
