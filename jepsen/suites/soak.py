@@ -37,13 +37,16 @@ def plans(options: argparse.Namespace) -> list[Plan]:
     if options.steady:
         settings |= STEADY_SETTINGS
         script = [Step("stop", RESTARTED, at_s=min(k * every_s, duration_s)) for k in turns]
-        actors += [SteadyUsage(STEADY, duration_s), Visitor(visits.visit_transaction, 0.5),
+        actors += [visits.SharedTopics(bulk_retention_mib=4), SteadyUsage(STEADY, duration_s),
+                   Visitor(visits.visit_transaction, 0.5),
                    *(Visitor(v, 0.25) for v in (visits.visit_group, visits.visit_producer, visits.visit_reader)),
                    *([Visitor(leak_connection, 0.25)] if options.plant == "leak" else [])]
     else:
-        watch_s = every_s / 6
+        watch_s = every_s / 3  # The open files peak when the bulk topic rolls its segments, about every 12 s.
         script = [Step("stop", str((k - 1) % 3 + 1), at_s=k * every_s - watch_s) for k in turns]
-        actors.append(LifeUsage(watch_s, options.settled))
+        # A life has one sample. If segments stayed until their idle files close, it would depend on the write rate.
+        actors = [visits.PastTopics(), visits.SharedTopics(bulk_retention_mib=1.5), *actors,
+                  LifeUsage(watch_s, options.settled)]
     return [scripted.plan("soak", options, script, actors, settings)]
 
 

@@ -10,15 +10,15 @@ from collections.abc import Callable
 from typing import Any
 
 from jepsen.runner.nodes import NO_ANSWER
-from jepsen.workloads.load import Actor, Load
+from jepsen.workloads.load import Actor, Bystander, Load
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn as txn_wire
 
 BULK, BULK_PARTITIONS, BULK_BYTES = "bulk", 6, 32768
-BULK_CONFIGS = {"segment.bytes": "1048576", "retention.bytes": "4194304", "min.insync.replicas": "2",
-                "file.delete.delay.ms": "1000"}
+BULK_CONFIGS = {"segment.bytes": "1048576", "min.insync.replicas": "2", "file.delete.delay.ms": "1000"}
 KEPT_TOPICS = 5
+REMEMBERED_TOPICS, TOPICS_AT_ONCE = 4096, 16  # DELETED_TOPICS_MAX of raft-meta/image/deleted_topics.h
 KEYED, KEYED_PARTITIONS, KEYS = "keyed", 3, 100
 KEYED_CONFIGS = {"cleanup.policy": "compact", "segment.ms": "5000", "min.cleanable.dirty.ratio": "0.01",
                  "delete.retention.ms": "5000", "file.delete.delay.ms": "1000"}
@@ -37,11 +37,6 @@ class Visitor(Actor):
         self.visit, self.pause_s, self.repeats = visit, pause_s, repeats
         self.ok = self.failed = 0
 
-    def setup(self, load: Load, number: int) -> None:
-        super().setup(load, number)
-        load.context.cluster.create(BULK, BULK_PARTITIONS, configs=BULK_CONFIGS)
-        load.context.cluster.create(KEYED, KEYED_PARTITIONS, configs=KEYED_CONFIGS)
-
     def run(self) -> None:
         while not self.context.stop.wait(self.pause_s):
             try:
@@ -50,6 +45,34 @@ class Visitor(Actor):
             except (*NO_ANSWER, KeyError):  # a node may not know a topic yet
                 self.failed += 1
         self.recorder.observe("visits", value=self.visit.__name__, ok=self.ok, failed=self.failed)
+
+
+class SharedTopics(Bystander):
+    """Creates the topics that outlast the visits."""
+
+    def __init__(self, bulk_retention_mib: float) -> None:
+        super().__init__()
+        self.bulk_configs = BULK_CONFIGS | {"retention.bytes": str(int(bulk_retention_mib * 2**20))}
+
+    def setup(self, load: Load, number: int) -> None:
+        super().setup(load, number)
+        load.context.cluster.create(BULK, BULK_PARTITIONS, configs=self.bulk_configs)
+        load.context.cluster.create(KEYED, KEYED_PARTITIONS, configs=KEYED_CONFIGS)
+
+
+class PastTopics(Bystander):
+    """Creates and deletes as many topics as a node remembers, in its metadata and in its journal of events.
+
+    Both have a limit, but visit_topic() would need longer than the run to reach it, which looks like a leak."""
+
+    def setup(self, load: Load, number: int) -> None:
+        super().setup(load, number)
+        with load.context.cluster.nodes[1].connect() as conn:
+            for first in range(0, REMEMBERED_TOPICS, TOPICS_AT_ONCE):
+                names = [f"past-{first + n}" for n in range(TOPICS_AT_ONCE)]
+                wire.create_topics(conn, [wire.Topic(name, 1, {"file.delete.delay.ms": "0"}, 1) for name in names])
+                for name, error in wire.delete_topics(conn, names).items():
+                    require(error, f"DeleteTopics {name}")
 
 
 @functools.cache
