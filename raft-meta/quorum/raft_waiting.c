@@ -23,6 +23,19 @@ static bool is_listed(const struct voter *voters, int count, int32_t node_id)
     return false;
 }
 
+/* A replaced voter comes last in the configuration. Addresses of one node keep their order. */
+static void sort_by_node(struct voter *voters, int count)
+{
+    for (int i = 1; i < count; i++) {
+        struct voter moved = voters[i];
+        int at = i;
+
+        for (; at > 0 && voters[at - 1].node_id > moved.node_id; at--)
+            voters[at] = voters[at - 1];
+        voters[at] = moved;
+    }
+}
+
 /* A voter goes by its Raft configuration. Any other node goes by the addresses that it dials. */
 static void find_missing(const struct raft_node *n, struct missing_voters *m)
 {
@@ -30,6 +43,7 @@ static void find_missing(const struct raft_node *n, struct missing_voters *m)
     int count = members_addresses(n, known);
     bool has_configuration = n->guard != NULL && n->raft.configuration.n > 0;
 
+    sort_by_node(known, count);
     *m = (struct missing_voters){.voters = has_configuration ? node_voter_count(n) : 0};
     for (int i = 0; i < count; i++) {
         const struct voter *v = &known[i];
