@@ -175,7 +175,7 @@ static struct member *find_member(const struct partition *p, int32_t id)
  * never removes anyone before it is committed. */
 static bool in_maximal_isr(const struct member *m)
 {
-    return m->in_isr || m->proposed || m->unresolved;
+    return m->in_isr || (m->proposed && !MUTANT(165)) || m->unresolved;
 }
 
 /* ---- effects ---- */

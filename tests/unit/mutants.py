@@ -18,6 +18,7 @@ MUTANTS = {
     45: ("pending offsets expire", "fsm_txn", "a_group_with_only_pending_offsets_does_not_expire"),
     47: ("a rebalance overtakes an offset", "txn_requests", "a_rebalance_does_not_overtake_a_pending_offset"),
     48: ("a full disk refuses decisions", "txn_requests", "a_full_disk_refuses_no_decision"),
+    65: ("an unanswered ISR proposal is forgotten", "partition", "an_unknown_outcome_stays_in_the_maximal_isr"),
     71: ("a report from before a restart counts", "fsm_removal", "a_report_from_before_a_restart_does_not_count"),
     74: ("an unclean election keeps the removal offset", "fsm_removal", "only_an_unclean_election_resets_it"),
     76: ("committed batches stay transactional", "cleaner_round", "committed_batches_stop_being_transactional"),
