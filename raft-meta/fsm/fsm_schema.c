@@ -309,7 +309,7 @@ static const struct subject_version *find_referrer(const struct schema_table *t,
             bool goes_too = str_eq(use->subject, d->subject) && use->version >= d->first &&
                             use->version <= d->last;
 
-            if (!goes_too && (d->is_permanent || !use->is_deleted))
+            if (!goes_too && ((d->is_permanent && !MUTANT(94)) || !use->is_deleted))
                 return use;
         }
     }
