@@ -400,10 +400,15 @@ static void miss_tombstone(struct client *c, int node, enum absence absence)
     if (client_chance(c, 0.25)) /* otherwise the tombstone is the last record */
         write_record(c, 1, false);
     fiber_sleep(r->sim, ABSENCE_NS);
-    if (absence == ABSENT_AND_UNASSIGNED)
+    if (absence == ABSENT_AND_UNASSIGNED) {
+        /* The last record of a log stays (K20), so only a further one lets the tombstone go. The
+         * removal offset waits for the replica again, and does not pass that record. */
         reassign(c, replicas);
-    else
+        write_record(c, 1, false);
+        fiber_sleep(r->sim, ABSENCE_NS);
+    } else {
         check_removal_waits(c, node, its_end);
+    }
     c->shunned = 0;
     outage_end(&o);
     keyed_check_replicas(c);
