@@ -2,7 +2,7 @@
 
     python3 tests/unit/mutants.py build/mutants
 
-Each test must pass without its bug and fail with it. The exit code is 1 otherwise.
+It builds the tests. Each must pass without its bug and fail with it. The exit code is 1 otherwise.
 """
 
 import argparse
@@ -63,6 +63,8 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", help="a build directory of the preset `mutants`")
     build = parser.parse_args().build
+    targets = sorted({f"{name}_test" for _, name, _ in MUTANTS.values()})
+    subprocess.run(["cmake", "--build", build, "--target", *targets, "--", "--quiet"], check=True)
     missed = 0
     for mutant, (bug, name, test) in MUTANTS.items():
         program = os.path.join(build, f"{name}_test")
