@@ -38,6 +38,8 @@ struct fixture {
     /* libraft */
     int ticks, received, appended, append_status, closed, sends_done, send_status;
     struct raft_message last_received;
+    struct raft_io_snapshot_put install;
+    struct raft_snapshot installed;
     void (*on_receive)(struct fixture *f);
     int fatals, restarts, leads;
     bool has_failed;   /* the disk, and tells nobody */
@@ -646,6 +648,38 @@ static void no_snapshot_of_uncommitted_members(void **state)
     assert_false(guard_may_snapshot(f->guard));
 }
 
+/* libraft installs a snapshot only if its term is above that of the own entry at its index. */
+static void install_if_later(struct fixture *f)
+{
+    const struct raft_install_snapshot *m = &f->last_received.install_snapshot;
+
+    if (m->last_term <= f->raft.log.entries[0].term)
+        return;
+    f->installed = (struct raft_snapshot){.index = m->last_index, .term = m->last_term};
+    f->raft.log.snapshot.last_term = m->last_term;
+    assert_int_equal(f->io->snapshot_put(f->io, 0, &f->install, &f->installed, lib_put_done), 0);
+}
+
+/* G29: a snapshot replaces an uncommitted entry of a later term, and is stored with its own term.
+ */
+static void snapshot_replaces_an_entry_of_a_later_term(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_entry entries[2] = {{.term = 3}};
+    struct raft_message m = {.type = RAFT_IO_INSTALL_SNAPSHOT,
+                             .server_id = 2,
+                             .server_address = ADDRESS,
+                             .install_snapshot = {.term = 4, .last_index = 9, .last_term = 2}};
+
+    f->raft.log = (struct raft_log){.entries = entries, .size = 2, .back = 1, .offset = 8};
+    f->on_receive = install_if_later;
+    f->recv(&f->inner, &m);
+    assert_non_null(f->put);
+    assert_int_equal(f->installed.term, 2);
+    assert_int_equal(f->raft.log.snapshot.last_term, 2);
+    f->put_cb(f->put, 0);
+}
+
 /* G21: entries that begin below our snapshot are joined to it. */
 static void entries_are_joined_to_our_snapshot(void **state)
 {
@@ -975,6 +1009,7 @@ int main(void)
         TEST(refused_pre_vote_tells_the_term),
         TEST(members_are_not_rolled_back_too_far),
         TEST(no_snapshot_of_uncommitted_members),
+        TEST(snapshot_replaces_an_entry_of_a_later_term),
         TEST(entries_are_joined_to_our_snapshot),
         TEST(no_election_over_an_append),
         TEST(transferee_gets_no_second_vote),
