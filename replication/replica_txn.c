@@ -28,6 +28,8 @@ static enum err append_due(struct replica *r, const struct marker_source *due, i
     if (r->txn.leader_epoch != leader_epoch) { /* the log may have been truncated since */
         r->txn.leader_epoch = leader_epoch;
         r->txn.decision = 0;
+        for (uint64_t skipped = 0; MUTANT(115) && due->next(due->ctx, &skipped, &m);)
+            r->txn.decision = skipped;
     }
     for (uint64_t decision = r->txn.decision; due->next(due->ctx, &decision, &m);) {
         int32_t last = log_producer(r->log, m.producer_id).coordinator_epoch;

@@ -38,8 +38,9 @@ BUGS = {f"M{bug.number}": bug for bug in [
         ("committed-offset-regression",)),
     Bug(112, "Producers and their open transactions are forgotten in a restart", "--workload txn --faults kill:all",
         (*ATOMICITY, "duplicate")),
-    Bug(15, "A new leader does not write the transaction markers that are due", "--workload txn --faults kill:all",
-        ("unseen", "slow-recovery")),
+    # M15 only delays those markers until the partition's next transaction, so a history under load cannot show it.
+    Bug(115, "A new leader does not write the transaction markers that are due",
+        "--workload txn --faults kill:all --fault-count 12", (*ATOMICITY, "unseen", "slow-recovery")),
     Bug(41, "A new leader repeats a transaction marker", "--workload txn --faults kill:all", ATOMICITY),
     Bug(301, "A share group's acknowledgement is confirmed before it is replicated",
         "--workload share --faults halves:leader --fault-count 12", ("lost-acknowledgement",)),
