@@ -36,7 +36,8 @@ void election_backoff_init(struct election_backoff *b, uint32_t configured_ms);
 void election_backoff_on_term(struct election_backoff *b);
 /* This voter has stored its term or its vote. */
 void election_backoff_on_stored(struct election_backoff *b, uint64_t took_ms);
-/* Another voter has asked for a vote or has responded to such a request. Pre-votes do not count. */
+/* Another voter has asked for a vote or has responded to such a request. Pre-votes do not count,
+ * and neither does a request from a candidate with an older log. */
 void election_backoff_on_heard(struct election_backoff *b);
 /* An entry of the current term is committed. */
 void election_backoff_on_established(struct election_backoff *b);

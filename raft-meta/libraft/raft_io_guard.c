@@ -1,4 +1,4 @@
-/* raft-meta/libraft/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G31. */
+/* raft-meta/libraft/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G33. */
 #include "raft-meta/libraft/raft_io_guard.h"
 
 #include <stdlib.h>
@@ -102,6 +102,7 @@ struct guard {
     raft_id gone_leader;
     raft_term gone_term;             /* 0: no mark */
     struct election_backoff backoff; /* G31 */
+    raft_term yielded_term;          /* the last term in which this candidate yielded to a rival */
 
     raft_index loaded_change; /* index of the last configuration that load() gave (G19, G20) */
     bool restart_pending, restarting, failed, busy;
@@ -221,9 +222,23 @@ static void note_stored(struct guard *g, raft_time begun)
     apply_backoff(g);
 }
 
+/* The result is positive if this voter's log is newer than the candidate's. */
+static int compare_logs(struct guard *g, const struct raft_request_vote *candidate)
+{
+    raft_index last = raft_last_index(g->raft);
+    raft_term last_term = MAX(term_of(g, last), g->raft->log.snapshot.last_term);
+
+    if (last_term != candidate->last_log_term)
+        return last_term > candidate->last_log_term ? 1 : -1;
+    return (last > candidate->last_log_index) - (last < candidate->last_log_index);
+}
+
+/* A candidate with an older log does not count. Each of its terms would restart this voter's timer
+ * with twice the timeout, so a voter that could win would never campaign. */
 static void note_vote_message(struct guard *g, const struct raft_message *m)
 {
-    if ((m->type == RAFT_IO_REQUEST_VOTE && !m->request_vote.pre_vote) ||
+    if ((m->type == RAFT_IO_REQUEST_VOTE && !m->request_vote.pre_vote &&
+         compare_logs(g, &m->request_vote) <= 0) ||
         (m->type == RAFT_IO_REQUEST_VOTE_RESULT &&
          m->request_vote_result.pre_vote != raft_tribool_true))
         election_backoff_on_heard(&g->backoff);
@@ -232,14 +247,9 @@ static void note_vote_message(struct guard *g, const struct raft_message *m)
 /* Of two candidates, the one with the newer log comes first, and then the one with the lower id. */
 static bool comes_before(struct guard *g, const struct raft_request_vote *rival)
 {
-    raft_index last = raft_last_index(g->raft);
-    raft_term last_term = MAX(term_of(g, last), g->raft->log.snapshot.last_term);
+    int order = compare_logs(g, rival);
 
-    if (last_term != rival->last_log_term)
-        return last_term > rival->last_log_term;
-    if (last != rival->last_log_index)
-        return last > rival->last_log_index;
-    return g->raft->id < rival->candidate_id;
+    return order != 0 ? order > 0 : g->raft->id < rival->candidate_id;
 }
 
 /* [H15] A candidate hears nothing while it syncs its term and vote, so on slow disks random
@@ -251,13 +261,20 @@ static void break_tie(struct guard *g, const struct raft_message *m)
 
     if (m->type != RAFT_IO_REQUEST_VOTE || m->request_vote.pre_vote ||
         m->request_vote.term != r->current_term || r->state != RAFT_CANDIDATE ||
-        r->candidate_state.in_pre_vote)
+        r->candidate_state.in_pre_vote || g->yielded_term == r->current_term)
         return;
 
     unsigned *drawn = &r->candidate_state.randomized_election_timeout;
-    unsigned longest = 2 * r->election_timeout;
 
-    *drawn = *drawn < longest && comes_before(g, &m->request_vote) ? r->election_timeout : longest;
+    if (comes_before(g, &m->request_vote)) {
+        *drawn = r->election_timeout;
+        return;
+    }
+    /* If the rival's timeout is twice ours (E2), a factor of two would repeat the tie for ever. */
+    bool is_repeated = g->yielded_term != 0 && g->yielded_term + 1 == r->current_term;
+
+    *drawn = (is_repeated ? 3 : 2) * r->election_timeout;
+    g->yielded_term = r->current_term;
 }
 
 static void note_established_leader(struct guard *g)
@@ -614,6 +631,15 @@ static bool has_forgotten_leader(const struct guard *g)
            g->inner->time(g->inner) - g->led_at >= g->raft->election_timeout;
 }
 
+/* G33 */
+static bool follows_silent_leader(const struct guard *g)
+{
+    raft_time longest = (raft_time)g->backoff.configured_ms * BACKOFF_UNHEARD_FACTOR;
+
+    return g->raft->state == RAFT_FOLLOWER && g->backoff.timeout_ms > g->backoff.configured_ms &&
+           !MUTANT(1033) && g->inner->time(g->inner) - g->led_at >= longest;
+}
+
 /* G29: the library is told a term for which it installs; guard_snapshot_put() puts that right. */
 static void outbid_own_entry(struct guard *g, struct raft_install_snapshot *s)
 {
@@ -664,7 +690,8 @@ static void deliver(struct guard *g, struct raft_message *m)
     }
     if (m->type == RAFT_IO_INSTALL_SNAPSHOT)
         outbid_own_entry(g, &m->install_snapshot);
-    if (m->type == RAFT_IO_REQUEST_VOTE && (guard_leader_is_marked(g) || has_forgotten_leader(g)))
+    if (m->type == RAFT_IO_REQUEST_VOTE &&
+        (guard_leader_is_marked(g) || has_forgotten_leader(g) || follows_silent_leader(g)))
         m->request_vote.disrupt_leader = true; /* [H15] */
     g->delivering_entries = m->type == RAFT_IO_APPEND_ENTRIES;
     g->delivering_snapshot = m->type == RAFT_IO_INSTALL_SNAPSHOT;

@@ -63,6 +63,9 @@
  *  G31 The election timeout grows while elections fail (election_backoff.h). The library's is
  * fixed, so it elects no leader if the syncs of a vote take longer than that.
  *  G32 A follower that lags is sent a window of entries, and each entry once (append_window.h).
+ *  G33 If a follower's leader has been silent for four configured election timeouts, the follower
+ *      may vote for a candidate. The library refuses until the follower's own timeout ends, which
+ *      G31 may have raised much further.
  *
  * And what the library lacks:
  *

@@ -18,11 +18,12 @@ import sys
 SEEDS = 10000
 RULE = 1000  # protocol/base/mutant.h
 BUGS = (18, 118, 24)
-SIMULATED = (1, 2, 3, 9, 11, 12, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 25, 26, 29)
-FIRST_SEED = {RULE + 18: 3608, RULE + 29: 134941}  # what only one seed in thousands shows
+SIMULATED = (1, 2, 3, 9, 11, 12, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 25, 26, 33)
+FIRST_SEED = {RULE + 18: 13338, RULE + 33: 147015}  # what only one seed in thousands shows
 PLANS = {RULE + 3: "n=3,c=1,w=a5,f=147", RULE + 21: "n=3,c=1,w=2021,f=1080611"}  # of whole clusters
 # G5, G10 and G13 are second lines of defence: no history reaches them while the others (G1, G9, G22) hold.
-TESTED = {5: "raft_voter_test", **dict.fromkeys((10, 13, 24, 27, 28, 30), "raft_guard_test"),
+# G29 matters in about one seed of 100,000, which moves with each change of the simulation.
+TESTED = {5: "raft_voter_test", **dict.fromkeys((10, 13, 24, 27, 28, 29, 30), "raft_guard_test"),
           31: "raft_slow_disk_test"}
 
 

@@ -290,6 +290,19 @@ static void candidate_yields_to_a_newer_log(void **state)
     assert_int_equal(f->raft.current_term, 5);
 }
 
+/* [H15] The rival's timeout may be twice as long, so that both have campaigned together again. */
+static void second_tie_changes_the_wait(void **state)
+{
+    struct fixture *f = *state;
+
+    candidate_yields_to_a_newer_log(state);
+    rival_campaigns(f, 2, 7);
+    pass_time(f, 3 * (raft_time)f->raft.election_timeout - 50, 0);
+    assert_int_equal(f->raft.current_term, 5);
+    pass_time(f, 50, 0);
+    assert_int_equal(f->raft.current_term, 6);
+}
+
 /* [H15] It does so although it has drawn the longest timeout. */
 static void lowest_id_campaigns_first_after_a_tie(void **state)
 {
@@ -309,6 +322,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(slow_votes_elect_a_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(candidate_yields_to_a_newer_log, setup, teardown),
+        cmocka_unit_test_setup_teardown(second_tie_changes_the_wait, setup, teardown),
         cmocka_unit_test_setup_teardown(lowest_id_campaigns_first_after_a_tie, setup, teardown),
         cmocka_unit_test_setup_teardown(leader_outlasts_one_long_sync, setup, teardown),
         cmocka_unit_test_setup_teardown(leader_yields_to_a_fast_disk, setup, teardown),
