@@ -227,6 +227,7 @@ static void forecast_objects(struct tier_round *r, const struct tier_manifest *m
     struct tier_forecast *f = &r->memory.forecast;
     struct s3_failure ignored;
 
+    tier_forecast_skip_pages(f, &m->pages);
     if (!tier_forecast_is_due(f, m->end_offset) ||
         tier_bucket_walk(r->task.bucket, m, f->offset, visit_for_forecast, f, &ignored) != S3_OK)
         return;

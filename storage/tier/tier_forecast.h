@@ -32,6 +32,16 @@ static inline bool tier_forecast_passes(struct tier_forecast *f, const struct ti
     return true;
 }
 
+/* A page's entry has the youngest time of its objects, so a page that expires as a whole need not
+ * be read. The first other page does not become `next`, because some of its objects may expire. */
+static inline void tier_forecast_skip_pages(struct tier_forecast *f,
+                                            const struct tier_entries *pages)
+{
+    for (int32_t i = tier_entries_find(pages, f->offset);
+         i < pages->count && pages->v[i].youngest_ms < f->horizon_ms; i++)
+        (void)tier_forecast_passes(f, &pages->v[i]);
+}
+
 /* If a longer retention or a corrected clock spares a piece, the forecast starts again. */
 static inline void tier_forecast_begin(struct tier_forecast *f, int64_t retention_ms,
                                        int64_t now_ms, int64_t start_offset)

@@ -10,6 +10,7 @@
 #include "storage/log/log_txn.h"
 #include "storage/tier/tier_builder.h"
 #include "storage/tier/tier_draft.h"
+#include "storage/tier/tier_forecast.h"
 #include "storage/tier/tier_garbage.h"
 #include "storage/tier/tier_retention.h"
 
@@ -314,6 +315,25 @@ static void retention_keeps_its_promise(UNUSED void **state)
     assert_int_equal(r.start_offset, 25);
 }
 
+static void the_forecast_needs_only_the_page_in_which_expiry_ends(UNUSED void **state)
+{
+    struct tier_entry v[] = {{.end_offset = 100, .youngest_ms = 9000}, /* it is deleted */
+                             {.end_offset = 200, .youngest_ms = 1000},
+                             {.end_offset = 300, .youngest_ms = 1099},
+                             {.end_offset = 400, .youngest_ms = 1100},
+                             {.end_offset = 500, .youngest_ms = 1000}};
+    const struct tier_entries pages = {.v = v, .count = 5};
+    struct tier_forecast f = {.offset = 0};
+
+    tier_forecast_begin(&f, 1000, 2000, 100);
+    tier_forecast_skip_pages(&f, &pages);
+    assert_int_equal(f.offset, 300);
+    assert_true(tier_forecast_is_due(&f, 500));
+    tier_forecast_begin(&f, -1, 2000, 100);
+    tier_forecast_skip_pages(&f, &pages);
+    assert_int_equal(f.offset, 100);
+}
+
 static struct tier_heads see_heads(const struct tier_name *names, size_t count)
 {
     struct tier_heads h = {.current = {5, 50}, .now_ms = 10000, .delay_ms = 6500};
@@ -355,6 +375,7 @@ int main(void)
         cmocka_unit_test(every_changed_or_missing_byte_is_noticed),
         cmocka_unit_test(keys_are_stable_and_newer_heads_come_first),
         cmocka_unit_test(retention_keeps_its_promise),
+        cmocka_unit_test(the_forecast_needs_only_the_page_in_which_expiry_ends),
         cmocka_unit_test(a_sweep_spares_young_and_needed_keys),
     };
 
