@@ -82,6 +82,12 @@ def test_new_seeds():
 
 
 @pytest.mark.slow
+@pytest.mark.build("sim", "fluxmq_raft_sim")
+def test_new_seeds_of_the_quorum_alone():
+    assert subprocess.call(["./dev", "sim", "--raft", "10000", "--first", f"{time.time():.0f}0000"]) == 0
+
+
+@pytest.mark.slow
 @pytest.mark.timeout(12 * 3600)
 def test_every_mutant_is_caught():
     assert subprocess.call(["./dev", "sim", "--mutants"]) == 0
