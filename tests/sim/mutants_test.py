@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from jepsen.suites.planted import BUGS
 from tests.support.harness.provision import ROOT
 from tests.unit.mutants import MUTANTS
 
@@ -16,4 +17,4 @@ def test_each_listed_mutant_is_planted():
     planted = {int(number) for folder in FOLDERS for path in (ROOT / folder).rglob("*.[ch]")
                for number in re.findall(r"MUTANT\((\d+)\)", path.read_text())}
     assert listed
-    assert {*map(int, listed), *MUTANTS} - planted == set()
+    assert {*map(int, listed), *MUTANTS, *(bug.number for bug in BUGS.values())} - planted == set()
