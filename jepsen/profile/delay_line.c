@@ -6,6 +6,7 @@
  * the queue is full, packets wait in the devices. The program runs until it is killed. */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
+#include <malloc.h>
 #include <poll.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -99,6 +100,8 @@ int main(int argc, char **argv)
               stderr);
         return 2;
     }
+    /* Otherwise the heap shrinks whenever the queue is empty, and each packet costs page faults. */
+    (void)mallopt(M_TRIM_THRESHOLD, PACKETS_MAX * PACKET_BYTES_MAX);
     l.delay_ns = strtol(argv[1], NULL, 10) * 1000;
     for (int i = 2; i < argc; i += 2) {
         l.addresses[l.device_count].s_addr = inet_addr(argv[i]);

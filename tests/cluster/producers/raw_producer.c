@@ -14,6 +14,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <arpa/inet.h>
@@ -667,6 +668,9 @@ int main(int argc, char **argv)
         fail("usage: raw_producer BOOTSTRAP TOPIC PARTITIONS INTERVAL_US NOTES [value.bytes=N]");
     if (k.value_bytes < VALUE_BYTES_MIN || k.value_bytes > VALUE_BYTES_MAX)
         fail("value.bytes is from 100 to 100000");
+    /* Otherwise each large batch gets new pages, whose faults delay the next request. */
+    (void)mallopt(M_MMAP_THRESHOLD, 16 * BATCH_BYTES_MAX);
+    (void)mallopt(M_TRIM_THRESHOLD, 64 * BATCH_BYTES_MAX);
     take_bootstrap(&k, argv[1]);
     k.topic = str_from(argv[2]);
     k.partition_count = atoi(argv[3]);
