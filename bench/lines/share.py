@@ -138,7 +138,7 @@ LINES = {
         cpu_time, {"rounds": 3, "seconds": 10, "warm": 120, "rate": 2000, "records": 500_000},
         ["rate", "cpu_per_record"],
         [Target("cpu_per_record", KAFKA, 0.333), replace(KAFKAS_PACE, variant=STEADY),
-         replace(KAFKAS_RATE, variant=BACKLOG)]),
+         replace(KAFKAS_RATE, variant=BACKLOG)], untimed=(BACKLOG,)),
     "share-failover": Line(
         "A share group after kill -9",
         "Four Java share consumers get 1,000 records/s, and each of three nodes is killed in turn. The pause is the "

@@ -50,12 +50,12 @@ def cell(cases: Cases, case: str, figure: str) -> str:
     return "None" if figure == "highest_rate" and value == 0 else number(value) or ABSENT
 
 
-def rounds_of(result: Result) -> str:
+def rounds_of(result: Result, is_timed: bool = True) -> str:
     """Their number, and their length if an option sets it."""
     count = min(len(rounds) for case, rounds in result.cases.items() if case.startswith(FLUXMQ))
     o = result.options
     seconds = o.get("sustain") or o.get("seconds") or o.get("paced", 0) / clients.RATE
-    return f"{count} × {seconds:g} s" if seconds else str(count)
+    return f"{count} × {seconds:g} s" if seconds and is_timed else str(count)
 
 
 def as_ratios(name: str, result: Result) -> Result:
@@ -99,7 +99,8 @@ def of_lines(names: list[str], results: Results) -> str:
     shown = publishable({name: as_ratios(name, results[name]) for name in names if name in results})
     methods, marks = caption(shown)
     rows = [
-        ((text if version(r) == usual else f"{text} (version {version(r)})") + marks.get(r.method, ""), r, cases)
+        ((text if version(r) == usual else f"{text} (version {version(r)})") + marks.get(r.method, ""),
+         rounds_of(r, not any(variant in text for variant in LINES[name].untimed)), cases)
         for name, r in shown.items()
         for text, cases in rows_of(name, r, len(names) > 1 or bool(LINES[name].relative_to))
     ]
@@ -112,7 +113,7 @@ def of_lines(names: list[str], results: Results) -> str:
     ]
     unit = ", as a ratio" if all(LINES[name].relative_to for name in names) else ""
     head = ["Load", *(FIGURES[figure] + unit if case == FLUXMQ else case for case, figure in columns), "Rounds"]
-    body = table(head, ([text, *(cell(cases, *c) for c in columns), rounds_of(r)] for text, r, cases in rows))
+    body = table(head, ([text, *(cell(cases, *c) for c in columns), rounds] for text, rounds, cases in rows))
     parts = filter(None, [methods, body, paragraph(caveats(shown))])
     return "\n\n".join(parts) if rows else "This has not been measured."
 
