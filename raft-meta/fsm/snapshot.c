@@ -748,9 +748,10 @@ static bool take_configs(struct snapshot_records *d, const MetaSnapshotConfigs *
 
 static bool take_lane(struct snapshot_records *d, const MetaSnapshotLane *m)
 {
-    MetaOutcome *o = meta_outcome__unpack(NULL, m->outcome.len, m->outcome.data);
+    MetaOutcome *o =
+        m->node >= 0 ? meta_outcome__unpack(NULL, m->outcome.len, m->outcome.data) : NULL;
 
-    if (o == NULL || m->node < 0)
+    if (o == NULL)
         return bad(d, "the stored outcome of a command is invalid");
     meta_outcome__free_unpacked(o, NULL);
     image_put_lane(d->image,
