@@ -104,7 +104,7 @@ struct raft_files_options {
 };
 
 /* [pool] An absent directory is no error: report->any is false.
- * Errors: ERR_IO. Corruption is in the report. */
+ * Errors: ERR_IO; ERR_CONFIG for a snapshot of an unknown format. Corruption is in the report. */
 MUST_USE enum err raft_files_check(const struct raft_files_options *o,
                                    struct raft_files_report *report, struct errmsg *why);
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/fsm/snapshot.h"
 #include "raft-meta/libraft/raft_files.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -128,6 +129,13 @@ static void fit_checksums(uint8_t *p, size_t size)
     memcpy(p + 12, &c, 4);
 }
 
+/* Newer software may have written such a snapshot, so the reader must not report it as damage. */
+static bool has_unknown_format(const uint8_t *snapshot, size_t size)
+{
+    return size >= SNAPSHOT_HEADER_SIZE && memcmp(snapshot, SNAPSHOT_MAGIC, 4) == 0 &&
+           (load_be16(snapshot + 4) == 0 || load_be16(snapshot + 4) > SNAPSHOT_FORMAT);
+}
+
 struct seen {
     size_t size;
     uint64_t entries;
@@ -191,7 +199,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                                       .on_entry = on_entry,
                                                       .ctx = &seen},
                          &report, &why);
-    CHECK(e == ERR_NONE);
+    CHECK(e == (kind == 3 && has_unknown_format(copy, size - 1) ? ERR_CONFIG : ERR_NONE));
     CHECK(report.any);
     free(copy);
     return 0;
