@@ -110,7 +110,9 @@ def test_controllers_dead(fluxmq):
         node = c.nodes[2]
         status_says(node, 0, "all is well")
         c.kill(1)
-        status_says(node, 1, AGE, "controllers: 0 of 1 serve", "nodes: 2 of 2 serve", "node 2 is running")
+        # The views become stale up to a heartbeat interval apart, and a command moves to one that is still current.
+        status_says(node, 1, AGE, "controllers: 0 of 1 serve", "nodes: 2 of 2 serve",
+                    "node 2 is running", "node 3 is running")
         assert [n["up"] for n in ask(node, "node list")["nodes"]] == [None, True, True]
         assert re.search(AGE, run(node, "topic list").stderr)
 
