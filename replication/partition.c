@@ -277,21 +277,38 @@ static int64_t lowest_end(const struct partition *p, const struct log_view *log,
     return lowest;
 }
 
+/* The lowest end of all assigned replicas, inside the ISR or not. */
+static int64_t lowest_end_of_all(const struct partition *p, const struct log_view *log)
+{
+    int64_t lowest = own_end(log);
+
+    for (int i = 0; i < p->member_count; i++)
+        if (p->members[i].id != p->node_id)
+            lowest = MIN(lowest, counted_end(&p->members[i], log->durable_counts));
+    return lowest;
+}
+
+/* Below the min ISR, nothing that this leader appends is committed. Earlier leaders may have
+ * committed more than its checkpoint says, so the high watermark may pass their records (R3). An
+ * ELR member must hold everything below the high watermark (KIP-966), and any replica may be one.
+ * If a disaster recovery has left too few replicas, the ELR is empty. */
+static int64_t limit_below_min_isr(const struct partition *p, const struct log_view *log)
+{
+    if (p->lacks_replicas || MUTANT(126))
+        return p->epoch_start_offset;
+    return MIN(p->epoch_start_offset, lowest_end_of_all(p, log));
+}
+
 /* It never moves back, for a consumer may have read up to it (R2). */
 static void advance_high_watermark(struct partition *p, const struct log_view *log, uint64_t now_ns,
                                    struct effects *out)
 {
     CHECK(p->role == PARTITION_LEADER);
 
-    bool is_held = partition_under_min_isr(p) && !MUTANT(26);
-
-    if (is_held && !p->lacks_replicas)
-        return; /* an ELR member must hold all that was ever below the HW (KIP-966) */
-
     int64_t lowest = lowest_end(p, log, now_ns);
 
-    if (is_held) /* the lost replicas may have acknowledged all that this leader began with (R3) */
-        lowest = MIN(lowest, p->epoch_start_offset);
+    if (partition_under_min_isr(p) && !MUTANT(26))
+        lowest = MIN(lowest, limit_below_min_isr(p, log));
     if (lowest > p->high_watermark)
         push_high_watermark(p, lowest, out);
 }

@@ -6,8 +6,9 @@
  * Invariants (Rn in replication/README.md; checks and tests cite them)
  *  R1  At most one leader per leader epoch; events of an older epoch change nothing (P3).
  *  R2  A leader's high watermark never decreases within its epoch.
- *  R3  high watermark = min log end offset over the maximal ISR, and it does not move while the
- *      committed ISR is smaller than the effective min ISR [H4].
+ *  R3  high watermark = min log end offset over the maximal ISR. While the committed ISR is smaller
+ *      than the effective min ISR, it passes only records of earlier leader epochs that every
+ *      replica holds [H4].
  *  R4  A follower that has not fetched in this leader and broker epoch counts as -1 [H5], and one
  *      that is caught up and may join holds the high watermark like a member.
  *  R5  For topics with flush.messages=1 a replica's durable end takes the place of its log end

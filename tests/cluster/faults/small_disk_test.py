@@ -5,6 +5,7 @@
     apart     one node whose metadata.log.dir is on another disk
     foreign   one node whose volume another program fills while the node is down
     cluster   three nodes, each on a volume of its own, with replication factor 3
+    follower  as cluster, and a full follower lacks the last records of a leader that was killed
     compacted as cluster, and compaction frees the space (only with --long)
 
 On the full disk, commits, joins and restarts must work. Each of DeleteRecords, a shorter retention
@@ -54,6 +55,11 @@ def volume(kind, mib=VOLUME_MIB):
             yield path
         finally:
             subprocess.run(["umount", "-l", path], check=True)
+
+
+def take_all_space(path):
+    with open(os.path.join(path, "foreign"), "wb") as f:
+        os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(path).free)
 
 
 def set_config(conn, topic, key, value):
@@ -168,24 +174,46 @@ class Scenario:
             return out if len(out) == PARTITIONS else None
         return patiently(ask, PATIENCE_S, pause=0.1)
 
-    def restart(self, stop, when, ends):
+    def wait_readable(self, ends):
+        """Returns {partition: high watermark}, once the record before each of these ends can be read."""
         # A new leader can hold a record that the full followers cannot copy. It then answers
         # ListOffsets with OFFSET_NOT_AVAILABLE, as Kafka does, so the records are fetched.
         def is_readable():
             """the last committed record of each partition"""
-            read = set()
+            read = {}
             for node, partitions in self.by_leader("first").items():
                 if node > 0:
                     with self.cluster.nodes[node].connect() as conn:
                         found = wire.fetch(conn, [("first", [(p, ends[p] - 1) for p in partitions])])
-                    read |= {p.index for p in found if p.records}
-            return len(read) == PARTITIONS
+                    read.update({p.index: p.high_watermark for p in found if p.records})
+            return read if len(read) == PARTITIONS else None
+        return patiently(is_readable, PATIENCE_S, pause=0.1)
 
+    def restart(self, stop, when, ends):
         for node in self.cluster.nodes:
             stop(node)
         self.cluster.start()
-        patiently(is_readable, PATIENCE_S, pause=0.1)
+        self.wait_readable(ends)
         self.groups_work(when, 3)
+
+    def restart_with_a_full_follower(self):
+        """The follower cannot rejoin the ISR, and the leader's stored high watermark is old (R3)."""
+        def is_alone():
+            """the leader alone in each ISR"""
+            return all(list(p.isr) == [1] for p in self.cluster.partitions(["first"], by=1).values())
+
+        self.cluster.create("first", configs={"min.insync.replicas": "2"}, replicas=[[1, 2]] * PARTITIONS)
+        self.update("first", b"key", b"committed")
+        ends = self.ends("first")
+        self.cluster.kill(2)
+        patiently(is_alone, PATIENCE_S, pause=0.1)
+        self.check(set(self.write_round("first")) == {0}, "the leader alone appends with acks=1")
+        self.cluster.kill(1)
+        take_all_space(self.volumes[1])
+        self.cluster.start([1])
+        self.cluster.start([2])
+        self.check(self.wait_readable(ends) == ends, "the committed records can be read, and no later ones")
+        self.check(is_alone(), "the full follower stays out of the ISR")
 
     def delete_records(self, topic):
         errors = set()
@@ -213,8 +241,7 @@ class Scenario:
         for _ in range(25):
             self.write_round("first")
         self.cluster.kill(1)
-        with open(os.path.join(self.volumes[0], "foreign"), "wb") as f:
-            os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(self.volumes[0]).free)
+        take_all_space(self.volumes[0])
         self.cluster.start()
         self.check(set(self.ends("first").values()) == {25}, "the node starts with all records")
         self.check(set(self.write_round("probe")) == {STORAGE_ERROR}, "appends are refused")
@@ -271,6 +298,9 @@ class Scenario:
         if self.name == "compacted":
             self.compact()
             return
+        if self.name == "follower":
+            self.restart_with_a_full_follower()
+            return
         for topic in ("probe", "first", "second", "third"):
             self.create(topic)
         if self.name == "foreign":
@@ -295,12 +325,12 @@ class Scenario:
 @pytest.mark.light
 @pytest.mark.namespaces("mount")
 @pytest.mark.parametrize("name", ["tmpfs", pytest.param("ext4", marks=pytest.mark.root), "apart", "foreign", "cluster",
-                                  pytest.param("compacted", marks=pytest.mark.slow)])
+                                  "follower", pytest.param("compacted", marks=pytest.mark.slow)])
 def test_full_volume(name, fluxmq):
     if name == "ext4" and (reason := loop_fs.why_not()):
         pytest.skip(reason)
     with contextlib.ExitStack() as stack:
-        count = 3 if name in ("cluster", "compacted") else 1
+        count = 3 if name in ("cluster", "follower", "compacted") else 1
         volumes = [stack.enter_context(volume(name)) for _ in range(count)]
         dirs = ("a", "b") if name == "tmpfs" else ("a",)
         cluster = stack.enter_context(Cluster(

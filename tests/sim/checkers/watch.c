@@ -31,6 +31,7 @@ struct last_look {
 struct last_end {
     int life;
     int64_t offset;
+    int64_t highest; /* at any look, in any life */
 };
 
 struct watched {
@@ -237,6 +238,35 @@ static void check_told_end(struct watch *w, const struct watched *p, int topic, 
                       (long long)end, (long long)p->high_watermark);
 }
 
+/* A follower may have lost records since its Fetch, so the highest end that it had counts. */
+static void check_advance_below_min_isr(struct watch *w, const struct watched *p, const char *name,
+                                        const struct partition_image *state, int node,
+                                        const struct replica_view *v)
+{
+    struct replica *r =
+        replica_manager_find(w->views[node].node->replicas, &p->topic_id, p->partition);
+    int32_t epoch = log_leader_epoch_at(replica_log(r), v->high_watermark - 1);
+
+    replica_unref(r);
+    sim_count(sim_of(w), "high watermark regained below the min ISR");
+    if (epoch >= v->leader_epoch)
+        sim_violation(sim_of(w), "H48c",
+                      "%s-%d: the ISR is too small, and the high watermark of node %d moved to "
+                      "%lld, past a record of its own epoch",
+                      name, p->partition, node, (long long)v->high_watermark);
+    for (int i = 0; state != NULL && i < state->replica_count; i++) {
+        int32_t id = state->replicas[i];
+        struct replica_view other;
+
+        if (look(w, id, p, &other) &&
+            MAX(other.log_end_offset, p->ends[id].highest) < v->high_watermark)
+            sim_violation(sim_of(w), "H48c",
+                          "%s-%d: the ISR is too small, and the high watermark of node %d moved to "
+                          "%lld, past the end of node %d",
+                          name, p->partition, node, (long long)v->high_watermark, id);
+    }
+}
+
 static void check_leader(struct watch *w, struct watched *p, int topic, int node,
                          const struct replica_view *v)
 {
@@ -268,11 +298,7 @@ static void check_leader(struct watch *w, struct watched *p, int topic, int node
         last->partition_epoch == now.partition_epoch) {
         sim_checked(sim_of(w), "H48c");
         if (now.high_watermark > last->high_watermark)
-            sim_violation(sim_of(w), "H48c",
-                          "%s-%d: the ISR is too small, and the high watermark of node %d moved "
-                          "from %lld to %lld",
-                          name, p->partition, node, (long long)last->high_watermark,
-                          (long long)now.high_watermark);
+            check_advance_below_min_isr(w, p, name, state, node, v);
     }
     *last = now;
     if (v->leader_epoch >= p->cut_epoch && v->high_watermark > p->high_watermark) {
@@ -452,7 +478,7 @@ static struct known producers_of(struct watch *w, const struct watched *p, int n
 static void note_end(struct watch *w, struct watched *p, int node, const struct replica_view *v)
 {
     struct last_end *last = &p->ends[node];
-    struct last_end now = {w->life[node], v->log_end_offset};
+    struct last_end now = {w->life[node], v->log_end_offset, MAX(last->highest, v->log_end_offset)};
 
     if (last->life == now.life && now.offset < last->offset && v->role == PARTITION_FOLLOWER)
         sim_count(sim_of(w), "follower's log truncated");

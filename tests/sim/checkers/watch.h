@@ -4,7 +4,8 @@
  * What must hold between nodes, whether or not a client ever notices:
  *  H48a  who is in the ELR has everything below the greatest high watermark that a leader had
  *  H48b  so has who is in the ISR, all the time
- *  H48c  the high watermark stands still while the committed ISR is smaller than the min ISR
+ *  H48c  while the committed ISR is smaller than the min ISR, the high watermark passes only
+ *        records of earlier leader epochs that every replica has held
  *  H48d  one leader in each leader epoch of a partition
  *  H48i  replicas with equal logs know the same producers
  *  Q31   all nodes that ever serve clients have one cluster id, so only one cluster acknowledges

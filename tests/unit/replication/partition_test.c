@@ -238,6 +238,35 @@ static void hw_stands_still_below_min_isr(void **state)
     assert_int_equal(high_watermark(f), 300);
 }
 
+/* The leader began at 100 with a checkpoint of 0, and its followers cannot append (R3). */
+static void hw_regains_what_all_replicas_hold_below_min_isr(void **state)
+{
+    struct fixture *f = *state;
+
+    f->now_ns += 2 * LAG_MAX;
+    f->state.isr_count = 1;
+    f->state.partition_epoch++;
+    tell_state(f);
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 90), ERR_NONE);
+    assert_int_equal(high_watermark(f), 0); /* replica 3 may be in the ELR with less */
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 80), ERR_NONE);
+    assert_int_equal(high_watermark(f), 80);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR));
+
+    /* What replica 2 reported before its restart no longer counts. */
+    f->state.live_broker_epochs[1] += 10;
+    tell_state(f);
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 90), ERR_NONE);
+    assert_int_equal(high_watermark(f), 80);
+
+    /* The records of this epoch wait for a committed ISR. */
+    grow_to(f, 300);
+    assert_int_equal(fetch(f, .replica = 2, .broker_epoch = EPOCH_OF + 12, .fetch_offset = 300),
+                     ERR_NONE);
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 300), ERR_NONE);
+    assert_int_equal(high_watermark(f), 100);
+}
+
 /* After a disaster recovery no replica is left that could confirm the records. A leader shows those
  * that it began with, and no later ones (R3). */
 static void hw_reaches_the_epoch_start_if_the_other_replicas_are_lost(void **state)
@@ -1007,6 +1036,7 @@ int main(void)
         t(hw_waits_for_the_first_fetch_of_each_member),
         t(hw_never_moves_back),
         t(hw_stands_still_below_min_isr),
+        t(hw_regains_what_all_replicas_hold_below_min_isr),
         t(hw_reaches_the_epoch_start_if_the_other_replicas_are_lost),
         t(hw_of_a_single_replica_is_its_end),
         t(hw_uses_durable_ends_when_they_count),
