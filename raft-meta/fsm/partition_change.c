@@ -2,8 +2,8 @@
  * replicas, which all commands apply.
  *
  * ISR: replicas that hold everything the leader acknowledges. ELR: replicas that left the ISR while
- * it was below the effective min ISR; since the high watermark stands still then, they hold all
- * that was ever acknowledged, and may lead when the ISR is empty.
+ * it was below the effective min ISR. The high watermark cannot pass them then (R3), so they hold
+ * all that was ever acknowledged, and may lead when the ISR is empty.
  *
  * Last known members (H3): who had to leave ISR or ELR because records may be missing, and the
  * leader whom nobody followed. When nobody else is left they tell how far their logs go, and the
