@@ -337,7 +337,7 @@ static void fill_epochs(struct decree *d)
 }
 
 /* The ISR is `isr` from now on. Who leaves it while it is too small has all that is committed, for
- * the high watermark stands still from then on [H4]. */
+ * the high watermark cannot pass it from then on [H4]. */
 static void set_isr(struct decree *d, int partition, const int32_t *isr, int count)
 {
     struct partition_state *s = &d->partitions[partition];
