@@ -89,6 +89,8 @@ def produce(cluster: Cluster, topic: str, values: Sequence[bytes], partition: in
 def batches(cluster: Cluster, topic: str, partition: int = 0, start: int | None = None) -> list[wire.Batch]:
     """All batches up to the high watermark, with markers and aborted ones."""
     def question(conn: Any) -> list[wire.Batch]:
+        # The log start offset can move, so each attempt asks for it again.
+        first = offset(cluster, topic, partition, wire.EARLIEST) if start is None else start
         found: list[wire.Batch] = []
         while True:
             (answer,) = wire.fetch(conn, [(topic, [(partition, found[-1].last_offset + 1 if found else first)])])
@@ -98,7 +100,6 @@ def batches(cluster: Cluster, topic: str, partition: int = 0, start: int | None 
                 return found
             found += more
 
-    first = offset(cluster, topic, partition, wire.EARLIEST) if start is None else start
     return list(_ask_leader(cluster, topic, partition, question))
 
 
