@@ -108,7 +108,9 @@ static struct tier_shelf *shelf_for(struct tier_cache *c, const struct tier_item
         return &c->excess;
     if (item->is_spent)
         return &c->spent;
-    return now_ns < item->until_ns ? &c->leased : &c->idle;
+    if (now_ns < item->until_ns)
+        return &c->leased;
+    return is_range(item) ? &c->idle_ranges : &c->idle_metadata;
 }
 
 static void put_back(struct tier_cache *c, struct tier_item *item, uint64_t now_ns)
@@ -154,14 +156,9 @@ static void evict(struct tier_cache *c, struct tier_item *item)
 
 void tier_cache_init(struct tier_cache *c, struct tier_cache_limits limits)
 {
-    struct tier_shelf *shelves[] = {&c->demanded_metadata,
-                                    &c->demanded_ranges,
-                                    &c->ahead,
-                                    &c->paused,
-                                    &c->leased,
-                                    &c->idle,
-                                    &c->spent,
-                                    &c->excess};
+    struct tier_shelf *shelves[] = {
+        &c->demanded_metadata, &c->demanded_ranges, &c->ahead, &c->paused, &c->leased,
+        &c->idle_ranges,       &c->idle_metadata,   &c->spent, &c->excess};
 
     *c = (struct tier_cache){.limits = limits};
     hmap_init(&c->items, 0); /* every key has a random part that no client chooses */
@@ -313,6 +310,14 @@ static bool is_abandoned(const struct tier_item *item, uint64_t now_ns)
     return item->pins == 0 && elapsed_ns(now_ns, item->used_ns) >= TIER_ABANDONED_NS;
 }
 
+static void spend_abandoned(struct tier_cache *c, const struct tier_shelf *s, uint64_t now_ns)
+{
+    for (struct tier_item *item; (item = first_on(s)) != NULL && is_abandoned(item, now_ns);) {
+        item->is_spent = true;
+        reshelve(c, item, now_ns);
+    }
+}
+
 static void tick(struct tier_cache *c, uint64_t now_ns)
 {
     struct tier_item *item;
@@ -330,10 +335,8 @@ static void tick(struct tier_cache *c, uint64_t now_ns)
         else if (is_abandoned(item, now_ns))
             evict(c, item);
     }
-    while ((item = first_on(&c->idle)) != NULL && is_abandoned(item, now_ns)) {
-        item->is_spent = true;
-        reshelve(c, item, now_ns);
-    }
+    spend_abandoned(c, &c->idle_ranges, now_ns);
+    spend_abandoned(c, &c->idle_metadata, now_ns);
 }
 
 /* TC2 */
@@ -344,7 +347,8 @@ static void make_room(struct tier_cache *c, size_t bytes)
     while ((item = first_on(&c->excess)) != NULL)
         evict(c, item);
     while (limited_bytes(c) + bytes > c->limits.bytes &&
-           ((item = first_on(&c->spent)) != NULL || (item = first_on(&c->idle)) != NULL))
+           ((item = first_on(&c->spent)) != NULL || (item = first_on(&c->idle_ranges)) != NULL ||
+            (item = first_on(&c->idle_metadata)) != NULL))
         evict(c, item);
 }
 

@@ -10,7 +10,9 @@
  *       size of a manifest is estimated until it arrives. An *oversized* item, of more than seven
  *       eighths of the limit, comes on top of the limit, and only while it is busy. There is at
  *       most one such range, and one such item of metadata.
- *  TC2  A busy item is not evicted. Spent ranges go first, and then the least recently used items.
+ *  TC2  A busy item is not evicted. Spent items go first, then the other ranges, and then metadata,
+ *       which frees little and is needed by the readers that wait. Within each of the last two, the
+ *       least recently used item goes first.
  *  TC3  A new item has a lease, so its reader can use it even if the reader's request has ended.
  *       No lease lasts longer than TIER_LEASE_NS.
  *  TC4  Demanded ranges are downloaded in the order of the demands, so every reader has its turn.
@@ -101,7 +103,7 @@ struct tier_cache {
     struct hmap items;
     struct tier_shelf demanded_metadata, demanded_ranges, ahead, paused;
     /* The ready items that are not pinned. `excess` has the oversized ones that are not busy. */
-    struct tier_shelf leased, idle, spent, excess;
+    struct tier_shelf leased, idle_ranges, idle_metadata, spent, excess;
     struct list evicted; /* the owner frees these items, by their `link` */
     size_t bytes;        /* of the items that are ready or being downloaded */
     size_t busy_range_bytes, busy_metadata_bytes; /* without the next two */

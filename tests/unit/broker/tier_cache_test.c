@@ -315,6 +315,33 @@ static void a_reader_that_has_left_delays_others_only_for_its_lease(void **state
     assert_in_range(read_until(w, &r, 1), TIER_LEASE_NS / MS - 200, TIER_LEASE_NS / MS + 200);
 }
 
+/* Evicting the metadata would free little, and the waiting readers would download it again. */
+static void an_idle_range_is_evicted_before_metadata(void **state)
+{
+    struct world *w = *state;
+    struct reader readers[12];
+
+    w->cache.limits.bytes = 8 * MIB;
+    w->object_blocks = 1;
+    for (size_t i = 0; i < ARRAY_COUNT(readers); i++)
+        readers[i] = reader_of_partition(w, (int32_t)i, PAGED_OBJECTS + 1);
+    for (int ms = 0; ms < 500; ms++, pass_ms(w, 1))
+        for (size_t i = 0; i < ARRAY_COUNT(readers); i++) {
+            readers[i].offset = PAGED_OBJECTS * object_offsets(w);
+            (void)fetch(w, &readers[i], 1);
+        }
+    assert_true(w->downloads[TIER_ITEM_RANGE] < (int)ARRAY_COUNT(readers));
+
+    /* All readers pause, so the leases end and the other ranges are downloaded. */
+    pass_ms(w, 1500);
+    assert_int_equal(w->downloads[TIER_ITEM_RANGE], ARRAY_COUNT(readers));
+    for (int ms = 0; ms < 500; ms++, pass_ms(w, 1))
+        for (size_t i = 0; i < ARRAY_COUNT(readers); i++)
+            (void)fetch(w, &readers[i], 0);
+    assert_int_equal(w->downloads[TIER_ITEM_MANIFEST], ARRAY_COUNT(readers));
+    assert_int_equal(w->downloads[TIER_ITEM_FOOTER], ARRAY_COUNT(readers));
+}
+
 static void bytes_of_a_response_count_until_they_are_released(void **state)
 {
     struct world *w = *state;
@@ -498,6 +525,7 @@ int main(void)
         TEST(many_readers_take_turns_within_the_limit),
         TEST(many_readers_finish_if_their_metadata_is_large),
         TEST(a_reader_that_has_left_delays_others_only_for_its_lease),
+        TEST(an_idle_range_is_evicted_before_metadata),
         TEST(bytes_of_a_response_count_until_they_are_released),
         TEST(blocks_larger_than_the_cache_are_read_one_at_a_time),
         TEST(a_failure_is_repeated_after_growing_pauses),
