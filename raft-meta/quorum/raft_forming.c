@@ -152,7 +152,7 @@ static bool join_formed(struct raft_node *n)
         if (!s->heard || !s->state.formed || transport_peer(n->transport, s->node_id) == NULL)
             continue;
         log_info(n->o.logger, "raft", "following cluster %s as an observer (found through node %d)",
-                 s->state.cluster_id, s->node_id);
+                 s->state.cluster_id[0] != 0 ? s->state.cluster_id : "(forming)", s->node_id);
         n->state = STATE_JOINING;
         node_post_pump(n);
         return true;
