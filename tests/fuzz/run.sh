@@ -19,8 +19,14 @@ if ! [[ $seconds =~ ^[0-9]+$ ]]; then
     echo "usage: ./dev fuzz [SECONDS [TARGET]...]" >&2
     exit 2
 fi
-./dev build-preset fuzz
 targets=("${@:2}")
+for name in "${targets[@]##*/}"; do
+    if [[ $name != *_fuzz || ! -f tests/fuzz/$name.c ]]; then
+        echo "There is no fuzz target $name. Each file tests/fuzz/*_fuzz.c is a target, such as codec_fuzz." >&2
+        exit 2
+    fi
+done
+./dev build-preset fuzz
 [ $# -gt 1 ] || targets=(build/fuzz/*_fuzz)
 # Each target gets a core. At most four run at a time, because each may take 2 GiB.
 basename -a "${targets[@]}" |
