@@ -43,8 +43,7 @@ def caveats(shown: Results) -> list[str]:
         if any(summary(r.cases, case, "highest_rate") == 0 for r in runs):
             sentences.append(f'"None" means that the p99 was too high even at {search.LOWEST} records/s.')
     if any(values(r.cases, FLUXMQ, "highest_rate") for r in runs):
-        sentences.append("The highest rate depends greatly on the machine. On a slower one with a busy host, it can be "
-                         "a tenth of this or less.")
+        sentences.append("The highest rate depends greatly on the machine and on its other load.")
     return sentences
 
 

@@ -76,7 +76,8 @@ def version(result: Result) -> str:
 def rows_of(name: str, result: Result, needs_title: bool) -> Iterator[tuple[str, Cases]]:
     """A row for each variant. A case such as "fluxmq alone" has a further row, together with "Kafka alone"."""
     for variant, cases in by_variant(result.cases).items():
-        text = ", ".join(filter(None, [title(name, result) if needs_title or not variant else "", variant]))
+        separator = ": " if variant[:1].isupper() else ", "
+        text = separator.join(filter(None, [title(name, result) if needs_title or not variant else "", variant]))
         for suffix in [case.removeprefix(FLUXMQ) for case in cases if case.startswith(FLUXMQ)]:
             own = {case.removesuffix(suffix): rounds for case, rounds in cases.items() if case.endswith(suffix)}
             if any(cell(own, FLUXMQ, figure) != ABSENT for figure in LINES[name].shown):

@@ -22,7 +22,7 @@ class Line:
     shared_nodes: int = 0  # It uses Session.shared_servers() with that many nodes.
     release: int | None = None  # Without --baseline, its baseline is the last release of this feature level.
     relative_to: str = ""  # The docs show only the ratios of its figures to those of this case.
-    untimed: tuple[str, ...] = ()  # The variants with these prefixes do a fixed amount of work, whatever --seconds is.
+    untimed: tuple[str, ...] = ()  # A variant whose name contains one of these does a fixed amount of work.
 
     def targets_of(self, variant: str, against: bool = False) -> list[Target]:
         if against and self.shown:
