@@ -55,7 +55,8 @@ static bool find_with_tiered(const struct log *log, const struct share_tiered_lo
 }
 
 int64_t share_epochs_valid_end(const struct log *log, const struct share_tiered_log *tiered,
-                               int64_t touched_offset, const struct share_state *state)
+                               int64_t touched_offset, int32_t leader_epoch,
+                               const struct share_state *state)
 {
     struct share_epoch_end theirs = {state->last_batch_epoch, state->end_offset};
     struct share_epoch_end ours;
@@ -76,7 +77,12 @@ int64_t share_epochs_valid_end(const struct log *log, const struct share_tiered_
     }
     /* A shorter list reaches back to the start of its log. The compacted part of a log can lack
      * epochs without having diverged. */
-    if (state->earlier_count < SHARE_EARLIER_EPOCHS_MAX || state->end_offset <= touched_offset)
+    bool is_list_enough =
+        state->earlier_count < SHARE_EARLIER_EPOCHS_MAX || state->end_offset <= touched_offset;
+
+    /* An epoch above the leader's is from lost metadata. The log's lower epochs may then be newer
+     * than the state. */
+    if (is_list_enough && theirs.epoch <= leader_epoch)
         return end;
     /* The logs diverge before all that the state names, so no record is known to be the same. */
     return MIN(end, tiered != NULL ? tiered->start_offset : log_start_offset(log));

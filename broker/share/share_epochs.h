@@ -28,8 +28,10 @@ int32_t share_epoch_before(const struct log *log, int64_t offset);
 void share_epochs_describe(const struct log *log, struct share_state *state);
 /* The offset up to which the log has the records that the state describes. Compaction may have
  * removed batches below `touched_offset`. `tiered` is NULL if the partition has only its local log.
- * The result is -1 if it depends on the manifest, and that is not at hand. */
+ * `leader_epoch` is the current one. The result is -1 if it depends on the manifest, and that is
+ * not at hand. */
 int64_t share_epochs_valid_end(const struct log *log, const struct share_tiered_log *tiered,
-                               int64_t touched_offset, const struct share_state *state);
+                               int64_t touched_offset, int32_t leader_epoch,
+                               const struct share_state *state);
 
 #endif

@@ -81,14 +81,15 @@ int64_t share_tiered_valid_end(struct share_entry *e, struct log *log,
     if (!tier_view_of(worker_image(e->owner->worker), &e->place.topic, e->place.partition,
                       &l.query.view) ||
         v->state.generation == 0 || v->state.start_offset >= MIN(local_start, state->end_offset))
-        return share_epochs_valid_end(log, NULL, log_touched_offset(log), state);
+        return share_epochs_valid_end(log, NULL, log_touched_offset(log), e->leader_epoch, state);
 
     const struct share_tiered_log tiered = {.start_offset = v->state.start_offset,
                                             .end_offset = v->state.end_offset,
                                             .end_epoch = v->state.end_epoch,
                                             .find = find_in_cache,
                                             .ctx = &l};
-    int64_t end = share_epochs_valid_end(log, &tiered, log_touched_offset(log), state);
+    int64_t end =
+        share_epochs_valid_end(log, &tiered, log_touched_offset(log), e->leader_epoch, state);
 
     if (end < 0)
         read_manifest(e, &l);

@@ -126,9 +126,14 @@ static enum err import_start(struct fsm_step *s, struct str group, struct share_
     if ((old == NULL && !may_add(s->after, group, &share.place)) ||
         (is_new_group && !fsm_group_may_grow(s, group)))
         return ERR_GROUP_MAX_SIZE_REACHED;
-    if (old != NULL) { /* the lower epoch shows a truncation of either (SH6) */
+    if (old != NULL) {
+        const struct topic_image *topic = image_topic_by_id(s->after, &share.place.topic);
+
         share.base_offset = MIN(share.base_offset, old->base_offset);
-        share.base_leader_epoch = MIN(share.base_leader_epoch, old->base_leader_epoch);
+        /* SH6: the lower epoch shows a truncation of either. An epoch above the leader's stays,
+         * because it shows that the imported offset is of another log. */
+        if (share.base_leader_epoch <= topic_partition(topic, share.place.partition)->leader_epoch)
+            share.base_leader_epoch = MIN(share.base_leader_epoch, old->base_leader_epoch);
     }
     share.state_epoch = s->index;
     share.was_reset = true;

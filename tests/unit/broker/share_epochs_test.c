@@ -1,5 +1,6 @@
 /* SH6: how much of a state still holds on another leader's log. In these tests a log is a string,
- * in which each digit is the leader epoch of one record. */
+ * in which each digit is the leader epoch of one record. A letter is an epoch above the leader's.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,6 +11,8 @@
 #include "broker/share/share_epochs.h"
 #include "storage/format/leader_epoch.h"
 #include "tests/support/c/log_fixture.h"
+
+#define LEADER_EPOCH 9
 
 static void make_log(struct log_fixture *f, const char *epochs)
 {
@@ -32,9 +35,9 @@ static int64_t valid_end(const char *old_log, const char *new_log, int64_t touch
     log_fixture_deinit(&f);
 
     make_log(&f, new_log);
-    log_begin_leader_epoch(f.log, 9);
+    log_begin_leader_epoch(f.log, LEADER_EPOCH);
 
-    int64_t end = share_epochs_valid_end(f.log, NULL, touched_offset, &state);
+    int64_t end = share_epochs_valid_end(f.log, NULL, touched_offset, LEADER_EPOCH, &state);
 
     log_fixture_deinit(&f);
     return end;
@@ -63,6 +66,30 @@ static void without_a_common_epoch_the_whole_log_is_delivered_again(UNUSED void 
     assert_int_equal(valid_end("00123456", "00111111", 8), 4);
 }
 
+/* A base offset names a single epoch. */
+static int64_t valid_end_of_base(int64_t offset, char epoch, const char *new_log)
+{
+    struct log_fixture f;
+    const struct share_state state = {
+        .start_offset = offset, .end_offset = offset, .last_batch_epoch = epoch - '0'};
+
+    make_log(&f, new_log);
+    log_begin_leader_epoch(f.log, LEADER_EPOCH);
+
+    int64_t end = share_epochs_valid_end(f.log, NULL, 0, LEADER_EPOCH, &state);
+
+    log_fixture_deinit(&f);
+    return end;
+}
+
+static void an_epoch_from_lost_metadata_says_nothing_about_lower_ones(UNUSED void **state)
+{
+    assert_int_equal(valid_end_of_base(4, 'A', "99"), 0);
+    assert_int_equal(valid_end_of_base(4, 'A', "778899"), 0);
+    assert_int_equal(valid_end_of_base(4, '8', "779999"), 2);
+    assert_int_equal(valid_end("11AA", "1199", 0), 2);
+}
+
 static bool find_in_manifest(void *epochs, int32_t epoch, struct share_epoch_end *out)
 {
     if (epochs != NULL)
@@ -85,7 +112,7 @@ static int64_t tiered_valid_end(const char *old_log, const char *new_log, int64_
 
     make_log(&f, new_log);
     assert_int_equal(log_advance_start(f.log, tiered_count), ERR_NONE);
-    log_begin_leader_epoch(f.log, 9);
+    log_begin_leader_epoch(f.log, LEADER_EPOCH);
     for (int64_t offset = 0; offset < tiered_count; offset++)
         leader_epochs_assign(&epochs, new_log[offset] - '0', offset);
 
@@ -93,7 +120,7 @@ static int64_t tiered_valid_end(const char *old_log, const char *new_log, int64_
                                             .end_epoch = leader_epochs_latest(&epochs),
                                             .find = find_in_manifest,
                                             .ctx = has_manifest ? &epochs : NULL};
-    int64_t end = share_epochs_valid_end(f.log, &tiered, 0, &state);
+    int64_t end = share_epochs_valid_end(f.log, &tiered, 0, LEADER_EPOCH, &state);
 
     leader_epochs_deinit(&epochs);
     log_fixture_deinit(&f);
@@ -123,6 +150,7 @@ int main(void)
         cmocka_unit_test(a_clean_election_keeps_the_state),
         cmocka_unit_test(the_state_ends_where_the_logs_diverge),
         cmocka_unit_test(without_a_common_epoch_the_whole_log_is_delivered_again),
+        cmocka_unit_test(an_epoch_from_lost_metadata_says_nothing_about_lower_ones),
         cmocka_unit_test(a_divergence_among_tiered_records_is_found),
         cmocka_unit_test(tiered_records_are_no_truncation),
     };

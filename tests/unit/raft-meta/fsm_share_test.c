@@ -441,6 +441,18 @@ static void an_import_takes_an_automatic_start_back_once(void **state)
     assert_int_equal(share_of(m, "g", 2)->base_offset, 3);
 }
 
+static void an_import_keeps_an_epoch_above_the_leaders(void **state)
+{
+    struct meta *m = *state;
+    const int32_t lost_epoch = partition_of(m, "t", 0)->leader_epoch + 1;
+    MetaCommand *import = import_of(m, "g", 0, 99);
+
+    import->create_shares->items[0]->base_leader_epoch = lost_epoch;
+    assert_applies(m, base(m, CREATE, "g", 0, 50));
+    assert_applies(m, import);
+    assert_int_equal(share_of(m, "g", 0)->base_leader_epoch, lost_epoch);
+}
+
 static void an_import_adds_only_what_the_backup_lacks(void **state)
 {
     struct meta *m = *state;
@@ -499,6 +511,7 @@ int main(void)
         TEST(a_recovery_orphans_only_the_lost_state_epochs),
         TEST(a_recovery_below_the_level_notes_nothing),
         TEST(an_import_takes_an_automatic_start_back_once),
+        TEST(an_import_keeps_an_epoch_above_the_leaders),
         TEST(an_import_adds_only_what_the_backup_lacks),
         TEST(a_full_table_survives_a_snapshot),
     };
