@@ -6,7 +6,7 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, TypeVar
 
 from jepsen.runner.nodes import NO_ANSWER, Nodes
@@ -14,10 +14,14 @@ from jepsen.runner.plan import BUSY_TOPIC, Profile
 from tests.support.harness.load.noted import NotedLoad, Tools
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import schema
+from tests.support.harness.wire.primitives import Reader, Writer
 
 T = TypeVar("T")
 
 BUSY_PARTITIONS, BUSY_VALUE_BYTES = 2, 10_000
+# A producer has one batch of at most 1 MB in flight for each partition, so one alone is limited by the round trip.
+BUSY_PRODUCERS = 3
 QUIET_TOPIC, QUIET_PARTITIONS, QUIET_INTERVAL_MS = "profile-quiet", 40, 50
 TOPICS = (BUSY_TOPIC, QUIET_TOPIC)
 # Retention deletes whole segments of 1 GiB, so a replica holds up to that much more.
@@ -26,6 +30,7 @@ COMMITS_PER_S, COMMITTERS, SEEDERS = 100, 16, 32
 READ_BYTES, READ_SHARE = 1 << 20, 0.08  # of the disk's bandwidth
 REQUEST_TIMEOUT_S, BACKOFF_S = 5, 0.1
 OFFSET_OUT_OF_RANGE = 1
+COMMIT_VERSION = 9
 
 
 class Connections:
@@ -51,6 +56,22 @@ class Connections:
             connection.close()
 
 
+# Without these two caches, encoding and decoding the commits would take a tenth of a core from the nodes.
+@lru_cache(maxsize=64)
+def commit_after_group(offset: int) -> bytes:
+    """Returns an OffsetCommit request without its first field, which is the group id."""
+    partitions = [{"PartitionIndex": p, "CommittedOffset": offset, "CommittedMetadata": ""}
+                  for p in range(QUIET_PARTITIONS)]
+    body: bytes = schema.encode("OffsetCommit", COMMIT_VERSION, {
+        "GroupId": "", "GenerationIdOrMemberEpoch": -1, "Topics": [{"Name": QUIET_TOPIC, "Partitions": partitions}]})
+    return body.removeprefix(Writer(flexible=True).string("").bytes())
+
+
+@lru_cache(maxsize=64)
+def is_committed(response: bytes) -> bool:
+    return not any(group_wire.read_commit(Reader(response, flexible=True)).values())
+
+
 class Groups:
     """Groups that each commit an offset for every quiet partition. One thread at a time works on a group."""
 
@@ -73,8 +94,13 @@ class Groups:
 
     def commit(self, connections: Connections, group: str) -> bool:
         offset = self.acknowledged[group] + 1
-        offsets = {(QUIET_TOPIC, partition): offset for partition in range(QUIET_PARTITIONS)}
-        if not self.ask(connections, group, lambda c: not any(group_wire.commit(c, group, offsets).values()) or None):
+        body = Writer(flexible=True).string(group).raw(commit_after_group(offset)).bytes()
+
+        def send(connection: Any) -> bool | None:
+            response = connection.call(group_wire.OFFSET_COMMIT, COMMIT_VERSION, body)
+            return is_committed(bytes(response.data[response.pos:])) or None
+
+        if not self.ask(connections, group, send):
             return False
         self.acknowledged[group] = offset
         return True
@@ -169,10 +195,10 @@ class Background:
     def start(self, guarded: Callable[[Callable[[], None]], None]) -> None:
         profile = self.profile
         tools = Tools(str(self.nodes.scratch), str(profile.tools), clients=["raw"])
-        interval_ms = BUSY_PARTITIONS * BUSY_VALUE_BYTES / (profile.load_mb_per_s * 1000)
+        interval_ms = BUSY_PRODUCERS * BUSY_PARTITIONS * BUSY_VALUE_BYTES / (profile.load_mb_per_s * 1000)
         self.producers = [NotedLoad(tools, "raw", self.nodes, QUIET_TOPIC, QUIET_PARTITIONS, QUIET_INTERVAL_MS),
-                          NotedLoad(tools, "raw", self.nodes, BUSY_TOPIC, BUSY_PARTITIONS, interval_ms,
-                                    [f"value.bytes={BUSY_VALUE_BYTES}"])]
+                          *(NotedLoad(tools, "raw", self.nodes, BUSY_TOPIC, BUSY_PARTITIONS, interval_ms,
+                                      [f"value.bytes={BUSY_VALUE_BYTES}"]) for _ in range(BUSY_PRODUCERS))]
         for producer in self.producers:
             producer.wait_ready(self.nodes.patience)
         for first in range(COMMITTERS):
