@@ -421,29 +421,6 @@ static int unmark_and_put(struct raft_io *io, unsigned trailing, struct raft_io_
     return rv != 0 ? rv : put_snapshot(d, trailing, put, snapshot, cb);
 }
 
-/* ---- term and vote ----
- *
- * They are synced on the loop's thread, and libraft reads the time that the loop cached before.
- * Without a new reading, the election timer that starts next would already include the syncs.
- */
-
-static int read_clock_again(struct raft_io *io, int rv)
-{
-    uv_update_time(((struct uv_front *)io->impl)->loop);
-    return rv;
-}
-
-static int store_term(struct raft_io *io, raft_term term)
-{
-    return read_clock_again(io,
-                            CONTAINER_OF(io, struct raft_disk_uv, io)->plain.set_term(io, term));
-}
-
-static int store_vote(struct raft_io *io, raft_id id)
-{
-    return read_clock_again(io, CONTAINER_OF(io, struct raft_disk_uv, io)->plain.set_vote(io, id));
-}
-
 /* ---- the disk ---- */
 
 /* The log and the snapshots hold SCRAM keys. libraft makes its files private, but a segment that
@@ -483,8 +460,6 @@ enum err raft_disk_uv_new(struct env *env, struct uv_loop_s *loop, const char *d
     d->dir = xstrdup(dir);
     d->plain = d->io;
     d->io.load = load_and_mark;
-    d->io.set_term = store_term;
-    d->io.set_vote = store_vote;
     d->io.truncate = unmark_and_truncate;
     d->io.snapshot_put = unmark_and_put;
     d->io.snapshot_get = get_snapshot;

@@ -1,4 +1,4 @@
-/* raft-meta/libraft/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G33. */
+/* raft-meta/libraft/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G35. */
 #include "raft-meta/libraft/raft_io_guard.h"
 
 #include <stdlib.h>
@@ -7,6 +7,7 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/libraft/append_window.h"
 #include "raft-meta/libraft/election_backoff.h"
+#include "raft-meta/libraft/vote_store.h"
 #include "raft-meta/transport/raft_wire.h"
 
 #define ADDRESS_MAX   256
@@ -80,6 +81,9 @@ struct guard {
     bool putting, installing;
     struct guard_put *put, *install; /* while they are under way */
 
+    struct vote_store *votes; /* G34 */
+    raft_time voting_since;   /* by the library's clock */
+
     struct guard_send *sends;
     int peer_installing;
 
@@ -145,6 +149,12 @@ static bool is_dead(const struct guard *g)
     return g->failed || g->restarting;
 }
 
+/* G34 */
+static bool is_voting(const struct guard *g)
+{
+    return vote_store_is_behind(g->votes);
+}
+
 static void restart(struct guard *g)
 {
     if (g->restarting)
@@ -205,21 +215,16 @@ static void drop_message(struct raft_message *m)
 static void apply_backoff(struct guard *g)
 {
     struct raft *r = g->raft;
-    unsigned *drawn = &r->follower_state.randomized_election_timeout;
+    unsigned *drawn = r->state == RAFT_CANDIDATE ? &r->candidate_state.randomized_election_timeout
+                                                 : &r->follower_state.randomized_election_timeout;
 
     if (g->backoff.configured_ms == 0 || r->election_timeout == g->backoff.timeout_ms ||
         MUTANT(1031) || MUTANT(56))
         return;
-    /* The library does not draw a follower's timeout again until it has been a candidate. */
-    if (r->state == RAFT_FOLLOWER)
+    /* The library draws the timeout only when its state or its candidacy changes. */
+    if (r->state == RAFT_FOLLOWER || r->state == RAFT_CANDIDATE)
         *drawn = (unsigned)((uint64_t)*drawn * g->backoff.timeout_ms / r->election_timeout);
     raft_set_election_timeout(r, g->backoff.timeout_ms);
-}
-
-static void note_stored(struct guard *g, raft_time begun)
-{
-    election_backoff_on_stored(&g->backoff, g->inner->time(g->inner) - begun);
-    apply_backoff(g);
 }
 
 /* The result is positive if this voter's log is newer than the candidate's. */
@@ -252,7 +257,7 @@ static bool comes_before(struct guard *g, const struct raft_request_vote *rival)
     return order != 0 ? order > 0 : g->raft->id < rival->candidate_id;
 }
 
-/* [H15] A candidate hears nothing while it syncs its term and vote, so on slow disks random
+/* [H15] A candidate says nothing while it syncs its term and vote, so on slow disks random
  * timeouts split the vote again and again. Candidates of one term therefore take opposite ends of
  * the range of timeouts. One that has yielded to any rival keeps the longest. */
 static void break_tie(struct guard *g, const struct raft_message *m)
@@ -459,7 +464,8 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
     /* G3: a vote may not be on the disk, and a node that is closing goes on for a moment. */
     if (g->failed)
         return complete_send(g, request, cb, RAFT_NOCONNECTION);
-    if (g->silent && (m->type == RAFT_IO_APPEND_ENTRIES || m->type == RAFT_IO_INSTALL_SNAPSHOT))
+    if ((g->silent || is_voting(g)) &&
+        (m->type == RAFT_IO_APPEND_ENTRIES || m->type == RAFT_IO_INSTALL_SNAPSHOT))
         return complete_send(g, request, cb, RAFT_NOCONNECTION);
     if (m->type == RAFT_IO_APPEND_ENTRIES && g->options.send != NULL)
         return complete_send(g, request, cb, send_entries(g, &copy));
@@ -471,6 +477,10 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
         m->request_vote_result.pre_vote == raft_tribool_true &&
         m->request_vote_result.term < g->raft->current_term && !MUTANT(1018)) /* G18 */
         copy.request_vote_result.term = g->raft->current_term;
+    if (is_voting(g) && !MUTANT(1034)) {
+        vote_store_hold(g->votes, &copy);
+        return complete_send(g, request, cb, 0);
+    }
     if (g->options.send != NULL)
         return complete_send(g, request, cb, g->options.send(g->options.ctx, &copy));
     return g->inner->send(g->inner, request, &copy, cb);
@@ -543,6 +553,12 @@ static bool must_wait(const struct guard *g, const struct raft_append_entries *a
 {
     return a->n_entries > 0 && ((g->appends != NULL && g->append_term < a->term) ||
                                 (g->putting && conflict_of(g, a) != 0));
+}
+
+/* G34: nothing of a leader's is stored before its term. */
+static bool lacks_term(const struct guard *g, raft_term term)
+{
+    return term > g->raft->current_term || is_voting(g);
 }
 
 /* G19: would these entries roll back a change of members that cannot be rolled back? */
@@ -674,7 +690,7 @@ static void deliver(struct guard *g, struct raft_message *m)
         return;
     }
     if (m->type == RAFT_IO_APPEND_ENTRIES) {
-        if (must_wait(g, a) && !MUTANT(1012)) {
+        if ((must_wait(g, a) && !MUTANT(1012)) || (a->n_entries > 0 && lacks_term(g, a->term))) {
             free_entries(a);
             g->counts.stripped++;
         }
@@ -713,13 +729,13 @@ static void deliver(struct guard *g, struct raft_message *m)
 
 static bool disk_is_busy(const struct guard *g)
 {
-    return g->appends != NULL || g->putting || g->installing;
+    return g->appends != NULL || g->putting || g->installing || is_voting(g);
 }
 
 /* G14, G22: no election while the log is being replaced, or written. */
 static bool may_campaign(const struct guard *g)
 {
-    return !g->installing && (g->appends == NULL || MUTANT(1022));
+    return !g->installing && !is_voting(g) && (g->appends == NULL || MUTANT(1022));
 }
 
 /* G14: the newest one waits. */
@@ -808,7 +824,9 @@ static void on_recv(struct raft_io *inner, struct raft_message *m)
     }
     if (would_vote_twice(g, m) && !MUTANT(1023))
         return;
-    if (!MUTANT(1024) && !find_room(g, m)) {
+    /* G34. A heartbeat brings the term, and the leader then repeats the snapshot (G15). */
+    if ((m->type == RAFT_IO_INSTALL_SNAPSHOT && m->install_snapshot.term > g->raft->current_term) ||
+        (!MUTANT(1024) && !find_room(g, m))) {
         drop_message(m);
         return;
     }
@@ -857,6 +875,11 @@ void guard_peer_lost(struct guard *g, raft_id id)
     after_event(g, true);
 }
 
+static uint64_t append_age_ms(const struct guard *g)
+{
+    return g->appends != NULL ? g->inner->time(g->inner) - g->appends->begun : 0;
+}
+
 /* How long another voter has had the oldest append that this leader's disk has not finished. */
 static uint64_t overtaken_for_ms(struct guard *g)
 {
@@ -890,7 +913,7 @@ static uint64_t handover_ms(const struct guard *g)
  * cost more time than the handover would. */
 static void check_own_disk(struct guard *g)
 {
-    uint64_t age = guard_append_age_ms(g), timeout = g->raft->election_timeout;
+    uint64_t age = append_age_ms(g), timeout = g->raft->election_timeout;
     uint64_t overtaken_ms = g->leads ? overtaken_for_ms(g) : 0;
 
     for (struct guard_append *a = g->appends; a != NULL; a = a->next)
@@ -907,6 +930,17 @@ static void check_own_disk(struct guard *g)
     }
 }
 
+/* G35. The library's next tick then begins a round of pre-votes. */
+static void return_to_pre_vote(struct guard *g)
+{
+    struct raft *r = g->raft;
+
+    if (r->state == RAFT_CANDIDATE && r->pre_vote && !MUTANT(1035) &&
+        g->io.time(&g->io) - r->election_timer_start >=
+            r->candidate_state.randomized_election_timeout)
+        r->candidate_state.in_pre_vote = true;
+}
+
 static void on_tick(struct raft_io *inner)
 {
     struct guard *g = inner->data;
@@ -920,11 +954,12 @@ static void on_tick(struct raft_io *inner)
     after_event(g, true);
     if (g->closing == CLOSING_NO && !is_dead(g))
         check_own_disk(g);
-    if (g->closing != CLOSING_NO || g->restart_pending || is_dead(g) ||
+    if (g->closing != CLOSING_NO || g->restart_pending || is_dead(g) || is_voting(g) ||
         (!may_campaign(g) && raft_state(g->raft) == RAFT_FOLLOWER))
         return;
     if (g->has_handover && may_campaign(g))
         obey_timeout_now(g);
+    return_to_pre_vote(g);
     g->tick(&g->io);
     after_event(g, true);
 }
@@ -1374,7 +1409,7 @@ static void after_event(struct guard *g, bool at_top)
     if (MUTANT(18))
         tell_appends_early(g);
     note_established_leader(g);
-    if (leads && !g->leads && !g->barrier_pending) {
+    if (leads && !g->leads && !g->barrier_pending && !is_voting(g)) {
         g->leads = begin_leading(g);
     } else if (!leads) {
         g->leads = false;
@@ -1502,9 +1537,9 @@ bool guard_has_failed(const struct guard *g)
     return g->failed;
 }
 
-uint64_t guard_append_age_ms(const struct guard *g)
+uint64_t guard_disk_wait_ms(const struct guard *g)
 {
-    return g->appends != NULL ? g->inner->time(g->inner) - g->appends->begun : 0;
+    return MAX(append_age_ms(g), vote_store_age_ms(g->votes));
 }
 
 bool guard_is_installing(const struct guard *g)
@@ -1520,6 +1555,68 @@ void guard_set_peer_installing(struct guard *g, int installing)
 const struct guard_counts *guard_counts(const struct guard *g)
 {
     return &g->counts;
+}
+
+/* ---- term and vote (G34) ---- */
+
+static int send_held(void *ctx, const struct raft_message *m)
+{
+    struct guard *g = ctx;
+
+    return g->failed || g->options.send == NULL ? RAFT_NOCONNECTION
+                                                : g->options.send(g->options.ctx, m);
+}
+
+static void on_vote_written(void *ctx, int raft_error, uint64_t took_ms)
+{
+    struct guard *g = ctx;
+
+    if (raft_error != 0)
+        fail(g, "storing the term or the vote", raft_error);
+    if (g->failed || g->closing != CLOSING_NO)
+        return;
+    election_backoff_on_stored(&g->backoff, took_ms);
+    apply_backoff(g);
+    /* The peers hear of the election only now, so its timer begins now. */
+    if (g->raft->election_timer_start >= g->voting_since && !MUTANT(56))
+        g->raft->election_timer_start = g->io.time(&g->io);
+    after_event(g, false);
+}
+
+static void prepare_vote(struct guard *g)
+{
+    make_room(g);
+    if (!is_voting(g))
+        g->voting_since = g->io.time(&g->io);
+}
+
+static int guard_set_term(struct raft_io *io, raft_term term)
+{
+    struct guard *g = guard_of(io);
+    int rv = 0;
+
+    prepare_vote(g);
+    if (!g->failed) /* before the start, the caller needs the term to be durable */
+        rv = g->tick == NULL ? g->inner->set_term(g->inner, term)
+                             : vote_store_set_term(g->votes, term);
+    if (rv != 0)
+        fail(g, "set_term", rv);
+    election_backoff_on_term(&g->backoff);
+    apply_backoff(g);
+    return 0;
+}
+
+static int guard_set_vote(struct raft_io *io, raft_id id)
+{
+    struct guard *g = guard_of(io);
+
+    prepare_vote(g);
+
+    int rv = g->failed || MUTANT(118) ? 0 : vote_store_set_vote(g->votes, id);
+
+    if (rv != 0)
+        fail(g, "set_vote", rv);
+    return 0;
 }
 
 /* ---- what only passes through ---- */
@@ -1547,35 +1644,6 @@ static int guard_bootstrap(struct raft_io *io, const struct raft_configuration *
 static int guard_recover(struct raft_io *io, const struct raft_configuration *conf)
 {
     return guard_of(io)->inner->recover(guard_of(io)->inner, conf);
-}
-
-static int guard_set_term(struct raft_io *io, raft_term term)
-{
-    struct guard *g = guard_of(io);
-    raft_time begun = g->inner->time(g->inner);
-    int rv;
-
-    make_room(g);
-    rv = g->failed ? 0 : g->inner->set_term(g->inner, term);
-    if (rv != 0)
-        fail(g, "set_term", rv);
-    election_backoff_on_term(&g->backoff);
-    note_stored(g, begun);
-    return 0;
-}
-
-static int guard_set_vote(struct raft_io *io, raft_id id)
-{
-    struct guard *g = guard_of(io);
-    raft_time begun = g->inner->time(g->inner);
-    int rv;
-
-    make_room(g);
-    rv = g->failed || MUTANT(118) ? 0 : g->inner->set_vote(g->inner, id);
-    if (rv != 0)
-        fail(g, "set_vote", rv);
-    note_stored(g, begun);
-    return 0;
 }
 
 static int guard_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *request,
@@ -1609,6 +1677,8 @@ struct guard *guard_new(const struct guard_options *o)
     g->raft = o->raft;
     g->peer_installing = -1;
     g->inner->data = g;
+    g->votes = vote_store_new(&(struct vote_store_options){
+        .disk = g->inner, .on_written = on_vote_written, .send = send_held, .ctx = g});
     g->io = (struct raft_io){
         .version = 2, /* asynchronous snapshots */
         .impl = g,
@@ -1646,6 +1716,7 @@ void guard_free(struct guard *g)
         g->appends = a->next;
         free(a);
     }
+    vote_store_free(g->votes);
     free(g->put);
     free(g->install);
     if (g->is_held)

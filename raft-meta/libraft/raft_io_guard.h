@@ -66,6 +66,11 @@
  *  G33 If a follower's leader has been silent for four configured election timeouts, the follower
  *      may vote for a candidate. The library refuses until the follower's own timeout ends, which
  *      G31 may have raised much further.
+ *  G34 The term and the vote are stored in the background (vote_store.h), because the library would
+ *      wait for the disk on the meta thread. Until they are durable, the voter sends no message,
+ *      begins no election, and stores neither entries nor a snapshot from the leader.
+ *  G35 If an election times out, the candidate asks for pre-votes again. The library begins the
+ * next term at once, so a candidate that cannot win would keep raising the others' timeouts (G31).
  *
  * And what the library lacks:
  *
@@ -151,8 +156,8 @@ raft_id guard_leader(const struct guard *g);
 uint64_t guard_leader_age_ms(const struct guard *g);
 /* An entry of the log that is still in memory, else NULL. Borrowed until libraft is entered. */
 const struct raft_entry *guard_entry(const struct guard *g, raft_index index);
-/* Milliseconds that the oldest append has been waiting for the disk, 0 for none [H14 b]. */
-uint64_t guard_append_age_ms(const struct guard *g);
+/* For how many milliseconds the oldest append, term or vote has waited for the disk, or 0. */
+uint64_t guard_disk_wait_ms(const struct guard *g);
 /* After guard_has_failed(): closes the inner io alone; libraft's own memory is lost. */
 void guard_abandon(struct guard *g, raft_io_close_cb cb);
 

@@ -16,7 +16,7 @@
 
 static bool is_log_waiting(const struct raft_node *n)
 {
-    return n->guard != NULL && guard_append_age_ms(n->guard) > DIRECTORY_SLOW_MS;
+    return n->guard != NULL && guard_disk_wait_ms(n->guard) > DIRECTORY_SLOW_MS;
 }
 
 void raft_disks_report(struct raft_node *n, struct arena *a, struct peer_heartbeat *m)

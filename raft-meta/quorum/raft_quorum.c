@@ -9,7 +9,6 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/quorum/broker_probe.h"
 #include "raft-meta/quorum/raft_node_internal.h"
-#include "raft-meta/quorum/stalled_log.h"
 
 #define ENTRIES_BACKLOG_MAX (4 << 20) /* to one follower; the rest it is sent as it answers */
 #define RANK_NS             100000000u
@@ -259,10 +258,6 @@ void quorum_deliver(struct raft_node *n, const struct peer_identity *from,
         counter_add(&n->dropped_messages, 1);
         wire_drop(m);
         return; /* no fault of the connection: its sender may know an older configuration */
-    }
-    if (stalled_log_refuses(n, m)) {
-        wire_drop(m);
-        return;
     }
     raft_metrics_on_received(n, m->type);
     m->server_address = address;

@@ -13,7 +13,7 @@
 
 static bool has_waited(const struct raft_node *n, uint64_t ms)
 {
-    return n->guard != NULL && guard_append_age_ms(n->guard) >= ms;
+    return n->guard != NULL && guard_disk_wait_ms(n->guard) >= ms;
 }
 
 bool stalled_log_needs_feed(const struct raft_node *n)
@@ -35,34 +35,5 @@ bool stalled_log_is_behind(const struct raft_node *n)
 
 uint64_t stalled_log_hung_ns(const struct raft_node *n)
 {
-    return has_waited(n, HUNG_MS) ? guard_append_age_ms(n->guard) * 1000000 : 0;
-}
-
-/* The term that libraft would adopt from the message, or 0. */
-static raft_term term_of(const struct raft_message *m)
-{
-    switch (m->type) {
-    case RAFT_IO_APPEND_ENTRIES:
-        return m->append_entries.term;
-    case RAFT_IO_APPEND_ENTRIES_RESULT:
-        return m->append_entries_result.term;
-    case RAFT_IO_REQUEST_VOTE:
-        return m->request_vote.pre_vote ? 0 : m->request_vote.term;
-    case RAFT_IO_REQUEST_VOTE_RESULT:
-        return m->request_vote_result.term;
-    case RAFT_IO_INSTALL_SNAPSHOT:
-        return m->install_snapshot.term;
-    case RAFT_IO_TIMEOUT_NOW:
-        return m->timeout_now.term;
-    default:
-        return 0;
-    }
-}
-
-/* A leader hands over after two election timeouts [H14 b], and its successor's term arrives next.
- */
-bool stalled_log_refuses(const struct raft_node *n, const struct raft_message *m)
-{
-    return term_of(m) > n->raft.current_term &&
-           has_waited(n, MIN(STALLED_MS, 2 * n->raft.election_timeout));
+    return has_waited(n, HUNG_MS) ? guard_disk_wait_ms(n->guard) * 1000000 : 0;
 }

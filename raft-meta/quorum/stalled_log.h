@@ -11,7 +11,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct raft_message;
 struct raft_node;
 
 /* Whether this voter should take committed entries from another voter, as an observer does. */
@@ -21,8 +20,5 @@ bool stalled_log_is_behind(const struct raft_node *n);
 /* For how long the log has been waiting if its disk counts as hung, and otherwise 0. The heartbeat
  * reports this, because the feed keeps the node from being fenced for lag. */
 uint64_t stalled_log_hung_ns(const struct raft_node *n);
-/* Whether the message must be dropped, because libraft would store its term and so block the meta
- * thread on the stalled disk. Raft tolerates lost messages. */
-bool stalled_log_refuses(const struct raft_node *n, const struct raft_message *m);
 
 #endif

@@ -99,7 +99,7 @@ void view_age_sweep(struct raft_node *n, uint64_t now_ns)
     note_slowest(n, &v);
     /* Without a transport, the sweeps end with the last proposal, and a value would stay. */
     a->contact.append_wait_ms =
-        n->guard != NULL && n->transport != NULL ? (int64_t)guard_append_age_ms(n->guard) : 0;
+        n->guard != NULL && n->transport != NULL ? (int64_t)guard_disk_wait_ms(n->guard) : 0;
 }
 
 void view_age_fill(struct raft_node *n, struct quorum_contact *out)

@@ -68,3 +68,21 @@ def test_the_meta_thread_does_not_wait_for_an_append(disk_cluster, fs):
             patiently(lambda: any("epoll" in stack for stack in stacks(node, "meta")), 30, what="an idle meta thread")
             assert not creation.done()
         creation.result()
+
+
+def test_the_meta_thread_does_not_wait_for_a_vote(disk_cluster):
+    """The election cannot end without the stalled voter, which must neither hang nor vote before its disk returns."""
+    def term(i):
+        return cluster.nodes[i].metric("kafka_server_raft_metrics_current_epoch")
+
+    cluster = disk_cluster(3, metadata_dir=True)
+    cluster.start()
+    leader = cluster.raft_leader()
+    sick = leader % 3 + 1
+    before = term(leader)
+    with cluster.metadata_disks[sick].stalled():
+        cluster.kill(leader)
+        patiently(lambda: term(sick) > before, pause=0.1, what="a new term on the stalled voter")
+        patiently(lambda: any("epoll" in stack for stack in stacks(cluster.nodes[sick], "meta")), 30,
+                  what="an idle meta thread")
+    cluster.create("after", 1, 1)

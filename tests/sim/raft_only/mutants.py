@@ -18,13 +18,12 @@ import sys
 SEEDS = 10000
 RULE = 1000  # protocol/base/mutant.h
 BUGS = (18, 118, 24)
-SIMULATED = (1, 2, 3, 9, 11, 12, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 25, 26, 33)
-FIRST_SEED = {RULE + 18: 13338, RULE + 33: 147015}  # what only one seed in thousands shows
+SIMULATED = (1, 2, 3, 9, 11, 12, 14, 15, 16, 17, 19, 20, 21, 22, 23, 25, 26, 34)
 PLANS = {RULE + 3: "n=3,c=1,w=a5,f=147", RULE + 21: "n=3,c=1,w=2021,f=1080611"}  # of whole clusters
 # G5, G10 and G13 are second lines of defence: no history reaches them while the others (G1, G9, G22) hold.
-# G29 matters in about one seed of 100,000, which moves with each change of the simulation.
-TESTED = {5: "raft_voter_test", **dict.fromkeys((10, 13, 24, 27, 28, 29, 30), "raft_guard_test"),
-          31: "raft_slow_disk_test"}
+# G18, G29 and G33 matter in one seed of 10,000 to 100,000, which moves with each change of the simulation.
+TESTED = {5: "raft_voter_test", **dict.fromkeys((10, 13, 18, 24, 27, 28, 29, 30), "raft_guard_test"),
+          **dict.fromkeys((31, 33, 35), "raft_slow_disk_test")}
 
 
 def run(*command, **environment):
@@ -36,8 +35,7 @@ def by_seeds(build, mutant):
     """-> how it was caught, or None"""
     name, arguments = ("fluxmq_sim", ("--plan", PLANS[mutant])) if mutant in PLANS else ("fluxmq_raft_sim", (1,))
     simulator = os.path.join(build, name)
-    first = FIRST_SEED.get(mutant, 1)
-    for seed in range(first, first + SEEDS):
+    for seed in range(1, 1 + SEEDS):
         r = run(simulator, seed, *arguments, "--mutant", mutant)
         harm = re.search(r"((?<=VIOLATION )seed .*|seed \d+ broke a promise.*)", r.stdout)
         if (harm or r.returncode != 0 and mutant > RULE) and run(simulator, seed, *arguments).returncode == 0:

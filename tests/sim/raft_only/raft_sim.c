@@ -123,6 +123,7 @@ enum event_kind {
     EVENT_DELIVER,
     EVENT_SNAPSHOT_PUT,
     EVENT_SNAPSHOT_GET,
+    EVENT_WORK,
     EVENT_SENT,
     EVENT_NEMESIS,
     EVENT_STORM,
@@ -531,6 +532,14 @@ static void check_vote(struct server *s, raft_id to, const struct raft_request_v
     s->vote = to;
 }
 
+/* G34 */
+static void check_stored(const struct server *s, const char *action)
+{
+    if (s->disk.term != s->raft.current_term || s->disk.vote != s->raft.voted_for)
+        violation(s->w, "server %d %s before it has stored its term and vote", s->number + 1,
+                  action);
+}
+
 static bool is_same(const struct stored *a, const struct raft_entry *b)
 {
     return a->term == b->term && a->type == b->type &&
@@ -847,6 +856,7 @@ static int io_append(struct raft_io *io, struct raft_io_append *request,
 
     if (w->slow && !w->quiet && one_in(w, w->stormy ? 15 : 60))
         ms = between(w, 300, w->stormy ? 1000 : 3000);
+    check_stored(s, "appends");
     request->cb = cb;
     *o = (struct op){.kind = OP_APPEND,
                      .append = request,
@@ -892,6 +902,7 @@ static int io_snapshot_put(struct raft_io *io, unsigned trailing,
         post_own(s, MAX(s->disk_free_at, s->w->now) + ms - s->w->now, EVENT_SNAPSHOT_PUT, NULL);
         return 0;
     }
+    check_stored(s, "installs a snapshot");
     if (committed_at(s->w, snapshot->index)->term != snapshot->term)
         violation(s->w, "server %d installs snapshot %llu under a wrong term", s->number + 1,
                   snapshot->index);
@@ -907,6 +918,24 @@ static int io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *requ
     request->cb = cb;
     post_own(server_of(io), 5, EVENT_SNAPSHOT_GET, request);
     return 0;
+}
+
+/* The guard's only work is to store a term or a vote. If the server is killed first, that is lost.
+ */
+static int io_async_work(struct raft_io *io, struct raft_io_async_work *request,
+                         raft_io_async_work_cb cb)
+{
+    struct server *s = server_of(io);
+    bool is_slow = s->w->slow && !s->w->quiet && one_in(s->w, 15);
+
+    request->cb = cb;
+    post_own(s, between(s->w, 1, is_slow ? 1000 : (uint64_t)s->disk_ms), EVENT_WORK, request);
+    return 0;
+}
+
+static void end_work(struct raft_io_async_work *request)
+{
+    request->cb(request, request->work(request));
 }
 
 static raft_time io_time(struct raft_io *io)
@@ -978,6 +1007,7 @@ static int send_message(void *ctx, const struct raft_message *m)
         violation(s->w, "server %d sends a message to nobody", s->number + 1);
     if (to >= s->w->n)
         return RAFT_NOCONNECTION;
+    check_stored(s, "sends a message");
     if (m->type == RAFT_IO_REQUEST_VOTE_RESULT)
         check_vote(s, m->server_id, &m->request_vote_result);
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT)
@@ -1111,7 +1141,8 @@ static void boot(struct server *s)
                              .snapshot_put = io_snapshot_put,
                              .snapshot_get = io_snapshot_get,
                              .time = io_time,
-                             .random = io_random};
+                             .random = io_random,
+                             .async_work = io_async_work};
     s->fsm = (struct raft_fsm){.version = 1,
                                .data = s,
                                .apply = fsm_apply,
@@ -1532,6 +1563,10 @@ static void dispatch(struct world *w, struct event *e)
     case EVENT_SNAPSHOT_GET:
         if (live)
             snapshot_get(s, e->what);
+        break;
+    case EVENT_WORK:
+        if (live)
+            end_work(e->what);
         break;
     case EVENT_SENT:
         if (live)

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "broker/context/features.h"
-#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
 #include "tests/sim/world/env_sim.h"
 #include "tests/sim/world/raft_store.h"
@@ -44,7 +43,7 @@ struct server {
 
 struct work {
     struct raft_disk *disk;
-    struct job job;
+    struct message message;
     struct raft_io_async_work *request;
     int status;
 };
@@ -74,8 +73,7 @@ struct raft_disk {
     raft_io_close_cb closed;
     struct loop_timer timer;
     unsigned tick_ms;
-    uint64_t stored_ms; /* when the term or the vote was last stored */
-    int work_count;     /* async work whose callback has not run */
+    int work_count; /* async work whose callback has not run */
     bool closing, errored;
     bool store_is_closed;
     bool putting;    /* from the call to its end */
@@ -367,16 +365,18 @@ static int sim_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req
     return 0;
 }
 
-static void do_work(struct job *j)
+/* libraft's work has libuv's pool, so it never waits behind the node's jobs. */
+static void do_work(void *arg)
 {
-    struct work *w = CONTAINER_OF(j, struct work, job);
+    struct work *w = arg;
 
     w->status = w->request->work(w->request);
+    loop_post(w->disk->loop, &w->message);
 }
 
-static void on_work_done(struct job *j)
+static void on_work_done(struct message *m)
 {
-    struct work *w = CONTAINER_OF(j, struct work, job);
+    struct work *w = CONTAINER_OF(m, struct work, message);
     struct raft_disk *d = w->disk;
 
     w->request->cb(w->request, w->status);
@@ -394,8 +394,8 @@ static int sim_async_work(struct raft_io *io, struct raft_io_async_work *req,
     w->disk = disk_of(io);
     w->disk->work_count++;
     w->request = req;
-    w->job = (struct job){.work = do_work, .done = on_work_done, .report_to = disk_of(io)->loop};
-    env_pool_submit(disk_of(io)->env, JOB_LONG, &w->job);
+    w->message.run = on_work_done;
+    (void)fiber_spawn(env_sim_process(w->disk->env), "raft-work", do_work, w);
     return 0;
 }
 
@@ -409,13 +409,10 @@ static int sim_send(struct raft_io *io, struct raft_io_send *req, const struct r
     return RAFT_NOCONNECTION;
 }
 
-/* As in raft_disk_uv.c, this is the loop's cached time, which is read again after a term or a vote
- * has been stored. */
+/* As in raft_uv, this is the loop's cached time. */
 static raft_time sim_time(struct raft_io *io)
 {
-    const struct raft_disk *d = disk_of(io);
-
-    return MAX(loop_now_ns(d->loop) / 1000000, MUTANT(56) ? 0 : d->stored_ms);
+    return loop_now_ns(disk_of(io)->loop) / 1000000;
 }
 
 static int sim_random_between(struct raft_io *io, int min, int max)
@@ -480,7 +477,6 @@ static int sim_set_term(struct raft_io *io, raft_term term)
     struct raft_disk *d = disk_of(io);
     int rv = raft_store_set_term(d->store, term);
 
-    d->stored_ms = now_ms(d);
     if (rv == 0)
         promised(d, term, 0);
     return rv;
@@ -491,7 +487,6 @@ static int sim_set_vote(struct raft_io *io, raft_id id)
     struct raft_disk *d = disk_of(io);
     int rv = raft_store_set_vote(d->store, id);
 
-    d->stored_ms = now_ms(d);
     if (rv == 0)
         promised(d, raft_store_term(d->store), id);
     return rv;

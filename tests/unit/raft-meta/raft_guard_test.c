@@ -27,6 +27,7 @@ struct fixture {
     raft_io_append_cb append_cb;
     struct raft_io_snapshot_put *put;
     raft_io_snapshot_put_cb put_cb;
+    struct raft_io_async_work *work;
     raft_io_close_cb close_cb;
     int append_error, load_batches;
     raft_time now;
@@ -124,6 +125,16 @@ static int inner_set_term(struct raft_io *io, raft_term term)
     (void)io;
     (void)term;
     return RAFT_IOERR;
+}
+
+static int inner_async_work(struct raft_io *io, struct raft_io_async_work *work,
+                            raft_io_async_work_cb cb)
+{
+    struct fixture *current = io->impl;
+
+    work->cb = cb;
+    current->work = work;
+    return 0;
 }
 
 /* Three entries in one allocation, as raft_uv loads them. */
@@ -250,6 +261,7 @@ static int setup(void **state)
                                 .close = inner_close,
                                 .time = inner_time,
                                 .set_term = inner_set_term,
+                                .async_work = inner_async_work,
                                 .load = inner_load};
     f->raft.state = RAFT_FOLLOWER;
     f->raft.current_term = 3;
@@ -406,6 +418,8 @@ static void failed_term_is_final(void **state)
     struct fixture *f = *state;
 
     assert_int_equal(f->io->set_term(f->io, 4), 0);
+    answer_ten(f);
+    f->work->cb(f->work, f->work->work(f->work));
     assert_int_equal(f->fatals, 1);
     answer_ten(f);
     assert_int_equal(f->sent_count, 0);
@@ -461,6 +475,7 @@ static void entries_are_stripped_over_old_appends(void **state)
     struct raft_message m;
 
     begin_append(f, &request);
+    f->raft.current_term = 4;
     m = append_entries(4, 5, 2);
     f->recv(&f->inner, &m);
     assert_int_equal(f->last_received.append_entries.n_entries, 0);
@@ -672,6 +687,7 @@ static void snapshot_replaces_an_entry_of_a_later_term(void **state)
                              .install_snapshot = {.term = 4, .last_index = 9, .last_term = 2}};
 
     f->raft.log = (struct raft_log){.entries = entries, .size = 2, .back = 1, .offset = 8};
+    f->raft.current_term = 4;
     f->on_receive = install_if_later;
     f->recv(&f->inner, &m);
     assert_non_null(f->put);

@@ -18,6 +18,10 @@ struct fixture {
     raft_time now;
     struct raft_io_append *append;
     raft_io_append_cb append_cb;
+    struct raft_io_async_work *work; /* NULL: no term or vote is being stored */
+    bool is_stalled;
+    int sent_count;
+    struct raft_message sent; /* the last one */
     raft_io_tick_cb tick;
     raft_io_recv_cb recv;
 };
@@ -63,6 +67,25 @@ static int disk_sync(struct raft_io *io, unsigned long long value)
     return 0;
 }
 
+static int disk_async_work(struct raft_io *io, struct raft_io_async_work *work,
+                           raft_io_async_work_cb cb)
+{
+    struct fixture *f = io->impl;
+
+    assert_null(f->work);
+    work->cb = cb;
+    f->work = work;
+    return 0;
+}
+
+static void store_votes(struct fixture *f)
+{
+    for (struct raft_io_async_work *work; !f->is_stalled && (work = f->work) != NULL;) {
+        f->work = NULL;
+        work->cb(work, work->work(work));
+    }
+}
+
 static int disk_append(struct raft_io *io, struct raft_io_append *request,
                        const struct raft_entry entries[], unsigned count, raft_io_append_cb cb)
 {
@@ -94,8 +117,10 @@ static int shortest(struct raft_io *io, int min, int max)
 
 static int send_nowhere(void *ctx, const struct raft_message *m)
 {
-    (void)ctx;
-    (void)m;
+    struct fixture *f = ctx;
+
+    f->sent = *m;
+    f->sent_count++;
     return 0;
 }
 
@@ -116,12 +141,16 @@ static int setup(void **state)
                                 .start = disk_start,
                                 .set_term = disk_sync,
                                 .set_vote = disk_sync,
+                                .async_work = disk_async_work,
                                 .append = disk_append,
                                 .close = disk_close,
                                 .time = disk_time,
                                 .random = shortest};
-    f->guard = guard_new(&(struct guard_options){
-        .inner = &f->inner, .raft = &f->raft, .on_leading = on_leading, .send = send_nowhere});
+    f->guard = guard_new(&(struct guard_options){.inner = &f->inner,
+                                                 .raft = &f->raft,
+                                                 .on_leading = on_leading,
+                                                 .send = send_nowhere,
+                                                 .ctx = f});
     *state = f;
     return 0;
 }
@@ -150,11 +179,11 @@ static void pass_time(struct fixture *f, raft_time ms, raft_index stored)
         if (f->raft.state == RAFT_LEADER)
             f->recv(&f->inner, &m);
         f->tick(&f->inner);
+        store_votes(f);
     }
 }
 
-/* Voter 1 of three becomes a candidate in term 4. */
-static void campaign(struct fixture *f)
+static void start(struct fixture *f)
 {
     assert_int_equal(raft_init(&f->raft, guard_io(f->guard), &f->fsm, 1, "own"), 0);
     raft_set_election_timeout(&f->raft, 500);
@@ -162,6 +191,12 @@ static void campaign(struct fixture *f)
     assert_int_equal(raft_configuration_add(&f->raft.configuration, 2, ADDRESS, RAFT_VOTER), 0);
     assert_int_equal(raft_configuration_add(&f->raft.configuration, 3, "3@x", RAFT_VOTER), 0);
     assert_int_equal(raft_start(&f->raft), 0);
+}
+
+/* Voter 1 of three becomes a candidate in term 4. */
+static void campaign(struct fixture *f)
+{
+    start(f);
     pass_time(f, 500, 0);
     assert_int_equal(f->raft.current_term, 4);
 }
@@ -317,6 +352,96 @@ static void lowest_id_campaigns_first_after_a_tie(void **state)
     assert_int_equal(f->raft.current_term, 6);
 }
 
+/* G34 */
+static void candidate_is_silent_until_its_vote_is_stored(void **state)
+{
+    struct fixture *f = *state;
+
+    f->is_stalled = true;
+    campaign(f);
+    pass_time(f, 10000, 0);
+    assert_int_equal(f->raft.current_term, 4);
+    assert_int_equal(f->sent_count, 0);
+    assert_int_equal(guard_disk_wait_ms(f->guard), 10000);
+    f->is_stalled = false;
+    store_votes(f);
+    assert_int_equal(f->sent_count, 2);
+    assert_int_equal(f->sent.type, RAFT_IO_REQUEST_VOTE);
+    pass_time(f, f->raft.election_timeout - 50, 0);
+    assert_int_equal(f->raft.current_term, 4);
+}
+
+static void leader_sends(struct fixture *f, raft_term term, unsigned entries)
+{
+    struct raft_message m = {.type = RAFT_IO_APPEND_ENTRIES,
+                             .server_id = 2,
+                             .server_address = ADDRESS,
+                             .append_entries = {.term = term, .n_entries = entries}};
+
+    if (entries > 0) {
+        void *bytes = raft_calloc(1, 8);
+
+        m.append_entries.entries = raft_malloc(sizeof *m.append_entries.entries);
+        m.append_entries.entries[0] = (struct raft_entry){
+            .term = term, .type = RAFT_BARRIER, .buf = {bytes, 8}, .batch = bytes};
+    }
+    f->recv(&f->inner, &m);
+}
+
+/* G34 */
+static void follower_stores_the_term_before_its_entries(void **state)
+{
+    struct fixture *f = *state;
+
+    start(f);
+    for (int i = 0; i < 1000; i++)
+        leader_sends(f, 4, 1);
+    assert_int_equal(guard_leader(f->guard), 2);
+    assert_null(f->append);
+    assert_int_equal(f->sent_count, 0);
+    store_votes(f);
+    assert_int_equal(f->sent_count, 1);
+    leader_sends(f, 4, 1);
+    assert_non_null(f->append);
+    f->append_cb(f->append, 0);
+}
+
+/* G33. Failed elections have raised the timeout far above four times the setting. */
+static void follower_of_a_silent_leader_votes(void **state)
+{
+    struct fixture *f = *state;
+
+    campaign(f);
+    while (f->raft.election_timeout < 8000) {
+        rival_campaigns(f, 2, 7);
+        pass_time(f, 50, 0);
+    }
+    leader_sends(f, f->raft.current_term, 0);
+    pass_time(f, 2000, 0);
+    assert_int_equal(f->raft.state, RAFT_FOLLOWER);
+
+    struct raft_message m = {.type = RAFT_IO_REQUEST_VOTE,
+                             .server_id = 3,
+                             .server_address = ADDRESS,
+                             .request_vote = {.term = f->raft.current_term + 1, .candidate_id = 3}};
+
+    f->recv(&f->inner, &m);
+    store_votes(f);
+    assert_true(f->sent.request_vote_result.vote_granted);
+}
+
+/* G35 */
+static void loser_begins_no_term_without_pre_votes(void **state)
+{
+    struct fixture *f = *state;
+
+    campaign(f);
+    raft_set_pre_vote(&f->raft, true);
+    pass_time(f, 10000, 0);
+    assert_int_equal(f->raft.current_term, 4);
+    assert_true(f->sent.request_vote.pre_vote);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -328,6 +453,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(leader_yields_to_a_fast_disk, setup, teardown),
         cmocka_unit_test_setup_teardown(stall_of_a_fast_disk_ends_early, setup, teardown),
         cmocka_unit_test_setup_teardown(leader_stays_while_all_disks_are_slow, setup, teardown),
+        cmocka_unit_test_setup_teardown(candidate_is_silent_until_its_vote_is_stored, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(follower_stores_the_term_before_its_entries, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(follower_of_a_silent_leader_votes, setup, teardown),
+        cmocka_unit_test_setup_teardown(loser_begins_no_term_without_pre_votes, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
