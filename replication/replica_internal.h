@@ -56,6 +56,7 @@ struct replica {
     uint64_t round; /* in which it was ticked last */
 
     atomic_int refs;
+    atomic_int abandoned_jobs;
     struct replica *next_woken;
     struct replica_manager *manager;
     struct log *log;        /* one reference */

@@ -50,6 +50,16 @@ void replica_job_queue(struct replica_job *j, struct replica *r, struct loop *lo
                        &j->job);
 }
 
+void replica_job_count_abandoned(struct replica *r, int change)
+{
+    atomic_fetch_add(&r->abandoned_jobs, change);
+}
+
+bool replica_job_has_abandoned(const struct replica *r)
+{
+    return atomic_load(&r->abandoned_jobs) > 0;
+}
+
 void replica_job_await_all(struct replica_manager *m)
 {
     for (size_t i = 0; i < ARRAY_COUNT(m->jobs); i++)

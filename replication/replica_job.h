@@ -22,6 +22,10 @@ void replica_job_start(struct replica_job *j, struct replica *r, struct loop *lo
 /* Queues the job for the write thread of the log directory, from any thread. If `loop` is NULL,
  * done() runs on the write thread too. */
 void replica_job_queue(struct replica_job *j, struct replica *r, struct loop *loop);
+/* Counts a job whose result is no longer awaited, with 1, and its end, with -1. While a replica has
+ * such a job, its disk is stalled, and further jobs would only pile up. From any thread. */
+void replica_job_count_abandoned(struct replica *r, int change);
+bool replica_job_has_abandoned(const struct replica *r);
 /* Waits until all jobs are done. No further job may be started. [pool] */
 void replica_job_await_all(struct replica_manager *m);
 

@@ -786,6 +786,19 @@ static void while_writing(struct request *r)
     walk(r);
 }
 
+/* An abandoned write stays queued until its disk returns, so no retry may queue another one. */
+static void while_behind_abandoned(struct request *r)
+{
+    struct produce *s = produce_of(r);
+    struct append *a = &s->appends[s->next];
+
+    a->err = check_leader(r, a);
+    if (a->err == ERR_NONE && has_waited_too_long(r))
+        give_up(r);
+    else
+        walk(r);
+}
+
 static void start_write(struct request *r, struct produce *s, struct append *a,
                         const struct replica_txn *txn)
 {
@@ -800,6 +813,10 @@ static void start_write(struct request *r, struct produce *s, struct append *a,
     };
     struct image *image = txn != NULL ? (struct image *)(uintptr_t)s->txn->verified_in : NULL;
 
+    if (replica_job_has_abandoned(a->replica)) {
+        check_leader_later(r, while_behind_abandoned);
+        return;
+    }
     s->write = produce_write_start(
         r, a->replica, &append, a->rewritten != NULL ? a->rewritten : r->frame, image, after_write);
     check_leader_later(r, while_writing);

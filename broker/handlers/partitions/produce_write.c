@@ -28,7 +28,9 @@ static void on_appended(struct replica_job *j)
     struct produce_write *w = CONTAINER_OF(j, struct produce_write, job);
 
     release_input(w);
-    if (!atomic_load(&w->is_abandoned))
+    if (atomic_load(&w->is_abandoned))
+        replica_job_count_abandoned(j->replica, -1);
+    else
         client_quota_resume(w->request, j->job.cost_ns, w->resume);
     free(w);
 }
@@ -64,6 +66,7 @@ struct produce_write *produce_write_start(struct request *r, struct replica *rep
 void produce_write_abandon(struct produce_write *w)
 {
     atomic_store(&w->is_abandoned, true);
+    replica_job_count_abandoned(w->job.replica, 1);
     if (!atomic_exchange(&w->is_taken, true))
         release_input(w);
 }

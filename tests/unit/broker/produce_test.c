@@ -684,10 +684,33 @@ static void a_wait_for_the_disk_ends_with_the_timeout_or_the_client(void **state
     fixture_expire(f);
     expect_error(f, 0, ERR_REQUEST_TIMED_OUT);
     assert_int_equal(f->frame->refs, 1);
+    (void)test_env_run(&f->t);
 
     wait_for_disk(f, 0, 0); /* C6 */
     (void)test_env_run(&f->t);
     expect_end(f, SILENT);
+    assert_int_equal(f->logs[0].end, 103);
+}
+
+static void retries_queue_no_write_behind_an_abandoned_one(void **state)
+{
+    struct fixture *f = *state;
+
+    f->t.pool_at_once = false;
+    wait_for_disk(f, 1, 4000);
+    expect_error(f, 0, ERR_REQUEST_TIMED_OUT);
+    for (int retry = 0; retry < 10; retry++) {
+        wait_for_disk(f, 1, 4000);
+        expect_error(f, 0, ERR_REQUEST_TIMED_OUT);
+    }
+    wait_for_disk(f, 1, 30000);
+    assert_ptr_equal(f->t.jobs[JOB_WRITE].head.next, f->t.jobs[JOB_WRITE].head.prev);
+    (void)test_env_run(&f->t);
+    expect_end(f, PENDING);
+    fixture_expire(f);
+    (void)test_env_run(&f->t);
+    expect_end(f, SENT);
+    assert_int_equal(answer(f, 0)->base_offset, 100);
     assert_int_equal(f->logs[0].end, 103);
 }
 
@@ -796,6 +819,7 @@ int main(void)
         fixture_test(logs_make_room_together),
         fixture_test(a_wait_for_the_disk_ends_with_the_timeout_or_the_client),
         fixture_test(losing_the_leadership_ends_the_wait_for_room),
+        fixture_test(retries_queue_no_write_behind_an_abandoned_one),
         fixture_test(an_abandoned_write_does_not_begin_under_a_later_leadership),
         fixture_test(a_rewritten_batch_waits_for_room_alone),
         fixture_test(large_compressed_batches_go_to_the_pool),
