@@ -296,8 +296,8 @@ static void evacuate(struct planning *g, int32_t partition, struct int32_array l
     g->elects[partition] = g->b.open_leader[partition] || g->awaited[partition];
 }
 
-static void plan_empty(struct plan *out, const struct layout *l, struct int32_array nodes,
-                       bool leave)
+static void try_to_empty(struct plan *out, const struct layout *l, struct int32_array nodes,
+                         bool leave, bool uses_demoted)
 {
     struct planning g;
 
@@ -305,13 +305,25 @@ static void plan_empty(struct plan *out, const struct layout *l, struct int32_ar
     if (leave)
         check_voters_leave(&g, nodes);
     for (int32_t n = 0; n < l->node_count; n++)
-        g.b.receives[n] = g.b.receives[n] && !layout_holds(nodes, l->nodes[n].id);
+        g.b.receives[n] = g.b.receives[n] && !layout_holds(nodes, l->nodes[n].id) &&
+                          (uses_demoted || !l->nodes[n].demoted);
     for (int32_t p = 0; p < l->partition_count; p++)
         evacuate(&g, p, nodes);
     balance_racks(&g.b);
     balance_replicas(&g.b);
     balance_leaders(&g.b);
     finish(&g);
+}
+
+/* A move to a demoted directory can wait for it, so such a node is the last resort. */
+static void plan_empty(struct plan *out, const struct layout *l, struct int32_array nodes,
+                       bool leave)
+{
+    try_to_empty(out, l, nodes, leave, false);
+    if (!plan_is_refused(out) && out->findings[PLAN_FEWER_RACKS].count == 0)
+        return;
+    plan_deinit(out);
+    try_to_empty(out, l, nodes, leave, true);
 }
 
 void plan_drain(struct plan *out, const struct layout *l, struct int32_array nodes)

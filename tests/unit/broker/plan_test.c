@@ -467,6 +467,21 @@ static void a_node_in_maintenance_gets_no_replicas_and_no_leaders(void **state)
     }
 }
 
+static void a_drain_uses_a_demoted_node_only_if_it_must(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int32_t nodes = 4; nodes <= 5; nodes++) {
+        make_nodes(f, nodes, 0);
+        for (int p = 0; p < 4; p++)
+            (void)add(f, IDS(1, 2, 3));
+        f->nodes[3].demoted = true;
+        plan_drain(&f->plan, &f->l, IDS(1));
+        assert_false(plan_is_refused(&f->plan));
+        assert_int_equal(f->plan.nodes[3].replicas_after, nodes == 4 ? 4 : 0);
+    }
+}
+
 static void the_only_voter_can_be_drained(void **state)
 {
     struct fixture *f = *state;
@@ -629,6 +644,7 @@ int main(void)
         t(a_move_does_not_rely_on_a_node_in_maintenance),
         t(a_lower_factor_loses_no_rack_that_it_could_keep),
         t(a_lower_factor_drops_the_replica_in_maintenance),
+        t(a_drain_uses_a_demoted_node_only_if_it_must),
         t(the_only_voter_can_be_drained),
     };
 
