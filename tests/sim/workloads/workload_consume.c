@@ -46,6 +46,7 @@ struct consumer {
     char rack[16];                          /* "": none */
     struct session sessions[NODES_MAX + 1]; /* by node */
     int node;                               /* that is asked now */
+    struct env *asked_env;                  /* of its process when it was asked, or NULL */
     int32_t max_wait_ms, min_bytes, max_bytes, partition_max_bytes;
     int8_t isolation;
 };
@@ -334,9 +335,7 @@ static bool may_await_download(const struct consumer *k, const struct cursor *at
 /* FC4: a Fetch waits for an ill disk only for a limited time. */
 static bool may_await_disk(const struct consumer *k, const struct cursor *at)
 {
-    const struct node *n = machine_node(run_machine(k->c->run, k->node));
-
-    return n == NULL || env_sim_had_slow_reads(n->env, at->mark.asked_ns);
+    return k->asked_env != NULL && env_sim_had_slow_reads(k->asked_env, at->mark.asked_ns);
 }
 
 /* An empty answer that waited as long as it may: there was nothing. */
@@ -456,10 +455,12 @@ static enum err fetch(struct consumer *k)
 {
     struct client *c = k->c;
     uint64_t sent_ns = sim_now(c->run->sim);
+    const struct node *n = machine_node(run_machine(c->run, k->node));
     struct fetch_request q;
     void *answer = NULL;
     enum err e;
 
+    k->asked_env = n != NULL ? n->env : NULL;
     codec_init(&fetch_request_desc, &q);
     q.max_wait_ms = k->max_wait_ms;
     q.min_bytes = k->min_bytes;

@@ -377,9 +377,12 @@ static void run_job(struct pool_thread *p, struct job *j)
     }
 }
 
+/* FC4's wait, less the time that a load may spend outside the pool. */
+#define SLOW_READS_NS SIM_MS(2900)
+
 static bool has_slow_reads(const struct env_sim *e)
 {
-    return e->unfinished_reads > 0 && sim_now(e->sim) - e->reads_began_ns >= SIM_MS(150);
+    return e->unfinished_reads > 0 && sim_now(e->sim) - e->reads_began_ns >= SLOW_READS_NS;
 }
 
 static void end_read(struct env_sim *e)

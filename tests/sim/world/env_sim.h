@@ -26,8 +26,8 @@ struct env_sim_options {
 struct env *env_sim_new(const struct env_sim_options *o);
 /* After all loops have been stopped, on a fiber of the process: returns when all jobs have run. */
 void env_sim_drain(struct env *env);
-/* Whether, at some time from `since_ns` on, consumers' cold reads had been running for 150 ms
- * without a pause. */
+/* Whether, at some time from `since_ns` on, consumers' cold reads had been running without a pause
+ * for as long as a Fetch waits for them. */
 bool env_sim_had_slow_reads(struct env *env, uint64_t since_ns);
 /* Each turn of a worker waits for a core, up to 60 ms; the other threads go on. */
 void env_sim_starve(struct env *env, bool on);
