@@ -158,7 +158,7 @@ def test_a_new_coordinator_knows_the_members(fluxmq):
 
 
 @pytest.mark.slow
-@pytest.mark.old_release
+@pytest.mark.old_release(13)
 def test_an_upgraded_node_keeps_its_settings_and_waits_for_the_level(fluxmq, old_fluxmq):
     with Broker(fluxmq=old_fluxmq, properties={"group.share.heartbeat.interval.ms": 90000}) as node:
         with node.start().connect() as conn:
@@ -173,7 +173,7 @@ def test_an_upgraded_node_keeps_its_settings_and_waits_for_the_level(fluxmq, old
 
 
 @pytest.mark.slow
-@pytest.mark.old_release
+@pytest.mark.old_release(13)
 def test_stored_group_configs_that_are_now_invalid_block_nothing(fluxmq, old_fluxmq):
     invalid = {"errors.deadletterqueue.topic.name": "__letters", "share.heartbeat.interval.ms": 90000}
     properties = {**share.ONE_NODE, "group.share.max.heartbeat.interval.ms": 100000}
