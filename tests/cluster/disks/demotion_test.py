@@ -1,5 +1,7 @@
 """A directory on a stalled or slow disk is demoted, but only as far as that helps."""
 
+import os
+import subprocess
 import time
 from contextlib import ExitStack
 from pathlib import Path
@@ -7,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.operations.outage_views_test import ask, status_says
+from tests.support.harness.block_device import CLOUD
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -117,4 +120,28 @@ def test_a_saturated_disk_beside_idle_ones_is_not_demoted(disk_cluster, fs):
             time.sleep(0.06)
             latencies.append(gauge(node, "latency_seconds", node.log_dirs[0]))
     assert max(latencies) > 0.1, "the load did not slow the disk"
+    assert events(c, "disk_demoted") == []
+
+
+def waited_for_cpu_s(node):
+    stats = [path.read_text().split() for path in Path(f"/proc/{node.pid}/task").glob("*/schedstat")]
+    return sum(int(stat[1]) for stat in stats) / 1e9
+
+
+@pytest.mark.slow
+@pytest.mark.heavy
+def test_a_node_that_is_short_of_cpu_is_not_demoted(disk_cluster, fs):
+    """It shares one core with eight busy processes that have a higher priority."""
+    on_one_core = ["taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))]
+    c = disk_cluster(3, disk=CLOUD)
+    c.nodes[3].wrapper = [*on_one_core, "nice", "-n", "5", *c.nodes[3].wrapper]
+    c.start()
+    c.create("t", replicas=[[1, 2, 3], [2, 3, 1], [3, 1, 2]], configs={"flush.messages": "1"})
+    with ExitStack() as stack:
+        hogs = [stack.enter_context(subprocess.Popen([*on_one_core, "timeout", "45", "sha256sum", "/dev/zero"]))
+                for _ in range(8)]
+        while hogs[0].poll() is None:
+            for partition in range(3):
+                write(c, "t", partition)
+    assert waited_for_cpu_s(c.nodes[3]) > 20, "the node was not short of CPU"
     assert events(c, "disk_demoted") == []
