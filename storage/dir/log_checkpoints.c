@@ -114,6 +114,8 @@ static struct written begin_writing(struct log *l)
     int64_t most = MAX(l->cut_soon, w.start);
 
     w.recovery_point = MIN(w.recovery_point, most);
+    if (atomic_load(&l->dir->needs_syncfs)) /* DB6 */
+        w.recovery_point = MIN(w.recovery_point, MAX(l->synced_at_start, w.start));
     w.high_watermark = MIN(w.high_watermark, most);
     l->writing_start = w.start;
     if (restarts_again(l)) {

@@ -438,15 +438,20 @@ void log_dir_forget_earlier_lives(struct log_dir *d)
 
 /* What no inode could tell any more, the super block may: a page that was lost while nobody looked.
  */
-static void sync_once_more(struct log_dir *d)
+void log_dir_sync_once_more(struct log_dir *d, struct file *lock_file)
 {
     struct errmsg why = {""};
     enum err e;
 
-    if (d->clean || d->doubt.text[0] != '\0' || atomic_load(&d->log_count) == 0)
+    if (atomic_load(&d->log_count) == 0)
+        atomic_store(&d->needs_syncfs, false);
+    if (!atomic_load(&d->needs_syncfs) &&
+        (d->clean || d->doubt.text[0] != '\0' || atomic_load(&d->log_count) == 0))
         return;
     log_dir_write_back_all(d);
-    e = file_sync_all(d->registered_file, &why);
+    e = file_sync_all(lock_file, &why);
+    if (e == ERR_NONE || e == ERR_NOT_FOUND || e == ERR_NO_SPACE)
+        atomic_store(&d->needs_syncfs, false);
     if (e == ERR_NO_SPACE) { /* each log learns of its own failure when it is synced */
         log_dir_end_life(d);
         log_dir_no_space(d);
@@ -463,7 +468,7 @@ static void registered_job(struct job *j)
         if (atomic_load(&m->dirs[i].offline) != NULL)
             continue;
         log_dir_forget_earlier_lives(&m->dirs[i]);
-        sync_once_more(&m->dirs[i]);
+        log_dir_sync_once_more(&m->dirs[i], m->dirs[i].registered_file);
     }
     for (int i = 0; i < m->dir_count; i++)
         if (m->dirs[i].registered_file != NULL)

@@ -136,6 +136,8 @@ void log_dir_end_life(struct log_dir *d);
 /* From now on the directory answers only for this incarnation: either the cluster has registered
  * it, or records of earlier ones turned out to be missing. */
 void log_dir_forget_earlier_lives(struct log_dir *d);
+/* After an unclean start, takes the directory offline if a syncfs reports an error (DB6). */
+void log_dir_sync_once_more(struct log_dir *d, struct file *lock_file);
 
 /* ---- log_syncer.c ---- */
 

@@ -45,6 +45,8 @@ static void sync_together(struct log_dir *d, struct log **all, size_t count)
 
     for (size_t i = 0; i < count; i++)
         unsynced += all[i]->dir == d ? log_stop_writing(all[i]) : 0;
+    if (atomic_load(&d->needs_syncfs))
+        log_dir_sync_once_more(d, d->lock_file);
     if (unsynced > SYNCS_EACH_MAX && !atomic_load(&d->shared->spans_file_systems)) {
         log_dir_write_back_all(d);
 

@@ -116,6 +116,7 @@ void log_doubt_load(struct log_dir *d, enum cache_fate fate,
     /* The marks count after a reboot too, because a container can be given its own boot id. */
     if (run->found.is_void || (fate == CACHE_KEPT && run->found.seal != seal_of(storage_life)))
         log_doubt_forget(d);
+    atomic_store(&d->needs_syncfs, d->last_run != NULL && fate == CACHE_KEPT);
 }
 
 void log_doubt_forget(struct log_dir *d)

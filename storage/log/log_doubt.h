@@ -14,6 +14,9 @@
  *  DB4 If the page cache is younger than the last completed start, the records in it were read from
  *      the disk. No seal is needed then.
  *  DB5 Marked bytes are written again, unless the disk is shown to have them.
+ *  DB6 Another program's fsync can take a file's error, but the next syncfs still reports it. So
+ *      after a start with a kept page cache, no checkpoint or clean stop vouches for recovered
+ *      bytes before a syncfs has succeeded. If that fails, the next start writes them again.
  *
  * Thread: pool threads, without log.lock.
  */

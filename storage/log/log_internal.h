@@ -280,6 +280,7 @@ struct log_dir_calls {
     void (*request_sync)(struct log_dir *d, struct log *l, enum sync_need need);
     enum err (*lower_checkpoints)(struct log *l, struct errmsg *why);
     void (*end_life)(struct log_dir *d);
+    uint64_t (*stall_ns)(const struct log_dir *d);
     /* log.dir.reserve.bytes, or -1 for the default. */
     int64_t (*reserve_bytes)(const struct log_manager *m);
     /* What the metadata quorum needs free right now, or 0. */
@@ -347,6 +348,7 @@ struct log_dir {
     struct last_run *last_run; /* only during the start; NULL: all unsynced bytes are in doubt */
     _Atomic(struct sync_marks *) sync_marks;
     atomic_bool has_void_marks;
+    atomic_bool needs_syncfs; /* DB6 */
 
     struct mutex checkpoint_lock;  /* one writer of the checkpoints; held across disk waits */
     bool stopped;                  /* under it: the last checkpoints are written */

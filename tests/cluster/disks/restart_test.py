@@ -4,6 +4,7 @@ import contextlib
 import mmap
 import os
 import signal
+from pathlib import Path
 
 import pytest
 
@@ -94,6 +95,68 @@ def test_a_failure_that_only_the_killed_process_saw_is_repaired(disk_cluster, fs
     cluster.start()
     patiently(lambda: fetch(cluster.nodes[1]).high_watermark == 160, what="all records")
     assert is_on_the_disk(segment)
+
+
+@pytest.mark.parametrize("fs", ["xfs"], indirect=True)
+def test_a_failure_that_another_program_took_is_repaired(disk_cluster, fs):
+    """After the restart, the first log directory delays the syncfs of the second, which writes its checkpoints."""
+    def checkpointed_ns():
+        return checkpoint.exists() and checkpoint.stat().st_mtime_ns
+
+    cluster = disk_cluster(3, {"log.flush.offset.checkpoint.interval.ms": 100}, log_dirs=2, metadata_dir=True)
+    cluster.start()
+    cluster.create("first", replicas=[[1]])
+    patiently((cluster.disks[1][0].path / "data/first-0").exists)
+    cluster.create("t", replicas=[[1]])
+    fill(cluster, 1)
+    disk, node = cluster.disks[1][1], cluster.nodes[1]
+    (segment,) = disk.path.glob("data/t-0/*.log")
+    checkpoint = disk.path / "data/recovery-point-offset-checkpoint"
+    cluster.pause(1)
+    disk.set(failing_bytes=64 << 10)
+    with segment.open("rb") as file, pytest.raises(OSError, match="Input/output error"):
+        os.fsync(file.fileno())
+    disk.set(failing_bytes=0)
+    for i in cluster.nodes:
+        cluster.kill(i)
+    assert not is_on_the_disk(segment)
+
+    node.properties["log.flush.interval.ms"] = "1"
+    cluster.launch([1])
+    patiently(lambda: "partitions open" in node.log_since_start(), pause=0.1, what="the end of the recovery")
+    with cluster.disks[1][0].stalled():
+        cluster.launch([2, 3])
+        for _ in range(4):  # The recovered log is synced meanwhile.
+            before = checkpointed_ns()
+            patiently(lambda before=before: checkpointed_ns() != before, pause=0.1, what="a checkpoint")
+    patiently(lambda: "Input/output error" in node.log_since_start(), pause=0.1, what="the failure of the directory")
+    cluster.kill(1)
+    cluster.start([1])
+    cluster.stop(1)
+    assert is_on_the_disk(segment)
+
+
+@pytest.mark.slow
+@pytest.mark.old_release(19)
+def test_releases_take_turns_on_one_directory(disk_cluster, fs, fluxmq, old_fluxmq):
+    """The older release does not keep the marks of syncs, so what it leaves must not pass for confirmed."""
+    cluster = disk_cluster(1, {"log.flush.offset.checkpoint.interval.ms": 3600000}, metadata_dir=True,
+                           fluxmq=old_fluxmq)
+    cluster.start()
+    cluster.create("t", 1, 1)
+    node, disk, batches = cluster.nodes[1], cluster.disks[1][0], 0
+    for binary, rewrites in (fluxmq, True), (old_fluxmq, True), (fluxmq, True), (fluxmq, False):
+        fill(cluster, 40)
+        batches += 40
+        cluster.kill(1)
+        node.binary = str(Path(binary).resolve())
+        disk.sync()
+        disk.reset_counters()
+        cluster.start()
+        patiently(lambda end=batches: fetch(node).high_watermark == end, what="all records")
+        disk.sync()
+        assert (disk.counters().written_bytes >= 40 * BATCH_BYTES) == rewrites
+        assert "may be missing" not in node.log_since_start()
 
 
 def test_a_sole_replica_shows_no_early_end(disk_cluster):
