@@ -227,6 +227,12 @@ enum err file_ready(struct file *f, uint64_t end, struct errmsg *why)
     return f->ops->ready(f, end, why);
 }
 
+void file_ready_unallocated(struct file *f, uint64_t end)
+{
+    if (end > file_ready_end(f))
+        f->ops->ready_unallocated(f, end);
+}
+
 void file_populate(struct file *f)
 {
     if (f->ops->populate != NULL)

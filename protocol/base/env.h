@@ -293,6 +293,9 @@ uint64_t file_size(const struct file *f);
  * fallocate, and mapping of the step. The kernel locks the inode meanwhile, so a concurrent
  * file_write() may wait for the disk too. [pool] ERR_NO_SPACE, ERR_IO. */
 MUST_USE enum err file_ready(struct file *f, uint64_t end, struct errmsg *why);
+/* Raises file_ready_end() without asking the file system, so it never waits. The writes then
+ * allocate their own space, and may find none. [pool] */
+void file_ready_unallocated(struct file *f, uint64_t end);
 /* Creates the pages of the step that file_ready() has just added, if that saves the writer page
  * faults. file_write() may run beside it. [pool] */
 void file_populate(struct file *f);
@@ -498,6 +501,7 @@ struct file_ops {
     void (*unref)(struct file *f);
     uint64_t (*size)(const struct file *f);
     enum err (*ready)(struct file *f, uint64_t end, struct errmsg *why);
+    void (*ready_unallocated)(struct file *f, uint64_t end);
     void (*populate)(struct file *f); /* may be NULL */
     uint64_t (*ready_end)(const struct file *f);
     enum err (*write)(struct file *f, uint64_t offset, const void *p, size_t size,

@@ -167,6 +167,7 @@ static const struct log_dir_calls calls = {
     .request_sync = log_dir_request_sync,
     .lower_checkpoints = log_dir_lower_checkpoints,
     .end_life = log_dir_end_life,
+    .stall_ns = log_dir_stall_ns,
     .reserve_bytes = reserve_bytes,
     .quorum_reserve_bytes = quorum_reserve_bytes,
     .quorum_ballast_bytes = quorum_ballast_bytes,

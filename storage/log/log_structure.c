@@ -564,6 +564,14 @@ static void set_allocating(struct log *l, bool allocating)
     mutex_unlock(&l->lock);
 }
 
+#define UNRESPONSIVE_NS UINT64_C(150000000)
+
+/* U6 */
+static bool is_disk_unresponsive(const struct log *l)
+{
+    return l->dir->calls->stall_ns(l->dir) >= UNRESPONSIVE_NS;
+}
+
 static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t wanted,
                        struct errmsg *why)
 {
@@ -574,7 +582,11 @@ static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t 
     if (e != ERR_NONE)
         return e;
     set_allocating(l, claim.end > there); /* U4 */
-    e = ready(f, &claim, needed, why);
+    /* If the whole step was granted, the disk is far from its reserve. */
+    if (claim.end >= wanted && wanted > needed && is_disk_unresponsive(l))
+        file_ready_unallocated(f, claim.end);
+    else
+        e = ready(f, &claim, needed, why);
     set_allocating(l, false);
     log_space_end_claim(l, &claim);
     if (claim.end < wanted) { /* the next step is asked for when half of this smaller one is left */
@@ -853,6 +865,8 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
                ((syncs_early && dirty_ms > 0) || dirty_ms >= sync_behind_ms / 2 ||
                 dirty_ms >= l->config->flush_ms || l->idle_ticks >= IDLE_TICKS_MAX - 1);
 
+    if (due && dirty_ms < MIN(sync_behind_ms, l->config->flush_ms))
+        due = !is_disk_unresponsive(l);
     /* Acknowledgements may wait for this sync, but each attempt that fails costs a rewrite. */
     if (l->sync_lacked_space)
         due = !atomic_load(&l->dir->below_reserve) || dirty_ms >= sync_behind_ms / 2;

@@ -598,6 +598,12 @@ static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
     return ERR_NONE;
 }
 
+static void posix_ready_unallocated(struct file *file, uint64_t end)
+{
+    prepare_for_appends(posix(file));
+    atomic_store_explicit(&posix(file)->ready_end, end, memory_order_release);
+}
+
 static void posix_populate(struct file *file)
 {
     uint64_t end = posix_ready_end(file);
@@ -1178,6 +1184,7 @@ static const struct file_ops posix_file_ops = {
     .unref = posix_unref,
     .size = posix_size,
     .ready = posix_ready,
+    .ready_unallocated = posix_ready_unallocated,
     .populate = posix_populate,
     .ready_end = posix_ready_end,
     .write = posix_write,

@@ -140,3 +140,28 @@ def test_a_new_leader_ends_the_wait_and_the_late_batch_is_truncated(disk_cluster
         return len({next((disk_of(cluster, i, "sick").path / "data/sick-0").glob("*.log")).read_bytes().rstrip(b"\0")
                     for i in (1, 2)}) == 1
     patiently(are_equal)
+
+
+def test_no_step_is_allocated_on_a_stalled_disk(disk_cluster):
+    """fallocate would wait for the journal of ext4, and lock the segment meanwhile. With lazytime, a write does not."""
+    def unwritten_bytes():
+        status = segment.stat()
+        return status.st_blocks * 512 - status.st_size
+
+    cluster = disk_cluster(1, metadata_dir=True, disk={"options": "lazytime"})
+    cluster.start()
+    cluster.create("t", 1, 1)
+    cluster.create("synced", 1, 1, {"flush.ms": "1"})
+    node, disk, large = cluster.nodes[1], cluster.disks[1][0], batch(b"v" * 40000)
+    with node.connect() as conn:
+        wire.produce(conn, "t", 0, large)
+        wire.produce(conn, "synced", 0, batch(b"first"))
+        (segment,) = disk.path.glob("data/t-0/*.log")
+        disk.sync()
+        with disk.stalled():
+            wire.produce(conn, "synced", 0, batch(b"its sync finds the stall"))
+            patiently(lambda: node.metric("fluxmq_log_disk_stall_seconds") > 0.5, pause=0.1, what="the stall")
+            for _ in range(50):
+                wire.produce(conn, "t", 0, large)
+                assert unwritten_bytes() < 64 << 10
+        patiently(lambda: wire.produce(conn, "t", 0, large) and unwritten_bytes() > 64 << 10, what="a preallocation")

@@ -370,6 +370,12 @@ static enum err sim_ready(struct file *file, uint64_t end, struct errmsg *why)
     return ERR_NONE;
 }
 
+static void sim_ready_unallocated(struct file *file, uint64_t end)
+{
+    handle_of(file)->ready_end = end;
+    sim_count(disk_of(file->env)->sim, "step left unallocated");
+}
+
 static enum err sim_write(struct file *file, uint64_t offset, const void *p, size_t size,
                           struct errmsg *why)
 {
@@ -731,6 +737,7 @@ static const struct file_ops file_sim_ops = {
     .unref = sim_unref,
     .size = sim_size,
     .ready = sim_ready,
+    .ready_unallocated = sim_ready_unallocated,
     .ready_end = sim_ready_end,
     .write = sim_write,
     .view = sim_view,

@@ -62,10 +62,15 @@ static uint64_t ready_end(const struct file *f)
     return MAX(memory(f)->ready_end, memory(f)->size);
 }
 
+static void ready_unallocated(struct file *f, uint64_t end)
+{
+    memory(f)->ready_end = MAX(memory(f)->ready_end, (size_t)end);
+}
+
 static enum err ready(struct file *f, uint64_t end, struct errmsg *why)
 {
     (void)why;
-    memory(f)->ready_end = MAX(memory(f)->ready_end, (size_t)end);
+    ready_unallocated(f, end);
     return ERR_NONE;
 }
 
@@ -177,6 +182,7 @@ static const struct file_ops memory_file_ops = {
     .unref = unref,
     .size = size_of,
     .ready = ready,
+    .ready_unallocated = ready_unallocated,
     .ready_end = ready_end,
     .write = write_at,
     .view = view,
