@@ -11,8 +11,10 @@
 #define REMOVALS_AT_ONCE 64 /* folders; then other jobs of the pool have their turn */
 
 /* After a crash, recovery reads all that lies above the checkpointed recovery points.
- * So a busy node writes its checkpoints early, after this much write-back but not more often. */
-#define EARLY_CHECKPOINT_UNITS 128
+ * So a busy node writes its checkpoints early, after this much write-back but not more often. They
+ * have lines for each log, so they take more write-back if there are many. */
+#define EARLY_CHECKPOINT_UNITS 8
+#define LOGS_PER_FURTHER_UNIT  256
 #define EARLY_CHECKPOINT_MS    5000
 
 /* ---- the clock's work ---- */
@@ -296,8 +298,11 @@ static uint64_t units_written_back(const struct log_dir *d)
 
 static bool checkpoint_is_due(const struct dir_clock *c, uint64_t now)
 {
+    uint64_t units =
+        EARLY_CHECKPOINT_UNITS + (uint64_t)atomic_load(&c->dir->log_count) / LOGS_PER_FURTHER_UNIT;
+
     return now >= c->checkpoint_due_ns ||
-           (units_written_back(c->dir) >= c->checkpointed_units + EARLY_CHECKPOINT_UNITS &&
+           (units_written_back(c->dir) >= c->checkpointed_units + units &&
             now >= after_ms(c->checkpointed_ns, EARLY_CHECKPOINT_MS));
 }
 

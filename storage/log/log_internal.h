@@ -69,6 +69,7 @@ struct producers_then {
 struct remembered_producers {
     struct producers_then states[2]; /* the youngest first */
     uint64_t segment_bytes;          /* the size of the active segment at the youngest */
+    uint64_t next_point_ns;          /* no resume point is stored before */
 };
 
 enum log_work {
@@ -80,6 +81,7 @@ enum log_work {
     LOG_WORK_REPORT_OFFLINE = 32,
     LOG_WORK_DISCARD_CUT = 64, /* what recovery had cut, of a replica that is in sync */
     LOG_WORK_SNAPSHOT = 128,   /* log.deferred_snapshot */
+    LOG_WORK_RESUME_POINT = 256,
 };
 
 /* Why a log waits for a syncer; the greater one counts. */
@@ -563,6 +565,9 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset);
  * it returns (its name is not): made anew from the segments before it where it is missing. Under
  * `structure`. [pool] */
 MUST_USE enum err log_keep_producers(struct log *l, int64_t offset, struct errmsg *why);
+/* Sets *sound if there is a valid snapshot at `offset`, which is then on stable storage. Under
+ * `structure`. [pool] */
+MUST_USE enum err log_sync_snapshot(struct log *l, int64_t offset, bool *sound, struct errmsg *why);
 
 /* A snapshot of the producers that belongs to no segment, or to another history. */
 MUST_USE enum err log_remove_snapshot(struct log *l, int64_t offset, struct errmsg *why);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "storage/log/log_locks.h"
+#include "storage/log/log_resume_point.h"
 #include "storage/salvage/salvage_catalog.h"
 
 /* It exists only while it waits for a thread, and holds a reference to its log. */
@@ -70,6 +71,8 @@ static void do_upkeep(struct log *l, unsigned work)
         (void)log_delete_below_start(l);
     if (work & LOG_WORK_DISCARD_CUT)
         log_discard_cut(l);
+    if (work & LOG_WORK_RESUME_POINT)
+        log_resume_point_store(l);
     if (work & LOG_WORK_REST)
         log_rest(l);
 }
@@ -98,7 +101,7 @@ static void run_upkeep(struct job *j)
 /* U3. Work that syncs also stays off the threads that serve the appends of other logs. */
 static void pass_to_upkeep(struct log *l, unsigned work)
 {
-    const unsigned syncing = LOG_WORK_DELETE_BELOW | LOG_WORK_SNAPSHOT;
+    const unsigned syncing = LOG_WORK_DELETE_BELOW | LOG_WORK_SNAPSHOT | LOG_WORK_RESUME_POINT;
 
     work &= syncing | LOG_WORK_DISCARD_CUT | LOG_WORK_REST;
     if (work == 0)

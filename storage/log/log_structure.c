@@ -6,6 +6,7 @@
 #include "storage/format/gaps_state.h"
 #include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_resume_point.h"
 
 /* ---- files ---- */
 
@@ -521,13 +522,12 @@ void log_wake_waiters(struct log *l)
 
 /* Few enough to be written down under the log's lock. */
 #define REMEMBERED_PRODUCERS_MAX 1000
-#define REMEMBERED_STEP_BYTES    ((uint64_t)8 << 20)
 
 static void remember_producers(struct log *l, const struct segment *active) REQUIRES(l->lock)
 {
     uint64_t last_bytes = l->remembered != NULL ? l->remembered->segment_bytes : 0;
 
-    if (active->size_bytes < last_bytes + REMEMBERED_STEP_BYTES ||
+    if (active->size_bytes < last_bytes + RESUME_POINT_UNITS * l->dir->write_back.unit_bytes ||
         producer_state_count(l->producers) > REMEMBERED_PRODUCERS_MAX)
         return;
     if (l->remembered == NULL)

@@ -5,6 +5,7 @@
 #include "storage/log/log_doubt.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/log_locks.h"
+#include "storage/log/log_resume_point.h"
 
 /* ---- syncing ---- */
 
@@ -54,12 +55,12 @@ static void add_records(struct log *l, struct sync_set *set, struct segment *s) 
     };
 }
 
-/* The epochs of a log of one segment are found by a short walk; ten thousand small logs need no
- * file for them. */
+/* The epochs of a log of one small segment are found by a short walk; ten thousand small logs need
+ * no file for them. */
 static bool epochs_are_due(const struct log *l) REQUIRES(l->lock)
 {
     return l->epochs.dirty &&
-           (l->epochs_saved || l->segment_count > 1 ||
+           (l->epochs_saved || l->segment_count > 1 || l->remembered != NULL ||
             (l->segment_count > 0 && l->start_offset > l->segments[0]->base_offset)); /* S13 */
 }
 
@@ -298,6 +299,7 @@ static void sync_once(struct log *l)
         set.end_offset > l->recovery_point) {
         atomic_store_explicit(&l->recovery_point, set.end_offset, memory_order_release);
         moved = true;
+        log_resume_point_consider(l);
     }
     if (settles_start(l, &set)) {
         l->settled_start = set.start_offset;

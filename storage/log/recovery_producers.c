@@ -212,6 +212,8 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
     if (files != NULL)
         e = recover_aborted(l, &f, &state, p.from, files, why);
     mutex_lock(&l->lock);
+    if (files != NULL && told && l->segment_count > 0 && p.from > log_active(l)->base_offset)
+        l->stray_snapshot = p.from; /* RP2 */
     l->wants_producers = !told && knows_nothing(l);
     atomic_store(&l->lacks_producers, atomic_load(&l->has_lost_snapshot));
     load_remembered(l, &state, &p.from);
@@ -275,8 +277,7 @@ void log_add_producers(struct log *l, const uint8_t *producers, size_t size)
     producer_state_deinit(&told);
 }
 
-/* True: there is a sound one, which is on stable storage now. */
-static enum err sync_snapshot(struct log *l, int64_t offset, bool *sound, struct errmsg *why)
+enum err log_sync_snapshot(struct log *l, int64_t offset, bool *sound, struct errmsg *why)
 {
     char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
     struct producer_state state;
@@ -358,13 +359,13 @@ enum err log_keep_producers(struct log *l, int64_t offset, struct errmsg *why)
 
     log_write_deferred_snapshot(l);
 
-    enum err e = sync_snapshot(l, offset, &sound, why);
+    enum err e = log_sync_snapshot(l, offset, &sound, why);
 
     if (e != ERR_NONE || sound)
         return e;
     e = remake_snapshot(l, offset, why);
     if (e == ERR_NONE)
-        e = sync_snapshot(l, offset, &sound, why);
+        e = log_sync_snapshot(l, offset, &sound, why);
     if (e == ERR_NONE && !sound) {
         errmsg_set(why,
                    "%020lld.snapshot: the file does not contain the bytes that were written to it",

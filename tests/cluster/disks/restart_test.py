@@ -57,6 +57,34 @@ def test_records_on_the_disk_are_not_written_again(disk_cluster, fs):
         assert rewritten_share(cluster, disk) < 0.1
 
 
+def test_a_restart_does_not_read_the_whole_segment(disk_cluster):
+    """The producer's only batch is the first of the segment, so only a snapshot can tell of it."""
+    def produce_first():
+        batch = wire.encode_batch([(None, b"first", ())], producer_id=7, epoch=0, sequence=0)
+        return cluster.ask(lambda conn: wire.produce(conn, "t", 0, batch)).base_offset
+
+    def is_stored():
+        """a snapshot and a checkpoint near the end"""
+        fill(cluster, 1)
+        offsets = [int(path.stem) for path in (data / "t-0").glob("*.snapshot")]
+        checkpoint = data / "recovery-point-offset-checkpoint"
+        recovery_point = int(checkpoint.read_text().split()[-1]) if checkpoint.exists() else 0
+        return min(max(offsets, default=0), recovery_point) > fetch(cluster.nodes[1]).high_watermark - 120
+
+    cluster, disk = filled_node(disk_cluster, 0, {"flush.ms": "1000"})
+    data = disk.path / "data"
+    assert produce_first() == 0
+    fill(cluster, 400)
+    patiently(is_stored, pause=0.05)
+    cluster.kill(1)
+    disk.evict()
+    disk.reset_counters()
+    cluster.start()
+    assert produce_first() == 0
+    print(disk.counters())
+    assert disk.counters().read_bytes < 160 * BATCH_BYTES
+
+
 def kill_in_a_write_back(disk_cluster, failing_bytes=0):
     """The disk would need over a minute for the backlog."""
     cluster, disk = filled_node(disk_cluster, 0)
