@@ -258,7 +258,10 @@ static void on_applied(struct raft_apply *request, int status, void *result)
         raft_metrics_on_commit(n);
     if (status != 0 && (n->state == STATE_CLOSING || node_is_alone(n)))
         refuse_list(n, &n->sent, n->state == STATE_CLOSING ? ERR_CLOSED : ERR_REQUEST_TIMED_OUT);
-    quorum_update(n);
+    /* A deposed leader fails its entry after it has taken the new term, and before it steps down.
+     */
+    if (status == 0)
+        quorum_update(n);
     node_post_pump(n);
 }
 

@@ -1,6 +1,7 @@
 """A directory on a stalled or slow disk is demoted, but only as far as that helps."""
 
 import os
+import re
 import subprocess
 import time
 from contextlib import ExitStack
@@ -106,6 +107,9 @@ def test_the_quorum_leaves_a_slow_disk(disk_cluster, fs):
     patiently(lambda: c.raft_leader() != slow, pause=0.5, what="another leader of the quorum")
     status_says(c.nodes[1], 1, f"node {slow} has a slow disk under {c.nodes[slow].properties['metadata.log.dir']}")
     assert layout(c, "t") == (slow, sorted([slow, slow % 3 + 1]))
+    claims = {claim for node in c.nodes.values()
+              for claim in re.findall(r"node (\d) leads the quorum in term (\d+)", node.log_since_start())}
+    assert len(claims) == len({term for _, term in claims}), claims
 
 
 @pytest.mark.slow
