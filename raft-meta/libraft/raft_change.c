@@ -42,6 +42,22 @@ static bool is_wished(const struct change_wish *wishes, int count, raft_id id)
     return false;
 }
 
+/* After its removal, a server is told of no commit. If it did not know by then that it leaves, its
+ * image would stand still until it takes the leader for lost. */
+static bool knows_that_it_leaves(struct changer *c, raft_id id)
+{
+    const struct guard_follower *f = guard_follower(c->guard, id);
+    raft_time now = c->raft->io->time(c->raft->io);
+
+    if (c->leaver.id != id) {
+        c->leaver.id = id;
+        c->leaver.index = c->raft->commit_index;
+        c->leaver.since = now;
+    }
+    return f == NULL || MIN(f->told, f->match) >= c->leaver.index ||
+           now - c->leaver.since >= c->raft->election_timeout;
+}
+
 /* True when nobody has to go. */
 static bool let_go(struct changer *c, const struct change_wish *wishes, int count)
 {
@@ -54,7 +70,8 @@ static bool let_go(struct changer *c, const struct change_wish *wishes, int coun
             guard_transfer(c->guard);
             return false;
         }
-        return begun(c, raft_remove(c->raft, &c->request, id, on_changed));
+        return knows_that_it_leaves(c, id) &&
+               begun(c, raft_remove(c->raft, &c->request, id, on_changed));
     }
     return true;
 }

@@ -27,6 +27,11 @@ struct changer {
     struct guard *guard;
     struct raft_change request;
     bool busy; /* a step is under way */
+    struct {
+        raft_id id;
+        raft_index index; /* the commit index when it was first seen to be unwanted */
+        raft_time since;
+    } leaver;
 };
 
 void changer_init(struct changer *c, struct raft *r, struct guard *g);

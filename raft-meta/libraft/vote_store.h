@@ -15,9 +15,7 @@
 #ifndef FLUXMQ_RAFT_META_VOTE_STORE_H
 #define FLUXMQ_RAFT_META_VOTE_STORE_H
 
-#include <raft.h>
-#include <stdbool.h>
-#include <stdint.h>
+#include "raft-meta/libraft/raft_io_guard.h"
 
 struct vote_store_options {
     struct raft_io *disk;
