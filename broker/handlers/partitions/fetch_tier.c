@@ -236,7 +236,9 @@ void fetch_tier_read(struct fetch *s, struct fetch_item *item, const struct repl
     if (q->last_fetched_epoch >= 0 && item->read.log_start_offset < local_start &&
         check_divergence(s, item, &v, q))
         return;
-    if (q->log.offset < local_start)
+    if (q->log.offset < local_start && item->read.is_withheld) /* R23 */
+        replace_result(item, ERR_NONE);
+    else if (q->log.offset < local_start)
         read_bucket(s, item, &v, q);
     else if (item->tier_wait != NULL)
         tier_reader_end_wait(s->tier->reader, &item->tier_wait->wait);
