@@ -23,6 +23,7 @@ struct last_look {
     int life; /* of its node */
     int32_t leader_epoch;
     int64_t high_watermark;
+    int64_t first_end;       /* of its log, when it was first seen to lead this epoch */
     int32_t partition_epoch; /* of the image that the node had */
     bool leads, under_min_isr;
 };
@@ -239,17 +240,21 @@ static void check_told_end(struct watch *w, const struct watched *p, int topic, 
 }
 
 /* A follower may have lost records since its Fetch, so the highest end that it had counts. */
-static void check_advance_below_min_isr(struct watch *w, const struct watched *p, const char *name,
+static void check_advance_below_min_isr(struct watch *w, const struct watched *p, int topic,
                                         const struct partition_image *state, int node,
                                         const struct replica_view *v)
 {
     struct replica *r =
         replica_manager_find(w->views[node].node->replicas, &p->topic_id, p->partition);
     int32_t epoch = log_leader_epoch_at(replica_log(r), v->high_watermark - 1);
+    const char *name = oracle_topic_name(w->run->oracle, topic);
+    /* Before it leads, a replica ends the bucket's open transactions with markers of its epoch. */
+    bool precedes_leadership = tiered_limit(w->run, topic, p->partition) > 0 &&
+                               v->high_watermark <= p->last[node].first_end;
 
     replica_unref(r);
     sim_count(sim_of(w), "high watermark regained below the min ISR");
-    if (epoch >= v->leader_epoch)
+    if (epoch >= v->leader_epoch && !precedes_leadership)
         sim_violation(sim_of(w), "H48c",
                       "%s-%d: the ISR is too small, and the high watermark of node %d moved to "
                       "%lld, past a record of its own epoch",
@@ -284,6 +289,7 @@ static void check_leader(struct watch *w, struct watched *p, int topic, int node
     bool same = last->leads && last->life == now.life && last->leader_epoch == now.leader_epoch;
     const char *name = oracle_topic_name(w->run->oracle, topic);
 
+    now.first_end = same ? last->first_end : v->log_end_offset;
     oracle_leader(w->run->oracle, topic, p->partition, node, v->leader_epoch);
     if (same)
         sim_checked(sim_of(w), "R2");
@@ -298,7 +304,7 @@ static void check_leader(struct watch *w, struct watched *p, int topic, int node
         last->partition_epoch == now.partition_epoch) {
         sim_checked(sim_of(w), "H48c");
         if (now.high_watermark > last->high_watermark)
-            check_advance_below_min_isr(w, p, name, state, node, v);
+            check_advance_below_min_isr(w, p, topic, state, node, v);
     }
     *last = now;
     if (v->leader_epoch >= p->cut_epoch && v->high_watermark > p->high_watermark) {

@@ -416,6 +416,14 @@ static const struct change changes[] = {
     {"segment.ms", "60000", -1, false},
 };
 
+/* An index of 16 bytes makes a segment of each batch. Only the runs that begin with such an index
+ * have disks that can sync so many files in time. */
+static bool overloads_disks(const struct run *r, const struct change *g)
+{
+    return strcmp(g->key, "segment.index.bytes") == 0 && strcmp(g->value, "16") == 0 &&
+           r->plan.segment_index_bytes >= 64 && r->node_count > 1;
+}
+
 static int alter_resource(struct client *c, enum config_resource type, struct str name,
                           const struct change *g)
 {
@@ -662,6 +670,8 @@ void workload_configs(struct client *c)
             follow_min_isr(c, topic);
         } else if (topic >= 0) {
             g = &changes[client_below(c, ARRAY_COUNT(changes))];
+            if (overloads_disks(c->run, g))
+                g++;
             try_change(c, topic, g);
             /* What retention leaves is known once it has been off for a while, in peace. */
             if (g->on && g->setting != SETTING_FLUSH && run_has(c->run, EXTRA_PEACE)) {
