@@ -90,6 +90,9 @@ void log_fixture_open(struct log_fixture *f)
     log_manager_open_all(f->manager, test_env_loop(&f->t), &f->done);
     (void)test_env_run(&f->t);
     CHECK(f->opened);
+    /* A node would now register, and sync its file systems, which would be slow here (DB6). */
+    for (int i = 0; i < f->dir_count; i++)
+        atomic_store(&f->manager->dirs[i].needs_syncfs, false);
     log_manager_start(f->manager);
     (void)test_env_run(&f->t);
     f->log = log_manager_find(f->manager, &f->id.topic_id, f->id.partition);
