@@ -7,6 +7,7 @@
 #include "storage/dir/log_manager.h"
 
 #include "protocol/base/elapsed.h"
+#include "protocol/base/untimed_file.h"
 
 /* An operation that takes longer than this hangs, even if the rest of the disk works. */
 #define OPERATION_NS_MAX (UINT64_C(30) * 1000000000u)
@@ -63,18 +64,27 @@ uint64_t log_manager_disk_stall_ns(const struct log_manager *m)
     return greatest(m, stall_ns);
 }
 
+/* A slow probe is repeated, so that its result does not outlast the fault. */
+static bool is_suspect(const struct log_dir *d)
+{
+    return log_dir_stall_ns(d) >= PROBE_AFTER_NS ||
+           atomic_load(&d->probe_took_ns) >= PROBE_AFTER_NS;
+}
+
 /* A failure is not reported: the disk may just be full, and the logs notice real errors. */
 static void probe(struct log_dir *d, const char *path)
 {
     uint64_t began_ns = MAX(env_now_ns(d->env), (uint64_t)1);
     uint64_t cpu_wait_ns = PROBE_WAKE_UPS * elapsed_ns(began_ns, atomic_load(&d->probe_queued_ns));
+    /* The routine probes of a healthy directory must not hide the slow calls of another. */
+    unsigned flags = is_suspect(d) ? FILE_CREATE : FILE_CREATE | FILE_UNTIMED;
     int slot = log_dir_io_begin(d);
     struct errmsg ignored;
     struct file *f;
 
     atomic_store(&d->probe_running_ns, began_ns + cpu_wait_ns);
 
-    bool is_open = file_open(d->env, path, FILE_CREATE, &f, &ignored) == ERR_NONE;
+    bool is_open = file_open(d->env, path, flags, &f, &ignored) == ERR_NONE;
     bool is_synced = is_open && file_write(f, 0, "\n", 1, &ignored) == ERR_NONE &&
                      file_sync(f, &ignored) == ERR_NONE;
 
@@ -113,8 +123,7 @@ void log_dir_probe(struct log_dir *d)
 
 void log_dir_probe_if_stalled(struct log_dir *d)
 {
-    /* A slow probe is repeated, so that its result does not outlast the fault. */
-    if (log_dir_stall_ns(d) >= PROBE_AFTER_NS || atomic_load(&d->probe_took_ns) >= PROBE_AFTER_NS)
+    if (is_suspect(d))
         log_dir_probe(d);
 }
 

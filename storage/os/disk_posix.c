@@ -33,6 +33,7 @@
 #include "storage/os/disk_listing.h"
 #include "storage/os/disk_pages.h"
 #include "protocol/base/reserve_file.h"
+#include "protocol/base/untimed_file.h"
 
 #define MEMCPY_BELOW_BYTES  ((size_t)32 << 10)
 #define MAP_BYTES_MAX       ((uint64_t)64 << 20) /* a larger step is written by pwrite */
@@ -70,7 +71,7 @@ struct posix_file {
     atomic_int refs;
     int fd;
     char *path; /* as it was opened, for messages */
-    bool read_only, no_fallocate, is_reserving, is_appended_to;
+    bool read_only, no_fallocate, is_reserving, is_appended_to, is_untimed;
     atomic_bool kept_elsewhere; /* what was read of it is not in the page cache */
     atomic_bool counts_pages;   /* it was loaded, and cachestat() then saw its pages */
     _Atomic uint64_t size, ready_end;
@@ -429,6 +430,7 @@ static enum err posix_open(struct env *env, const char *path, unsigned flags, st
     f->path = xstrdup(path);
     f->read_only = (flags & FILE_READ_ONLY) != 0;
     f->is_reserving = (flags & FILE_RESERVING) != 0;
+    f->is_untimed = (flags & FILE_UNTIMED) != 0;
     f->size = (uint64_t)st.st_size;
     f->ready_end = f->synced_size = (uint64_t)st.st_size;
     f->bytes_per_sync = UINT64_MAX;
@@ -1006,7 +1008,8 @@ static enum err posix_sync(struct file *file, struct errmsg *why)
     do {
         r = fdatasync(f->fd);
     } while (r != 0 && errno == EINTR);
-    note_sync(file->env, began_ns, atomic_load(&f->bytes_per_sync));
+    if (!f->is_untimed)
+        note_sync(file->env, began_ns, atomic_load(&f->bytes_per_sync));
     return r == 0 ? ERR_NONE : fail(why, "fdatasync failed", f->path);
 }
 
