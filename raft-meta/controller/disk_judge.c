@@ -18,6 +18,8 @@
  * quarter, and by LOAD_MARGIN on top of that. */
 #define LOAD_NS     (5000 * MS)
 #define LOAD_MARGIN 2e6 /* bytes per second */
+/* A disk that completes this much between two reports is working, whatever its syncs take. */
+#define WORKING_BYTES (256 << 10)
 
 enum role { ROLE_LOG = 1, ROLE_QUORUM = 2 };
 
@@ -29,6 +31,7 @@ struct directory {
     /* This grows while the disk is slow, and falls twice as fast while it is not. */
     uint64_t slowness_ns;
     uint64_t stalled_at_ns, troubled_at_ns;
+    uint64_t workless_ns; /* since the last report that showed WORKING_BYTES */
 };
 
 struct report {
@@ -147,12 +150,25 @@ struct comparison {
     bool has_faster_as_busy;
 };
 
+static bool is_busier(const struct directory *a, const struct directory *b)
+{
+    return a->load > 1.25 * b->load + LOAD_MARGIN;
+}
+
+/* Behind a long queue, a sync can take seconds while the disk works at full speed. */
+static bool is_only_queueing(const struct directory *d, const struct directory *peer)
+{
+    return 2 * d->workless_ns < stall_ns(d) && !is_busier(peer, d);
+}
+
 static void compare_with(const struct directory *d, const struct directory *peer,
                          uint64_t report_age_ns, struct comparison *c)
 {
     uint64_t age_ns = (uint64_t)peer->vitals.sync_age_ms * MS + report_age_ns;
 
-    if ((age_ns < stall_ns(d) && STALL_RATIO * latency_ns(peer) <= stall_ns(d)) || MUTANT(331))
+    if ((age_ns < stall_ns(d) && STALL_RATIO * latency_ns(peer) <= stall_ns(d) &&
+         !is_only_queueing(d, peer)) ||
+        MUTANT(331))
         c->is_outpaced = true;
     if (age_ns > PROBE_OLD_NS)
         return;
@@ -160,7 +176,7 @@ static void compare_with(const struct directory *d, const struct directory *peer
     if (SLOW_RATIO * latency_ns(peer) > latency_ns(d))
         return;
     c->faster++;
-    if (d->load <= 1.25 * peer->load + LOAD_MARGIN)
+    if (!is_busier(d, peer))
         c->has_faster_as_busy = true;
 }
 
@@ -183,6 +199,7 @@ static void take_vitals(struct directory *d, const struct directory_vitals *v, u
     double bytes = (double)MAX(v->work_bytes - d->vitals.work_bytes, (int64_t)0);
 
     d->load = (d->load * (double)LOAD_NS + bytes * 1e9) / (double)(LOAD_NS + passed_ns);
+    d->workless_ns = bytes >= WORKING_BYTES ? 0 : d->workless_ns + passed_ns;
     d->vitals = *v;
 }
 

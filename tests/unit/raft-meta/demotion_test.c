@@ -305,6 +305,23 @@ static void a_busy_disk_is_slow_only_beside_an_equally_busy_peer(void **state)
     assert_state(f, 1, DIRECTORY_SLOW);
 }
 
+static void a_long_queue_is_no_stall_while_the_disk_works(void **state)
+{
+    struct fixture *f = *state;
+
+    f->disks[1].mb_per_s = 10;
+    pass(f, 10000);
+    stall(f, 1, 1, true);
+    pass(f, 8000);
+    assert_none_demoted(f);
+    stall(f, 1, 1, false);
+    pass(f, 1000);
+    f->disks[1].mb_per_s = 0;
+    stall(f, 1, 1, true);
+    pass(f, 4000);
+    assert_state(f, 1, DIRECTORY_STALLED);
+}
+
 static void raise_level(struct fixture *f)
 {
     struct image *i = image_edit(f->m->image);
@@ -391,6 +408,7 @@ int main(void)
         TEST(a_slow_disk_is_demoted_until_it_is_fast_again),
         TEST(a_disk_is_not_slow_if_most_peers_are_like_it),
         TEST(a_busy_disk_is_slow_only_beside_an_equally_busy_peer),
+        TEST(a_long_queue_is_no_stall_while_the_disk_works),
         TEST(only_a_stalled_disk_is_worse_than_maintenance),
         TEST(no_command_makes_the_quorum_depend_on_a_stalled_voter),
         TEST(a_new_topic_avoids_a_node_without_a_good_disk),
