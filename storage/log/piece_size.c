@@ -20,6 +20,11 @@ static int next_halvings(const struct piece_size *p)
     uint64_t ns = p->mean_ns[now];
     bool probes = p->rounds % PROBE_ROUNDS == 0, probes_up = p->rounds % (2 * PROBE_ROUNDS) == 0;
 
+    /* If more writers have joined, the means of the larger sizes are too low. Without this rule,
+     * each would look better than the last, and the disk's queue would grow to seconds. */
+    if (now < PIECE_HALVINGS_MAX && ns > TARGET_NS && p->mean_ns[now + 1] != 0 &&
+        halving_pays(ns, p->mean_ns[now + 1]))
+        return now + 1;
     if (now > 0 && (ns < TARGET_NS / 2 || probes_up || !halving_pays(p->mean_ns[now - 1], ns)))
         return now - 1;
     if (now < PIECE_HALVINGS_MAX && ns > TARGET_NS &&
