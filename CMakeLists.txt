@@ -326,8 +326,8 @@ if(FLUXMQ_TESTS)
     add_executable(fluxmq_raft_sim tests/sim/raft_only/raft_sim.c)
     target_link_libraries(fluxmq_raft_sim PRIVATE fluxmq_warnings fluxmq_raft_meta)
     add_test(NAME sim.raft COMMAND fluxmq_raft_sim 1 500)
-    # Found without G20's second half, without G29, without G33 (three), with repeated ties, and with a stale candidate.
-    foreach(seed 49645 134941 147015 147194 156152 150886 7640)
+    # Seeds that once failed. Their runs change with the simulation, so unit tests guard the rarest rules.
+    foreach(seed 19812 49645 134941 147015 147194 156152 150886 7640)
         add_test(NAME sim.raft.${seed} COMMAND fluxmq_raft_sim ${seed} 1)
     endforeach()
     set_tests_properties(sim.raft PROPERTIES TIMEOUT 300)
