@@ -412,7 +412,8 @@ static void follower_of_a_silent_leader_votes(void **state)
     struct fixture *f = *state;
 
     campaign(f);
-    while (f->raft.election_timeout < 8000) {
+    for (int tick = 0; f->raft.election_timeout < 8000; tick++) {
+        assert_true(tick < 10000);
         rival_campaigns(f, 2, 7);
         pass_time(f, 50, 0);
     }
