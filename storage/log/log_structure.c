@@ -865,7 +865,8 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
                ((syncs_early && dirty_ms > 0) || dirty_ms >= sync_behind_ms / 2 ||
                 dirty_ms >= l->config->flush_ms || l->idle_ticks >= IDLE_TICKS_MAX - 1);
 
-    if (due && dirty_ms < MIN(sync_behind_ms, l->config->flush_ms))
+    /* A sync that is put off must still begin before `sync_behind_ms` is over. */
+    if (due && dirty_ms < MIN(sync_behind_ms / 10 * 9, l->config->flush_ms))
         due = !is_disk_unresponsive(l);
     /* Acknowledgements may wait for this sync, but each attempt that fails costs a rewrite. */
     if (l->sync_lacked_space)
