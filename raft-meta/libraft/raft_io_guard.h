@@ -69,8 +69,8 @@
  *  G34 The term and the vote are stored in the background (vote_store.h), because the library would
  *      wait for the disk on the meta thread. Until they are durable, the voter sends no message,
  *      begins no election, and stores neither entries nor a snapshot from the leader.
- *  G35 If an election times out, the candidate asks for pre-votes again. The library begins the
- * next term at once, so a candidate that cannot win would keep raising the others' timeouts (G31).
+ *  G35 If an election times out, the candidate asks for pre-votes again. The library would begin a
+ *      new term, so a candidate that cannot win would keep raising the others' timeouts (G31).
  *
  * And what the library lacks:
  *

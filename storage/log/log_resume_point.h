@@ -7,7 +7,7 @@
  *  RP1  The snapshot lies below the recovery point. So no crash leaves it at or beyond the log's
  *       end, where every release would take it for the sign of a lost segment.
  *  RP2  It is the log's `stray_snapshot`, which a roll or a clean stop removes. The previous one is
- *       removed only when this one is synced.
+ *       removed after this one's sync. If both are lost, recovery replays from the last roll.
  *
  * Thread: pool threads.
  */
