@@ -35,8 +35,8 @@ class Callgrind:
         self.wrapper = ["env", NO_STRING_INSTRUCTIONS, "valgrind", "--quiet", "--tool=callgrind", "--vgdb=no",
                         "--separate-threads=yes", "--separate-recs=1", "--compress-strings=no", "--compress-pos=no",
                         "--dump-line=no", "--toggle-collect=_int_malloc", "--toggle-collect=_int_free",
-                        "--collect-atstart=yes", "--dump-before=handle_list_groups",
-                        f"--callgrind-out-file={folder}/counts"]
+                        "--toggle-collect=stepped_clock_wait", "--collect-atstart=yes",
+                        "--dump-before=handle_list_groups", f"--callgrind-out-file={folder}/counts"]
 
     def take(self, conn: wire.Connection) -> Counter[str]:
         """What the worker has executed since the previous call."""

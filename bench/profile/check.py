@@ -1,10 +1,9 @@
 """bench check: finds regressions by the number of instructions that the hot paths execute.
 
-A real node runs under valgrind's callgrind, beside a second node that runs normally. A client sends one request at a
-time, so the counts do not depend on the machine's speed or load. Each figure is the number of instructions in user
-space for one step, in the fourth lowest of 15 rounds, which leaves out rare work such as timers. On a busy machine,
-timers fire in more rounds, so a path that is above its reference gets up to 90 rounds. The slow paths of malloc and
-free are not counted, because they depend on the heap's history.
+A real node runs under valgrind's callgrind, beside a second node that runs normally. Each figure is the mean number of
+instructions in user space for one step. The counts do not depend on the machine's speed or load: the clock of both
+nodes stands still during the steps, and the client sends each request only when both nodes are idle. The slow paths of
+malloc and free are not counted, because they depend on the heap's history.
 
 The counts depend on the compiler, the libraries and valgrind. If those differ from the ones that made the baseline,
 the reference is the commit that last changed the baseline. It is built with your tools once, which takes minutes.
@@ -21,14 +20,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
-from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 from bench.profile.callgrind import THREAD, Callgrind
+from bench.profile.stepped_clock import SteppedClock
 from bench.profile.wide_fetch import TIMEOUT_S, WideFetch
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import NotReady
@@ -39,17 +36,19 @@ from tests.support.harness.wire.primitives import WireError
 
 BASELINE = ROOT / "bench/profile/check_baseline.json"
 TOLERANCE = 0.03
-ROUNDS, ROUNDS_MAX, RANK, STEPS = 15, 90, 4, 20
+STEPS = 100
+# This is longer than the period of the worker's timers, so each has a whole period left when the steps begin.
+JUMP_MS = 2000
 PLAIN, COUNTED = 1, 2  # node ids; the plain node is the only voter
 # The records have a fixed, old timestamp, so retention would delete them during a long run.
 NO_TIMEOUTS = {"broker.session.timeout.ms": 1000 * TIMEOUT_S, "replica.lag.time.max.ms": 1000 * TIMEOUT_S,
                "log.retention.ms": -1}
-# Under valgrind, an append can seem blocked. The worker then gets a new thread, and leaves appends to the write thread
-# for a moment. A round that calls this function has not counted all the work, and is repeated.
+# After a blocked append, the worker leaves appends to the write thread, whose instructions are not counted.
 AFTER_A_BLOCKED_APPEND = "send_to_write_thread"
 TIMESTAMP_MS = 1_700_000_000_000
 
 Step = Callable[[], object]
+Prepare = Callable[[Cluster, SteppedClock, str], Step]  # The string is the name of a new topic.
 Counts = dict[str, int]
 
 
@@ -58,30 +57,32 @@ def batch_of(records: int, with_headers: bool = False) -> bytes:
     return bytes(wire.encode_batch([(key, b"v" * 100, headers)] * records, TIMESTAMP_MS))
 
 
-def producing(replicas: list[int], batch: bytes) -> Callable[[Cluster, str], Step]:
+def producing(replicas: list[int], batch: bytes) -> Prepare:
     """The first replica leads. With acks=all, each step includes one Fetch of each follower."""
 
-    def prepare(cluster: Cluster, topic: str) -> Step:
-        cluster.create(topic, replicas=[replicas])
+    def prepare(cluster: Cluster, clock: SteppedClock, topic: str) -> Step:
         conn = cluster.nodes[replicas[0]].connect(timeout=TIMEOUT_S)
 
         def accepts() -> bool:
             """the first Produce to a new topic"""
             return not wire.produce(conn, topic, 0, batch, check=False).error
 
-        patiently(accepts, cluster.patience)
+        with clock.running():
+            cluster.create(topic, replicas=[replicas])
+            patiently(accepts, cluster.patience)
         return lambda: wire.produce(conn, topic, 0, batch)
 
     return prepare
 
 
-def fetching(batches: int, records: int) -> Callable[[Cluster, str], Step]:
+def fetching(batches: int, records: int) -> Prepare:
     """Fills a partition. Each step then fetches one batch. The steps jump, so that each needs the index."""
 
-    def prepare(cluster: Cluster, topic: str) -> Step:
+    def prepare(cluster: Cluster, clock: SteppedClock, topic: str) -> Step:
         batch = batch_of(records)
-        produce = producing([COUNTED], batch)(cluster, topic)
+        produce = producing([COUNTED], batch)(cluster, clock, topic)
         for _ in range(batches):
+            clock.wait_until_idle()  # Otherwise the mapped part of the segment depends on a race with the pool.
             produce()
         conn = cluster.nodes[COUNTED].connect(timeout=TIMEOUT_S)
         offsets = (n * 151 % batches * records for n in itertools.count())
@@ -96,16 +97,21 @@ def fetching(batches: int, records: int) -> Callable[[Cluster, str], Step]:
     return prepare
 
 
-def without_session(waits: bool, rotates: bool = False) -> Callable[[Cluster, str], Step]:
-    return lambda cluster, _topic: WideFetch(cluster, COUNTED, batch_of(1), waits=waits, rotates=rotates).step
+def without_session(waits: bool, rotates: bool = False) -> Prepare:
+    def prepare(cluster: Cluster, clock: SteppedClock, _topic: str) -> Step:
+        with clock.running():
+            consumer = WideFetch(cluster, COUNTED, batch_of(1), waits=waits, rotates=rotates)
+        return lambda: consumer.step(clock.wait_until_idle)
+
+    return prepare
 
 
 @dataclass(frozen=True)
 class HotPath:
     name: str
-    prepare: Callable[[Cluster, str], Step]
+    prepare: Prepare
     parts: dict[str, str]  # the name in the table -> the C function, with all that it calls
-    steps: int = STEPS  # in a round
+    steps: int = STEPS
 
 
 PRODUCE_PARTS = {"request": THREAD, "decode": "codec_decode_request", "validation": "record_batch_validate",
@@ -119,12 +125,11 @@ HOT_PATHS = [
             {"request": THREAD, "handler": "handle_fetch", "index lookup": "index_floor_key"}),
     HotPath("Leader with one follower", producing([COUNTED, PLAIN], batch_of(1)),
             {"Produce and Fetch": THREAD, "the follower's Fetch": "handle_fetch"}),
-    # The counted node keeps fetching afterwards, so only paths with large counts come after this one.
     HotPath("Follower", producing([PLAIN, COUNTED], batch_of(1)),
             {"Fetch and append": THREAD, "append": "log_append_replicated"}),
-    HotPath("1,000 partitions, record ready", without_session(waits=False), {"Produce and Fetch": THREAD}, 3),
-    HotPath("1,000 partitions, woken", without_session(waits=True), {"Produce and Fetch": THREAD}, 3),
-    HotPath("1,000 partitions, rotating", without_session(waits=True, rotates=True), {"Produce and Fetch": THREAD}, 3),
+    HotPath("1,000 partitions, record ready", without_session(waits=False), {"Produce and Fetch": THREAD}, 10),
+    HotPath("1,000 partitions, woken", without_session(waits=True), {"Produce and Fetch": THREAD}, 10),
+    HotPath("1,000 partitions, rotating", without_session(waits=True, rotates=True), {"Produce and Fetch": THREAD}, 10),
 ]
 
 
@@ -136,46 +141,38 @@ def regressions(counts: Counts, reference: Counts) -> list[str]:
     return [name for name, now in counts.items() if reference.get(name) and now > reference[name] * (1 + TOLERANCE)]
 
 
-def count_path(path: HotPath, one_round: Callable[[], Counter[str]], reference: Counts) -> Counts:
-    """Timers only add instructions, so further rounds can clear a false regression."""
-    one_round()  # It includes the preparation.
-    rounds = [one_round() for _ in range(ROUNDS)]
-    while True:
-        counts = {f"{path.name}: {part}": round(sorted(taken[function] for taken in rounds)[RANK - 1] / path.steps)
-                  for part, function in path.parts.items()}
-        if len(rounds) == ROUNDS_MAX or not regressions(counts, reference):
-            return counts
-        rounds.append(one_round())
-
-
-def count(binary: str, paths: list[HotPath], reference: Counts) -> Counts:
-    def one_round(conn: wire.Connection, step: Step, steps: int) -> Counter[str]:
-        for _ in range(ROUNDS_MAX):
+def count_path(path: HotPath, cluster: Cluster, clock: SteppedClock, callgrind: Callgrind) -> Counts:
+    step = path.prepare(cluster, clock, f"topic-{HOT_PATHS.index(path)}")
+    clock.jump(JUMP_MS)
+    with cluster.nodes[COUNTED].connect(timeout=TIMEOUT_S) as conn:
+        for steps in (path.steps // 5, path.steps):  # The first round fills caches, and its counts are dropped.
             for _ in range(steps):
+                clock.wait_until_idle()
                 step()
+            clock.wait_until_idle()
             taken = callgrind.take(conn)
-            if not taken[AFTER_A_BLOCKED_APPEND]:
-                return taken
-            time.sleep(0.5)
-        raise LookupError("The appends did not return to the worker, so they cannot be counted.")
+    if taken[AFTER_A_BLOCKED_APPEND]:
+        raise LookupError("The worker left appends to the write thread, so they cannot be counted.")
+    return {f"{path.name}: {part}": round(taken[function] / path.steps) for part, function in path.parts.items()}
 
+
+def count(binary: str, paths: list[HotPath]) -> Counts:
     counts: Counts = {}
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as folder, Cluster(1, NO_TIMEOUTS, fluxmq=binary, workers=1) as cluster:
         callgrind = Callgrind(Path(folder))
-        with Cluster(1, NO_TIMEOUTS, fluxmq=binary, workers=1) as cluster:
-            cluster.patience = TIMEOUT_S
-            cluster.add(COUNTED).wrapper = callgrind.wrapper
+        cluster.patience = TIMEOUT_S
+        cluster.add(COUNTED).wrapper = callgrind.wrapper
+        clock = SteppedClock(cluster, Path(folder))
+        with clock.running():
             cluster.start()
-            for path in paths:
-                step = path.prepare(cluster, f"topic-{HOT_PATHS.index(path)}")
-                with cluster.nodes[COUNTED].connect(timeout=TIMEOUT_S) as conn:
-                    counts |= count_path(path, partial(one_round, conn, step, path.steps), reference)
+        for path in paths:
+            counts |= count_path(path, cluster, clock, callgrind)
     return counts
 
 
-def count_all(binary: str, paths: list[HotPath], reference: Counts) -> Counts:
+def count_all(binary: str, paths: list[HotPath]) -> Counts:
     """Only an older revision may lack a function. In the binary under test, that would hide a regression."""
-    counts = count(binary, paths, reference)
+    counts = count(binary, paths)
     for name, instructions in counts.items():
         if instructions == 0:
             raise LookupError(f'Nothing was counted for "{name}". If its function was renamed, change HOT_PATHS.')
@@ -219,7 +216,7 @@ def reference_for(binary: str, paths: list[HotPath]) -> Counts:
     rebuilt = binary_of(commit)
     if tools_of(rebuilt) != tools:
         raise NoReference(f"{rebuilt} is from another compiler than {binary}. If it is outdated, remove build/old.")
-    return count(rebuilt, paths, {})
+    return count(rebuilt, paths)
 
 
 def report(counts: Counts, reference: Counts) -> int:
@@ -248,13 +245,13 @@ def run(options: argparse.Namespace) -> int:
     if not paths or (options.only and options.update):
         raise LookupError("--only needs a part of a path's name, and cannot be used with --update.")
     if options.update:
-        baseline = {"tools": tools_of(options.fluxmq), "instructions": count_all(options.fluxmq, paths, {})}
+        baseline = {"tools": tools_of(options.fluxmq), "instructions": count_all(options.fluxmq, paths)}
         BASELINE.write_text(json.dumps(baseline, indent=2) + "\n")
         print(f"Wrote {BASELINE.relative_to(ROOT)}.")
         return 0
     against = options.against
-    reference = count(binary_of(against), paths, {}) if against else reference_for(options.fluxmq, paths)
-    return report(count_all(options.fluxmq, paths, reference), reference)
+    reference = count(binary_of(against), paths) if against else reference_for(options.fluxmq, paths)
+    return report(count_all(options.fluxmq, paths), reference)
 
 
 def main(arguments: list[str]) -> int:

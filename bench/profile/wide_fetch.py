@@ -1,6 +1,7 @@
 """A consumer without a fetch session, which names many partitions in each Fetch although only one is active."""
 
 import struct
+from collections.abc import Callable
 
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
@@ -47,14 +48,14 @@ class WideFetch:
         w.count(PARTITIONS).raw(b"".join(self.entries[self.first :] + self.entries[: self.first])).tags()
         return bytes(w.count(0).string("").tags().bytes())
 
-    def step(self) -> None:
+    def step(self, wait_until_idle: Callable[[], None]) -> None:
         """One Produce, and one Fetch that returns its record."""
         if self.waits:
             self.consumer.send(wire.FETCH, VERSION, self._request())
-            for _ in range(2):  # After two round trips, the only worker has read the whole Fetch.
-                self.producer.call(wire.API_VERSIONS, 0, b"")
+            wait_until_idle()
         wire.produce(self.producer, TOPIC, ACTIVE, self.batch)
         if not self.waits:
+            wait_until_idle()
             self.consumer.send(wire.FETCH, VERSION, self._request())
         error, _, partitions = wire.read_fetch(self.consumer.receive()[3], VERSION)
         self.offset += 1

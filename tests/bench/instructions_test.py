@@ -3,10 +3,10 @@
 If a rise is intended, run `./dev bench check --update` and commit the baseline.
 """
 
-import itertools
 import json
 import subprocess
-from collections import Counter
+import threading
+import time
 
 import pytest
 
@@ -20,19 +20,37 @@ def test_no_hot_path_has_regressed(fluxmq, record_property):
     try:
         reference = check.reference_for(fluxmq, check.HOT_PATHS)
     except check.NoReference as reason:
-        print(json.dumps(check.count_all(fluxmq, check.HOT_PATHS, {}), indent=2))
+        print(json.dumps(check.count_all(fluxmq, check.HOT_PATHS), indent=2))
         record_property("note", f"The instructions were counted but NOT COMPARED. {reason}")
         return
-    counts = check.count_all(fluxmq, check.HOT_PATHS, reference)
+    counts = check.count_all(fluxmq, check.HOT_PATHS)
     check.report(counts, reference)
     assert check.regressions(counts, reference) == []
 
 
-def test_further_rounds_clear_only_a_false_regression():
-    path, reference = check.HotPath("path", None, {"part": "function"}, steps=1), {"path: part": 100}
-    for pattern, expected in (([150] * 19 + [100], []), ([150, 104], ["path: part"])):
-        rounds = (Counter(function=instructions) for instructions in itertools.cycle(pattern))
-        assert check.regressions(check.count_path(path, rounds.__next__, reference), reference) == expected
+@pytest.mark.packages("valgrind")
+def test_pauses_do_not_change_the_counts(fluxmq, monkeypatch):
+    """With a real clock, a leader sends the high watermark on its own if the next record is more than 10 ms late."""
+    fast = check.producing([check.COUNTED, check.PLAIN], check.batch_of(1))
+
+    def slow(cluster, clock, topic):
+        produce = fast(cluster, clock, topic)
+
+        def step():
+            time.sleep(0.03)
+            cluster.pause(check.PLAIN)  # The leader then waits for its follower in the middle of the step.
+            resuming = threading.Timer(0.03, cluster.resume, [check.PLAIN])
+            resuming.start()
+            produce()
+            resuming.join()
+
+        return step
+
+    def instructions(prepare):
+        monkeypatch.setattr(check, "HOT_PATHS", [check.HotPath("path", prepare, {"all": check.THREAD}, steps=20)])
+        return check.count_all(fluxmq, check.HOT_PATHS)["path: all"]
+
+    assert instructions(slow) == pytest.approx(instructions(fast), rel=0.005)
 
 
 @pytest.mark.packages("git")
