@@ -64,7 +64,11 @@ bool key_store_take_key(struct key_store *s, EVP_PKEY *key)
 
 OSSL_PROVIDER *key_store_load_legacy(void)
 {
-    return OSSL_PROVIDER_try_load(NULL, "legacy", 1);
+    OSSL_PROVIDER *legacy = OSSL_PROVIDER_try_load(NULL, "legacy", 1);
+
+    /* The static OpenSSL looks only in Debian's directory. This one is Red Hat's and SUSE's. */
+    return legacy != NULL ? legacy
+                          : OSSL_PROVIDER_try_load(NULL, "/usr/lib64/ossl-modules/legacy.so", 1);
 }
 
 static bool lacks_algorithm(void)

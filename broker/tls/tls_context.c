@@ -11,6 +11,7 @@
 #include "broker/tls/distinguished_name.h"
 #include "broker/tls/key_store.h"
 #include "broker/tls/principal_rules.h"
+#include "broker/tls/system_trust.h"
 
 /* AES-128 comes first, because it costs the least CPU. */
 #define SUITES_1_3 "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
@@ -240,7 +241,7 @@ static bool set_trust(struct tls_context *c, const struct tls_settings *s, struc
                          s->values[TLS_TRUSTSTORE_CERTIFICATES] != NULL;
     certificate_store_prepare(trusted);
     if (!c->has_trust_store)
-        return SSL_CTX_set_default_verify_dir(c->ssl) == 1;
+        return system_trust_load(c->ssl);
     key_store_init(&store);
 
     bool ok = check_type(s, TLS_TRUSTSTORE_TYPE, why) &&
@@ -379,7 +380,7 @@ struct tls_context *tls_context_new_client_of(const struct tls_context *listener
 
     certificate_store_prepare(trusted);
     if (!listener->has_trust_store)
-        (void)SSL_CTX_set_default_verify_dir(c->ssl);
+        (void)system_trust_load(c->ssl);
     for (int i = 0; i < sk_X509_num(listener->trusted); i++)
         (void)X509_STORE_add_cert(trusted, sk_X509_value(listener->trusted, i));
     for (int i = 0; i < sk_X509_num(listener->chain); i++)
