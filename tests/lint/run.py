@@ -2,12 +2,11 @@
 
 mypy runs only on Python outside tests/. tsc and ESLint check the web console's scripts.
 gofmt, go vet and staticcheck check the operator's whole module.
-clang-tidy skips a file that has passed, unless that file, any header or a setting has changed since.
+clang-tidy skips a file that has passed in any clone, unless that file, one that it includes or a setting has changed.
 Exits 1 if a tool has a finding.
 """
 
 import argparse
-import hashlib
 import json
 import os
 import shutil
@@ -17,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from tests.lint.verdicts import Verdicts
 from tests.support.harness import go
 from tests.support.harness.provision import CACHE, ROOT, install, venv
 
@@ -24,7 +24,7 @@ HERE = Path(__file__).resolve().parent
 WEB = "broker/console/web/"
 # The static analyzer explores each function until it has used its budget of nodes, which .clang-tidy sets.
 QUICK_ANALYSIS = [f"--extra-arg={word}" for word in ("-Xclang", "-analyzer-config", "-Xclang", "max-nodes=5000")]
-PACKAGES = ("clang-tidy-14", "shellcheck", "python3-venv", "nodejs", "npm", *go.PACKAGES)
+PACKAGES = ("clang-tidy-14", "clang-tools-14", "shellcheck", "python3-venv", "nodejs", "npm", *go.PACKAGES)
 
 
 def exempt_files():
@@ -106,27 +106,14 @@ def passes(command):
     return done.returncode == 0
 
 
-def tidy_inputs(present, build):
-    """Returns a hash of what clang-tidy's verdict depends on, apart from its command and the file itself."""
-    digest = hashlib.sha256(subprocess.check_output(["dpkg-query", "-W"]))  # the tool and the system's headers
-    included = subprocess.run(["git", "grep", "--untracked", "-hoP", r'#include "\K[^"]+'], cwd=ROOT, text=True,
-                              stdout=subprocess.PIPE, check=True).stdout.split()
-    names = sorted({".clang-tidy", *(n for n in present if n.endswith(".h")), *set(included) & set(present)})
-    generated = [*build.glob("compile_commands.json"), *sorted(build.glob("generated/*.h"))]
-    for path in [*(ROOT / n for n in names), *generated]:
-        if path.name != "commit.h":  # It only names the commit.
-            digest.update(path.read_bytes())
-    return digest.digest()
-
-
-def passes_or_has_passed(command, inputs, stamps):
+def passes_or_has_passed(command, verdicts):
     if command[0] != "clang-tidy-14":
         return passes(command)
-    stamp = stamps / hashlib.sha256(inputs + repr(command).encode() + (ROOT / command[-1]).read_bytes()).hexdigest()
-    if not stamp.exists() and passes(command):
-        stamps.mkdir(exist_ok=True)
-        stamp.touch()
-    return stamp.exists()
+    if verdicts.has_passed(command):
+        return True
+    if passed := passes(command):
+        verdicts.remember(command)
+    return passed
 
 
 def main():
@@ -142,7 +129,8 @@ def main():
         print(f"tests/lint/exempt.txt lists {name}, which does not exist")
     files = [n for n in options.files or present if n not in exempt and language(n)]
     build = options.build.resolve()
-    check = partial(passes_or_has_passed, inputs=tidy_inputs(present, build), stamps=build / "linted")
+    verdicts = Verdicts(ROOT, build, [n for n in files if language(n) in ("c", "header")], CACHE / "linted")
+    check = partial(passes_or_has_passed, verdicts=verdicts)
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         failed = list(pool.map(check, commands(files, build, options.quick))).count(False) + len(gone)
     print(f"lint: {len(files)} files, {failed} checks failed")
