@@ -140,6 +140,15 @@ static void path_in(const char *dir, const char *name, const char *suffix, char 
     CHECK(n > 0 && n < PATH_BYTES_MAX); /* the directory's own length was checked at start */
 }
 
+/* An old kernel identifies the file but not its page cache, which is enough for synced records. */
+static void identify_file(struct env *env, const char *path, struct disk_identity *out)
+{
+    struct errmsg ignored;
+
+    *out = (struct disk_identity){.inode = 0};
+    (void)!disk_identify(env, path, out, &ignored);
+}
+
 enum err storage_life_read(struct env *env, const char *dir, const char *name,
                            struct storage_life *out, struct disk_identity *file_now,
                            struct errmsg *why)
@@ -159,23 +168,21 @@ enum err storage_life_read(struct env *env, const char *dir, const char *name,
     free(p);
     if (e != ERR_NONE)
         errmsg_set(why, "%s: %s", path, detail.text);
-    else if (disk_identify(env, path, file_now, &detail) != ERR_NONE)
-        *file_now = (struct disk_identity){.inode = 0};
+    else
+        identify_file(env, path, file_now);
     return e;
 }
 
 static enum err write_named(struct env *env, const char *path, struct storage_life *l, bool synced,
                             struct errmsg *why)
 {
-    struct errmsg ignored;
     struct text t = {.ptr = NULL};
     struct file *f;
     enum err e = file_open(env, path, FILE_CREATE | FILE_TRUNCATE, &f, why);
 
     if (e != ERR_NONE)
         return e;
-    if (disk_identify(env, path, &l->file, &ignored) != ERR_NONE)
-        l->file = (struct disk_identity){.inode = 0};
+    identify_file(env, path, &l->file);
     storage_life_format(l, &t);
     e = file_write(f, 0, t.ptr, t.size, why);
     if (e == ERR_NONE && synced)

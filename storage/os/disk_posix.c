@@ -1412,10 +1412,7 @@ static bool find_super_block(const char *path, const char *type, dev_t device, c
            PATH_MAX;
 }
 
-/* The inode number of the super block's directory in sysfs: that directory lives exactly as long as
- * the super block, as its cached pages do, and such a number is never given twice in a boot (64-bit
- * systems, Linux 5.5). A tmpfs has no disk: what is there was never away. */
-static bool name_super_block(const char *path, uint32_t magic, struct disk_identity *out)
+static bool name_file_system(uint32_t magic, struct disk_identity *out)
 {
     static const struct {
         uint32_t magic;
@@ -1424,15 +1421,22 @@ static bool name_super_block(const char *path, uint32_t magic, struct disk_ident
                  {XFS_SUPER_MAGIC, "xfs"},
                  {BTRFS_SUPER_MAGIC, "btrfs"},
                  {TMPFS_MAGIC, "tmpfs"}};
-    char sysfs[PATH_MAX];
-    struct stat st;
 
     for (size_t i = 0; i < ARRAY_COUNT(known); i++) {
         if (known[i].magic == magic)
             (void)snprintf(out->file_system, sizeof out->file_system, "%s", known[i].type);
     }
-    if (out->file_system[0] == '\0')
-        return false;
+    return out->file_system[0] != '\0';
+}
+
+/* The inode number of the super block's directory in sysfs: that directory lives exactly as long as
+ * the super block, as its cached pages do, and such a number is never given twice in a boot (64-bit
+ * systems, Linux 5.5). A tmpfs has no disk: what is there was never away. */
+static bool name_super_block(const char *path, uint32_t magic, struct disk_identity *out)
+{
+    char sysfs[PATH_MAX];
+    struct stat st;
+
     if (magic == TMPFS_MAGIC)
         return true;
     if (!find_super_block(path, out->file_system, (dev_t)out->device, sysfs) ||
@@ -1444,6 +1448,16 @@ static bool name_super_block(const char *path, uint32_t magic, struct disk_ident
                                          read_counter(sysfs, "errors_count", &out->errors));
 }
 
+static enum err cannot_identify(const char *path, const char *missing, struct errmsg *why)
+{
+    errmsg_set(why, "%s: cannot detect whether the page cache survives a restart; that needs %s",
+               path, missing);
+    return ERR_NOT_FOUND;
+}
+
+/* If only the kernel is too old, the result is ERR_NOT_FOUND, but `out` names the boot and the
+ * disk. Its super block is then always 0, so no start takes the page cache for a new one before a
+ * reboot, which DB4 requires. Any other failure leaves `out` empty. */
 static enum err posix_identify(struct env *env, const char *path, struct disk_identity *out,
                                struct errmsg *why)
 {
@@ -1462,24 +1476,28 @@ static enum err posix_identify(struct env *env, const char *path, struct disk_id
     d.inode = st.stx_ino;
     d.born_ns = st.stx_btime.tv_sec * 1000000000 + st.stx_btime.tv_nsec;
 
-    const char *missing = NULL;
+    uint32_t magic = (uint32_t)type.f_type;
 
-    if (sizeof(ino_t) < 8 || !kernel_is(5, 5))
-        missing = "64-bit Linux 5.5 or later";
-    else if ((st.stx_mask & STATX_BTIME) == 0)
-        missing = "a file system that reports creation times";
-    else if (!read_boot_id(&d.boot))
-        missing = BOOT_ID_FILE;
-    else if (!name_super_block(path, (uint32_t)type.f_type, &d))
-        missing = "ext4, xfs, btrfs or tmpfs, and /sys/fs";
-    if (missing != NULL) {
-        errmsg_set(why,
-                   "%s: cannot detect whether the page cache survives a restart; that needs %s",
-                   path, missing);
-        return ERR_NOT_FOUND;
+    if (sizeof(ino_t) < 8)
+        return cannot_identify(path, "a 64-bit system", why);
+    if ((st.stx_mask & STATX_BTIME) == 0)
+        return cannot_identify(path, "a file system that reports creation times", why);
+    if (!read_boot_id(&d.boot))
+        return cannot_identify(path, BOOT_ID_FILE, why);
+    if (!name_file_system(magic, &d))
+        return cannot_identify(path, "ext4, xfs, btrfs or tmpfs", why);
+    if (kernel_is(5, 5) && name_super_block(path, magic, &d)) {
+        *out = d;
+        return ERR_NONE;
     }
+
+    bool is_ext4 = magic == EXT4_SUPER_MAGIC; /* it shows its count of warnings from 5.9 on */
+
+    if (kernel_is(5, is_ext4 ? 9 : 5))
+        return cannot_identify(path, "/sys/fs", why);
     *out = d;
-    return ERR_NONE;
+    out->super_block = 0;
+    return cannot_identify(path, is_ext4 ? "Linux 5.9 or later" : "Linux 5.5 or later", why);
 }
 
 /* ---- locks ---- */

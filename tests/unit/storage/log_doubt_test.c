@@ -18,7 +18,7 @@ struct fixture {
     struct file_ops real, ops;
     uint64_t size, written;
     uint8_t boots, mounts;
-    bool disk_matches;
+    bool disk_matches, is_old_kernel;
     enum err unreported, write_error, sync_error;
     uint8_t *at_death; /* published-offsets as it was inside the last sync or write-back */
     size_t at_death_size;
@@ -100,7 +100,11 @@ static enum err identify(struct env *env, const char *path, struct disk_identity
 
     out->boot.b[0] ^= fixture_of(env)->boots;
     out->super_block += fixture_of(env)->mounts;
-    return e;
+    if (!fixture_of(env)->is_old_kernel)
+        return e;
+    out->super_block = out->warnings = out->errors = 0;
+    errmsg_set(why, "the kernel is too old");
+    return ERR_NOT_FOUND;
 }
 
 static bool matches(struct env *env, const char *path, uint64_t offset, uint64_t size)
@@ -177,6 +181,19 @@ static void without_a_doubt_nothing_is_written(void **state)
     assert_int_equal(restart(x), 0);
     assert_int_equal(log_end_offset(x->f.log), 20);
     assert_int_equal(log_durable_end_offset(x->f.log), 0);
+}
+
+/* DB4. Such a kernel cannot tell a kept page cache from a remount. */
+static void on_an_old_kernel_only_a_reboot_ends_the_doubt(void **state)
+{
+    struct fixture *x = *state;
+
+    x->is_old_kernel = true;
+    x->boots++;
+    assert_int_equal(restart(x), 0);
+    assert_int_equal(restart(x), x->size);
+    x->boots++;
+    assert_int_equal(restart(x), 0);
 }
 
 /* DB1 */
@@ -278,6 +295,7 @@ int main(void)
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(without_a_doubt_nothing_is_written),
+        TEST(on_an_old_kernel_only_a_reboot_ends_the_doubt),
         TEST(an_interrupted_sync_leaves_its_records_in_doubt),
         TEST(an_interrupted_write_back_leaves_all_after_it_in_doubt),
         TEST(an_interrupted_truncation_leaves_the_rest_in_doubt),

@@ -21,6 +21,7 @@ struct fixture {
     struct log_fixture log;
     struct disk_identity change; /* added to what the disk says of the directory */
     bool nameless;               /* a file system that cannot be named */
+    bool is_old_kernel;          /* it names the disk, but not its page cache */
     bool lost_pages;             /* writing back has failed, and nobody was told */
     enum err store_error;        /* of published-offsets */
     struct file_ops file_ops;
@@ -49,6 +50,11 @@ static enum err identify(struct env *env, const char *path, struct disk_identity
     out->warnings += f->change.warnings;
     out->errors += f->change.errors;
     out->read_only = out->read_only || f->change.read_only;
+    if (f->is_old_kernel) {
+        out->super_block = out->warnings = out->errors = 0;
+        errmsg_set(why, "the kernel is too old");
+        return ERR_NOT_FOUND;
+    }
     return e;
 }
 
@@ -335,6 +341,27 @@ static void what_cannot_be_told_is_in_doubt(void **state)
     assert_false(exists(f, FILE_STORAGE_LIFE));
 }
 
+/* Such a kernel cannot show that the page cache was kept, but it shows that the disk is the same.
+ */
+static void an_old_kernel_keeps_what_was_synced(void **state)
+{
+    struct fixture *f = *state;
+
+    f->is_old_kernel = true;
+    for (int reboots = 0; reboots < 2; reboots++) {
+        f->change.boot.b[3] ^= 1;
+        for (int kills = 0; kills < 2; kills++) {
+            fill(f, 3);
+            kill_and_start(f);
+            assert_int_equal(verdict_on(f, f->log.life - 1), SYNCED);
+        }
+    }
+    log_fixture_crash(&f->log);
+    copy(f, FILE_DISK_LIFE);
+    start(f);
+    assert_int_equal(verdict_on(f, f->log.life - 1), LOST);
+}
+
 static void read_only_is_in_doubt(void **state)
 {
     struct fixture *f = *state;
@@ -547,6 +574,7 @@ int main(void)
         TEST(deletion_before_a_power_failure_is_no_loss),
         TEST(another_page_cache),
         TEST(what_cannot_be_told_is_in_doubt),
+        TEST(an_old_kernel_keeps_what_was_synced),
         TEST(read_only_is_in_doubt),
         TEST(files_that_are_not_those_of_then),
         TEST(an_earlier_clean_stop_vouches_for_its_own_time),
