@@ -1057,7 +1057,8 @@ static void on_moved(struct message *m)
     const struct group_table *t;
     bool gained = false;
 
-    atomic_store(&c->told, false);
+    /* A store would not order the read of the image after it, but an exchange does. */
+    (void)atomic_exchange(&c->told, false);
     t = image_groups(worker_image(c->worker));
     list_for_each_safe (n, &c->all) {
         struct live_group *g = list_entry(n, struct live_group, node);

@@ -41,7 +41,8 @@ static void on_review(struct message *m)
 {
     struct share_stores *s = CONTAINER_OF(m, struct share_stores, review);
 
-    atomic_store(&s->is_posted, false);
+    /* A store would not order the read of the image after it, but an exchange does. */
+    (void)atomic_exchange(&s->is_posted, false);
     if (s->worker->closing)
         return;
 

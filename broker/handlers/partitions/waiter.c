@@ -18,7 +18,8 @@ static void on_message(struct request *r)
 {
     struct waiter *w = waiter_of(r);
 
-    atomic_store(&w->posted, false); /* before looking: what moves from now on posts again */
+    /* From now on a change posts again. The exchange acquires the changes that did not post. */
+    (void)atomic_exchange(&w->posted, false);
     if (w->after != NULL)
         w->after(r);
     else
