@@ -336,15 +336,27 @@ struct crc32c_path crc32c_path(int i)
 
 /* This is assembly, because gcc and clang 14 enable the intrinsics for one function in different
  * ways. */
+static inline uint32_t crc_8_bytes(uint32_t crc, const uint8_t *p)
+{
+    __asm__ volatile(".arch_extension crc\n\tcrc32cx %w0, %w0, %x1"
+                     : "+r"(crc)
+                     : "r"(load_le64(p)));
+    return crc;
+}
+
 static uint32_t crc_armv8(uint32_t crc, const void *data, size_t n)
 {
     const uint8_t *p = data;
 
     crc = ~crc;
+    for (; n >= 32; p += 32, n -= 32) {
+        crc = crc_8_bytes(crc, p);
+        crc = crc_8_bytes(crc, p + 8);
+        crc = crc_8_bytes(crc, p + 16);
+        crc = crc_8_bytes(crc, p + 24);
+    }
     for (; n >= 8; p += 8, n -= 8)
-        __asm__ volatile(".arch_extension crc\n\tcrc32cx %w0, %w0, %x1"
-                         : "+r"(crc)
-                         : "r"(load_le64(p)));
+        crc = crc_8_bytes(crc, p);
     for (; n > 0; p++, n--)
         __asm__ volatile(".arch_extension crc\n\tcrc32cb %w0, %w0, %w1" : "+r"(crc) : "r"(*p));
     return ~crc;
