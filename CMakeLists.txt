@@ -17,6 +17,16 @@ set(CMAKE_CXX_STANDARD 17)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 add_compile_definitions(_GNU_SOURCE FLUXMQ_VERSION="${PROJECT_VERSION}")
 add_compile_options(${FLUXMQ_DEBUG_INFO} -fno-omit-frame-pointer -fno-common)
+# No object file names the clone's path, so all clones share one compiler cache.
+add_compile_options(-fdebug-prefix-map=${CMAKE_SOURCE_DIR}=. -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=
+    -fmacro-prefix-map=../../=)
+include(broker/packaging/cache_folder.cmake)
+find_program(CCACHE ccache)
+if(CCACHE AND NOT DEFINED CMAKE_C_COMPILER_LAUNCHER)
+    set(CMAKE_C_COMPILER_LAUNCHER env CCACHE_DIR=${FLUXMQ_CACHE}/ccache CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}
+        CCACHE_DEPEND=1 ${CCACHE})
+    set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_C_COMPILER_LAUNCHER})
+endif()
 if(FLUXMQ_SANITIZE)
     add_compile_options(-fsanitize=${FLUXMQ_SANITIZE} -fno-sanitize-recover=all)
     add_link_options(-fsanitize=${FLUXMQ_SANITIZE})
@@ -86,8 +96,8 @@ debian_library(raft raft)
 debian_library(zstd libzstd)
 debian_library(lz4 liblz4)
 # raft-meta/libraft/raft_descriptors.c wraps calls of libraft, which needs its static library in every build.
+find_library(static_raft NAMES libraft.a HINTS ${raft_LIBRARY_DIRS} REQUIRED)
 if(NOT FLUXMQ_STATIC)
-    find_library(static_raft NAMES libraft.a HINTS ${raft_LIBRARY_DIRS} REQUIRED)
     # GNU ld needs lz4 after libraft, and CMake keeps that order only for the dependencies of a target.
     add_library(raft_archive STATIC IMPORTED)
     set_target_properties(raft_archive PROPERTIES IMPORTED_LOCATION ${static_raft}
@@ -151,8 +161,12 @@ target_link_libraries(fluxmq_generated PUBLIC dep_protobufc)
 
 add_library(fluxmq_warnings INTERFACE)
 target_compile_options(fluxmq_warnings INTERFACE
-    -Wall -Wextra -Wconversion -Wshadow -Werror
+    -Wall -Wextra -Wconversion -Wshadow
     $<$<C_COMPILER_ID:Clang>:-Wthread-safety -Wno-gnu-folding-constant>)
+# Another version of a compiler has other warnings, which must not stop a user's build.
+if("${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}" MATCHES "^(GNU 12|Clang 14)[.]")
+    target_compile_options(fluxmq_warnings INTERFACE -Werror)
+endif()
 
 function(library target sources)
     add_library(${target} STATIC ${sources})
@@ -182,7 +196,7 @@ room(raft-meta fluxmq_protocol dep_raft dep_uv dep_crypto dep_re2)
 # broker/ makes two libraries, so that the simulator builds only the first. fluxmq_node has what
 # node.c can reach, and fluxmq_broker adds the folders that tests/layers.py does not let it reach.
 file(GLOB_RECURSE node_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} broker/*.c broker/*.cc)
-list(REMOVE_ITEM node_sources broker/main.c)
+list(REMOVE_ITEM node_sources broker/main.c broker/packaging/old_glibc.c)
 set(outer_sources ${node_sources})
 set(outer_folders "^broker/(cli|commands|console|http|moves|status)/")
 list(FILTER node_sources EXCLUDE REGEX ${outer_folders})
@@ -223,6 +237,9 @@ add_custom_target(commit_header
         -P ${CMAKE_SOURCE_DIR}/broker/packaging/commit.cmake
     BYPRODUCTS ${GENERATED}/commit.h)
 add_dependencies(fluxmq commit_header)
+if(FLUXMQ_STATIC)
+    include(broker/packaging/old_glibc.cmake)
+endif()
 include(broker/packaging/packaging.cmake)
 
 # Load for tests/cluster and bench, which run the release build.
@@ -246,7 +263,7 @@ if(FLUXMQ_TESTS)
         get_filename_component(name ${source} NAME_WE)
         add_executable(${name} ${source} $<$<BOOL:${FLUXMQ_MUTANTS}>:tests/support/c/planted.c>)
         target_link_libraries(${name} PRIVATE fluxmq_test_support)
-        if(FLUXMQ_SANITIZE) # optimizing a test's own code takes longer than running it
+        if(FLUXMQ_SANITIZE OR CMAKE_CROSSCOMPILING) # optimizing a test's own code takes longer than running it
             target_compile_options(${name} PRIVATE -O0)
         endif()
         string(REGEX MATCH "tests/(unit|integration)/" kind ${source})

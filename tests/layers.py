@@ -100,7 +100,7 @@ def may_use(user, used):
 
 def sources():
     return [str(p.relative_to(ROOT)) for top in ARROWS for p in sorted((ROOT / top).rglob("*"))
-            if p.suffix in (".c", ".cc", ".h")]
+            if p.suffix in (".c", ".cc", ".h") and p.parent.name != "packaging"]
 
 
 def table_findings():

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""man_pages.py BINARY DIR -- writes a man page for fluxmq and for each of its commands.
+"""man_pages.py [EMULATOR...] BINARY DIR -- writes a man page for fluxmq and for each of its commands.
 
 The text is that of --help, so the two cannot disagree.
 """
@@ -10,8 +10,8 @@ import sys
 from pathlib import Path
 
 
-def output(binary: str, *arguments: str) -> str:
-    return subprocess.check_output([binary, *arguments], text=True)
+def output(binary: list[str], *arguments: str) -> str:
+    return subprocess.check_output([*binary, *arguments], text=True)
 
 
 def escaped(text: str) -> str:
@@ -26,7 +26,7 @@ def paragraph(text: str) -> str:
     return f".PP\n{escaped(text)}\n"
 
 
-def subcommand_sections(binary: str, command: str) -> str:
+def subcommand_sections(binary: list[str], command: str) -> str:
     text = ""
     overview = output(binary, command, "--help")
     for name in re.findall(rf"(?m)^(?:Usage:| {{6}}) fluxmq {command} ([a-z][a-z-]*)", overview):
@@ -53,7 +53,7 @@ def page(name: str, summary: str, help_text: str, version: str, see_also: list[s
             f".SH SEE ALSO\n{others}\n")
 
 
-def main(binary: str, folder: Path) -> None:
+def main(binary: list[str], folder: Path) -> None:
     version = output(binary, "--version").split()[1]
     overview = output(binary, "--help")
     commands = dict(re.findall(r"(?m)^  ([a-z-]+)  +(\S.*)$", overview))
@@ -69,4 +69,4 @@ def main(binary: str, folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], Path(sys.argv[2]))
+    main(sys.argv[1:-1], Path(sys.argv[-1]))

@@ -4,7 +4,8 @@ set(PACKAGING ${CMAKE_CURRENT_LIST_DIR})
 
 add_custom_command(
     OUTPUT ${CMAKE_BINARY_DIR}/man/fluxmq.1
-    COMMAND ${Python3_EXECUTABLE} ${PACKAGING}/man_pages.py $<TARGET_FILE:fluxmq> ${CMAKE_BINARY_DIR}/man
+    COMMAND ${Python3_EXECUTABLE} ${PACKAGING}/man_pages.py ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:fluxmq>
+        ${CMAKE_BINARY_DIR}/man
     DEPENDS fluxmq ${PACKAGING}/man_pages.py
     COMMENT "man pages")
 add_custom_target(man_pages ALL DEPENDS ${CMAKE_BINARY_DIR}/man/fluxmq.1)
@@ -28,7 +29,7 @@ install(DIRECTORY docs TYPE DOC PATTERN internals EXCLUDE)
 install(CODE "
     set(BINDIR \"${CMAKE_INSTALL_BINDIR}\")
     set(prefix \"\${CMAKE_INSTALL_PREFIX}\")
-    if(prefix MATCHES \"/_CPack_Packages/.*/DEB/\")
+    if(prefix MATCHES \"/_CPack_Packages/.*/(DEB|RPM)/\")
         set(prefix /usr)
     elseif(prefix MATCHES \"/_CPack_Packages/\")
         set(prefix /usr/local)
@@ -62,7 +63,7 @@ if(FLUXMQ_STATIC)
     target_link_options(fluxmq PRIVATE LINKER:-Map=${CMAKE_BINARY_DIR}/fluxmq.map)
 endif()
 
-set(CPACK_GENERATOR DEB TGZ)
+set(CPACK_GENERATOR DEB RPM TGZ)
 set(CPACK_PACKAGE_DIRECTORY ${CMAKE_BINARY_DIR}/packages)
 set(CPACK_PACKAGE_FILE_NAME fluxmq-${PROJECT_VERSION}-linux-${CMAKE_SYSTEM_PROCESSOR})
 set(CPACK_PACKAGE_CONTACT "The fluxmq maintainers")
@@ -72,9 +73,31 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_DESCRIPTION
     "A clustered, replicated broker in one binary. Kafka's clients and tools\nwork against it unchanged.")
 set(CPACK_DEBIAN_PACKAGE_SECTION net)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS passwd)
-set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_DEPENDS passwd) # packages.py adds the version of glibc that the binary needs.
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+    set(CPACK_DEBIAN_PACKAGE_ARCHITECTURE amd64)
+elseif(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
+    set(CPACK_DEBIAN_PACKAGE_ARCHITECTURE arm64)
+endif()
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA
     ${PACKAGING}/debian/postinst ${PACKAGING}/debian/prerm ${PACKAGING}/debian/postrm)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
+
+set(CPACK_RPM_FILE_NAME RPM-DEFAULT)
+set(CPACK_RPM_PACKAGE_ARCHITECTURE ${CMAKE_SYSTEM_PROCESSOR})
+set(CPACK_RPM_PACKAGE_DESCRIPTION ${CPACK_DEBIAN_PACKAGE_DESCRIPTION})
+set(CPACK_RPM_PACKAGE_LICENSE Apache-2.0)
+set(CPACK_RPM_PACKAGE_VENDOR ${CPACK_PACKAGE_CONTACT})
+set(CPACK_RPM_PACKAGE_RELOCATABLE OFF)
+set(CPACK_PACKAGE_RELOCATABLE OFF)
+set(CPACK_RPM_PACKAGE_REQUIRES_POST "coreutils, /usr/sbin/useradd")
+set(CPACK_RPM_POST_INSTALL_SCRIPT_FILE ${PACKAGING}/debian/postinst)
+set(CPACK_RPM_PRE_UNINSTALL_SCRIPT_FILE ${PACKAGING}/debian/prerm)
+set(CPACK_RPM_POST_UNINSTALL_SCRIPT_FILE ${PACKAGING}/debian/postrm)
+# These directories belong to other packages.
+set(CPACK_RPM_EXCLUDE_FROM_AUTO_FILELIST_ADDITION /usr/lib/systemd /usr/lib/systemd/system /usr/lib/sysusers.d
+    /usr/share/man /usr/share/man/man1 /usr/share/bash-completion /usr/share/bash-completion/completions
+    /usr/share/zsh /usr/share/zsh/vendor-completions)
+# CPack has stripped the binary, and rpmbuild's own tools know only this machine's processor.
+set(CPACK_RPM_SPEC_MORE_DEFINE "%define __os_install_post %{nil}\n%define _build_id_links none")
 include(CPack)

@@ -1,9 +1,4 @@
 # jsoncons, for JSON documents and JSON Schema. It consists only of headers.
-set(jsoncons_cache $ENV{FLUXMQ_CACHE})
-if(NOT jsoncons_cache)
-    set(jsoncons_cache $ENV{HOME}/.cache/fluxmq)
-endif()
-
 function(is_pinned_jsoncons result folder)
     file(READ ${folder}/jsoncons/config/version.hpp version)
     if(NOT version MATCHES "_MAJOR 1\n.*_MINOR 3\n.*_PATCH 2\n")
@@ -11,7 +6,7 @@ function(is_pinned_jsoncons result folder)
     endif()
 endfunction()
 
-find_path(JSONCONS_INCLUDE jsoncons/config/version.hpp HINTS ${jsoncons_cache}/jsoncons-1.3.2/include
+find_path(JSONCONS_INCLUDE jsoncons/config/version.hpp HINTS ${FLUXMQ_CACHE}/jsoncons-1.3.2/include
     VALIDATOR is_pinned_jsoncons)
 if(NOT JSONCONS_INCLUDE)
     message(FATAL_ERROR "fluxmq needs jsoncons 1.3.2 exactly, so run `./dev build`, which fetches that version.")

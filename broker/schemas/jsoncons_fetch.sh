@@ -19,7 +19,7 @@ if ! sha256sum --check --status <<<"$sum  $work/jsoncons.deb"; then
     echo "The download of $package does not have the expected checksum." >&2
     exit 1
 fi
-dpkg-deb --extract "$work/jsoncons.deb" "$work"
+ar p "$work/jsoncons.deb" data.tar.xz | tar -xJ -C "$work"
 
 mkdir -p "$prefix"
 cp -r "$work/usr/include" "$prefix"

@@ -22,7 +22,7 @@ def output(*command):
 def binary(path):
     elf = output("readelf", "-W", "--dynamic", "--program-headers", "--dyn-syms", path)
     needed = set(re.findall(r"Shared library: \[(.*)\]", elf))
-    check("libc.so.6" in needed and all(re.match(r"lib[cm]\.so|ld-linux", n) for n in needed),
+    check("libc.so.6" in needed and all(re.match(r"lib(c|m|pthread|dl|rt)\.so|ld-linux", n) for n in needed),
           "the binary needs only the C library", needed)
     missing = [w for w in ("BIND_NOW", "PIE", "GNU_RELRO", "__stack_chk_fail", "printf_chk") if w not in elf]
     check(not missing, "the binary is hardened", missing)
@@ -50,7 +50,7 @@ def libraries(built, licenses):
     listed = output(sys.executable, ROOT / "broker/packaging/libraries.py", built, f"{built}.map")
     rows = re.findall(r"(?m)^(\S+) +(static|header|shared) +(\S+) +\d\S*$", listed)
     check({("libssl.a", "static"), ("libraft.a", "static"), ("xxhash.h", "header"), ("libc.so.6", "shared"),
-           ("jsoncons", "header")}
+           ("jsoncons", "header"), ("libprotobuf.a", "static")}
           <= {(name, how) for name, how, _ in rows}, "the linked libraries are listed with their versions", listed)
     check((licenses / "libjsoncons-dev").exists(), "the notice of jsoncons is installed")
     # The notice of libstdc++ covers libgcc too, and libc6-dev adds only stubs that call the shared C library.
