@@ -1,49 +1,71 @@
-"""Cross-compiles the unit test of CRC32C for 64-bit ARM, and runs it under qemu-user.
+"""Builds for 64-bit ARM, and runs the result under qemu-user.
 
-It runs twice: with the CRC32 instructions, and with a C library that says that the processor lacks them.
+Emulation shows the instructions, the unsigned char and the layout of data. It shows neither weak memory ordering nor
+speed, because it runs with the ordering of this machine.
 """
 
-import json
+import os
 import re
-import shlex
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-GCC = "aarch64-linux-gnu-gcc"
-SOURCES = ["tests/unit/protocol/crc32c_test.c", "protocol/records/crc32c.c", "protocol/base/check.c"]
+from tests.cluster.platforms import mixed
+from tests.cluster.platforms.old_glibc_test import check_symbols, old_loader
+from tests.runner.selection import c_programs
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.provision import ROOT
+
+BUILD = ROOT / "build/arm64"
+# The oldest kind of core: it has the CRC32 instructions, and lacks the atomic ones of ARMv8.1.
+QEMU = ["qemu-aarch64", "-cpu", "cortex-a53", "-L", "/usr/aarch64-linux-gnu"]
+PROGRAMS = [name for name, kind in c_programs().items() if kind != "fuzz"]
 # Every processor that qemu emulates has the instructions, so their absence is simulated.
-NO_CAPABILITIES = "unsigned long __wrap_getauxval(unsigned long type) { (void)type; return 0; }"
+NO_CAPABILITIES = "unsigned long getauxval(unsigned long type) { (void)type; return 0; }"
 
-pytestmark = [pytest.mark.slow, pytest.mark.packages("gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross", "qemu-user")]
+pytestmark = pytest.mark.slow
 
 
+@pytest.mark.build("arm64", "crc32c_test")
 @pytest.mark.parametrize("has_instructions", [True, False])
 def test_crc(tmp_path, has_instructions):
-    test, trace = tmp_path / "crc32c_test", tmp_path / "trace"
-    build = [GCC, "-O2", "-static", "-D_GNU_SOURCE", "-Wall", "-Wextra", "-Werror", "-I.", "-Itests/arm", "-o", test]
-    hide = [] if has_instructions else ["-Wl,--wrap=getauxval", "-xc", "-"]
-    subprocess.run([*build, *SOURCES, *hide], input=NO_CAPABILITIES, text=True, cwd=ROOT, check=True)
-    qemu = ["qemu-aarch64", "-cpu", "cortex-a53", "-d", "in_asm", "-D", trace]
-    said = subprocess.check_output([*qemu, test], text=True, cwd=tmp_path)
+    trace, hiding = tmp_path / "trace", tmp_path / "hiding.so"
+    subprocess.run(["aarch64-linux-gnu-gcc", "-shared", "-o", hiding, "-xc", "-"], input=NO_CAPABILITIES, text=True,
+                   check=True)
+    hide = [] if has_instructions else ["-E", f"LD_PRELOAD={hiding}"]
+    said = subprocess.check_output([*QEMU, *hide, "-d", "in_asm", "-D", trace, BUILD / "crc32c_test"], text=True)
     tested = re.search(r"armv8-crc32 +tested", said) is not None
     executed = "IN: crc_armv8" in trace.read_text()  # qemu names each function whose code it translates.
     assert (tested, executed) == (has_instructions, has_instructions)
 
 
-@pytest.mark.build("release", "fluxmq")
-def test_tree_compiles():
-    """Compiles the product's C files with this machine's library headers. It links nothing."""
-    build = ROOT / "build/release"
-    native = subprocess.check_output(["gcc", "-print-multiarch"], text=True).strip()
-    headers = ["-isystem", build / "generated", "-idirafter", "/usr/include", "-idirafter", f"/usr/include/{native}"]
-    entries = [entry for entry in json.loads((build / "compile_commands.json").read_text())
-               if entry["file"].endswith(".c")
-               and Path(entry["file"]).relative_to(ROOT).parts[0] not in ("tests", "bench")]
-    for entry in entries:
-        flags = [word for word in shlex.split(entry["command"]) if word.startswith(("-D", "-I", "-W", "-std"))]
-        subprocess.run([GCC, *flags, *headers, "-U_FORTIFY_SOURCE", "-S", "-o", "-", entry["file"]],
-                       stdout=subprocess.DEVNULL, check=True)
-    print(f"arm: all {len(entries)} C files of the product compile")
+@pytest.mark.build("arm64", *PROGRAMS)
+def test_unit_tests():
+    def run(program):
+        return subprocess.run([*QEMU, BUILD / program], cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True, errors="replace", check=False)
+
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        for program, done in zip(PROGRAMS, pool.map(run, PROGRAMS), strict=True):
+            check(done.returncode == 0, f"{program} passes", done.stdout[-2000:])
+
+
+@pytest.mark.build("arm64", "fluxmq")
+def test_symbols():
+    check_symbols(BUILD / "fluxmq")
+
+
+@pytest.mark.build("arm64", "fluxmq")
+@pytest.mark.parametrize("glibc", ["current", "2.28"])
+def test_cluster_of_both_processors(fluxmq, glibc):
+    arm = mixed.Platform(QEMU + (old_loader("aarch64") if glibc == "2.28" else []), BUILD / "fluxmq")
+
+    def has_no_kernel_aio(c):
+        """qemu-user lacks io_setup, so the ARM nodes write the quorum's log by the fallback."""
+        assert ["[aio]" in Path(f"/proc/{c.nodes[i].pid}/maps").read_text() for i in (1, 2)] == [False, True]
+
+    with Cluster(fluxmq=fluxmq, registry=True) as c:
+        mixed.exercise(c, arm, mixed.Platform([], fluxmq), has_no_kernel_aio)

@@ -38,7 +38,7 @@ SHORTCUTS = {
     "disk": ("full and failing disks (root)", "faults/disk"),
     "mutated": ("starts on 200 damaged data directories", "faults/mutated::test_damaged_directories[long]"),
     "verify-mutate": ("fluxmq verify on 10,000 damaged directories", "faults/verify_mutate::test_large_directory"),
-    "arm": ("CRC32C for 64-bit ARM under qemu; --tree compiles the product too", "arm/cross::test_crc"),
+    "arm": ("CRC32C for 64-bit ARM under qemu; --tree also runs the unit tests and a cluster", "arm/cross::test_crc"),
 }
 OPERANDS = {"kill9": "[N]", "compaction": "[N]", "sites": "[PART]...", "containers": "[PART]..."}
 
