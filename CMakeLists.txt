@@ -17,6 +17,9 @@ set(CMAKE_CXX_STANDARD 17)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 add_compile_definitions(_GNU_SOURCE FLUXMQ_VERSION="${PROJECT_VERSION}")
 add_compile_options(${FLUXMQ_DEBUG_INFO} -fno-omit-frame-pointer -fno-common)
+if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+    add_compile_options(-ffp-contract=off) # Every node must round alike, and the x86-64 build fuses nothing.
+endif()
 # No object file names the clone's path, so all clones share one compiler cache.
 add_compile_options(-fdebug-prefix-map=${CMAKE_SOURCE_DIR}=. -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=
     -fmacro-prefix-map=../../=)

@@ -80,7 +80,7 @@ def listing(binary: Path, link_map: Path) -> str:
     commit = (build / "generated/commit.h").read_text().split('"')[1]
     return "\n".join([f"fluxmq {cached_setting(build, 'CMAKE_PROJECT_VERSION')} (commit {commit})\n",
                       *("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows),
-                      "\nThe shared libraries are not in the packages. Their versions are those of the build machine.\n"])
+                      "\nThe shared libraries are not in the packages. Their versions are the build machine's.\n"])
 
 
 if __name__ == "__main__":
