@@ -61,7 +61,7 @@ def unread_records(c, platform, group):
     return command(platform, "consume", "t", "--group", group, "--from-beginning", "--until-end", "-b", c.bootstrap)
 
 
-def exercise(c, one, other, while_running):
+def exercise(c, one, other, while_running=lambda c: None):
     """`c` has three nodes with a schema registry, and has not started. while_running(c) may check the processes."""
     start_on(c, [one, other, one])
     c.create("t", replicas=[[1, 2, 3], [2, 3, 1], [3, 1, 2]])
