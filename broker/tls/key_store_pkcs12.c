@@ -153,7 +153,7 @@ static bool add_safe(STACK_OF(PKCS12_SAFEBAG) * all, PKCS7 *safe,
         errmsg_set(why, "the PKCS12 store is encrypted; set its password");
     else if (!ok)
         errmsg_set(why, "cannot decrypt the PKCS12 store; if it uses RC2, convert it to PEM with: "
-                        "openssl pkcs12 -legacy -in OLD -out NEW.pem");
+                        "openssl pkcs12 -in OLD -out NEW.pem (with OpenSSL 3, add -legacy)");
     for (int i = 0; i < sk_PKCS12_SAFEBAG_num(bags); i++)
         CHECK(sk_PKCS12_SAFEBAG_push(all, sk_PKCS12_SAFEBAG_value(bags, i)) > 0);
     sk_PKCS12_SAFEBAG_free(bags);

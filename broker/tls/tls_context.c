@@ -308,8 +308,27 @@ static bool set_checks(struct tls_context *c, const struct tls_settings *s, stru
 
 /* ---- the context ---- */
 
+enum err tls_context_check_library(struct errmsg *why)
+{
+    SSL_CTX *trial = SSL_CTX_new(TLS_method());
+    const char *reason = trial == NULL ? ERR_reason_error_string(ERR_peek_error()) : NULL;
+
+    ERR_clear_error();
+    if (trial != NULL) {
+        SSL_CTX_free(trial);
+        return ERR_NONE;
+    }
+    errmsg_set(why,
+               "the built-in OpenSSL cannot use the system's OpenSSL configuration (%s); "
+               "set OPENSSL_CONF=/dev/null to run without it",
+               reason != NULL ? reason : "no reason is given");
+    return ERR_CONFIG;
+}
+
 enum err tls_context_new(const struct tls_settings *s, struct tls_context **out, struct errmsg *why)
 {
+    if (tls_context_check_library(why) != ERR_NONE)
+        return ERR_CONFIG;
     return tls_context_new_with_key_of(s, NULL, out, why);
 }
 

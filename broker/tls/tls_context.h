@@ -30,6 +30,8 @@ struct tls_context {
     atomic_bool was_asked;
 };
 
+/* Returns ERR_CONFIG if OpenSSL's configuration file leaves it without its algorithms. */
+MUST_USE enum err tls_context_check_library(struct errmsg *why);
 /* The files of `s` must have been read. Returns ERR_CONFIG with the key that is at fault. */
 MUST_USE enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
                                   struct errmsg *why);
