@@ -1,6 +1,7 @@
 #include "broker/commands/files.h"
 
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "broker/os/env_uv.h"
@@ -8,6 +9,19 @@
 bool cli_path_exists(const char *path)
 {
     return access(path, F_OK) == 0;
+}
+
+bool cli_is_root_in_directory_of_another(const char *path, struct errmsg *warning)
+{
+    struct stat status;
+
+    if (geteuid() != 0 || stat(path, &status) != 0 || status.st_uid == 0)
+        return false;
+    errmsg_set(warning,
+               "%s belongs to user %u, but new files will belong to root; before that user runs "
+               "the node, give them back with chown -R",
+               path, (unsigned)status.st_uid);
+    return true;
 }
 
 struct env *cli_open_env(int threads)

@@ -8,8 +8,11 @@
 #include "protocol/base/bytes.h"
 
 struct env;
+struct errmsg;
 
 bool cli_path_exists(const char *path);
+/* Returns true, with a warning, if this process is root's and the directory is another user's. */
+bool cli_is_root_in_directory_of_another(const char *path, struct errmsg *warning);
 /* Prints the reason and returns NULL on failure. */
 struct env *cli_open_env(int threads);
 /* Version 4. Its text does not begin with '-', so that it can be an argument. */

@@ -193,6 +193,10 @@ static int repair_one(const struct verify_options *o, const char *argument, bool
                 s.dirs[0].path);
             code = EXIT_FINDING;
         } else {
+            struct errmsg warning;
+
+            if (yes && cli_is_root_in_directory_of_another(argument, &warning))
+                fprintf(stderr, "fluxmq repair: %s\n", warning.text);
             code = repair_locked(&s, argument, yes, has_duplicates);
         }
     }

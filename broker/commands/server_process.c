@@ -18,6 +18,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "broker/commands/files.h"
 #include "broker/commands/predecessor.h"
 #include "broker/commands/server_store.h"
 #include "broker/config/config.h"
@@ -32,6 +33,7 @@
 #include "broker/os/env_uv_ring.h"
 #include "broker/os/process_metrics.h"
 #include "broker/security_setup.h"
+#include "broker/tls/tls_context.h"
 
 #define MAP_COUNT_DEFAULT 65530 /* of vm.max_map_count */
 #define DESCRIPTORS_WANTED                                                                         \
@@ -255,6 +257,16 @@ static enum err start_metrics(struct process *p, struct errmsg *why)
     return ERR_NONE;
 }
 
+static void warn_of_other_owners(struct process *p)
+{
+    struct errmsg warning;
+
+    for (size_t i = 0; i < (size_t)p->config->log_dir_count; i++) {
+        if (cli_is_root_in_directory_of_another(p->config->log_dirs[i], &warning))
+            log_warn(&p->logger, "main", "%s", warning.text);
+    }
+}
+
 static int run(struct process *p, const struct config_arguments *a)
 {
     struct node_options o = {.logger = &p->logger,
@@ -299,10 +311,14 @@ static int run(struct process *p, const struct config_arguments *a)
     o.env = p->env;
     if (str_eq_nocase(config_value(p->config, NULL, "io.uring.enable"), "true"))
         o.stream_batch_new = env_uv_ring_new;
+    warn_of_other_owners(p);
     wait_for_predecessor(p->config, &p->logger);
 
-    enum err e = security_start_audit(&p->security, p->config, p->env, &p->logger, &why);
+    /* Starting OpenSSL costs memory, so a node without TLS checks only a file that was named. */
+    enum err e = getenv("OPENSSL_CONF") != NULL ? tls_context_check_library(&why) : ERR_NONE;
 
+    if (e == ERR_NONE)
+        e = security_start_audit(&p->security, p->config, p->env, &p->logger, &why);
     o.audit = p->security.audit;
     if (config_has_authorizer(p->config)) {
         o.authorizer = &p->security.authorizer;

@@ -21,9 +21,9 @@ from tests.support.harness.wait import patiently
 
 CREATE_USER = ("systemd-sysusers /usr/local/lib/sysusers.d/fluxmq.conf && install -d -o fluxmq /var/lib/fluxmq && "
                "install -D -g fluxmq -m 0640 /usr/local/share/fluxmq/server.properties /etc/fluxmq/server.properties")
-# For each method: the commands that install it, and the path of the binary.
+# For each method: the commands that install it, and the path of the binary. The .deb finds the group without its user.
 METHODS = {
-    "deb": ("dpkg -i /packages/*.deb", "/usr/bin/fluxmq"),
+    "deb": ("groupadd --system fluxmq && dpkg -i /packages/*.deb", "/usr/bin/fluxmq"),
     # Debian's rpm database is empty, so test_what_the_packages_declare checks the dependencies.
     "rpm": ("rpm -i --nodeps /packages/*.rpm", "/usr/bin/fluxmq"),
     "tarball": (f"tar -xzf /packages/*.tar.gz -C /usr/local --strip-components=1 && {CREATE_USER}",
@@ -121,6 +121,14 @@ def test_what_the_packages_declare(tmp_path, processor):
     assert len(binaries) == 4 and len({binary.read_bytes() for binary in binaries}) == 1
     assert elf_name in output("readelf", "--file-header", binaries[0])
     assert list(tmp_path.glob("wheel/*.dist-info/licenses/libraft-dev"))
+
+
+@pytest.mark.root
+def test_root_is_warned_in_the_directory_of_another_user(broker):
+    assert broker.stop() == 0 and "chown" not in broker.log_since_start()
+    shutil.chown(broker.log_dirs[0], "nobody")
+    assert "chown -R" in output(broker.binary, "repair", "--yes", broker.log_dirs[0], stderr=subprocess.STDOUT)
+    assert "chown -R" in broker.start().log_since_start()
 
 
 def path_without(pattern, directory):
