@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # page: docs/deploy/install.md
 
+skip build-the-packages.1 # tests/cluster/platforms/packages_test.py runs it
+
 # The test must not change the machine. So it creates no user, and /usr/local and /etc are below its own directory.
 # tests/cluster/operations/install_test.py checks what `cmake --install` puts into a prefix.
 own_paths='s# /\(usr\|etc\)/# ./\1/#g'

@@ -27,7 +27,8 @@
 #define LATER_RWF_FLAGS    (~(unsigned)(RWF_HIPRI | RWF_DSYNC | RWF_SYNC | RWF_NOWAIT | RWF_APPEND))
 #define DESCRIPTORS        "/proc/self/fd"
 
-#define LOAD(field)                  BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, field))
+#define LOAD(field) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, field))
+
 #define RETURN(action)               BPF_STMT(BPF_RET | BPF_K, (action))
 #define IF(test, value, n)           BPF_JUMP(BPF_JMP | (test) | BPF_K, (value), 0, (n))
 #define REFUSE_IF(test, value, code) IF(test, value, 1), RETURN(SECCOMP_RET_ERRNO | (code))
