@@ -263,6 +263,11 @@ static bool check_given_level(const struct change *c)
         return true;
     if ((c->after > c->before) == (c->type == UPGRADE))
         return check_level(c, c->after);
+    if (c->type == UPGRADE && str_eq(c->name, STR_LIT("fluxmq.version"))) {
+        admin_fail(c->cli->admin, EXIT_FINDING,
+                   "fluxmq.version is at level %d, and cannot be lowered", c->before);
+        return false;
+    }
     admin_fail(c->cli->admin, EXIT_FINDING,
                "%.*s is at level %d, so level %d needs `fluxmq feature %s`", STR_ARG(c->name),
                c->before, c->after, c->type == UPGRADE ? "downgrade" : "upgrade");

@@ -10,6 +10,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
+import tempfile
 import zipfile
 from pathlib import Path
 
@@ -71,11 +72,12 @@ def pack(build: Path, folder: Path) -> list[Path]:
     glibc = needed_glibc(binary)
     shutil.rmtree(folder, ignore_errors=True)
     depends = f"CPACK_DEBIAN_PACKAGE_DEPENDS=passwd, libc6 (>= {glibc[0]}.{glibc[1]})"
-    done = subprocess.run(["cpack", "-B", folder, "-D", depends], cwd=build, capture_output=True, text=True,
-                          umask=0o022, check=False)
-    if done.returncode:
-        sys.exit(f"packages.py: cpack failed:\n{done.stdout}{done.stderr}")
-    shutil.rmtree(folder / "_CPack_Packages")
+    with tempfile.TemporaryDirectory() as scratch:  # rpmbuild refuses a path with a space, which the clone's may have.
+        done = subprocess.run(["cpack", "-B", f"{scratch}/out", "-D", depends], cwd=build, capture_output=True,
+                              text=True, umask=0o022, check=False)
+        if done.returncode:
+            sys.exit(f"packages.py: cpack failed:\n{done.stdout}{done.stderr}")
+        shutil.copytree(f"{scratch}/out", folder, ignore=shutil.ignore_patterns("_CPack_Packages"))
     (tarball,) = folder.glob("*.tar.gz")
     write_wheel(tarball, glibc)
     listing = libraries.listing(binary, build / "fluxmq.map")

@@ -37,6 +37,7 @@ def features(s):
     s.refuses(1, "INVALID_UPDATE_VERSION", "feature", "downgrade", "fluxmq.version=1", "--yes")
     s.refuses(1, "did you mean fluxmq.version?", "feature", "upgrade", "fluxmq.verison")
     s.refuses(2, "expected FEATURE=LEVEL", "feature", "downgrade", "transaction.version")
+    s.refuses(1, "cannot be lowered", "feature", "upgrade", "fluxmq.version=19", "--yes")
     s.refuses(1, "needs `fluxmq feature downgrade`", "feature", "upgrade", "transaction.version=1", "--yes")
     s.refuses(1, "add --yes", "feature", "downgrade", "transaction.version=1")
     check(level("transaction.version") == 2, "a plan changes no level")

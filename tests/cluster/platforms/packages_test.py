@@ -157,11 +157,11 @@ def test_a_system_without_apt_is_told_what_it_lacks(tmp_path):
 def test_a_clone_builds_and_runs_without_apt_or_root():
     with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
         home = Path(name)
-        output("git", "clone", "-q", ROOT.as_uri(), home / "fluxmq")
+        output("git", "clone", "-q", ROOT.as_uri(), home / "flux mq")
         environment = {**os.environ, "PATH": path_without(APT_PROGRAMS, home), "HOME": name, "TMPDIR": name,
                        "FLUXMQ_CACHE": f"{name}/cache"}
         output("chown", "-hR", "nobody", home)
-        dev = [*as_user("nobody"), home / "fluxmq/dev"]
+        dev = [*as_user("nobody"), home / "flux mq/dev"]
         try:
             said = output(*dev, "up", "--detach", env=environment, stderr=subprocess.STDOUT)
         finally:

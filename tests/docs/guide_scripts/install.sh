@@ -3,11 +3,14 @@
 
 skip build-the-packages.1 # tests/cluster/platforms/packages_test.py runs it
 
-# The test must not change the machine. So it creates no user, and /usr/local and /etc are below its own directory.
+# The test must not change the machine. So it creates no user, and /usr, /etc and /var are below its own directory.
 # tests/cluster/operations/install_test.py checks what `cmake --install` puts into a prefix.
-own_paths='s# /\(usr\|etc\)/# ./\1/#g'
+own_paths='s# /\(usr\|etc\|var\)/# ./\1/#g'
 install -D "$ROOT/broker/packaging/server.properties" usr/local/share/fluxmq/server.properties
-run install-the-files.1 "/^systemd-sysusers /d; s/ -g fluxmq//; $own_paths"
+run install-the-files.1 "/^systemd-sysusers /d; s/ -[og] fluxmq//g; $own_paths"
+echo '# kept' >>etc/fluxmq/server.properties
+run install-the-files.1 "/^systemd-sysusers /d; s/ -[og] fluxmq//g; $own_paths"
+grep -q '^# kept' etc/fluxmq/server.properties
 
 run run-one-node.1 's/$/ 2>node.log \&/'
 eventually fluxmq health
