@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/share/share_pace.h"
 #include "protocol/base/env.h"
 #include "protocol/base/mutant.h"
 
@@ -312,7 +313,7 @@ static void isolate_late_delivery(struct acquiring *q, const struct share_span *
             q->ceiling = 0;
     } else if (size > 0) {
         a->is_late_delivery = true;
-        q->ceiling = a->has_records || a->record_count > 0 ? 0 : MIN(q->ceiling, size);
+        q->ceiling = a->records_before > 0 || a->record_count > 0 ? 0 : MIN(q->ceiling, size);
     }
 }
 
@@ -382,23 +383,40 @@ static void unlock(struct share_span *s)
     s->state = SPAN_AVAILABLE;
 }
 
+/* SH7: how many more records the member's pace allows in this response. */
+static int32_t paced_size(const struct share_partition *p, const struct share_acquisition *a,
+                          uint64_t now_ns)
+{
+    int32_t lock_ms = p->settings.lock_duration_ms;
+
+    if (p->expired_ns > a->pace->restarted_ns || (p->has_slow_jobs && a->pace->since_ns == 0))
+        share_pace_restart(a->pace, lock_ms, now_ns);
+    return MAX(share_pace_limit(a->pace, lock_ms) - a->records_before, 0);
+}
+
 void share_partition_acquire(struct share_partition *p, struct share_holder *h,
                              struct share_acquisition *a, uint64_t now_ns)
 {
     int32_t wanted = MIN(a->records_max, share_partition_allowance(p, h));
+    int32_t ceiling = a->is_record_limit ? wanted : SHARE_HELD_MAX - h->held;
+    int32_t paced = paced_size(p, a, now_ns);
     struct acquiring q = {.partition = p,
                           .holder = h,
                           .result = a,
                           .pass = share_pass_begin(&p->spans),
                           .now_ns = now_ns,
                           .wanted = wanted,
-                          .ceiling = a->is_record_limit ? wanted : SHARE_HELD_MAX - h->held,
+                          .ceiling = MIN(ceiling, paced),
                           .room = room_for_new(p, wanted)};
 
     a->range_count = a->record_count = 0;
     a->is_late_delivery = false;
     acquire_batches(&q);
     share_pass_end(&q.pass);
+    a->is_paced = a->record_count >= paced;
+    p->has_slow_jobs |= a->is_paced;
+    if (a->record_count > 0)
+        share_pace_on_delivery(a->pace, now_ns);
     for (int32_t i = p->spans.count - 1; i >= 0 && p->spans.v[i].first_delivery_size == 0; i--)
         p->spans.v[i].first_delivery_size = a->record_count;
     if (MUTANT(305) && p->spans.count > 0 && p->spans.v[0].state == SPAN_HELD &&
@@ -467,6 +485,7 @@ void share_partition_advance(struct share_partition *p, uint64_t now_ns)
     while (share_pass_take(&pass, INT64_MAX, &s)) {
         if (s.state == SPAN_HELD && s.due_ns <= now_ns) {
             p->version = next_version;
+            p->expired_ns = now_ns;
             p->counts.expired += (uint64_t)size_of(&s);
             retry(p, &pass, &s, now_ns);
             continue;

@@ -8,6 +8,7 @@
  *       the change is durable. If a write fails, the shell clears the core and restores it.
  *  SH5  A record has at most one holder. The start offset passes only finished records.
  *  SH6  A restored state is truncated to the part of the log that it still describes.
+ *  SH7  A delivery is limited by its member's pace (share_pace.h), even within a batch.
  *
  * Fair shares: a member may acquire while it holds less than its share, which is the lock limit
  * divided by the number of members. It can come to hold more, because a batch is delivered whole
@@ -64,7 +65,9 @@ struct share_partition {
     struct share_spans spans;
     int64_t end_offset; /* no offset from here on was delivered */
     uint64_t version, durable_version;
-    bool has_skipped; /* offsets were finished since the last snapshot, without a new version */
+    bool has_skipped;    /* offsets were finished since the last snapshot, without a new version */
+    bool has_slow_jobs;  /* a pace has limited a delivery, so a new member starts with one record */
+    uint64_t expired_ns; /* when a lock last expired, or 0 */
     int32_t holder_count;
     struct list holders;
     struct share_summary summary;

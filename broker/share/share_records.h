@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct share_pace;
+
 /* The numbers are the protocol's. */
 enum share_ack_type {
     SHARE_ACK_GAP,
@@ -43,8 +45,9 @@ struct share_acquisition {
     struct share_batch *batches;
     int32_t batch_count;
     int32_t records_max;
-    bool is_record_limit; /* KIP-1206: `records_max` is not rounded up to the end of a batch */
-    bool has_records;     /* the response has records already, so a late delivery cannot join it */
+    bool is_record_limit;    /* KIP-1206: `records_max` is not rounded up to the end of a batch */
+    int32_t records_before;  /* in the response; if it has any, a late delivery cannot join it */
+    struct share_pace *pace; /* the member's, which the acquisition updates */
     /* The caller's array. Adjacent ranges with one delivery count are merged. If the array is
      * full, no more is acquired. */
     struct share_acquired *ranges;
@@ -52,6 +55,7 @@ struct share_acquisition {
     /* Output. */
     int32_t range_count, record_count;
     bool is_late_delivery; /* it was shrunk, so the response should take no further records */
+    bool is_paced;         /* the response has all that the member's pace allows (SH7) */
 };
 
 #endif

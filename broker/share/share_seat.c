@@ -163,7 +163,7 @@ void share_seat_acquire(struct share_seat *s, const struct share_plan *plan,
     struct share_entry *e = s->entry;
 
     a->range_count = a->record_count = 0;
-    a->is_late_delivery = false;
+    a->is_late_delivery = a->is_paced = false;
     for (int32_t i = 0; i < a->batch_count; i++)
         a->batches[i].is_acquired = false;
     mutex_lock(&e->lock);

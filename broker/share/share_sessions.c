@@ -38,6 +38,7 @@ struct share_session {
     /* The rest is under that lock. */
     struct binding *owner;       /* NULL until it is first opened */
     struct share_roster *roster; /* NULL once it has ended */
+    struct share_pace pace;
     int32_t epoch;
     int32_t lock_duration_ms;
     uint64_t configs_index; /* of the image that gave the lock duration */
@@ -172,7 +173,8 @@ static struct share_session_use use_of(struct share_session *s, const struct con
                                       .generation = s->generation,
                                       .lock_duration_ms = s->lock_duration_ms,
                                       .rotation = s->rotation,
-                                      .served_ns = s->served_ns};
+                                      .served_ns = s->served_ns,
+                                      .pace = s->pace};
 }
 
 /* ---- connections ---- */
@@ -298,6 +300,13 @@ void share_session_note_served(const struct share_session_use *use, int32_t rota
 {
     atomic_store_explicit(&use->session->rotation, rotation, memory_order_relaxed);
     atomic_store_explicit(&use->session->served_ns, now_ns, memory_order_relaxed);
+}
+
+void share_session_note_pace(const struct share_session_use *use)
+{
+    mutex_lock(&use->session->lock);
+    use->session->pace = use->pace;
+    mutex_unlock(&use->session->lock);
 }
 
 void share_session_close(const struct share_session_use *use)

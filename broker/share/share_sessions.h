@@ -16,6 +16,7 @@
 #ifndef FLUXMQ_BROKER_SHARE_SESSIONS_H
 #define FLUXMQ_BROKER_SHARE_SESSIONS_H
 
+#include "broker/share/share_pace.h"
 #include "broker/share/share_roster.h"
 
 #define SHARE_SESSION_OPEN  0
@@ -47,8 +48,9 @@ struct share_session_use {
     struct share_roster *roster;
     uint64_t generation;
     int32_t lock_duration_ms;
-    int32_t rotation;   /* the fetch begins at this entry, modulo their number */
-    uint64_t served_ns; /* when a fetch of the session last found records */
+    int32_t rotation;       /* the fetch begins at this entry, modulo their number */
+    uint64_t served_ns;     /* when a fetch of the session last found records */
+    struct share_pace pace; /* a copy */
 };
 
 /* Opens or finds the session, checks and advances its epoch, and changes its partitions. With
@@ -64,6 +66,8 @@ bool share_session_is_current(const struct share_session_use *use);
 /* A fetch has found records. It sets `rotation` and `served_ns` for the next request. */
 void share_session_note_served(const struct share_session_use *use, int32_t rotation,
                                uint64_t now_ns);
+/* Keeps the request's `pace` for the next request. */
+void share_session_note_pace(const struct share_session_use *use);
 /* Ends the session, if it is current. */
 void share_session_close(const struct share_session_use *use);
 

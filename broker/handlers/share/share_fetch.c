@@ -95,6 +95,8 @@ void share_fetch_respond(struct request *r)
         request_overflow(r);
         return;
     }
+    if (f->record_count > 0)
+        share_session_note_pace(&f->common.use);
     out->acquisition_lock_timeout_ms = f->common.use.lock_duration_ms;
     REQUEST_ARRAY(r, out->node_endpoints, f->common.leaders.n, share_fetch_response_node_endpoint);
     out->node_endpoints.n = 0;

@@ -90,12 +90,14 @@ static void acquire(struct request *r, struct share_item *item, const struct sha
                                   .batch_count = read->count,
                                   .records_max = f->records_left,
                                   .is_record_limit = f->is_record_limit,
-                                  .has_records = f->bytes > 0,
+                                  .records_before = f->record_count,
+                                  .pace = &f->common.use.pace,
                                   .ranges = ranges,
                                   .range_capacity = STEP_RANGES_MAX};
 
     share_seat_acquire(item->seat, plan, &a);
-    f->records_left = a.is_late_delivery ? 0 : f->records_left - a.record_count;
+    f->record_count += a.record_count;
+    f->records_left = a.is_late_delivery || a.is_paced ? 0 : f->records_left - a.record_count;
     if (a.range_count == 0)
         return;
 

@@ -38,6 +38,7 @@ struct share_fetch {
     /* One for each entry of the roster. It is NULL until the request comes to that entry. */
     struct share_item **items;
     int32_t records_left; /* 0 or less: the response takes no more */
+    int32_t record_count; /* acquired so far */
     int32_t batch_size;   /* an acquired range of this length ends with its record batch */
     bool is_record_limit;
     bool is_out_of_memory;

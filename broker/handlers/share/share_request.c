@@ -189,6 +189,40 @@ static enum err acknowledge(struct request *r, struct share_item *item)
     return e;
 }
 
+/* How many records the item's valid acknowledgements accept or reject. */
+static int64_t finished_count(const struct share_item *item)
+{
+    int64_t count = 0;
+
+    for (int32_t i = 0; i < item->ack_count; i++) {
+        const struct share_ack *a = &item->acks[i];
+        int64_t span = MIN(a->last_offset - a->first_offset, (int64_t)INT32_MAX) + 1;
+
+        for (int32_t k = 0; k < a->type_count; k++)
+            if (a->types[k] == SHARE_ACK_ACCEPT || a->types[k] == SHARE_ACK_REJECT)
+                count += a->type_count == 1 ? span : 1;
+    }
+    return count;
+}
+
+/* SH7: acknowledgements that came too late show the member's pace too. */
+static void measure_pace(struct request *r, struct share_request *c)
+{
+    int64_t count = 0;
+
+    for (int32_t i = 0; i < c->named_count; i++) {
+        enum err e = c->named[i].ack_err;
+
+        if (e == ERR_NONE || e == ERR_AGAIN || e == ERR_INVALID_RECORD_STATE)
+            count += finished_count(&c->named[i]);
+    }
+    if (count == 0)
+        return;
+    share_pace_on_finished(&c->use.pace, count, c->use.lock_duration_ms,
+                           loop_now_ns(r->worker->loop));
+    share_session_note_pace(&c->use);
+}
+
 /* Cancelling takes the lock under which on_wake() runs, so no other thread uses the request after
  * this. */
 static void end_waits(struct share_request *c)
@@ -233,6 +267,7 @@ void share_request_acknowledge(struct request *r)
             (item->ack_count > 0 || r->api->key == API_SHARE_ACKNOWLEDGE))
             item->ack_err = acknowledge(r, item);
     }
+    measure_pace(r, c);
     if (c->asked.epoch == SHARE_SESSION_CLOSE)
         share_session_close(&c->use);
     check_acknowledged(r);

@@ -121,12 +121,32 @@ def min_bytes_waits_for_more_or_for_max_wait(q):
 
 @scenarios.add(group={"share.record.lock.duration.ms": 1000, "share.delivery.count.limit": 2})
 def an_expired_lock_uses_up_a_delivery(q):
-    q.produce(2)
+    q.produce(1)
     first, second = q.member(), q.member()
     assert first.take().raw["AcquisitionLockTimeoutMs"] == 1000
-    assert second.take(MaxWaitMs=FOREVER_MS).acquired == [(0, 1, 2)]
-    patiently(lambda: q.is_finished_at(2), pause=0.2, what="the records are archived")
+    assert second.take(MaxWaitMs=FOREVER_MS).acquired == [(0, 0, 2)]
+    patiently(lambda: q.is_finished_at(1), pause=0.2, what="the record is archived")
     assert first.gets_nothing()
+
+
+@scenarios.add(like_kafka=False, partitions=2, group={"share.record.lock.duration.ms": 1000})
+def an_expiry_shrinks_the_whole_response(q):
+    q.produce(100)
+    first, second = q.member(), q.member()
+    assert first.take().acquired == [(0, 99, 1)]
+    assert second.take(MaxWaitMs=FOREVER_MS).acquired == [(0, 0, 2)]
+    q.produce(100, partition=1)
+    assert len(second.take().records) == 1
+
+
+@scenarios.add(like_kafka=False, group={"share.record.lock.duration.ms": 4000})
+def a_slow_acceptance_shrinks_the_next_delivery_without_an_expiry(q):
+    q.produce(2)
+    member = q.member()
+    member.take()
+    q.produce(100)
+    time.sleep(1)  # A slow machine can only make the next delivery smaller.
+    assert len(member.take(acknowledge={q.place: [(0, 1, ACCEPT)]}).records) <= 2
 
 
 @scenarios.add(group={"share.record.lock.duration.ms": 1000})

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "broker/share/share_pace.h"
 #include "broker/share/share_partition.h"
 #include "protocol/base/env.h"
 
@@ -170,7 +171,8 @@ static void fetch(struct world *w)
 {
     struct share_batch batches[READ_BATCHES];
     struct share_acquired ranges[8];
-    struct share_acquisition a = {.batches = batches, .ranges = ranges};
+    struct share_pace pace = {.since_ns = 1, .restarted_ns = UINT64_MAX};
+    struct share_acquisition a = {.batches = batches, .ranges = ranges, .pace = &pace};
     int member = below(w, MEMBERS), next = first_in(w, NEW, AVAILABLE);
     int allowance = w->p.settings.record_locks_max / MEMBERS - held_by(w, member);
 
@@ -182,8 +184,11 @@ static void fetch(struct world *w)
     a.records_max = 1 + below(w, 15);
     a.is_record_limit = below(w, 2) == 0;
     a.range_capacity = 1 + below(w, ARRAY_COUNT(ranges));
+    if (below(w, 4) == 0)
+        pace.record_ns = ns_of_ms(1 + below(w, 5));
     read_log(w, &a);
     share_partition_acquire(&w->p, &w->members[member], &a, w->now_ns);
+    EXPECT(w, a.record_count <= share_pace_limit(&pace, w->p.settings.lock_duration_ms)); /* SH7 */
     take_ranges(w, member, &a, MIN(a.records_max, allowance));
     for (int64_t o = a.read_offset; o < a.read_end; o++)
         if (w->content[w->batch_of[o]] != DATA && w->model.at[o].state <= AVAILABLE &&

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "broker/share/share_pace.h"
 #include "broker/share/share_partition.h"
 #include "protocol/base/env.h"
 
@@ -16,6 +17,7 @@
 struct fixture {
     struct share_partition p;
     struct share_holder members[4];
+    struct share_pace paces[4];
     int64_t batch_size, log_end;
     uint64_t now_ns;
     bool is_record_limit;
@@ -53,6 +55,7 @@ static int32_t fetch(struct fixture *f, int member, int32_t records_max)
     struct share_acquisition a = {.batches = batches,
                                   .records_max = records_max,
                                   .is_record_limit = f->is_record_limit,
+                                  .pace = &f->paces[member],
                                   .ranges = f->got,
                                   .range_capacity = BATCHES};
 
@@ -121,8 +124,93 @@ static void a_stuck_member_that_came_first_takes_nothing_from_the_others(void **
     f->now_ns += ns_of_ms(LOCK_MS);
     assert_int_equal(fetch(f, 0, 800), 0); /* the expiry is not durable yet */
     store(f);
-    assert_int_equal(fetch(f, 0, 800), 500);
+    for (int i = 0; i < 500; i++)
+        assert_int_equal(fetch(f, 0, 800), 1); /* SH7 */
     assert_int_equal(fetch(f, 0, 800), 0);
+}
+
+/* The member accepts its last fetch after `took_ms`. */
+static void finish(struct fixture *f, int member, int64_t took_ms)
+{
+    int32_t count = f->members[member].held;
+
+    f->now_ns += ns_of_ms(took_ms);
+    settle_last_fetch(f, member, SHARE_ACK_ACCEPT);
+    share_pace_on_finished(&f->paces[member], count, LOCK_MS, f->now_ns);
+}
+
+static void let_expire(struct fixture *f)
+{
+    f->now_ns += ns_of_ms(LOCK_MS);
+    share_partition_advance(&f->p, f->now_ns);
+    store(f);
+}
+
+/* SH7: an earlier measurement does not count, because it may be of quicker jobs. */
+static void after_an_expiry_a_quick_member_needs_five_fetches_for_a_full_one(void **state)
+{
+    static const int32_t sizes[] = {1, 4, 16, 64, 256};
+    struct fixture *f = *state;
+
+    f->now_ns = 1;
+    share_partition_join(&f->p, &f->members[1]);
+    assert_int_equal(fetch(f, 1, 500), 500);
+    finish(f, 1, 0);
+    assert_int_equal(fetch(f, 0, 100), 100);
+    let_expire(f);
+    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
+        assert_int_equal(fetch(f, 1, 500), sizes[i]);
+        if (i == 4) /* it has a range for each delivery count */
+            f->got[0].last_offset = f->got[1].last_offset;
+        finish(f, 1, 0);
+    }
+    assert_true(fetch(f, 1, 500) >= 500);
+}
+
+/* SH7 */
+static void slow_jobs_of_one_batch_expire_only_once(void **state)
+{
+    struct fixture *f = *state;
+    int32_t count = 0;
+
+    f->log_end = f->batch_size = 1000;
+    assert_int_equal(fetch(f, 0, 500), 1000);
+    let_expire(f);
+    while (f->p.summary.start_offset < 900) {
+        count = fetch(f, 0, 500);
+        assert_in_range(count, 1, LOCK_MS / 4 / 400);
+        finish(f, 0, 400 * count);
+    }
+    assert_int_equal(count, LOCK_MS / 4 / 400);
+    assert_int_equal(f->p.counts.expired, 1000);
+}
+
+/* SH7 */
+static void single_slow_jobs_prepare_all_members_for_a_backlog(void **state)
+{
+    struct fixture *f = *state;
+
+    f->now_ns = 1;
+    f->batch_size = 1;
+    for (int i = 0; i < 20; i++) {
+        f->now_ns += ns_of_ms(LOCK_MS); /* idle time is not measured */
+        assert_int_equal(fetch(f, 0, 1), 1);
+        finish(f, 0, i < 19 ? 400 : 0);
+    }
+    f->batch_size = 1000;
+    assert_in_range(fetch(f, 0, 500), 18, 25);
+    share_partition_join(&f->p, &f->members[1]);
+    assert_int_equal(fetch(f, 1, 500), 1);
+}
+
+static void a_short_pause_does_not_shrink_a_quick_members_fetches(void **state)
+{
+    struct fixture *f = *state;
+
+    f->now_ns = 1;
+    assert_int_equal(fetch(f, 0, 1), 100);
+    finish(f, 0, 2000);
+    assert_int_equal(fetch(f, 0, 500), 500);
 }
 
 static void late_deliveries_shrink_as_in_kafka(void **state)
@@ -241,6 +329,10 @@ int main(void)
         TEST(only_the_default_mode_rounds_up_to_a_batch),
         TEST(a_held_record_does_not_stop_the_partition),
         TEST(a_stuck_member_that_came_first_takes_nothing_from_the_others),
+        TEST(after_an_expiry_a_quick_member_needs_five_fetches_for_a_full_one),
+        TEST(slow_jobs_of_one_batch_expire_only_once),
+        TEST(single_slow_jobs_prepare_all_members_for_a_backlog),
+        TEST(a_short_pause_does_not_shrink_a_quick_members_fetches),
         TEST(late_deliveries_shrink_as_in_kafka),
         TEST(the_backoff_doubles_up_to_its_maximum),
         TEST(bad_acknowledgements_change_nothing),
