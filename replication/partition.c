@@ -76,6 +76,7 @@ struct partition {
     int64_t epoch_start_offset;  /* leader: where its epoch began */
     int64_t wanted_start_offset; /* leader: what DeleteRecords still waits for, or 0 (R21) */
     int64_t opened_end_offset;   /* the log end offset at the first state, less truncations (R23) */
+    struct log_report *report;   /* NULL unless this leader owes it (R26) */
     uint64_t leads_since_ns;
     uint64_t lag_max_ns;
 };
@@ -113,6 +114,7 @@ void partition_free(struct partition *p)
         return;
     free_histories(p);
     free(p->members);
+    free(p->report);
     free(p);
 }
 
@@ -309,6 +311,8 @@ static void advance_high_watermark(struct partition *p, const struct log_view *l
                                    struct effects *out)
 {
     CHECK(p->role == PARTITION_LEADER);
+    if (p->report != NULL)
+        return; /* After a restart, this leader must be able to report the same (R26). */
 
     int64_t lowest = lowest_end(p, log, now_ns);
 
@@ -343,6 +347,9 @@ static struct effect *propose(struct partition *p, struct effects *out)
     e->epoch = p->leader_epoch;
     e->partition_epoch = p->partition_epoch;
     e->recovered = p->recovering;
+    e->has_report = p->report != NULL;
+    if (e->has_report)
+        e->report = *p->report;
     e->has_durable = e->durable = false;
     e->isr_count = 0;
     for (int i = 0; i < p->member_count; i++) {
@@ -575,6 +582,26 @@ static void become_leader(struct partition *p, const struct log_view *log, uint6
     effects_push(out, EFFECT_BEGIN_EPOCH)->epoch = p->leader_epoch;
 }
 
+/* Markers and a link's records may follow while the report is on its way, so it is made once. */
+static void follow_report(struct partition *p, const struct partition_state *s,
+                          const struct log_view *log, bool is_new_leader)
+{
+    bool is_owed = p->role == PARTITION_LEADER && s->recovering && s->reports_log;
+
+    if (!is_owed || is_new_leader) {
+        free(p->report);
+        p->report = NULL;
+    }
+    if (!is_owed || !is_new_leader)
+        return;
+    p->report = xmalloc(sizeof *p->report);
+    *p->report = (struct log_report){
+        .start_offset = log->log_start_offset,
+        .high_watermark = MAX(MIN(p->high_watermark, log->log_end_offset), log->log_start_offset),
+        .end_offset = log->log_end_offset,
+        .last_epoch = log->last_epoch};
+}
+
 static enum partition_role role_in(const struct partition *p, const struct partition_state *s)
 {
     if (s->leader == p->node_id)
@@ -618,6 +645,7 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
         p->wanted_start_offset = 0;
         clamp_high_watermark(p, log);
     }
+    follow_report(p, s, log, !led || new_epoch);
 
     if (led && p->role != PARTITION_LEADER)
         effects_push(out, EFFECT_FAIL_WAITERS)->err = ERR_NOT_LEADER_OR_FOLLOWER;
@@ -653,7 +681,7 @@ enum err partition_check_leader(const struct partition *p, int32_t leader_epoch)
 
 enum err partition_check_append(const struct partition *p, bool acks_all)
 {
-    if (p->role != PARTITION_LEADER)
+    if (p->role != PARTITION_LEADER || (p->report != NULL && !MUTANT(377)))
         return ERR_NOT_LEADER_OR_FOLLOWER;
     return acks_all && partition_under_min_isr(p) ? ERR_NOT_ENOUGH_REPLICAS : ERR_NONE;
 }

@@ -21,6 +21,8 @@
  *  R14 The removal offset rises only to the lowest cleaned offset of all assigned replicas.
  *  R23 Until the high watermark is back at the end that the log had when it was opened, no consumer
  *      is told that it has reached the end.
+ *  R26 A leader that must report its log takes no client's record, and keeps its high watermark,
+ *      until the image has the report.
  *
  * Thread:    one at a time; replica_manager.c holds the replica's lock around each call.
  * Ownership: borrows the log's numbers through `log_view` of each event; owns its follower table.
@@ -69,6 +71,7 @@ struct partition_state {
     int effective_min_isr;
     bool durable;             /* what ISR and ELR have acknowledged is on their disks */
     bool recovering;          /* unclean or last-known-leader election not settled yet [H21c] */
+    bool reports_log;         /* a recovering leader must report its log (R26) */
     int32_t recovering_epoch; /* the last that began so, also when it has been settled; -1: none */
     int64_t removal_offset;   /* tombstones and markers are removed only below it (R14) */
     bool is_electable;        /* this node is in the ISR or the ELR */
@@ -84,6 +87,7 @@ struct partition_state {
 /* The log's numbers at the moment of the event. */
 struct log_view {
     int64_t log_start_offset, log_end_offset, durable_end_offset;
+    int32_t last_epoch;  /* of the last record, or -1. It is set only for a state with R26. */
     bool durable_wanted; /* flush.messages=1 */
     bool durable_counts; /* that, or the image still says that it is so (R5) */
 };
@@ -95,6 +99,12 @@ enum effect_kind {
     EFFECT_FAIL_WAITERS, /* leadership gone: everyone who waits gets `err` */
 };
 
+/* A leader's log when its epoch began. */
+struct log_report {
+    int64_t start_offset, high_watermark, end_offset;
+    int32_t last_epoch;
+};
+
 struct effect {
     enum effect_kind kind;
     enum err err;
@@ -103,7 +113,9 @@ struct effect {
     int32_t isr[PARTITION_REPLICAS_MAX];
     int64_t isr_broker_epochs[PARTITION_REPLICAS_MAX]; /* as last fetched with; -1: not checked */
     int isr_count;
-    bool recovered; /* EFFECT_ALTER_ISR: also propose that the recovery is settled [H21c] */
+    bool recovered;  /* EFFECT_ALTER_ISR: also propose that the recovery is settled [H21c] */
+    bool has_report; /* with `recovered` (R26) */
+    struct log_report report;
     /* EFFECT_ALTER_ISR: also propose that what was acknowledged is durable, or need not be. */
     bool has_durable, durable;
 };
@@ -149,7 +161,7 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
 /* Whether a client's request may be served here: ERR_NONE, ERR_NOT_LEADER_OR_FOLLOWER,
  * ERR_FENCED_LEADER_EPOCH or ERR_UNKNOWN_LEADER_EPOCH (KIP-320; epoch -1: not checked). */
 MUST_USE enum err partition_check_leader(const struct partition *p, int32_t leader_epoch);
-/* Before an acks=all append: also ERR_NOT_ENOUGH_REPLICAS. */
+/* Also ERR_NOT_LEADER_OR_FOLLOWER for R26, and ERR_NOT_ENOUGH_REPLICAS with acks=all. */
 MUST_USE enum err partition_check_append(const struct partition *p, bool acks_all);
 
 /* The log grew, became durable further, or its start moved. */

@@ -477,6 +477,10 @@ void replica_take_state(struct replica *r, const struct partition_state *s, stru
     bool led = partition_role(r->partition) == PARTITION_LEADER;
     int isr_before = partition_isr_count(r->partition);
 
+    if (s->recovering && s->reports_log)
+        view.last_epoch = view.log_end_offset > view.log_start_offset
+                              ? log_leader_epoch_at(r->log, view.log_end_offset - 1)
+                              : -1;
     partition_on_state(r->partition, s, &view, replica_now_ns(r), effects);
     count_isr_change(r, isr_before, led);
     if (partition_role(r->partition) == PARTITION_LEADER) {

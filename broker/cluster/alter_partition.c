@@ -12,7 +12,8 @@ struct isr_proposal {
     struct isr_proposer *proposer;
     struct uuid topic_id;
     int32_t partition, leader_epoch, partition_epoch;
-    bool recovered, has_durable, durable;
+    bool recovered, has_durable, durable, has_report;
+    struct log_report report;
     int count;
     struct isr_member {
         int32_t id;
@@ -93,6 +94,14 @@ static MetaPartitionChange__Item *isr_item(struct own_proposal *o, struct isr_pr
     }
     item->has_leader_recovery = p->recovered;
     item->leader_recovery = LEADER_RECOVERED;
+    if (p->has_report) {
+        item->log_report = own_array(o, 1, sizeof *item->log_report);
+        meta_partition_change__log_report__init(item->log_report);
+        item->log_report->start_offset = p->report.start_offset;
+        item->log_report->high_watermark = p->report.high_watermark;
+        item->log_report->end_offset = p->report.end_offset;
+        item->log_report->last_epoch = p->report.last_epoch;
+    }
     item->has_durable = p->has_durable;
     item->durable = p->durable;
     return item;
@@ -166,6 +175,9 @@ void isr_proposer_add(struct isr_proposer *m, const struct log_identity *id, con
     p->leader_epoch = e->epoch;
     p->partition_epoch = e->partition_epoch;
     p->recovered = e->recovered;
+    p->has_report = e->has_report;
+    if (e->has_report)
+        p->report = e->report;
     p->has_durable = e->has_durable;
     p->durable = e->durable;
     p->count = e->isr_count;

@@ -15,6 +15,7 @@
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
+#include "raft-meta/image/tier_table.h"
 
 #define LEAVE_NS      5000000000ull
 #define LEADERLESS_NS 1000000000u /* nobody can carry out a shutdown */
@@ -36,11 +37,12 @@ struct membership {
     struct membership_options options;
     struct uuid incarnation;
     /* on the meta thread */
-    enum { STEP_REGISTERING, STEP_UNFENCING, STEP_ADOPTING, STEP_MEMBER } step;
+    enum { STEP_REGISTERING, STEP_UNFENCING, STEP_ADOPTING, STEP_REPORTING, STEP_MEMBER } step;
     _Atomic bool serving;
     struct leaving leaving;
     bool ended; /* the node stops: what comes in late begins nothing */
     struct loop_timer retry;
+    uint64_t reports_until_ns; /* 0 unless joining waits for them */
     struct message replicas_followed;
     struct replica_reports reports;
     struct isr_proposer proposer;
@@ -322,6 +324,50 @@ static void unfence_broker(struct membership *m)
 
 /* ---- joining: one step after the other, on the meta thread ---- */
 
+#define REPORTS_WAIT_NS UINT64_C(2000000000)
+#define REPORTS_POLL_NS UINT64_C(5000000)
+
+/* The leader of a tiered partition may need the bucket first, which only a member uses. */
+static bool owes_log_report(const struct image *i, int32_t node)
+{
+    if (image_feature(i, "fluxmq.version") < LOG_LOSS_LEVEL)
+        return false;
+    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
+         t = image_topic_next(i, t->name)) {
+        if (tier_table_topic(image_tiers(i), &t->id) != NULL)
+            continue;
+        for (int32_t k = 0; k < t->partition_count; k++) {
+            const struct partition_image *p = topic_partition(t, k);
+
+            if (p->leader == node && p->leader_recovery == LEADER_RECOVERING)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* After a power failure, a node should not call itself ready while it still refuses records (R26).
+ * Returns whether the step will be repeated. */
+static bool waits_for_log_reports(struct membership *m)
+{
+    struct image *i = image_slot_acquire(&m->node->images);
+    uint64_t now_ns = env_now_ns(m->node->env);
+    bool owes = owes_log_report(i, m->node->config->node_id);
+
+    image_unref(i);
+    if (owes && m->reports_until_ns == 0)
+        m->reports_until_ns = now_ns + REPORTS_WAIT_NS;
+    if (!owes && m->reports_until_ns != 0) {
+        m->reports_until_ns = 0;
+        transitions_after(m->node->transitions, m->node->meta_loop, &m->replicas_followed);
+        return true;
+    }
+    if (now_ns >= m->reports_until_ns)
+        return false;
+    loop_timer_set(&m->retry, now_ns + REPORTS_POLL_NS);
+    return true;
+}
+
 static void step(struct membership *m)
 {
     if (m->ended)
@@ -336,6 +382,11 @@ static void step(struct membership *m)
         return;
     case STEP_ADOPTING:
         if (adopt_join_step(&m->adopt))
+            return;
+        m->step = STEP_REPORTING;
+        __attribute__((fallthrough));
+    case STEP_REPORTING:
+        if (waits_for_log_reports(m))
             return;
         m->step = STEP_MEMBER;
         m->options.on_joined(m->options.ctx);

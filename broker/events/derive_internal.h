@@ -40,6 +40,7 @@ void derive_changes(struct derivation *d);    /* derive_changes.c */
 void derive_shares(struct derivation *d);     /* derive_shares.c */
 void derive_tiers(struct derivation *d);      /* derive_tiers.c */
 void derive_partitions(struct derivation *d); /* derive_partitions.c */
+void derive_rewinds(struct derivation *d);    /* derive_rewinds.c */
 /* As in "lost the leader". It is NULL if the kind is not about the state of partitions. */
 const char *derive_partition_verb(enum event_kind kind);
 

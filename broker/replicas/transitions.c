@@ -115,6 +115,8 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         .effective_min_isr = p->effective_min_isr,
         .durable = p->durable,
         .recovering = p->leader_recovery == LEADER_RECOVERING,
+        .reports_log = p->leader_recovery == LEADER_RECOVERING &&
+                       image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL,
         .recovering_epoch = p->recovering_epoch > 0 ? p->recovering_epoch : -1,
         .removal_offset = p->removal_offset,
         .lacks_replicas = partition_lacks_replicas(i, p),

@@ -21,6 +21,15 @@ static int16_t register_broker_level(const MetaCommand *c)
     return c->register_broker->controller_only ? DEDICATED_CONTROLLER_LEVEL : 0;
 }
 
+static int16_t partition_change_level(const MetaCommand *c)
+{
+    for (size_t k = 0; k < c->partition_change->n_items; k++) {
+        if (c->partition_change->items[k]->log_report != NULL)
+            return LOG_LOSS_LEVEL;
+    }
+    return 0;
+}
+
 static int16_t create_topics_level(const MetaCommand *c)
 {
     int16_t level = 0;
@@ -221,7 +230,7 @@ static const struct command_kind kinds[] = {
     ROW(SET_CONFIGS, "SetConfigs", FIRST_LEVEL, COMMAND_LINK_MAY_SEND, set_configs_level),
     ROW(ALLOCATE_PRODUCER_IDS, "AllocateProducerIds", FIRST_LEVEL, 0, NULL),
     ROW(UPDATE_FEATURES, "UpdateFeatures", FIRST_LEVEL, 0, NULL),
-    ROW(PARTITION_CHANGE, "PartitionChange", FIRST_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(PARTITION_CHANGE, "PartitionChange", FIRST_LEVEL, COMMAND_CONTROL, partition_change_level),
     ROW(REPLICA_OFFLINE, "ReplicaOffline", FIRST_LEVEL, COMMAND_CONTROL, NULL),
     ROW(REPLICA_ONLINE, "ReplicaOnline", FIRST_LEVEL, COMMAND_CONTROL, NULL),
     ROW(ASSIGN_DIRECTORIES, "AssignDirectories", FIRST_LEVEL, 0, NULL),

@@ -166,5 +166,7 @@
 /* The image holds the demoted directories (raft-meta/fsm/demotion.h). Below this level, a stalled
  * disk fences its whole node, and a slow disk keeps its leaderships. */
 #define DEMOTION_LEVEL 20
+/* If a log may have lost its end, the groups' offsets go back (raft-meta/fsm/fsm_log_loss.h). */
+#define LOG_LOSS_LEVEL 20
 
 #endif

@@ -10,6 +10,7 @@
 
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_group_parts.h"
+#include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/image/share_table.h"
 
@@ -180,6 +181,7 @@ static void commit_topic(struct fsm_step *s, const MetaCommitOffsets *c,
             o.metadata.len > OFFSET_METADATA_MAX ||
             (c->adopted && has_offset(groups, proto_view(c->group), &place)))
             continue;
+        fsm_place_commit(s->after, topic_partition(topic, place.partition), &o);
         if (g == NULL)
             g = group_table_make(groups, proto_view(c->group));
         if (like != NULL) {

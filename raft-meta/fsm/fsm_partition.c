@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_log_loss.h"
 
 /* The partition that a command names; fills the item's error when there is none. */
 static const struct topic_image *find_partition(const struct fsm_step *s,
@@ -70,6 +71,14 @@ static enum err check_proposed_isr(const struct fsm_step *s, const struct partit
     return ERR_NONE;
 }
 
+/* Only the leader that ends a recovery reports its log. */
+static bool may_report(const MetaPartitionChange *c, const MetaPartitionChange__Item *item,
+                       const struct partition_image *p)
+{
+    return c->node >= 0 && p->leader_recovery == LEADER_RECOVERING && item->has_leader_recovery &&
+           item->leader_recovery == LEADER_RECOVERED && log_report_is_valid(item->log_report);
+}
+
 static enum err check_change(const struct fsm_step *s, const MetaPartitionChange *c,
                              const MetaPartitionChange__Item *item, const struct partition_image *p)
 {
@@ -90,6 +99,8 @@ static enum err check_change(const struct fsm_step *s, const MetaPartitionChange
     if (item->has_leader_recovery &&
         (item->leader_recovery < LEADER_RECOVERED || item->leader_recovery > p->leader_recovery))
         return ERR_INVALID_REQUEST;
+    if (item->log_report != NULL && !may_report(c, item, p))
+        return ERR_INVALID_REQUEST;
     if (item->has_isr) {
         enum err e = check_proposed_isr(s, p, item);
 
@@ -106,7 +117,8 @@ static enum err check_change(const struct fsm_step *s, const MetaPartitionChange
 }
 
 static void change_partition(struct fsm_step *s, const MetaPartitionChange *c,
-                             const MetaPartitionChange__Item *in, MetaItemOutcome *item)
+                             const MetaPartitionChange__Item *in, MetaItemOutcome *item,
+                             struct log_losses *losses)
 {
     const struct topic_image *t = find_partition(s, &in->topic_id, in->partition, item);
     struct replica_change change = REPLICA_CHANGE_NONE;
@@ -140,7 +152,9 @@ static void change_partition(struct fsm_step *s, const MetaPartitionChange *c,
 
     struct uuid id = t->id;
 
-    (void)partition_apply(s, t, in->partition, &change);
+    if (in->log_report != NULL)
+        fsm_note_log_loss(s, &(struct topic_partition){id, in->partition}, in->log_report, losses);
+    (void)partition_apply(s, image_topic_by_id(s->after, &id), in->partition, &change);
     t = image_topic_by_id(s->after, &id);
     describe_partition(topic_partition(t, in->partition), item);
 }
@@ -149,13 +163,15 @@ MetaOutcome *fsm_partition_change(struct fsm_step *s, const MetaPartitionChange 
 {
     MetaOutcome *o =
         c->node >= 0 && !MUTANT(5) ? check_broker_epoch(s, c->node, c->broker_epoch) : NULL;
+    struct log_losses losses = {.v = NULL};
 
     if (o != NULL)
         return o;
     o = outcome_new(ERR_NONE, NULL);
     outcome_set_items(o, c->n_items);
     for (size_t i = 0; i < c->n_items; i++)
-        change_partition(s, c, c->items[i], o->items[i]);
+        change_partition(s, c, c->items[i], o->items[i], &losses);
+    fsm_rewind_to_losses(s, &losses);
     return o;
 }
 

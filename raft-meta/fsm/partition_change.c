@@ -137,6 +137,14 @@ void partition_store(struct fsm_step *s, const struct uuid *id, int32_t partitio
     step_topic_changed(s, id);
 }
 
+/* A single replica has nothing to settle with others, but it must report its log (Q48). */
+static uint8_t recovery_of_new_leader(const struct image *i, const struct partition_image *p)
+{
+    return p->replica_count > 1 || image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL
+               ? LEADER_RECOVERING
+               : LEADER_RECOVERED;
+}
+
 void partition_store_as_recovering(struct fsm_step *s, const struct uuid *id, int32_t partition,
                                    struct partition_image p)
 {
@@ -145,7 +153,7 @@ void partition_store_as_recovering(struct fsm_step *s, const struct uuid *id, in
     p.isr = &leader;
     p.isr_count = 1;
     p.elr_count = p.last_known_elr_count = 0;
-    p.leader_recovery = p.replica_count > 1 ? LEADER_RECOVERING : LEADER_RECOVERED;
+    p.leader_recovery = recovery_of_new_leader(s->after, &p);
     p.recovering_epoch = p.leader_epoch;
     p.durable = false;
     p.removal_offset = 0;
@@ -471,8 +479,7 @@ bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t pa
     }
     if (unclean) {
         image_set_unclean_elections(s->after, image_unclean_elections(s->after) + 1);
-        /* With one replica there is nothing to settle with others. */
-        n.leader_recovery = n.replica_count > 1 ? LEADER_RECOVERING : LEADER_RECOVERED;
+        n.leader_recovery = recovery_of_new_leader(s->after, &n);
         n.durable = false; /* nobody vouches for what the new leader has */
         if (!MUTANT(74))
             n.removal_offset = 0; /* the offsets below it may be written a second time */

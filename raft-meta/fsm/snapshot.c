@@ -201,6 +201,8 @@ static void put_voters(struct encoder *e, const struct image *i)
     }
 }
 
+#define LOG_LOSS_NUMBERS (sizeof(struct log_loss) / sizeof(int64_t))
+
 static void fill_partition(MetaSnapshotPartition *m, const struct partition_image *p)
 {
     meta_snapshot_partition__init(m);
@@ -227,6 +229,8 @@ static void fill_partition(MetaSnapshotPartition *m, const struct partition_imag
     m->recovering_epoch = p->recovering_epoch;
     m->durable = p->durable;
     m->removal_offset = p->removal_offset;
+    m->n_losses = (size_t)p->loss_count * LOG_LOSS_NUMBERS;
+    m->losses = (int64_t *)(void *)p->losses;
     m->n_last_known_ends = (size_t)p->last_known_elr_count * LAST_KNOWN_END_NUMBERS;
     m->last_known_ends = (int64_t *)(void *)p->last_known_ends;
 }
@@ -435,7 +439,7 @@ static void offsets_add(struct offsets_message *o, int32_t partition,
 
     o->partitions[n] = partition;
     o->offsets[n] = c->offset;
-    o->leader_epochs[n] = c->leader_epoch;
+    o->leader_epochs[n] = offset_packed_epochs(c);
     o->commit_ms[n] = c->commit_ms;
     o->expire_ms[n] = c->expire_ms;
     o->metadata[n] = view(c->metadata.ptr, (size_t)c->metadata.len);
@@ -688,6 +692,20 @@ static bool take_topic(struct snapshot_records *d, const MetaSnapshotTopic *m)
     return true;
 }
 
+static bool has_valid_losses(const MetaSnapshotPartition *m)
+{
+    const struct log_loss *l = (const struct log_loss *)(const void *)m->losses;
+
+    if (m->n_losses % LOG_LOSS_NUMBERS != 0 || m->n_losses > LOG_LOSSES_MAX * LOG_LOSS_NUMBERS)
+        return false;
+    for (size_t k = 0; k < m->n_losses / LOG_LOSS_NUMBERS; k++) {
+        if (l[k].last_epoch < -1 || l[k].last_epoch > INT32_MAX || l[k].shared_offset < 0 ||
+            l[k].shared_offset > l[k].end_offset)
+            return false;
+    }
+    return true;
+}
+
 static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
 {
     struct partition_image p = {
@@ -714,6 +732,8 @@ static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
         .durable = m->durable,
         .removal_offset = m->removal_offset,
         .last_known_ends = (struct last_known_end *)(void *)m->last_known_ends,
+        .losses = (struct log_loss *)(void *)m->losses,
+        .loss_count = (int16_t)(m->n_losses / LOG_LOSS_NUMBERS),
     };
     struct uuid directories[REPLICAS_MAX];
 
@@ -731,6 +751,8 @@ static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
         return bad(d, "a partition's epochs or leader are invalid");
     if (m->removal_offset < 0)
         return bad(d, "a partition's removal offset is negative");
+    if (!has_valid_losses(m))
+        return bad(d, "a partition's losses of records are invalid");
     memcpy(directories, m->directories.data, m->directories.len);
     p.directories = directories;
     image_add_partition(d->image, &d->topic, &p);
@@ -827,7 +849,6 @@ static bool take_offsets(struct snapshot_records *d, const MetaSnapshotOffsets *
         p.place.partition = m->partitions[k];
         p.value = (struct committed_offset){
             .offset = m->offsets[k],
-            .leader_epoch = m->leader_epochs[k],
             .commit_ms = m->commit_ms[k],
             .expire_ms = m->n_expire_ms > 0 ? m->expire_ms[k] : 0,
             .is_copied = m->n_copied > 0 && m->copied[k],
@@ -837,6 +858,7 @@ static bool take_offsets(struct snapshot_records *d, const MetaSnapshotOffsets *
                                                          (int32_t)m->metadata[k].len}
                                           : STR_EMPTY,
         };
+        offset_unpack_epochs(&p.value, m->leader_epochs[k]);
         if (p.place.partition < 0)
             return bad(d, "the partition of a committed offset is invalid");
         if (m->pending)

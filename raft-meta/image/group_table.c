@@ -287,7 +287,7 @@ struct offset_extra {
 };
 
 struct offset_slot {
-    int32_t partition, leader_epoch;
+    int32_t partition, packed_epochs;
     int64_t offset, commit_ms;
     struct offset_extra *extra; /* NULL: no metadata, no expiry of its own, and no link */
 };
@@ -371,10 +371,10 @@ static void show_slot(const struct offset_slot *s, struct committed_offset *out)
 {
     *out = (struct committed_offset){
         .offset = s->offset,
-        .leader_epoch = s->leader_epoch,
         .commit_ms = s->commit_ms,
         .metadata = STR_EMPTY,
     };
+    offset_unpack_epochs(out, s->packed_epochs);
     if (s->extra != NULL) {
         out->expire_ms = s->extra->expire_ms;
         out->is_copied = s->extra->is_copied;
@@ -417,7 +417,7 @@ static void fill_slot(struct offset_slot *s, int32_t partition, const struct com
             memcpy(extra->metadata, o->metadata.ptr, size);
     }
     extra_unref(s->extra);
-    *s = (struct offset_slot){partition, o->leader_epoch, o->offset, o->commit_ms, extra};
+    *s = (struct offset_slot){partition, offset_packed_epochs(o), o->offset, o->commit_ms, extra};
 }
 
 bool group_image_offset(const struct group_image *g, const struct topic_partition *p,
@@ -579,6 +579,17 @@ bool group_image_pending_next(const struct group_image *g, const struct pending_
         return false;
     *out = CONTAINER_OF(item, const struct pending_item, item)->pub;
     return true;
+}
+
+bool group_image_pending(const struct group_image *g, const struct pending_offset *like,
+                         struct pending_offset *out)
+{
+    uint8_t key[PENDING_KEY_SIZE];
+    const struct pmap_item *item = pmap_find(&g->pending, pending_key(key, like));
+
+    if (item != NULL)
+        *out = CONTAINER_OF(item, const struct pending_item, item)->pub;
+    return item != NULL;
 }
 
 bool group_image_offset_is_pending(const struct group_image *g, const struct topic_partition *p)

@@ -62,15 +62,29 @@ int32_t group_image_record_count(const struct group_image *g);
 struct committed_offset {
     int64_t offset;
     int32_t leader_epoch; /* of the last record before it; -1: unknown */
-    int64_t commit_ms;    /* by the time of the commands [H40] */
-    int64_t expire_ms;    /* 0: by the broker's retention */
-    struct str metadata;  /* may be empty, never null */
-    bool is_copied;       /* a cluster link has stored it, and may replace it (N8) */
+    /* If that is unknown, the partition's at the commit, which is no lower. 0 below level 20. */
+    int32_t partition_leader_epoch;
+    int64_t commit_ms;   /* by the time of the commands [H40] */
+    int64_t expire_ms;   /* 0: by the broker's retention */
+    struct str metadata; /* may be empty, never null */
+    bool is_copied;      /* a cluster link has stored it, and may replace it (N8) */
     /* N14: the last offset from which a link knew that the group skips nothing. If an offset
      * without one is stored, the earlier safe offset stays. */
     bool has_safe_offset;
     int64_t safe_offset;
 };
+
+/* The table and the snapshot store both epochs as one number. */
+static inline int32_t offset_packed_epochs(const struct committed_offset *o)
+{
+    return o->leader_epoch >= 0 ? o->leader_epoch : -1 - o->partition_leader_epoch;
+}
+
+static inline void offset_unpack_epochs(struct committed_offset *o, int32_t packed)
+{
+    o->leader_epoch = MAX(packed, -1);
+    o->partition_leader_epoch = packed >= 0 ? 0 : -1 - packed;
+}
 
 bool group_image_offset(const struct group_image *g, const struct topic_partition *p,
                         struct committed_offset *out);
@@ -94,6 +108,9 @@ bool group_image_pending_next(const struct group_image *g, const struct pending_
 /* One of the producer's pending offsets; false if it has none. */
 bool group_image_pending_of(const struct group_image *g, int64_t producer_id,
                             struct pending_offset *out);
+/* The pending offset with the place and the producer id of `like`; false if there is none. */
+bool group_image_pending(const struct group_image *g, const struct pending_offset *like,
+                         struct pending_offset *out);
 bool group_image_offset_is_pending(const struct group_image *g, const struct topic_partition *p);
 
 /* ---- the next table: for the state machine and the snapshot alone ---- */

@@ -398,6 +398,7 @@ static struct partition_item *partition_item_new(const struct partition_image *p
                   carved((size_t)p->adding_count * ids) + carved((size_t)p->removing_count * ids) +
                   carved((size_t)p->offline_count * ids) +
                   carved((size_t)p->replica_count * sizeof *p->directories) +
+                  carved((size_t)p->loss_count * sizeof *p->losses) +
                   carved((size_t)p->last_known_elr_count * sizeof *p->last_known_ends);
     struct partition_item *n = xcalloc(1, sizeof *n + size);
     struct carver c = {(uint8_t *)n->memory, (uint8_t *)n->memory + size};
@@ -413,6 +414,7 @@ static struct partition_item *partition_item_new(const struct partition_image *p
     n->pub.offline = carve_copy(&c, p->offline, (size_t)p->offline_count, ids);
     n->pub.directories =
         carve_copy(&c, p->directories, (size_t)p->replica_count, sizeof *p->directories);
+    n->pub.losses = carve_copy(&c, p->losses, (size_t)p->loss_count, sizeof *p->losses);
     n->pub.last_known_ends = carve_copy(&c, p->last_known_ends, (size_t)p->last_known_elr_count,
                                         sizeof *p->last_known_ends);
     return n;
@@ -426,7 +428,7 @@ static bool same_array(const void *a, int16_t a_count, const void *b, int16_t b_
 
 static bool same_partition(const struct partition_image *a, const struct partition_image *b)
 {
-    _Static_assert(sizeof *a == 120, "a new field must be compared here");
+    _Static_assert(sizeof *a == 128, "a new field must be compared here");
 #define SAME(array, count) same_array(a->array, a->count, b->array, b->count, sizeof *a->array)
     return a->leader == b->leader && a->leader_epoch == b->leader_epoch &&
            a->partition_epoch == b->partition_epoch &&
@@ -436,7 +438,8 @@ static bool same_partition(const struct partition_image *a, const struct partiti
            SAME(replicas, replica_count) && SAME(isr, isr_count) && SAME(elr, elr_count) &&
            SAME(last_known_elr, last_known_elr_count) && SAME(adding, adding_count) &&
            SAME(removing, removing_count) && SAME(offline, offline_count) &&
-           SAME(directories, replica_count) && SAME(last_known_ends, last_known_elr_count);
+           SAME(directories, replica_count) && SAME(last_known_ends, last_known_elr_count) &&
+           SAME(losses, loss_count);
 #undef SAME
 }
 
@@ -598,7 +601,8 @@ void image_put_topic(struct image *i, const struct uuid *id, struct str name,
 
 static void count_partition(struct image *i, const struct partition_image *p, int sign)
 {
-    i->usage.topic_bytes += sign * usage_of_partition(p->replica_count);
+    i->usage.topic_bytes +=
+        sign * (usage_of_partition(p->replica_count) + p->loss_count * USAGE_OF_LOG_LOSS);
     i->leaderless_count += p->leader < 0 ? sign : 0;
     i->lost_count += partition_is_lost(p) ? sign : 0;
 }

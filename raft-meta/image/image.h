@@ -134,10 +134,21 @@ struct last_known_end {
     int64_t reached; /* published up to here, or further, before this life; -1: it was not there */
 };
 
+/* An election at which the log may have lost its end (raft-meta/fsm/fsm_log_loss.h). */
+#define LOG_LOSSES_MAX 3
+struct log_loss {
+    int64_t leader_epoch;  /* of the new leader */
+    int64_t last_epoch;    /* of its last record; -1: there is none */
+    int64_t end_offset;    /* of its log */
+    int64_t shared_offset; /* below it, its log has the same records as the one before */
+    int64_t time_ms;       /* cluster time */
+};
+
 struct partition_image {
     int32_t *replicas, *isr, *elr, *last_known_elr, *adding, *removing, *offline;
     int16_t replica_count, isr_count, elr_count, last_known_elr_count, adding_count, removing_count,
-        offline_count;
+        offline_count, loss_count;
+    struct log_loss *losses;  /* the latest last */
     struct uuid *directories; /* one per replica: where it lives; zero: not told yet */
     /* One per last known member. They are those who left ISR and ELR because records may be
      * missing, the latest last, and the leader whom nobody followed; before them, once the

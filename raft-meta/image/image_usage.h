@@ -41,6 +41,9 @@ static inline int64_t usage_of_partition(int64_t replica_count)
     return 128 + 112 * replica_count;
 }
 
+/* It is counted, but never refused. A partition has at most LOG_LOSSES_MAX. */
+#define USAGE_OF_LOG_LOSS INT64_C(56)
+
 /* A resource that has configs counts once more as an entry, with its name as the key. */
 static inline int64_t usage_of_config(struct str key, struct str value)
 {

@@ -20,6 +20,7 @@
 #include "tests/sim/tier/tiered.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/demotions.h"
+#include "tests/sim/checkers/rewinds.h"
 #include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/checkers/schema_history.h"
 #include "tests/sim/world/raft_disk_sim.h"
@@ -984,6 +985,7 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
         .disturbed_ns = 0,
     };
     demotions_observe(r->sim);
+    rewinds_observe(r->sim);
     if (p->disasters > 0) {
         rescue_run(r);
         return;

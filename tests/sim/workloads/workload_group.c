@@ -18,6 +18,7 @@
 
 #include "tests/sim/workloads/member.h"
 #include "tests/sim/checkers/oracle_txn.h"
+#include "tests/sim/checkers/rewinds.h"
 
 #define MEMBER_ID_SIZE 80
 #define SHARE_MAX      32 /* partitions of one member */
@@ -560,6 +561,10 @@ static int16_t ask_offset(struct member *m, int topic, int32_t partition, bool r
     learn(m, API_OFFSET_FETCH, code);
     if (code != ERR_NONE)
         return code;
+    if (rewinds_have_given(client_topic_name(c, topic), partition, offset)) {
+        sim_count(c->run->sim, "rewound offset fetched");
+        return ERR_NONE;
+    }
     group_oracle_fetched(oracle_of(m), m->group, topic, partition, asked_ns, offset);
     if (q.require_stable)
         group_oracle_fetched_stable(oracle_of(m), m->group, topic, partition, asked_ns, offset);

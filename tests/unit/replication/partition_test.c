@@ -941,6 +941,35 @@ static void a_recovering_leader_proposes_that_it_is_settled(void **state)
     assert_null(find_effect(f, EFFECT_ALTER_ISR));
 }
 
+/* R26. A marker may follow meanwhile, and must not change the report. */
+static void a_leader_takes_no_record_before_its_report(void **state)
+{
+    struct fixture *f = *state;
+
+    f->state = state_of(1, 6, 11);
+    f->state.isr_count = f->state.effective_min_isr = 1;
+    f->state.recovering = f->state.reports_log = true;
+    f->log.last_epoch = 4;
+    tell_state(f);
+    assert_int_equal(partition_check_append(f->p, false), ERR_NOT_LEADER_OR_FOLLOWER);
+    grow_to(f, 101);
+    partition_on_isr_result(f->p, 11, false, &f->log, f->now_ns, &f->effects);
+    tick(f);
+
+    const struct effect *e = find_effect(f, EFFECT_ALTER_ISR);
+
+    assert_true(e->recovered && e->has_report);
+    assert_int_equal(e->report.last_epoch, 4);
+    assert_int_equal(e->report.end_offset, 100);
+    assert_int_equal(e->report.high_watermark, 0);
+    assert_int_equal(partition_high_watermark(f->p), 0);
+    f->state.recovering = false;
+    f->state.partition_epoch++;
+    tell_state(f);
+    assert_int_equal(partition_check_append(f->p, true), ERR_NONE);
+    assert_int_equal(partition_high_watermark(f->p), 101);
+}
+
 /* An unclean leader begins with what it has: its high watermark with its log, its ISR with itself.
  * Nothing is committed before another member is in again [H4, H21c]. */
 static void an_unclean_leader_begins_with_what_it_has(void **state)
@@ -1118,6 +1147,7 @@ int main(void)
         t(nothing_is_durable_below_min_isr),
         t(an_idle_member_that_has_everything_does_not_lag),
         t(a_recovering_leader_proposes_that_it_is_settled),
+        t(a_leader_takes_no_record_before_its_report),
         t(an_unclean_leader_begins_with_what_it_has),
         t(a_followers_hw_goes_down_with_its_log),
         t(a_follower_takes_the_leaders_hw),

@@ -1,0 +1,192 @@
+#include "raft-meta/fsm/fsm_log_loss.h"
+
+#include <stdlib.h>
+
+#include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_internal.h"
+
+struct reported_loss {
+    struct topic_partition place; /* first, for the comparison */
+    struct log_loss loss;
+    bool
+        epochs_are_ambiguous; /* groups may have read records of older epochs that this log lacks */
+};
+
+bool log_report_is_valid(const MetaPartitionChange__LogReport *r)
+{
+    return r->last_epoch >= -1 && 0 <= r->start_offset && r->start_offset <= r->high_watermark &&
+           r->high_watermark <= r->end_offset;
+}
+
+/* This log has no record from after the `earlier` loss, so it may be the very log that was given up
+ * then. Its high watermark says nothing about the records that groups have read since. */
+static void undo_earlier_loss(struct reported_loss *n, const struct log_loss *earlier)
+{
+    bool is_same_epoch = earlier->last_epoch == n->loss.last_epoch;
+
+    n->loss.shared_offset =
+        MIN(n->loss.shared_offset, is_same_epoch ? earlier->end_offset : earlier->shared_offset);
+    n->epochs_are_ambiguous = n->epochs_are_ambiguous || !is_same_epoch;
+}
+
+/* The merged loss errs on the side of repeating records. */
+static void merge_oldest(struct log_loss *list, int16_t *count)
+{
+    list[1].shared_offset = MIN(list[0].shared_offset, list[1].shared_offset);
+    list[1].last_epoch = -1;
+    list[1].time_ms = 0;
+    memmove(list, list + 1, (size_t)(--*count) * sizeof *list);
+}
+
+void fsm_note_log_loss(struct fsm_step *s, const struct topic_partition *place,
+                       const MetaPartitionChange__LogReport *r, struct log_losses *all)
+{
+    struct partition_image p =
+        *topic_partition(image_topic_by_id(s->after, &place->topic), place->partition);
+    struct reported_loss n = {.place = *place,
+                              .loss = {.leader_epoch = p.leader_epoch,
+                                       .last_epoch = r->last_epoch,
+                                       .end_offset = r->end_offset,
+                                       .shared_offset = r->high_watermark,
+                                       .time_ms = image_time_ms(s->after)}};
+    struct log_loss list[LOG_LOSSES_MAX + 1];
+    int16_t count = 0;
+
+    for (int16_t k = 0; k < p.loss_count; k++) {
+        if (p.losses[k].leader_epoch <= r->last_epoch)
+            list[count++] = p.losses[k];
+        else
+            undo_earlier_loss(&n, &p.losses[k]);
+    }
+    /* A single replica has no other log to differ from. An offset below the start would make
+     * consumers follow auto.offset.reset. */
+    n.loss.shared_offset =
+        p.replica_count == 1 ? r->end_offset : MAX(n.loss.shared_offset, r->start_offset);
+    list[count++] = n.loss;
+    if (count > LOG_LOSSES_MAX)
+        merge_oldest(list, &count);
+    p.losses = list;
+    p.loss_count = count;
+    partition_store(s, &place->topic, place->partition, &p);
+    if ((all->count & (all->count - 1)) == 0) /* the list is full at each power of two */
+        all->v = xrealloc(all->v, (2 * all->count + 1) * sizeof *all->v);
+    all->v[all->count++] = n;
+}
+
+/* Returns whether the offset was beyond `end`. It then depends on no epoch that the log lacks. */
+static bool move_back(struct committed_offset *o, const struct log_loss *l, int64_t end)
+{
+    if (o->offset <= end)
+        return false;
+    o->offset = end;
+    o->leader_epoch = -1;
+    o->partition_leader_epoch = (int32_t)MAX(l->last_epoch, (int64_t)0);
+    o->metadata = STR_EMPTY; /* It has described the later position. */
+    o->safe_offset = MIN(o->safe_offset, end);
+    return true;
+}
+
+static bool rewind_offset(const struct reported_loss *r, struct committed_offset *o)
+{
+    int32_t epoch = o->leader_epoch >= 0 ? o->leader_epoch : o->partition_leader_epoch;
+    bool has_epoch = (epoch <= r->loss.last_epoch && !r->epochs_are_ambiguous) || MUTANT(375);
+
+    return move_back(o, &r->loss, has_epoch ? r->loss.end_offset : r->loss.shared_offset);
+}
+
+static int compare_places(const void *a, const void *b)
+{
+    return topic_partition_cmp(a, b);
+}
+
+/* Returns the first loss that is not before `place`, or NULL. */
+static const struct reported_loss *first_from(const struct log_losses *all,
+                                              const struct topic_partition *place)
+{
+    size_t low = 0, high = all->count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (topic_partition_cmp(&all->v[middle].place, place) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < all->count ? &all->v[low] : NULL;
+}
+
+/* Returns the group, which a change has replaced. Each sorted list skips what the other lacks. */
+static const struct group_image *rewind_committed(struct group_table *t,
+                                                  const struct group_image *g,
+                                                  const struct log_losses *all)
+{
+    struct topic_partition at = TOPIC_PARTITION_FIRST;
+    const struct reported_loss *r;
+    struct committed_offset o;
+
+    while (group_image_offset_next(g, &at, &o) && (r = first_from(all, &at)) != NULL) {
+        if (topic_partition_cmp(&r->place, &at) != 0) {
+            at = (struct topic_partition){r->place.topic, r->place.partition - 1};
+        } else if (rewind_offset(r, &o)) {
+            struct group_image *own = group_table_make(t, group_image_id(g));
+
+            group_table_put_offset(t, own, &at, &o);
+            g = own;
+        }
+    }
+    return g;
+}
+
+static const struct group_image *rewind_pending(struct group_table *t, const struct group_image *g,
+                                                const struct log_losses *all)
+{
+    struct pending_offset p;
+
+    for (bool more = group_image_pending_next(g, NULL, &p); more && !MUTANT(376);
+         more = group_image_pending_next(g, &p, &p)) {
+        const struct reported_loss *r = first_from(all, &p.place);
+
+        if (r == NULL || topic_partition_cmp(&r->place, &p.place) != 0 ||
+            !rewind_offset(r, &p.value))
+            continue;
+
+        struct group_image *own = group_table_make(t, group_image_id(g));
+
+        group_table_put_pending(t, own, &p);
+        g = own;
+    }
+    return g;
+}
+
+void fsm_rewind_to_losses(struct fsm_step *s, struct log_losses *all)
+{
+    if (all->count == 0)
+        return;
+
+    struct group_table *t = image_edit_groups(s->after);
+
+    qsort(all->v, all->count, sizeof *all->v, compare_places);
+    for (const struct group_image *g = group_table_next(t, STR_NULL); g != NULL;
+         g = group_table_next(t, group_image_id(g)))
+        g = rewind_pending(t, rewind_committed(t, g, all), all);
+    free(all->v);
+    *all = (struct log_losses){.v = NULL};
+}
+
+void fsm_place_commit(const struct image *i, const struct partition_image *p,
+                      struct committed_offset *o)
+{
+    int32_t epoch = o->leader_epoch;
+
+    if (epoch < 0 && image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL)
+        o->partition_leader_epoch = p->leader_epoch;
+    /* The log has all that is left of the epochs before its last one. */
+    for (int16_t k = 0; k < p->loss_count && epoch >= 0; k++) {
+        const struct log_loss *l = &p->losses[k];
+
+        if (l->last_epoch <= epoch && epoch < l->leader_epoch &&
+            l->time_ms >= image_time_ms(i) - LATE_COMMIT_MS)
+            (void)move_back(o, l, epoch == l->last_epoch ? l->end_offset : l->shared_offset);
+    }
+}

@@ -1,0 +1,38 @@
+/* raft-meta/fsm/fsm_log_loss.h -- moves groups back when a partition may have lost its log's end.
+ *
+ * Q48 When a leader from outside the ISR and the ELR has reported its log, no committed or pending
+ *     offset of the partition lies beyond the records that this log shares with the one that the
+ *     group has read. The leader takes no record before that (R26).
+ *
+ * An offset *depends on* a leader epoch: the one that the client has named, or else the partition's
+ * at the commit. If the new leader has a record of that epoch or of a later one, the logs agree up
+ * to its end. Otherwise they are known to agree only up to its high watermark.
+ */
+#ifndef FLUXMQ_RAFT_META_FSM_LOG_LOSS_H
+#define FLUXMQ_RAFT_META_FSM_LOG_LOSS_H
+
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/image/group_table.h"
+
+/* A consumer that has not fetched for this long has left its group, unless it has raised
+ * max.poll.interval.ms. The rule for late commits must end, because some clients commit an old
+ * epoch with every offset. */
+#define LATE_COMMIT_MS 300000
+
+/* What one command has learned. It starts zeroed. */
+struct log_losses {
+    struct reported_loss *v;
+    size_t count;
+};
+
+bool log_report_is_valid(const MetaPartitionChange__LogReport *r);
+/* Stores the loss in the partition, and adds it to `all`. */
+void fsm_note_log_loss(struct fsm_step *s, const struct topic_partition *place,
+                       const MetaPartitionChange__LogReport *r, struct log_losses *all);
+/* Moves the offsets of all groups back, in one pass over the groups. It frees `all`. */
+void fsm_rewind_to_losses(struct fsm_step *s, struct log_losses *all);
+/* Completes a new commit. If it names records that the partition has lost, it is moved back too. */
+void fsm_place_commit(const struct image *i, const struct partition_image *p,
+                      struct committed_offset *o);
+
+#endif

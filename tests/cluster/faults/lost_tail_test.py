@@ -1,0 +1,95 @@
+"""If a log loses its end, a group that has read the lost records gets the new ones at those offsets."""
+
+import json
+import os
+import subprocess
+from pathlib import Path
+
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import groups, schema
+from tests.support.harness.wire import kafka as wire
+
+
+def write(node, name, count):
+    values = [f"{name}-{n}" for n in range(count)]
+    with node.connect() as conn:
+        wire.produce(conn, "t", 0, wire.encode_batch([(None, value.encode(), ()) for value in values]))
+    return values
+
+
+def run(node, *words):
+    return subprocess.check_output([node.binary, *words, "-b", node.bootstrap], text=True, timeout=120)
+
+
+def consume(node):
+    return run(node, "consume", "t", "--group", "billing", "--from-beginning", "--until-end").split()
+
+
+def rewound_groups(node):
+    return [event["name"] for event in json.loads(run(node, "events", "--kind", "group_rewound", "--json"))["events"]]
+
+
+def commit(node, group, offset, epoch):
+    """Returns the offset that is stored."""
+    with node.connect() as conn:
+        answer = schema.call(conn, "OffsetCommit", 9, {"GroupId": group, "GenerationIdOrMemberEpoch": -1, "Topics": [
+            {"Name": "t", "Partitions": [{"CommittedOffset": offset, "CommittedLeaderEpoch": epoch}]}]})
+        assert answer["Topics"][0]["Partitions"][0]["ErrorCode"] == 0
+        return groups.fetch(conn, group)[1]["t", 0][1]
+
+
+def test_power_failure_of_a_single_node(fluxmq):
+    with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
+        c.start()
+        c.create("t", replication_factor=1)
+        node = c.nodes[1]
+        write(node, "synced", 100)
+        assert c.stop(1) == 0
+        size = os.path.getsize(node.segments()[0])
+        c.start()
+        write(node, "unsynced", 50)
+        assert len(consume(node)) == 150
+        assert commit(node, "behind", 70, -1) == 70 and commit(node, "ahead", 1000, -1) == 1000
+        epoch = c.partitions()["t", 0].leader_epoch
+
+        c.kill(1)
+        c.start()
+        with node.connect() as conn:  # The page cache has survived, so nothing was lost.
+            assert groups.fetch(conn, "ahead")[1]["t", 0] == (0, 1000)
+        c.kill(1)
+        Path(node.log_dirs[0], "storage-life").unlink()
+        Path(node.log_dirs[0], "recovery-point-offset-checkpoint").unlink(missing_ok=True)
+        os.truncate(node.segments()[0], size)
+        c.start()
+        new = write(node, "new", 80)
+        assert commit(node, "late", 150, epoch) == 100
+        assert consume(node) == new
+        assert sorted(rewound_groups(node)) == ["ahead", "billing"]
+
+
+def test_unclean_election(fluxmq):
+    with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
+        c.add(2)
+        c.add(3)
+        c.start()
+        c.create("t", replicas=[[2, 3]], configs={"min.insync.replicas": 1, "unclean.leader.election.enable": "true"})
+        c.wait_in_sync()
+        write(c.nodes[2], "both", 100)
+        assert c.stop(3) == 0
+        write(c.nodes[2], "alone", 50)
+        assert len(consume(c.nodes[1])) == 150
+        c.kill(2)
+        c.start([3])
+
+        def accepted():
+            """a Produce after the election"""
+            try:
+                return write(c.nodes[3], "new", 80)
+            except wire.KafkaError as error:
+                assert wire.error_name(error.code) == "NOT_LEADER_OR_FOLLOWER"
+                return None
+
+        new = patiently(accepted)
+        assert consume(c.nodes[1]) == new
+        assert rewound_groups(c.nodes[1]) == ["billing"]

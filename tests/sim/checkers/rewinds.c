@@ -1,0 +1,100 @@
+#include "tests/sim/checkers/rewinds.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/image/group_table.h"
+
+#define GIVEN_MAX 4096
+
+static struct sim *observed;
+static struct {
+    char topic[64];
+    int32_t partition;
+    int64_t offset;
+} given[GIVEN_MAX];
+static int given_count;
+
+void rewinds_observe(struct sim *s)
+{
+    observed = s;
+    given_count = 0;
+}
+
+bool rewinds_have_given(struct str topic, int32_t partition, int64_t offset)
+{
+    for (int k = 0; k < given_count; k++)
+        if (given[k].offset == offset && given[k].partition == partition &&
+            str_eq_lit(topic, given[k].topic))
+            return true;
+    return false;
+}
+
+static void check_offset(const struct topic_image *t, const MetaPartitionChange__Item *in,
+                         const struct committed_offset *o)
+{
+    const struct partition_image *p = topic_partition(t, in->partition);
+    const MetaPartitionChange__LogReport *log = in->log_report;
+    int32_t epoch = o->leader_epoch >= 0 ? o->leader_epoch : o->partition_leader_epoch;
+    bool may_differ = epoch > log->last_epoch && p->replica_count > 1;
+    const struct log_loss *l = &p->losses[p->loss_count - 1];
+
+    sim_checked(observed, "Q48");
+    if (o->offset > (may_differ ? log->high_watermark : log->end_offset))
+        sim_violation(
+            observed, "Q48",
+            "%.*s-%d ends at %" PRId64 " in epoch %d, but a group stays at %" PRId64 " of epoch %d",
+            STR_ARG(t->name), in->partition, log->end_offset, log->last_epoch, o->offset, epoch);
+    if ((o->offset != l->end_offset && o->offset != l->shared_offset) ||
+        rewinds_have_given(t->name, in->partition, o->offset))
+        return;
+    CHECK(given_count < GIVEN_MAX);
+    (void)snprintf(given[given_count].topic, sizeof given->topic, "%.*s", STR_ARG(t->name));
+    given[given_count].partition = in->partition;
+    given[given_count++].offset = o->offset;
+}
+
+static void check_groups(const struct image *i, const MetaPartitionChange__Item *in)
+{
+    const struct group_table *groups = image_groups(i);
+    struct topic_partition place = {.partition = in->partition};
+    struct committed_offset o;
+    struct pending_offset p;
+
+    CHECK(proto_uuid(&in->topic_id, &place.topic));
+
+    const struct topic_image *t = image_topic_by_id(i, &place.topic);
+
+    for (const struct group_image *g = group_table_next(groups, STR_NULL); g != NULL;
+         g = group_table_next(groups, group_image_id(g))) {
+        if (group_image_offset(g, &place, &o))
+            check_offset(t, in, &o);
+        for (bool more = group_image_pending_next(g, NULL, &p); more;
+             more = group_image_pending_next(g, &p, &p))
+            if (topic_partition_cmp(&p.place, &place) == 0)
+                check_offset(t, in, &p.value);
+    }
+}
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
+MetaOutcome *__real_fsm_partition_change(struct fsm_step *s, const MetaPartitionChange *c);
+MetaOutcome *__wrap_fsm_partition_change(struct fsm_step *s, const MetaPartitionChange *c);
+
+MetaOutcome *__wrap_fsm_partition_change(struct fsm_step *s, const MetaPartitionChange *c)
+{
+    MetaOutcome *o = __real_fsm_partition_change(s, c);
+
+    for (size_t k = 0; k < o->n_items; k++) {
+        if (c->items[k]->log_report == NULL)
+            continue;
+        if (o->items[k]->error == ERR_INVALID_REQUEST)
+            sim_violation(observed, "Q48", "the report of %s-%d is invalid", o->items[k]->name,
+                          c->items[k]->partition);
+        if (o->items[k]->error == ERR_NONE)
+            check_groups(fsm_step_image(s), c->items[k]);
+    }
+    return o;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -1,0 +1,276 @@
+/* Q48: where the groups' offsets go when a leader reports that its log may have lost its end. */
+#include "tests/support/c/meta_fixture.h"
+
+#include "raft-meta/fsm/fsm_log_loss.h"
+
+#define UNKNOWN (-1)
+
+static const struct partition_image *now(const struct meta *m)
+{
+    return partition_of(m, "t", 0);
+}
+
+static struct topic_partition place_of(const struct meta *m, int32_t partition)
+{
+    return (struct topic_partition){image_topic(m->image, STR_LIT("t"))->id, partition};
+}
+
+static void set_level(struct meta *m, int16_t level)
+{
+    struct image *i = image_edit(m->image);
+
+    image_put_feature(i, STR_LIT("fluxmq.version"), level);
+    image_unref(m->image);
+    m->image = i;
+}
+
+/* Topic "t" has two partitions with `replicas` replicas. Node 1 leads them. */
+static struct meta *cluster_with(int replicas)
+{
+    struct meta *m = meta_new(3);
+    MetaCommand *create = create_topic("t", -1, -1);
+
+    set_level(m, LOG_LOSS_LEVEL);
+    assert_int_equal(meta_do(m, fence(m, 3)), ERR_NONE); /* the next change makes coordinators */
+    assert_int_equal(meta_do(m, unfence(m, 3)), ERR_NONE);
+    add_manual(create, 0, replicas, 1, 2);
+    add_manual(create, 1, replicas, 1, 2);
+    add_config(create, "unclean.leader.election.enable", "true");
+    add_config(create, "min.insync.replicas", "1");
+    assert_int_equal(meta_do(m, create), ERR_NONE);
+    return m;
+}
+
+static int setup(void **state)
+{
+    *state = cluster_with(2);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    meta_free(*state);
+    return 0;
+}
+
+static void commit_to(struct meta *m, const char *group, int32_t partition, int64_t offset,
+                      int32_t leader_epoch)
+{
+    const struct group_shard *shard =
+        &image_groups(m->image)->shards[group_shard_of(str_from(group))];
+    MetaCommand *c = command_new(META_COMMAND__BODY_GROUP_BATCH);
+    MetaGroupBatch__Item *item = xmalloc(sizeof *item);
+    MetaCommitOffsets *b = xmalloc(sizeof *b);
+    MetaCommitOffsets__Topic *t = xmalloc(sizeof *t);
+
+    meta_commit_offsets__topic__init(t);
+    t->topic_id = binary(image_topic(m->image, STR_LIT("t"))->id.b, sizeof(struct uuid));
+    t->n_partitions = t->n_offsets = t->n_leader_epochs = 1;
+    *(t->partitions = xmalloc(sizeof *t->partitions)) = partition;
+    *(t->offsets = xmalloc(sizeof *t->offsets)) = offset;
+    *(t->leader_epochs = xmalloc(sizeof *t->leader_epochs)) = leader_epoch;
+    meta_commit_offsets__init(b);
+    b->group = xstrdup(group);
+    b->coordinator_epoch = shard->epoch;
+    b->retention_ms = -1;
+    b->n_topics = 1;
+    *(b->topics = xmalloc(sizeof(void *))) = t;
+    meta_group_batch__item__init(item);
+    item->body_case = META_GROUP_BATCH__ITEM__BODY_COMMIT;
+    item->commit = b;
+    c->node = shard->node;
+    meta_group_batch__init(c->group_batch = xmalloc(sizeof *c->group_batch));
+    c->group_batch->n_items = 1;
+    *(c->group_batch->items = xmalloc(sizeof(void *))) = item;
+    assert_int_equal(meta_do(m, c), ERR_NONE);
+}
+
+static struct committed_offset stored(const struct meta *m, const char *group, int32_t partition)
+{
+    struct topic_partition place = place_of(m, partition);
+    struct committed_offset o;
+
+    assert_true(
+        group_image_offset(group_table_find(image_groups(m->image), str_from(group)), &place, &o));
+    return o;
+}
+
+/* Returns the offset that is stored. */
+static int64_t commit(struct meta *m, const char *group, int64_t offset, int32_t leader_epoch)
+{
+    commit_to(m, group, 0, offset, leader_epoch);
+    return stored(m, group, 0).offset;
+}
+
+/* The other node leads alone and fails, so only `node` is left. */
+static void elect_uncleanly(struct meta *m, int32_t node)
+{
+    if (!image_broker(m->image, node)->fenced)
+        assert_int_equal(meta_do(m, fence(m, node)), ERR_NONE);
+    assert_int_equal(meta_do(m, fence(m, 3 - node)), ERR_NONE);
+    assert_int_equal(meta_do(m, unfence(m, node)), ERR_NONE);
+    assert_int_equal(now(m)->leader, node);
+    assert_int_equal(now(m)->leader_recovery, LEADER_RECOVERING);
+}
+
+static MetaCommand *report(struct meta *m, int32_t last_epoch, int64_t high_watermark, int64_t end)
+{
+    MetaCommand *c = partition_change(m, now(m)->leader, -1, 1, now(m)->leader);
+    MetaPartitionChange__LogReport *r = xmalloc(sizeof *r);
+
+    meta_partition_change__log_report__init(r);
+    r->last_epoch = last_epoch;
+    r->high_watermark = high_watermark;
+    r->end_offset = end;
+    c->partition_change->items[0]->has_leader_recovery = true;
+    c->partition_change->items[0]->log_report = r;
+    return c;
+}
+
+static void offsets_beyond_the_end_go_back_to_it(void **state)
+{
+    struct meta *m = *state;
+
+    assert_int_equal(commit(m, "named", 150, 0), 150);
+    assert_int_equal(commit(m, "unnamed", 150, UNKNOWN), 150);
+    assert_int_equal(commit(m, "behind", 90, 0), 90);
+    commit_to(m, "named", 1, 150, 0);
+    elect_uncleanly(m, 2);
+    assert_int_equal(meta_do(m, report(m, 0, 80, 100)), ERR_NONE);
+    assert_int_equal(now(m)->leader_recovery, LEADER_RECOVERED);
+    assert_int_equal(stored(m, "named", 0).offset, 100);
+    assert_int_equal(stored(m, "named", 0).leader_epoch, UNKNOWN);
+    assert_int_equal(stored(m, "unnamed", 0).offset, 100);
+    assert_int_equal(stored(m, "behind", 0).offset, 90);
+    assert_int_equal(stored(m, "behind", 0).leader_epoch, 0);
+    assert_int_equal(stored(m, "named", 1).offset, 150);
+}
+
+/* Node 1 has records of epoch 0 above offset 100 that were never committed. Node 2 wrote others. */
+static void a_longer_log_that_may_differ_is_read_again(void **state)
+{
+    struct meta *m = *state;
+
+    assert_int_equal(commit(m, "early", 120, UNKNOWN), 120);
+    assert_int_equal(meta_do(m, fence(m, 1)), ERR_NONE);
+    assert_int_equal(commit(m, "named", 150, now(m)->leader_epoch), 150);
+    assert_int_equal(commit(m, "unnamed", 150, UNKNOWN), 150);
+    meta_reload(m);
+    assert_int_equal(stored(m, "unnamed", 0).leader_epoch, UNKNOWN);
+    elect_uncleanly(m, 1);
+    assert_int_equal(meta_do(m, report(m, 0, 100, 200)), ERR_NONE);
+    assert_int_equal(stored(m, "named", 0).offset, 100);
+    assert_int_equal(stored(m, "unnamed", 0).offset, 100);
+    assert_int_equal(stored(m, "early", 0).offset, 120);
+}
+
+/* Node 1 had committed 200 records, and node 2 has replaced those from offset 100 on. */
+static void a_log_that_was_given_up_comes_back(void **state)
+{
+    struct meta *m = *state;
+
+    elect_uncleanly(m, 2);
+    assert_int_equal(meta_do(m, report(m, 0, 100, 100)), ERR_NONE);
+    assert_int_equal(commit(m, "g", 150, now(m)->leader_epoch), 150);
+    meta_reload(m);
+    elect_uncleanly(m, 1);
+    assert_int_equal(meta_do(m, report(m, 0, 200, 200)), ERR_NONE);
+    assert_int_equal(stored(m, "g", 0).offset, 100);
+    assert_int_equal(commit(m, "g", 180, 0), 180);
+}
+
+static void offsets_of_an_open_transaction_go_back_too(void **state)
+{
+    struct meta *m = *state;
+    struct pending_offset p = {.place = place_of(m, 0),
+                               .producer_id = 7,
+                               .order = 1,
+                               .value = {.offset = 150, .metadata = STR_LIT("later")}};
+    struct image *i = image_edit(m->image);
+
+    group_table_put_pending(image_edit_groups(i),
+                            group_table_make(image_edit_groups(i), STR_LIT("g")), &p);
+    image_unref(m->image);
+    m->image = i;
+    elect_uncleanly(m, 2);
+    assert_int_equal(meta_do(m, report(m, 0, 100, 100)), ERR_NONE);
+    assert_true(
+        group_image_pending(group_table_find(image_groups(m->image), STR_LIT("g")), &p, &p));
+    assert_int_equal(p.value.offset, 100);
+    assert_int_equal(p.value.metadata.len, 0);
+}
+
+static void only_a_late_commit_of_lost_records_is_moved(void **state)
+{
+    struct meta *m = *state;
+
+    assert_int_equal(meta_do(m, fence(m, 1)), ERR_NONE);
+    assert_int_equal(meta_do(m, unfence(m, 1)), ERR_NONE);
+    elect_uncleanly(m, 1);
+    assert_int_equal(now(m)->leader_epoch, 3);
+    assert_int_equal(meta_do(m, report(m, 1, 80, 100)), ERR_NONE);
+    meta_reload(m);
+    assert_int_equal(commit(m, "g", 150, 1), 100);
+    assert_int_equal(commit(m, "g", 150, 2), 80);
+    assert_int_equal(commit(m, "g", 90, 1), 90);
+    assert_int_equal(commit(m, "g", 150, 3), 150);
+    assert_int_equal(commit(m, "g", 151, UNKNOWN), 151);
+    assert_int_equal(commit(m, "g", 152, 0), 152); /* as from a client that never sets the epoch */
+    m->now_ms += LATE_COMMIT_MS + 1;
+    assert_int_equal(commit(m, "g", 153, 1), 153);
+}
+
+static void a_single_replica_keeps_what_its_log_has(void **state)
+{
+    struct meta *m = cluster_with(1);
+
+    (void)state;
+    for (uint8_t life = 2; life < 2 + 2 * LOG_LOSSES_MAX; life++) {
+        MetaCommand *c = register_broker(1, life);
+        int32_t epoch = now(m)->leader_epoch;
+
+        assert_int_equal(commit(m, "ahead", 100 * life + 50, UNKNOWN), 100 * life + 50);
+        vouch_for(c->register_broker, 0, false);
+        set_level(m, 0); /* The fixture's brokers name no features. */
+        assert_int_equal(meta_do(m, c), ERR_NONE);
+        set_level(m, LOG_LOSS_LEVEL);
+        assert_int_equal(meta_do(m, unfence(m, 1)), ERR_NONE);
+        assert_int_equal(now(m)->leader_recovery, LEADER_RECOVERING);
+        assert_int_equal(meta_do(m, report(m, epoch, 0, 100 * life)), ERR_NONE);
+        assert_int_equal(stored(m, "ahead", 0).offset, 100 * life);
+        assert_int_equal(now(m)->loss_count, MIN(life - 1, LOG_LOSSES_MAX));
+    }
+    meta_free(m);
+}
+
+static void a_report_that_is_not_due_changes_nothing(void **state)
+{
+    struct meta *m = *state;
+
+    assert_int_equal(commit(m, "g", 150, 0), 150);
+    assert_int_equal(meta_do(m, report(m, 0, 100, 100)), ERR_INVALID_REQUEST);
+    elect_uncleanly(m, 2);
+
+    MetaCommand *invalid = report(m, 0, 101, 100);
+
+    assert_int_equal(command_level(invalid), LOG_LOSS_LEVEL);
+    assert_int_equal(meta_do(m, invalid), ERR_INVALID_REQUEST);
+    assert_int_equal(stored(m, "g", 0).offset, 150);
+    assert_int_equal(now(m)->loss_count, 0);
+}
+
+int main(void)
+{
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(offsets_beyond_the_end_go_back_to_it),
+        TEST(a_longer_log_that_may_differ_is_read_again),
+        TEST(a_log_that_was_given_up_comes_back),
+        TEST(offsets_of_an_open_transaction_go_back_too),
+        TEST(only_a_late_commit_of_lost_records_is_moved),
+        TEST(a_single_replica_keeps_what_its_log_has),
+        TEST(a_report_that_is_not_due_changes_nothing),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
