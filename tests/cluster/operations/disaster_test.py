@@ -513,6 +513,8 @@ def test_large_file(fluxmq):
         c.create("t", partitions=10, replication_factor=1)
         offsets = {("t", p): 7 for p in range(10)}
         with node.connect() as conn:
+            for p in range(10):  # A restore moves an offset that is beyond the end.
+                wire.produce(conn, "t", p, wire.encode_batch([(None, b"v", ())] * 7))
             for g in range(100):
                 groups.commit(conn, f"g{g}", offsets, metadata="m" * 4000)
         size = json.loads(admin(node, f"metadata backup {backup} --json"))["size_bytes"]
