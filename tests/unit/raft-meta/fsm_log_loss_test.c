@@ -225,8 +225,8 @@ static void a_single_replica_keeps_what_its_log_has(void **state)
     struct meta *m = cluster_with(1);
 
     (void)state;
-    for (uint8_t life = 2; life < 2 + 2 * LOG_LOSSES_MAX; life++) {
-        MetaCommand *c = register_broker(1, life);
+    for (int life = 2; life < 2 + 2 * LOG_LOSSES_MAX; life++) {
+        MetaCommand *c = register_broker(1, (uint8_t)life);
         int32_t epoch = now(m)->leader_epoch;
 
         assert_int_equal(commit(m, "ahead", 100 * life + 50, UNKNOWN), 100 * life + 50);
