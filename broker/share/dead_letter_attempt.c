@@ -127,7 +127,7 @@ static void on_written(struct attempt *a)
     count_loops(write, a->batch.looped);
     CHECK((write->records_left == 0) == (write->first_offset == INT64_MAX));
     if (a->batch.not_copied > 0)
-        dead_letter_warn(write, "were written without key and value; their header "
+        dead_letter_warn(write, "were written without a copy; their header "
                                 "__dlq.errors.not.copied has the reason");
     end_attempt(a, DEAD_LETTER_OK, "");
 }

@@ -1,8 +1,7 @@
 #include "broker/share/dead_letter_batch.h"
 
 #include <stdio.h>
-
-#include "broker/schemas/schema_frame.h"
+#include <stdlib.h>
 
 #define PREFIX "__dlq.errors."
 /* Kafka does not have these two headers. */
@@ -13,8 +12,8 @@
 #define NOT_COPIED_TOO_LARGE  "too large"
 #define NOT_COPIED_UNREADABLE "unreadable"
 
-#define HEADERS_MAX  10
-#define NUMBER_BYTES 24
+#define OWN_HEADERS_MAX 8
+#define NUMBER_BYTES    24
 /* These are upper bounds for the lengths and deltas of a record, and for the lengths of a header.
  */
 #define RECORD_FRAMING_BYTES 32
@@ -22,8 +21,9 @@
 
 struct letter {
     struct bytes key, value;
-    struct record_header headers[HEADERS_MAX];
-    char numbers[HEADERS_MAX][NUMBER_BYTES];
+    struct record_header *headers; /* `own`, or an array on the heap that has the record's too */
+    struct record_header own[OWN_HEADERS_MAX];
+    char numbers[OWN_HEADERS_MAX][NUMBER_BYTES];
     int32_t header_count;
 };
 
@@ -31,7 +31,7 @@ struct letter {
 
 static void put_header(struct letter *l, const char *key, struct bytes value)
 {
-    CHECK(l->header_count < HEADERS_MAX);
+    CHECK(l->header_count < OWN_HEADERS_MAX);
     l->headers[l->header_count++] = (struct record_header){str_from(key), value};
 }
 
@@ -60,6 +60,7 @@ static void letter_init(struct letter *l, const struct dead_letter_batch *b, int
     const struct dead_letter_range *range = &b->plan.ranges[b->range_at];
 
     *l = (struct letter){.key = BYTES_NULL, .value = BYTES_NULL};
+    l->headers = l->own;
     put_text(l, PREFIX "topic", b->plan.topic);
     put_number(l, PREFIX "partition", b->plan.partition);
     put_number(l, PREFIX "offset", b->next_offset);
@@ -75,8 +76,8 @@ static size_t size_of(const struct letter *l)
     size_t size = RECORD_FRAMING_BYTES + (size_t)MAX(l->key.len, 0) + (size_t)MAX(l->value.len, 0);
 
     for (int32_t k = 0; k < l->header_count; k++)
-        size +=
-            HEADER_FRAMING_BYTES + (size_t)l->headers[k].key.len + (size_t)l->headers[k].value.len;
+        size += HEADER_FRAMING_BYTES + (size_t)l->headers[k].key.len +
+                (size_t)MAX(l->headers[k].value.len, 0);
     return size;
 }
 
@@ -95,12 +96,22 @@ static struct bytes find_header(const struct record *r, const char *name)
     return found;
 }
 
-static void copy_header(struct letter *l, const struct record *from, const char *name)
+/* The record's own headers with our prefix are left out. They describe an earlier failure or are
+ * forged, and a reader must find one value for each name. The caller frees `l->headers`. */
+static void copy_record(struct letter *l, const struct record *r)
 {
-    struct bytes value = find_header(from, name);
+    const struct str prefix = STR_LIT(PREFIX);
+    struct bytes rest = r->headers;
+    struct record_header h;
 
-    if (value.len >= 0)
-        put_header(l, name, value);
+    l->key = r->key;
+    l->value = r->value;
+    l->headers = xmalloc(((size_t)l->header_count + (size_t)r->header_count) * sizeof h);
+    memcpy(l->headers, l->own, (size_t)l->header_count * sizeof h);
+    for (int32_t k = 0; k < r->header_count && record_header_next(&rest, &h.key, &h.value); k++) {
+        if (!str_eq((struct str){h.key.ptr, MIN(h.key.len, prefix.len)}, prefix))
+            l->headers[l->header_count++] = h;
+    }
 }
 
 /* How often the record has been written as a dead letter. A producer can forge the header. */
@@ -215,10 +226,7 @@ static void add_with_copy(struct dead_letter_batch *b, const struct record *r, i
     struct letter l;
 
     letter_init(&l, b, hops);
-    l.key = r->key;
-    l.value = r->value;
-    copy_header(&l, r, SCHEMA_KEY_HEADER);
-    copy_header(&l, r, SCHEMA_VALUE_HEADER);
+    copy_record(&l, r);
     if (fits(b, &l)) {
         encode(b, &l);
         count_letter(b);
@@ -227,6 +235,7 @@ static void add_with_copy(struct dead_letter_batch *b, const struct record *r, i
     } else if (!add_alone(b, &l, COMPRESSION_NONE) && !add_alone(b, &l, codec)) {
         add_without_copy(b, hops, NOT_COPIED_TOO_LARGE);
     }
+    free(l.headers);
 }
 
 static void add_record(struct dead_letter_batch *b, const struct record *r, int source_codec)
@@ -236,7 +245,8 @@ static void add_record(struct dead_letter_batch *b, const struct record *r, int 
     if (hops > DEAD_LETTER_HOPS_MAX) {
         b->looped++;
         seek(b, r->offset + 1);
-    } else if (b->plan.copies && r->offset != b->plan.too_large_offset) {
+    } else if (b->plan.copies && r->offset != b->plan.too_large_offset &&
+               r->header_count <= DEAD_LETTER_HEADERS_MAX) {
         add_with_copy(b, r, hops, source_codec);
     } else {
         add_without_copy(b, hops, NOT_COPIED_TOO_LARGE);

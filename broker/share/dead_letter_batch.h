@@ -15,6 +15,8 @@
 #include "protocol/records/record_batch.h"
 
 #define DEAD_LETTER_HOPS_MAX 10
+/* A record with more headers counts as too large to copy. */
+#define DEAD_LETTER_HEADERS_MAX 65536
 /* A batch is larger than this only if it has a single record. */
 #define DEAD_LETTER_BATCH_BYTES ((size_t)1 << 20)
 /* A compressed record is read up to this size, or up to the plan's `bytes_max` if that is more. */

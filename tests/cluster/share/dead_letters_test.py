@@ -85,11 +85,22 @@ def headers_say_which_record_failed_and_why(q):
 @scenarios.add(group=COPY)
 def copies_keep_their_schema_ids_and_are_split_to_fit(q):
     topic = route(q, {**OPT_IN, "max.message.bytes": "2000"})
-    records = [(b"%d" % n, b"v" * n, [(b"__value_schema_id", b"id"), (b"private", b"x")]) for n in range(50)]
+    records = [(b"%d" % n, b"v" * n, [(b"__value_schema_id", b"id"), (b"type", b"x")]) for n in range(50)]
     reject(q, records, compression=wire.GZIP)
     finish(q)
-    assert [(r["key"], r["value"], r["__value_schema_id"], "private" in r) for r in letters_in(q.conn, topic)] == [
-        (key, value, "id", False) for key, value, _ in records]
+    assert [(r["key"], r["value"], r["__value_schema_id"], r["type"]) for r in letters_in(q.conn, topic)] == [
+        (key, value, "id", "x") for key, value, _ in records]
+
+
+@scenarios.add(group=COPY)
+def a_copy_keeps_the_headers_in_order_but_none_that_poses_as_the_brokers(q):
+    topic = route(q)
+    own = [(b"type", b"a"), (b"null", None), (b"", b""), (b"type", b"\xff")]
+    reject(q, [(None, b"v", [*own[:2], (b"__dlq.errors.topic", b"forged"), *own[2:]])])
+    finish(q)
+    (found,) = wire.fetch(q.conn, [(topic, [(0, 0)])])
+    ((*_, headers),) = wire.decode_records(*wire.split_batches(found.records))
+    assert (headers[0], list(headers[6:])) == ((b"__dlq.errors.topic", q.name.encode()), own)
 
 
 @scenarios.add(group=COPY)

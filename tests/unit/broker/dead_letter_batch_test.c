@@ -156,6 +156,38 @@ static void hops_count_only_between_dead_letter_topics(void **state)
                    "9 10 11 16 17;");
 }
 
+/* One record at offset 10 with these headers. */
+static struct iobuf *source_with(const struct record_header *headers, int32_t count)
+{
+    struct record_batch_builder b;
+    struct iobuf *out = NULL;
+
+    record_batch_builder_init(&b, 10);
+    record_batch_builder_add(&b, 0, BYTES_NULL, (struct bytes){(const uint8_t *)"v", 1}, headers,
+                             count);
+    assert_int_equal(record_batch_builder_finish(&b, &out), ERR_NONE);
+    record_batch_builder_deinit(&b);
+    return out;
+}
+
+static void headers_count_towards_the_size_and_their_number_is_limited(void **state)
+{
+    struct record_header *many = xcalloc(DEAD_LETTER_HEADERS_MAX + 1, sizeof *many);
+    struct dead_letter_plan large = plan_of(DEAD_LETTER_BATCH_BYTES), small = plan_of(5000);
+
+    (void)state;
+    for (int32_t k = 0; k <= DEAD_LETTER_HEADERS_MAX; k++)
+        many[k] = (struct record_header){STR_LIT("h"), BYTES_NULL};
+    large.range_count = small.range_count = 1;
+    large.first_offset = small.first_offset = 10;
+    assert_letters(small, source_with(many, 2000), "10=1; 11(removed) 12(removed);");
+    assert_letters(large, source_with(many, DEAD_LETTER_HEADERS_MAX),
+                   "10=1 11(removed) 12(removed);");
+    assert_letters(large, source_with(many, DEAD_LETTER_HEADERS_MAX + 1),
+                   "10(too large) 11(removed) 12(removed);");
+    free(many);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -164,6 +196,7 @@ int main(void)
         cmocka_unit_test(a_record_that_cannot_fit_leaves_its_headers),
         cmocka_unit_test(a_huge_record_is_not_decompressed),
         cmocka_unit_test(hops_count_only_between_dead_letter_topics),
+        cmocka_unit_test(headers_count_towards_the_size_and_their_number_is_limited),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
