@@ -26,6 +26,7 @@ static const char *const reasons[DEAD_LETTER_PROBLEMS] = {
     [DEAD_LETTER_NOT_CREATED] = "the dead-letter topic cannot be created",
     [DEAD_LETTER_NO_OPT_IN] =
         "the dead-letter topic lacks errors.deadletterqueue.group.enable=true",
+    [DEAD_LETTER_DENIED] = "the user who has configured the dead letters lacks a right",
     [DEAD_LETTER_REFUSED] = "the dead-letter topic refuses the records",
     [DEAD_LETTER_UNAVAILABLE] = "the dead-letter topic is unavailable",
     [DEAD_LETTER_UNREADABLE] = "the failed records cannot be read",

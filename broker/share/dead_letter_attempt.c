@@ -7,6 +7,7 @@
 
 #include "broker/config/config_share.h"
 #include "broker/context/node_context.h"
+#include "broker/share/dead_letter_rights.h"
 #include "broker/share/dead_letter_source.h"
 #include "broker/tier/tier_query.h"
 #include "protocol/base/elapsed.h"
@@ -270,11 +271,10 @@ static void plan_batch(struct attempt *a, const struct image *i, struct str sour
 }
 
 static void begin_batch(struct dead_letter_write *write, const struct image *i,
-                        const struct topic_image *target)
+                        const struct topic_image *source, const struct topic_image *target)
 {
     const struct dead_letter_request *r = &write->request;
     struct worker *w = write->owner->worker;
-    const struct topic_image *source = image_topic_by_id(i, &r->topic_id);
     int32_t partition = r->partition % target->partition_count; /* as in Kafka */
     int32_t leader = topic_partition(target, partition)->leader;
 
@@ -283,8 +283,7 @@ static void begin_batch(struct dead_letter_write *write, const struct image *i,
         return;
     }
 
-    struct replica *replica =
-        source != NULL ? replica_manager_find(w->node->replicas, &r->topic_id, r->partition) : NULL;
+    struct replica *replica = replica_manager_find(w->node->replicas, &r->topic_id, r->partition);
 
     if (replica == NULL) {
         dead_letter_on_attempt(write, DEAD_LETTER_UNREADABLE, "this node has no replica of them");
@@ -315,7 +314,7 @@ static bool has_prefix(struct str s, struct str prefix)
            (s.len >= prefix.len && memcmp(s.ptr, prefix.ptr, (size_t)prefix.len) == 0);
 }
 
-/* The node writes without an ACL, so only these checks keep a group out of other topics. */
+/* These checks also hold without an authorizer, and for a group without a stored user (SH9). */
 static enum dead_letter_problem check_topic(const struct dead_letters *d, const struct image *i,
                                             struct str name)
 {
@@ -349,15 +348,22 @@ void dead_letter_attempt_begin(struct dead_letter_write *write)
 
     const struct topic_image *target = image_topic(i, name);
     enum dead_letter_problem problem = check_topic(write->owner, i, name);
+    const struct topic_image *source = image_topic_by_id(i, &write->request.topic_id);
+    struct errmsg why;
 
     if (problem != DEAD_LETTER_OK) {
         dead_letter_on_attempt(write, problem, "");
+    } else if (source == NULL) {
+        dead_letter_on_attempt(write, DEAD_LETTER_UNREADABLE, "their topic has been deleted");
+    } else if (!dead_letter_rights_allow(write->owner->worker, write->request.group, source->name,
+                                         name, &why)) {
+        dead_letter_on_attempt(write, DEAD_LETTER_DENIED, why.text);
     } else if (target == NULL) {
         create_topic(write, name);
     } else if (uuid_eq(&target->id, &write->request.topic_id)) {
         count_loops(write, write->records_left);
         dead_letter_on_attempt(write, DEAD_LETTER_OK, "");
     } else {
-        begin_batch(write, i, target);
+        begin_batch(write, i, source, target);
     }
 }

@@ -168,5 +168,7 @@
 #define DEMOTION_LEVEL 20
 /* If a log may have lost its end, the groups' offsets go back (raft-meta/fsm/fsm_log_loss.h). */
 #define LOG_LOSS_LEVEL 20
+/* A group's configs name the user who has set up its dead letters (SH9). */
+#define DEAD_LETTER_USER_LEVEL 20
 
 #endif

@@ -15,6 +15,7 @@
 #include "broker/context/share_topic.h"
 #include "broker/events/recorder.h"
 #include "broker/handlers/cluster/admin.h"
+#include "broker/handlers/cluster/dead_letter_configs.h"
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
@@ -97,6 +98,8 @@ static void judge(struct request *r, struct alteration *a, struct change *c)
     if (c->err == ERR_NONE && c->type == CONFIG_TOPIC &&
         share_topic_is(image_topic(request_image(r), c->name)))
         c->err = share_topic_check_alter(c->ops, c->op_count, a->replace_all, &why);
+    if (c->err == ERR_NONE && c->type == CONFIG_GROUP)
+        c->err = dead_letter_configs_admit(r, c->name, c->ops, &c->op_count, a->replace_all, &why);
     if (c->err == ERR_NONE && c == a->own) {
         c->err = a->tls_err;
         why = a->tls_why;

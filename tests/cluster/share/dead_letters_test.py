@@ -189,11 +189,12 @@ def test_one_node(options):
     scenarios.run(options)
 
 
-def test_the_node_needs_no_acl_but_a_client_does(fluxmq):
+def test_the_node_and_the_members_need_no_acl_but_a_producer_does(fluxmq):
     properties = {**scenario.PROPERTIES, "allow.everyone.if.no.acl.found": "true", "super.users": "User:alice"}
     with acls.SecuredBroker(["alice"], properties, fluxmq=fluxmq) as node, scenario.Queue(node.start()) as q:
-        topic = route(q)
-        acls.create_acls(q.enter_context(node.log_in("alice")), [acls.Acl("ANONYMOUS", "Read", "Topic", topic)])
+        topic, alice = route(q), q.enter_context(node.log_in("alice"))
+        share.set_group_configs(alice, q.name, {TOPIC_NAME: topic})
+        acls.create_acls(alice, [acls.Acl("ANONYMOUS", "Read", "Topic", topic)])
         request = {"Acks": -1, "TimeoutMs": 30000, schema.TAGS: {NODE_TAG: struct.pack(">i", 1) + bytes(24)},
                    "TopicData": [{"Name": topic, "PartitionData": [{"Index": 0, "Records": scenario.batch_of(1)}]}]}
         (response,) = schema.call(q.conn, "Produce", 12, request)["Responses"]

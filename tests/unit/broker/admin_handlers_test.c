@@ -11,6 +11,7 @@
 
 #include "broker/config/config_tier.h"
 #include "broker/handlers/cluster/admin.h"
+#include "broker/handlers/cluster/dead_letter_configs.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/transitions.h"
 #include "broker/config/config_spellings.h"
@@ -38,6 +39,14 @@ void tls_listeners_after_reload(struct tls_listeners *all, struct loop *loop, st
 {
     (void)all, (void)loop;
     done->run(done);
+}
+
+/* The fixture has no share table. tests/cluster/share/dead_letter_rights_test.py tests this. */
+enum err dead_letter_configs_admit(struct request *r, struct str group, struct config_op *ops,
+                                   int32_t *count, bool replace_all, struct errmsg *why)
+{
+    (void)r, (void)group, (void)ops, (void)count, (void)replace_all, (void)why;
+    return ERR_NONE;
 }
 
 enum err config_spellings_merge(const struct config *c, const struct image *i,
