@@ -3,6 +3,10 @@
 #include "broker/text/rows.h"
 #include "protocol/wire/own_tags.h"
 
+/* These keep the command of one request small. */
+#define CLEAR_BYTES_MAX  ((size_t)64 << 10)
+#define CLEAR_ITEM_BYTES 64
+
 bool share_offsets_check_support(struct admin *a)
 {
     if (admin_metadata(a, NULL, 0) == NULL)
@@ -26,6 +30,16 @@ static json_t *holder_of(const struct peer_share_progress *p)
                      json_of_count(p->oldest_held_ms), "delivery_count", p->oldest_delivery_count);
 }
 
+static json_t *drops_of(struct arena *arena, const struct unknown_tags *tags)
+{
+    struct peer_share_drops d;
+
+    if (!own_tag_get(arena, tags, OWN_TAG_SHARE_DROPS, &peer_share_drops_desc, &d))
+        return json_null();
+    return json_pack("{sI sI sI}", "count", (json_int_t)d.count, "first_offset",
+                     (json_int_t)d.first_offset, "last_offset", (json_int_t)d.last_offset);
+}
+
 static void add_row(
     json_t *rows, struct arena *arena, struct str topic,
     const struct
@@ -36,12 +50,12 @@ static void add_row(
     bool has_progress = own_tag_get(arena, p->unknown_tags, OWN_TAG_SHARE_PROGRESS,
                                     &peer_share_progress_desc, &progress);
 
-    rows_add(rows, "{so si so so ss? so so so}", "topic", json_of_text(topic), "partition",
+    rows_add(rows, "{so si so so ss? so so so so}", "topic", json_of_text(topic), "partition",
              p->partition_index, "offset", json_of_count(ok ? p->start_offset : -1), "lag",
              json_of_count(ok ? p->lag : -1), "error", ok ? NULL : err_name(p->error_code),
              "acquired", json_of_count(has_progress ? progress.acquired_count : -1),
              "dead_letters_pending", json_of_count(has_progress ? progress.archiving_count : -1),
-             "oldest_holder", holder_of(&progress));
+             "oldest_holder", holder_of(&progress), "dropped", drops_of(arena, p->unknown_tags));
 }
 
 json_t *share_offsets_rows(struct arena *arena,
@@ -132,6 +146,39 @@ bool share_offsets_reset(struct admin *a, struct str group, const struct partiti
                       "reset share group %.*s", STR_ARG(group)) == NULL)
         if (a->error_code != ERR_UNKNOWN_TOPIC_OR_PARTITION || !admin_retry(&retry))
             return false;
+    return true;
+}
+
+bool share_offsets_clear_drops(struct admin *a, struct str group, const json_t *rows)
+{
+    for (size_t done = 0; done < json_array_size(rows);) {
+        const size_t count =
+            MIN(json_array_size(rows) - done,
+                MAX(CLEAR_BYTES_MAX / (size_t)(group.len + CLEAR_ITEM_BYTES), (size_t)1));
+        struct alter_share_group_offsets_request_alter_share_group_offsets_request_partition *p =
+            admin_alloc(a, count, sizeof *p);
+        struct alter_share_group_offsets_request q = {
+            .group_id = group,
+            .topics = {admin_alloc(a, count, sizeof *q.topics.v), (int32_t)count}};
+
+        for (size_t i = 0; i < count; i++) {
+            const json_t *row = json_array_get(rows, done++);
+            const struct peer_share_drops seen = {
+                .count = json_integer_value(json_object_get(row, "count"))};
+
+            p[i].partition_index = (int32_t)json_integer_value(json_object_get(row, "partition"));
+            p[i].start_offset = -1;
+            admin_need_memory(own_tag_put(a->arena, &p[i].unknown_tags, OWN_TAG_SHARE_DROPS,
+                                          &peer_share_drops_desc, &seen));
+            q.topics.v[i].topic_name = row_text(row, "topic");
+            q.topics.v[i].partitions.v = &p[i];
+            q.topics.v[i].partitions.n = 1;
+        }
+        admin_need_memory(own_tag_add(a->arena, &q.unknown_tags, OWN_TAG_SHARE_DROPS, "", 0));
+        if (admin_call(a, TO_GROUP(group), API_ALTER_SHARE_GROUP_OFFSETS, &q,
+                       "clear the dropped records of share group %.*s", STR_ARG(group)) == NULL)
+            return false;
+    }
     return true;
 }
 

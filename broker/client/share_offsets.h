@@ -14,8 +14,9 @@
 MUST_USE bool share_offsets_check_support(struct admin *a);
 
 /* A new array with a row for each partition of a response's group. A row has "topic", "partition",
- * "offset", "lag", "error", "acquired", "dead_letters_pending" and "oldest_holder". A value that is
- * not known is null. Only fluxmq reports the last three, if the request has the tag for them. */
+ * "offset", "lag", "error", "acquired", "dead_letters_pending", "oldest_holder" and "dropped". A
+ * value that is not known is null. Only fluxmq reports the last four, if the request has the tag
+ * for them. */
 json_t *share_offsets_rows(struct arena *arena,
                            const struct describe_share_group_offsets_response *r, int32_t group);
 /* Returns these rows for one group, or NULL. The error of a partition is no failure. */
@@ -28,5 +29,8 @@ MUST_USE bool share_offsets_fetch(struct admin *a, struct str group, struct part
 MUST_USE bool share_offsets_reset(struct admin *a, struct str group,
                                   const struct partition_list *l);
 MUST_USE bool share_offsets_delete(struct admin *a, struct str group, struct str_array topics);
+/* Each row has "topic", "partition", and the "count" of dropped records that the user has seen. The
+ * group may have members. */
+MUST_USE bool share_offsets_clear_drops(struct admin *a, struct str group, const json_t *rows);
 
 #endif

@@ -9,6 +9,7 @@
 #include "broker/client/subscription.h"
 #include "broker/commands/commands.h"
 #include "broker/commands/group_advice.h"
+#include "broker/commands/group_drops.h"
 #include "broker/commands/group_history.h"
 #include "broker/commands/group_reset.h"
 #include "broker/commands/group_share.h"
@@ -387,6 +388,12 @@ static const struct cli_flag delete_flags[] = {
     {0},
 };
 
+static const struct cli_flag clear_flags[] = {
+    {"--topic", "TOPIC[:LIST]", "only this topic, or its partitions as in jobs:0,2", "-t",
+     .repeats = true},
+    {0},
+};
+
 static const struct cli_flag rewind_flags[] = {
     {"--to", "WHEN",
      .help = "a state's number from the history, a time such as 2026-01-31T12:00:00Z, or an age "
@@ -405,8 +412,9 @@ static const struct cli_action actions[] = {
      "the committed offset. If a member holds a partition with records and has committed no offset "
      "for it, the total is not known.\n"
      "For a share group, the lag is the number of unfinished records. It also shows the start "
-     "offsets, the member that holds the oldest lock of each partition, and the group's own "
-     "settings. `fluxmq config set --group` changes these.\n"
+     "offsets, the member that holds the oldest lock of each partition, the records that were "
+     "dropped at the delivery limit, and the group's own settings. `fluxmq config set --group` "
+     "changes these.\n"
      "For a streams group, it also shows what keeps the group from working, its topology and its "
      "own settings, and the process, the endpoint and the tasks of each member. If a member's "
      "tasks are about to change, it shows the target too.",
@@ -427,6 +435,13 @@ static const struct cli_action actions[] = {
      "Prints the groups' offsets, and deletes the groups with --yes or after a confirmation on a "
      "terminal. The groups must have no members.",
      "fluxmq group delete billing --yes\n", delete_flags, true, run_delete},
+    {"clear-dropped", NULL, "GROUP", 1, 1, "--group",
+     "give up the records that a share group has dropped",
+     "Prints the offsets of the records that a share group has dropped at its delivery limit, and "
+     "forgets them with --yes or after a confirmation on a terminal. `fluxmq status` and the alert "
+     "then no longer report them. The records stay in the topic, and the group may have members. "
+     "If it has dropped more records meanwhile, the command fails.",
+     "fluxmq group clear-dropped workers --yes\n", clear_flags, true, group_drops_run_clear},
     {"history", NULL, "GROUP", 1, 1, "--group", "show earlier committed offsets",
      "Shows a consumer group's earlier committed offsets. Each fluxmq node remembers some states "
      "from the last minutes, hours and days (group.offsets.history), among them those just before "

@@ -2,6 +2,7 @@
 
 #include "broker/cli/output.h"
 #include "broker/client/share_offsets.h"
+#include "broker/commands/group_drops.h"
 #include "broker/text/rows.h"
 
 static int32_t index_of(const json_t *row)
@@ -42,9 +43,9 @@ static void add_unstarted(struct admin *a, const struct group_view *g, json_t *r
                 (void)partitions_add(a, &missing, m->assigned.v[i].topic, m->assigned.v[i].index);
     partitions_sort(&missing);
     for (int32_t i = 0; i < missing.n; i++)
-        rows_add(rows, "{so si sn sn sn sn sn sn}", "topic", json_of_text(missing.v[i].topic),
+        rows_add(rows, "{so si sn sn sn sn sn sn sn}", "topic", json_of_text(missing.v[i].topic),
                  "partition", missing.v[i].index, "offset", "lag", "error", "acquired",
-                 "dead_letters_pending", "oldest_holder");
+                 "dead_letters_pending", "oldest_holder", "dropped");
 }
 
 /* A holder need not be a member any more. No member owns the partition, so those keys are null. */
@@ -174,6 +175,7 @@ void group_share_print(struct cli *cli, const json_t *group)
         cli, rows,
         "topic partition START_OFFSET=offset end_offset lag acquired MEMBERS=member_count");
     print_holders(cli, rows);
+    group_drops_print(cli, row_text(group, "group"), rows);
     if (json_array_size(members) > 0) {
         cli_say(cli, "%s", "");
         cli_print_table(cli, members, "member_id client_id host PARTITIONS=partition_count");

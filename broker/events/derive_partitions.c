@@ -7,8 +7,9 @@
 
 #define DETAILED_PARTITIONS_MAX 8 /* with more, an event lists only their numbers */
 #define KIND_BIT(kind)          (UINT64_C(1) << (kind))
+#define LAST_PARTITION_KIND     EVENT_MOVE_CANCELLED
 
-_Static_assert(EVENT_KIND_COUNT <= 64, "a set of kinds is a uint64_t");
+_Static_assert(LAST_PARTITION_KIND < 64, "a set of kinds is a uint64_t");
 
 const char *derive_partition_verb(enum event_kind kind)
 {
@@ -269,7 +270,7 @@ void derive_partitions(struct derivation *d)
             kinds[k] |= partition_kinds(d, t, i);
         all |= kinds[k];
     }
-    for (int kind = 0; kind < EVENT_KIND_COUNT; kind++) {
+    for (int kind = 0; kind <= LAST_PARTITION_KIND; kind++) {
         if ((all & KIND_BIT(kind)) != 0)
             derive_kind(d, (enum event_kind)kind, kinds);
     }

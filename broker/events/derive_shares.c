@@ -4,6 +4,8 @@
  * because it is shown to every principal that may describe the group.
  */
 #include "broker/events/derive_internal.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/image/share_table.h"
 
 static void emit(struct derivation *d, enum event_kind kind, const struct sentence *s)
 {
@@ -15,8 +17,30 @@ static void emit(struct derivation *d, enum event_kind kind, const struct senten
                 s);
 }
 
+/* A client's command names one group. */
+static void derive_cleared_drops(struct derivation *d, const MetaShareDrops *c)
+{
+    const struct str group = c->n_items > 0 ? proto_bytes_view(&c->items[0]->group) : STR_EMPTY;
+    const int64_t count = share_table_dropped(image_shares(d->before), group) -
+                          share_table_dropped(image_shares(d->after), group);
+    struct sentence s = {0};
+
+    if (count <= 0)
+        return;
+    sentence_add(&s, "the report of %lld dropped record%s of share group %.*s was cleared",
+                 (long long)count, words_plural(count), STR_ARG(group));
+    derive_emit(d,
+                (struct event){.kind = EVENT_SHARE_DROPS_CLEARED,
+                               .scope = EVENT_SCOPE_GROUP,
+                               .node = -1,
+                               .name = group},
+                &s);
+}
+
 void derive_shares(struct derivation *d)
 {
+    if (d->command->body_case == META_COMMAND__BODY_CLEAR_DROPS)
+        derive_cleared_drops(d, d->command->clear_drops);
     if (d->command->body_case != META_COMMAND__BODY_ALTER_SHARES)
         return;
 

@@ -7,6 +7,7 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/network/request_audit.h"
 #include "broker/security/audit.h"
+#include "protocol/wire/own_tags.h"
 
 /* A description that is put together from parts. It is longer than the audit log keeps, so that the
  * log marks it if it was truncated. */
@@ -211,7 +212,10 @@ static void audit_alter_share_offsets(const struct request *r)
     const struct alter_share_group_offsets_request *in = r->body;
     const struct alter_share_group_offsets_response *out = r->response;
 
-    if (out->error_code != 0)
+    if (own_tag_find(in->unknown_tags, OWN_TAG_SHARE_DROPS) != NULL)
+        request_audit_change(r, ACL_READ, ACL_GROUP, in->group_id, out->error_code,
+                             "clear the report of dropped records");
+    else if (out->error_code != 0)
         request_audit_change(r, ACL_READ, ACL_GROUP, in->group_id, out->error_code,
                              "reset start offsets");
     for (int32_t i = 0; i < out->responses.n; i++) {

@@ -3,6 +3,7 @@
 #include "broker/share/share_leader_internal.h"
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/feature_levels.h"
 
 void share_entry_post(struct share_entry *e)
 {
@@ -57,6 +58,7 @@ static void follow_image(struct share_entry *e, const struct image *i) REQUIRES(
         return;
     if (e->image_index == 0 || image_configs_index(i) != e->configs_index)
         config_share_settings(n->config, i, share_entry_group(e), &e->core.settings);
+    e->core.keeps_drops = image_feature(i, "fluxmq.version") >= SHARE_DROPS_LEVEL;
     e->image_index = image_index(i);
     e->configs_index = image_configs_index(i);
     e->image_error = share_leader_check(n, i, &e->place);

@@ -261,7 +261,7 @@ static void describe(struct share_entry *e, struct arena *arena, struct share_pr
     out->lag = share_partition_lag(&e->core, e->readable_end);
     out->oldest_unfinished_ms = share_ages_oldest_ms(e, out->lag);
     out->acquired_count = e->core.summary.held;
-    out->archiving_count = e->core.summary.archiving;
+    out->archiving_count = share_waiting_dead_letters(&e->core);
     if (oldest == NULL)
         return;
 

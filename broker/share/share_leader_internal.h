@@ -7,6 +7,7 @@
  *   share_entry.c    follows the image and the replica, and wakes waiting fetches
  *   share_owner.c    what an owner does for one entry
  *   share_bases.c    creation and base offsets in the quorum (SH4)
+ *   share_drops.c    records in the quorum what the delivery limit drops (SH10)
  *   share_sweep.c    finds share partitions without consumers, and frees unused entries
  *   share_ages.c     reads the timestamps of the oldest unfinished records
  *   share_tiered.c   checks a loaded state against the leader epochs of tiered records
@@ -103,10 +104,14 @@ struct share_entry {
     int32_t pins; /* jobs and proposals that will use it */
     uint32_t group_misses;
     bool awaits_tiered_age;
+    bool is_recording_drops;
+    uint64_t next_drops_ns, next_drops_report_ns;
+    struct share_drops unreported_drops;
 };
 
 struct share_bases;
 struct share_ages;
+struct share_drop_batch;
 
 struct share_sweep {
     struct message begin;
@@ -137,6 +142,8 @@ struct share_owner {
     struct share_bases *creations, *advances; /* commands that are being filled */
     struct share_ages *ages;                  /* likewise */
     int32_t age_jobs, age_queries;
+    struct share_drop_batch *drops; /* is being filled */
+    bool is_proposing_drops;
     uint64_t next_warning_ns;
     uint64_t report_window_end_ns;
     int32_t reports;
@@ -172,6 +179,17 @@ static inline int64_t share_readable_end(const struct share_settings *s,
                                          const struct replica_view *v)
 {
     return s->read_committed ? v->last_stable_offset : v->high_watermark;
+}
+
+/* Whether the archiving records wait for the quorum instead of a dead-letter topic (SH10). */
+static inline bool share_is_dropping(const struct share_partition *p)
+{
+    return p->keeps_drops && !p->settings.has_dead_letter_topic;
+}
+
+static inline int32_t share_waiting_dead_letters(const struct share_partition *p)
+{
+    return share_is_dropping(p) ? 0 : p->summary.archiving;
 }
 
 /* The partition's start offset, which lies below the local one if the topic is tiered. */
@@ -234,6 +252,8 @@ int64_t share_tiered_valid_end(struct share_entry *e, struct log *log,
 
 /* Records an event for `unreported_loss`, or leaves it for a later call. */
 void share_report_loss(struct share_entry *e) REQUIRES(e->lock);
+/* The same for `unreported_drops`. */
+void share_report_drops(struct share_entry *e) REQUIRES(e->lock);
 void share_report_truncation(struct share_entry *e, int64_t old_end_offset) REQUIRES(e->lock);
 /* Logs at most one line in ten seconds for each owner. */
 void share_report_failure(struct share_entry *e, const char *what, enum err why,
@@ -246,6 +266,12 @@ void share_bases_create(struct share_entry *e, struct replica *r) REQUIRES(e->lo
 /* Puts the durable start offset into the next command. */
 void share_bases_advance(struct share_entry *e) REQUIRES(e->lock);
 void share_bases_flush(struct share_owner *o);
+
+/* ---- share_drops.c; on the owner ---- */
+
+/* Proposes the archiving records as drops, and finishes them afterwards. It may leave them for a
+ * later call, which the sweep makes. */
+void share_drops_record(struct share_entry *e) REQUIRES(e->lock);
 
 /* ---- share_ages.c; on the owner ---- */
 

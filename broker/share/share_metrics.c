@@ -15,6 +15,7 @@ enum {
     DEAD_LETTERS,
     LOST,
     ARCHIVED,
+    DROPPED,
     EXPIRED,
     ACKNOWLEDGED,
     WRITE_FAILURES,
@@ -42,6 +43,9 @@ static const struct metric_description descriptions[METRICS] = {
          "Records that retention or DeleteRecords deleted before a share group had finished them"},
     [ARCHIVED] = {METRIC_COUNTER, "fluxmq_sharegroup_archived_records_total",
                   "Records of a share group that were rejected or have reached the delivery limit"},
+    [DROPPED] = {METRIC_GAUGE, "fluxmq_sharegroup_dropped_records",
+                 "Records that a share group has dropped at its delivery limit, until they are run "
+                 "again or cleared; every broker reports the same number"},
     [EXPIRED] = {METRIC_COUNTER, "kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total",
                  "Records of a share group whose lock has expired"},
     [ACKNOWLEDGED] = {METRIC_COUNTER, "kafka_server_sharegroupmetrics_recordacknowledgements_total",
@@ -98,7 +102,7 @@ static bool read_entry(struct scrape *s, const struct share_image *share,
         out->lag = share_partition_lag(&e->core, share_readable_end(&e->core.settings, view));
         out->age_ms = share_ages_oldest_ms(e, out->lag);
         out->in_flight = e->core.summary.unfinished;
-        out->dead_letters = e->core.summary.archiving;
+        out->dead_letters = share_waiting_dead_letters(&e->core);
         mutex_unlock(&e->lock);
     }
     mutex_unlock(&o->lock);
@@ -196,6 +200,7 @@ static void write_group(struct scrape *s)
         metric_line(s->out[LAG_SUM], s->lag, "group=\"%s\"", s->label);
     write_of_group(s, UNKNOWN, (double)s->unknown);
     write_of_group(s, DEAD_LETTERS, (double)s->dead_letters);
+    write_of_group(s, DROPPED, (double)share_table_dropped(table, s->group));
     write_tally(s);
     s->groups++;
 }

@@ -174,7 +174,9 @@ static void on_dead_letters_written(void *ctx)
 
     mutex_lock(&e->lock);
     e->dead_letters = NULL;
-    if (e->dead_letter_generation == e->generation)
+    /* SH10: if the group has just lost its dead-letter topic, nothing may have been written. */
+    if (share_entry_check(e, e->owner->worker) == ERR_NONE &&
+        e->dead_letter_generation == e->generation && !share_is_dropping(&e->core))
         share_partition_finish_dead_letters(&e->core);
     share_owner_serve(e);
     share_entry_unlock(e);
@@ -186,8 +188,12 @@ static void serve_dead_letters(struct share_entry *e) REQUIRES(e->lock)
         dead_letter_cancel(e->dead_letters);
         e->dead_letters = NULL;
     }
-    if (e->dead_letters != NULL || !e->core.summary.has_dead_letters)
+    if (e->dead_letters != NULL || e->is_recording_drops || !e->core.summary.has_dead_letters)
         return;
+    if (share_is_dropping(&e->core)) {
+        share_drops_record(e);
+        return;
+    }
 
     struct dead_letter_range ranges[DEAD_LETTER_RANGES_MAX];
     const struct dead_letter_request request = {

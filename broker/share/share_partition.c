@@ -431,7 +431,7 @@ static void archive(struct share_partition *p, struct share_pass *pass, struct s
                     enum share_span_state state)
 {
     p->counts.archived += (uint64_t)size_of(s);
-    if (!p->settings.has_dead_letter_topic)
+    if (!p->settings.has_dead_letter_topic && !(p->keeps_drops && state == SPAN_EXHAUSTED))
         return;
     s->state = (uint8_t)state;
     s->version = p->version;
@@ -632,12 +632,12 @@ int32_t share_partition_begin_dead_letters(struct share_partition *p, struct dea
 {
     int32_t count = 0;
 
-    for (int32_t i = 0; i < p->spans.count && count < capacity; i++) {
+    for (int32_t i = 0; i < p->spans.count; i++) {
         struct share_span *s = &p->spans.v[i];
 
-        if (!is_archiving(s) || !is_durable(p, s))
+        s->is_written = count < capacity && is_archiving(s) && is_durable(p, s);
+        if (!s->is_written)
             continue;
-        s->is_written = true;
         out[count++] = (struct dead_letter_range){
             .first_offset = s->first,
             .last_offset = s->last,

@@ -16,7 +16,8 @@
  * the other members. Unfinished records without a holder count in full.
  *
  * Thread:    one at a time.
- * Ownership: the caller owns the holders. It may read all fields, and sets `settings`.
+ * Ownership: the caller owns the holders. It may read all fields, and sets `settings` and
+ *            `keeps_drops`.
  * Units:     `*_ns` are monotonic nanoseconds.
  */
 #ifndef FLUXMQ_BROKER_SHARE_PARTITION_H
@@ -62,6 +63,7 @@ struct share_summary {
 
 struct share_partition {
     struct share_settings settings;
+    bool keeps_drops; /* SH10: an exhausted record is archiving even without a dead-letter topic */
     struct share_spans spans;
     int64_t end_offset; /* no offset from here on was delivered */
     uint64_t version, durable_version;

@@ -12,7 +12,8 @@
 /* Losses may use only the first half, because they can be reported later. */
 #define EVENTS_IN_WINDOW 10
 /* An abandoned group loses records whenever retention runs. */
-#define LOSS_INTERVAL_MS 3600000
+#define LOSS_INTERVAL_MS  3600000
+#define DROPS_INTERVAL_MS 60000
 
 struct names {
     char group[EVENT_NAME_BYTES_MAX + 1];
@@ -76,6 +77,25 @@ void share_report_loss(struct share_entry *e)
     record(e, EVENT_SHARE_RECORDS_LOST, what);
     e->unreported_loss = 0;
     e->next_report_ns = after_ms(now_ns, LOSS_INTERVAL_MS);
+}
+
+void share_report_drops(struct share_entry *e)
+{
+    const struct share_drops *d = &e->unreported_drops;
+    uint64_t now_ns = loop_now_ns(e->owner->worker->loop);
+    char what[EVENT_TEXT_BYTES_MAX];
+
+    if (d->count == 0 || now_ns < e->next_drops_report_ns ||
+        !take_event(e->owner, EVENTS_IN_WINDOW / 2))
+        return;
+    (void)snprintf(what, sizeof what,
+                   "the delivery limit dropped %lld record%s between offsets %lld and %lld; "
+                   "`fluxmq group describe` shows all drops, and the reset that runs them again",
+                   (long long)d->count, d->count == 1 ? "" : "s", (long long)d->first_offset,
+                   (long long)d->last_offset);
+    record(e, EVENT_SHARE_RECORDS_DROPPED, what);
+    e->unreported_drops.count = 0;
+    e->next_drops_report_ns = after_ms(now_ns, DROPS_INTERVAL_MS);
 }
 
 void share_report_truncation(struct share_entry *e, int64_t old_end_offset)

@@ -69,6 +69,7 @@ static void maintain(struct share_entry *e) REQUIRES(e->lock)
         share_partition_touch(&e->core);
     share_owner_serve(e);
     share_report_loss(e);
+    share_report_drops(e);
     if (!e->is_loaded)
         return;
     /* A base offset that is too high could skip records, so it does not wait for the minute. */

@@ -146,7 +146,8 @@ static bool directory_is_gone(const struct cluster_status *s, const struct statu
 static const struct status_problem *find_problem(const struct cluster_status *s, int32_t node)
 {
     for (int32_t i = 0; i < s->problem_count; i++)
-        if (s->problems[i].node == node && !str_eq_lit(s->problems[i].kind, "losing_ground"))
+        if (s->problems[i].node == node && !str_eq_lit(s->problems[i].kind, "losing_ground") &&
+            !str_eq_lit(s->problems[i].kind, "dropped_records"))
             return &s->problems[i];
     return NULL;
 }

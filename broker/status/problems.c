@@ -11,10 +11,19 @@
  * its partitions are under-replicated. */
 #define NOTES "slow_disk tier_no_store tier_gap losing_ground"
 
+/* All nodes report dropped records, and the first one's report is enough. */
+static bool is_repeated(const struct cluster_status *s, int32_t node, struct str kind)
+{
+    for (int32_t i = 0; str_eq_lit(kind, "dropped_records") && i < s->problem_count; i++)
+        if (s->problems[i].node != node && str_eq(s->problems[i].kind, kind))
+            return true;
+    return false;
+}
+
 void status_problems_add(struct cluster_status *s, struct arena *a, int32_t node, struct str kind,
                          struct str text)
 {
-    if (s->problem_count == PROBLEMS_MAX)
+    if (s->problem_count == PROBLEMS_MAX || is_repeated(s, node, kind))
         return;
     s->problems = xrealloc(s->problems, ((size_t)s->problem_count + 1) * sizeof *s->problems);
     s->problems[s->problem_count++] =

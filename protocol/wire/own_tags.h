@@ -61,6 +61,11 @@ enum own_tag {
     /* DescribeShareGroupOffsets, without a value. Each partition of the response that has a start
      * offset then has a PeerShareProgress. */
     OWN_TAG_SHARE_PROGRESS = 28065,
+    /* A partition of that response, if it has drops: a PeerShareDrops. If an AlterShareGroupOffsets
+     * request has the tag, without a value, it resets nothing and clears drops. Each of its
+     * partitions then has the PeerShareDrops that the client has seen, and the start offset -1,
+     * which a broker that ignores the tag refuses. */
+    OWN_TAG_SHARE_DROPS = 28066,
     /* StreamsGroupDescribe, without a value. A group of the response that has problems then has the
      * tag too, with one sentence for each problem. A newline separates the sentences. */
     OWN_TAG_STREAMS_PROBLEMS = 28080,

@@ -248,6 +248,8 @@ static const struct command_kind kinds[] = {
     ROW(CREATE_SHARES, "CreateShares", SHARE_GROUPS_LEVEL, 0, NULL),
     ROW(ADVANCE_SHARES, "AdvanceShares", SHARE_GROUPS_LEVEL, 0, NULL),
     ROW(ALTER_SHARES, "AlterShares", SHARE_GROUPS_LEVEL, 0, NULL),
+    ROW(RECORD_DROPS, "RecordDrops", SHARE_DROPS_LEVEL, 0, NULL),
+    ROW(CLEAR_DROPS, "ClearDrops", SHARE_DROPS_LEVEL, 0, NULL),
     ROW(TXN_BATCH, "TxnBatch", TRANSACTIONS_LEVEL, 0, txn_batch_level),
     ROW(RETIRE_MARKERS, "RetireMarkers", TRANSACTIONS_LEVEL, COMMAND_MAKES_ROOM,
         retire_markers_level),

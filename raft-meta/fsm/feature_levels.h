@@ -170,5 +170,7 @@
 #define LOG_LOSS_LEVEL 20
 /* A group's configs name the user who has set up its dead letters (SH9). */
 #define DEAD_LETTER_USER_LEVEL 20
+/* The image holds the records that share groups have dropped at their delivery limit (SH10). */
+#define SHARE_DROPS_LEVEL 20
 
 #endif

@@ -13,6 +13,7 @@
 #include "raft-meta/fsm/fsm_reverse.h"
 #include "raft-meta/fsm/fsm_schema.h"
 #include "raft-meta/fsm/fsm_share.h"
+#include "raft-meta/fsm/fsm_share_drops.h"
 #include "raft-meta/fsm/fsm_tier.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
@@ -115,6 +116,10 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
         return fsm_advance_shares(s, c->node, c->advance_shares);
     case META_COMMAND__BODY_ALTER_SHARES:
         return fsm_alter_shares(s, c->alter_shares);
+    case META_COMMAND__BODY_RECORD_DROPS:
+        return fsm_record_drops(s, c->record_drops);
+    case META_COMMAND__BODY_CLEAR_DROPS:
+        return fsm_clear_drops(s, c->clear_drops);
     case META_COMMAND__BODY_TIER_ADVANCE:
         return fsm_tier_advance(s, c->node, c->broker_epoch, c->tier_advance);
     case META_COMMAND__BODY_TIER_OWNER:

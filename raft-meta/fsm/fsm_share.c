@@ -4,6 +4,7 @@
 
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_share_drops.h"
 #include "raft-meta/fsm/group_change.h"
 #include "raft-meta/groups/group.h"
 #include "raft-meta/groups/group_kind.h"
@@ -269,6 +270,7 @@ static void reset_topic(struct fsm_step *s, struct str group, const MetaAlterSha
         share.base_offset = r->offsets[k];
         share.base_leader_epoch = p->leader_epoch;
         put_share(s, group, &share);
+        fsm_drops_on_reset(s, group, &share);
     }
 }
 

@@ -29,6 +29,7 @@ static const struct share_image *fill_record(struct record *r, const struct shar
     while (share != NULL && uuid_eq(&share->place.topic, &r->topic) &&
            r->body.n_partitions < PARTITIONS_PER_RECORD) {
         MetaSnapshotShares__Partition *p = &r->partitions[r->body.n_partitions];
+        const struct share_drops drops = share_table_drops(t, group, &share->place);
 
         meta_snapshot_shares__partition__init(p);
         p->partition = share->place.partition;
@@ -36,6 +37,9 @@ static const struct share_image *fill_record(struct record *r, const struct shar
         p->base_offset = share->base_offset;
         p->base_leader_epoch = share->base_leader_epoch;
         p->was_reset = share->was_reset;
+        p->drop_count = drops.count;
+        p->first_dropped_offset = drops.first_offset;
+        p->last_dropped_offset = drops.last_offset;
         r->pointers[r->body.n_partitions++] = p;
         share = share_table_next(t, group, &share->place);
     }
@@ -89,13 +93,17 @@ static const char *take_shares(struct image *i, const MetaSnapshotShares *m)
                                           .base_offset = p->base_offset,
                                           .base_leader_epoch = p->base_leader_epoch,
                                           .was_reset = p->was_reset != 0};
+        const struct share_drops drops = {p->drop_count, p->first_dropped_offset,
+                                          p->last_dropped_offset};
 
         if (topic_partition(topic, p->partition) == NULL || p->base_offset < 0 ||
-            p->base_leader_epoch < 0)
+            p->base_leader_epoch < 0 || (drops.count != 0 && !share_drops_are_valid(&drops)))
             return "a share partition is invalid";
         if (t->count >= SHARE_PARTITIONS_MAX)
             return "there are too many share partitions";
         share_table_put(t, proto_bytes_view(&m->group), &share, m->first_added);
+        if (drops.count > 0)
+            share_table_put_drops(t, proto_bytes_view(&m->group), &share.place, drops);
     }
     return NULL;
 }

@@ -24,7 +24,14 @@ struct share_item {
 struct group_item {
     struct pmap_item item;
     struct pmap shares; /* never empty */
+    struct pmap drops;  /* with the keys of `shares` */
     uint8_t key[];
+};
+
+struct drops_item {
+    struct pmap_item item;
+    struct share_drops drops;
+    uint8_t key[PLACE_SIZE];
 };
 
 struct index_item {
@@ -48,6 +55,7 @@ static void free_plain(struct pmap_item *item)
 static void free_group(struct pmap_item *item)
 {
     pmap_drop(&CONTAINER_OF(item, struct group_item, item)->shares);
+    pmap_drop(&CONTAINER_OF(item, struct group_item, item)->drops);
     free(item);
 }
 
@@ -69,7 +77,11 @@ static struct pmap_item *new_group(struct bytes key, struct pmap shares)
 
 static struct pmap_item *clone_group(const struct pmap_item *item)
 {
-    return new_group(item->key, pmap_share(&((const struct group_item *)item)->shares));
+    const struct group_item *from = (const struct group_item *)item;
+    struct pmap_item *clone = new_group(item->key, pmap_share(&from->shares));
+
+    CONTAINER_OF(clone, struct group_item, item)->drops = pmap_share(&from->drops);
+    return clone;
 }
 
 static struct pmap_item *new_index_item(const struct uuid *topic, struct str group)
@@ -188,6 +200,81 @@ enum share_standing share_table_standing(const struct image *i, struct str group
     return is_lost_epoch(t, state_epoch) ? SHARE_STANDING_ORPHANED : SHARE_STANDING_OBSOLETE;
 }
 
+/* ---- drops ---- */
+
+bool share_drops_are_valid(const struct share_drops *d)
+{
+    return d->count > 0 && d->first_offset >= 0 && d->first_offset <= d->last_offset &&
+           d->last_offset < INT64_MAX && d->count - 1 <= d->last_offset - d->first_offset;
+}
+
+void share_drops_add(struct share_drops *d, const struct share_drops *added)
+{
+    if (d->count == 0) {
+        *d = *added;
+        return;
+    }
+    d->first_offset = MIN(d->first_offset, added->first_offset);
+    d->last_offset = MAX(d->last_offset, added->last_offset);
+    d->count += MIN(added->count, d->last_offset - d->first_offset + 1 - d->count);
+}
+
+static const struct pmap *drops_of(const struct share_table *t, struct str group)
+{
+    static const struct pmap none = {0};
+    struct pmap_item *item =
+        t->drops_count > 0 && group.len > 0 ? pmap_find(&t->groups, group_key(group)) : NULL;
+
+    return item != NULL ? &CONTAINER_OF(item, struct group_item, item)->drops : &none;
+}
+
+struct share_drops share_table_drops(const struct share_table *t, struct str group,
+                                     const struct topic_partition *place)
+{
+    uint8_t key[PLACE_SIZE];
+    struct pmap_item *item = pmap_find(drops_of(t, group), place_key(place, key));
+
+    return item != NULL ? CONTAINER_OF(item, struct drops_item, item)->drops
+                        : (struct share_drops){0};
+}
+
+int64_t share_table_dropped(const struct share_table *t, struct str group)
+{
+    const struct pmap *drops = drops_of(t, group);
+    int64_t sum = 0;
+
+    for (int32_t rank = 0; rank < pmap_count(drops); rank++) {
+        const struct drops_item *d = CONTAINER_OF(pmap_at(drops, rank), struct drops_item, item);
+
+        sum += MIN(d->drops.count, INT64_MAX - sum);
+    }
+    return sum;
+}
+
+void share_table_put_drops(struct share_table *t, struct str group,
+                           const struct topic_partition *place, struct share_drops drops)
+{
+    CHECK(share_table_find(t, group, place) != NULL);
+
+    struct pmap *map =
+        &CONTAINER_OF(pmap_modify(&t->groups, group_key(group)), struct group_item, item)->drops;
+    const int32_t before = pmap_count(map);
+    uint8_t key[PLACE_SIZE];
+
+    if (drops.count > 0) {
+        struct drops_item *n = xcalloc(1, sizeof *n);
+
+        pmap_item_init(&n->item, &plain_type);
+        n->item.key = place_key(place, n->key);
+        n->drops = drops;
+        pmap_put(map, &n->item);
+    } else {
+        (void)pmap_remove(map, place_key(place, key));
+    }
+    t->drops_count += pmap_count(map) - before;
+    t->bytes += (int64_t)(pmap_count(map) - before) * SHARE_DROPS_BYTES;
+}
+
 /* ---- changes ---- */
 
 struct share_table share_table_share(const struct share_table *t)
@@ -196,6 +283,7 @@ struct share_table share_table_share(const struct share_table *t)
                                 .by_topic = pmap_share(&t->by_topic),
                                 .lost = pmap_share(&t->lost),
                                 .count = t->count,
+                                .drops_count = t->drops_count,
                                 .bytes = t->bytes};
 }
 
@@ -257,6 +345,8 @@ void share_table_remove(struct share_table *t, struct str group, struct uuid top
     struct pmap *shares = edit_shares_of(t, group);
 
     for (struct pmap_item *item; (item = first_of_topic(shares, &topic)) != NULL;) {
+        if (share_table_drops(t, group, &share_of(item)->place).count > 0)
+            share_table_put_drops(t, group, &share_of(item)->place, (struct share_drops){0});
         remove_item(shares, item);
         t->count--;
         t->bytes -= PARTITION_BYTES;

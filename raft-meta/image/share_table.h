@@ -34,6 +34,20 @@ struct share_image {
     bool was_reset; /* an operator or an import has chosen where this state epoch starts */
 };
 
+/* SH10: the records of a share partition that reached the delivery limit and got no dead letter.
+ * All of them lie between the two offsets, inclusive, but other records there may have succeeded. A
+ * repeated command can make the count too high. With the count 0, the offsets mean nothing. */
+struct share_drops {
+    int64_t count, first_offset, last_offset;
+};
+
+#define SHARE_DROPS_BYTES 36 /* in a snapshot, at most */
+
+/* Whether there is a drop, and the offsets have room for the count. */
+bool share_drops_are_valid(const struct share_drops *d);
+/* `added` must be valid. */
+void share_drops_add(struct share_drops *d, const struct share_drops *added);
+
 /* The Raft indexes that a recovery has jumped over. Neither end belongs to them. */
 struct share_lost_epochs {
     uint64_t after, before;
@@ -44,6 +58,7 @@ struct share_table {
     struct pmap by_topic; /* keys of a topic id and a group id */
     struct pmap lost;     /* of the last SHARE_RECOVERIES_MAX recoveries */
     int32_t count;        /* of share partitions */
+    int32_t drops_count;  /* of share partitions with drops */
     int64_t bytes;        /* at least what the table takes in a snapshot */
 };
 
@@ -61,6 +76,10 @@ struct str share_table_next_group(const struct share_table *t, struct str after)
  * so they start at offset 0. Returns -1 if the group has no share partition of the topic. */
 int32_t share_table_first_added(const struct share_table *t, struct str group,
                                 const struct uuid *topic);
+struct share_drops share_table_drops(const struct share_table *t, struct str group,
+                                     const struct topic_partition *place);
+/* The sum of the counts of a group's drops. It stops at INT64_MAX. */
+int64_t share_table_dropped(const struct share_table *t, struct str group);
 /* The oldest has the rank 0. Returns NULL after the last. */
 const struct share_lost_epochs *share_table_lost(const struct share_table *t, int32_t rank);
 
@@ -91,6 +110,9 @@ int64_t share_table_growth(const struct share_table *t, struct str group,
 /* `first_added` is stored only with the group's first share partition of the topic. */
 void share_table_put(struct share_table *t, struct str group, const struct share_image *share,
                      int32_t first_added);
+/* The share partition must exist. The count 0 removes its drops. */
+void share_table_put_drops(struct share_table *t, struct str group,
+                           const struct topic_partition *place, struct share_drops drops);
 void share_table_remove(struct share_table *t, struct str group, struct uuid topic);
 void share_table_remove_group(struct share_table *t, struct str group);
 void share_table_remove_topic(struct share_table *t, struct uuid topic);

@@ -27,6 +27,7 @@ bool command_is_watched(const MetaCommand *c)
     case META_COMMAND__BODY_LINK_FINDINGS:
     case META_COMMAND__BODY_CREATE_SHARES:
     case META_COMMAND__BODY_ADVANCE_SHARES:
+    case META_COMMAND__BODY_RECORD_DROPS:
     case META_COMMAND__BODY_TIER_ADVANCE:
         return false;
     default:

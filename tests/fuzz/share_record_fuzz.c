@@ -5,6 +5,8 @@
 
 #include "broker/share/share_progress.h"
 #include "broker/share/share_record.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/image/share_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -65,6 +67,24 @@ static void try_value(struct bytes in)
     free(ranges);
 }
 
+static void try_drops(struct bytes in)
+{
+    const struct unknown_tags tag = {.tag = OWN_TAG_SHARE_DROPS, .value = in};
+    struct share_drops sum = {1, 7, 7};
+    struct peer_share_drops m;
+    struct arena arena;
+
+    arena_init(&arena, (size_t)1 << 20);
+    if (own_tag_get(&arena, &tag, OWN_TAG_SHARE_DROPS, &peer_share_drops_desc, &m)) {
+        const struct share_drops added = {m.count, m.first_offset, m.last_offset};
+
+        if (share_drops_are_valid(&added))
+            share_drops_add(&sum, &added);
+    }
+    CHECK(share_drops_are_valid(&sum));
+    arena_deinit(&arena);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes in = {data, (int32_t)MIN(size, (size_t)INT32_MAX)};
@@ -72,6 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     try_key(in);
     try_value(in);
+    try_drops(in);
     if (share_progress_decode(in, &progress))
         CHECK(progress.oldest_holder.len >= 0 && progress.oldest_holder.len < in.len);
     return 0;

@@ -10,14 +10,18 @@
 #include "broker/network/authorize.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/share/dead_letter.h"
+#include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/demotion.h"
+#include "raft-meta/image/share_table.h"
 #include "replication/follower_lag.h"
 #include "storage/dir/log_dir_health.h"
 
-#define PROBLEMS_MAX 16
-#define SLOW_MS      1000
-#define STALLED_MS   3000
+#define PROBLEMS_MAX        16
+#define SLOW_MS             1000
+#define STALLED_MS          3000
+#define DROPPING_GROUPS_MAX 4
+#define GROUP_NAME_BYTES    256
 
 static void add_problem(struct peer_view *v, const char *kind, struct str text)
 {
@@ -181,6 +185,33 @@ static void add_dead_letters(struct request *r, struct peer_view *v)
                          reason));
 }
 
+/* SH10. Every node reports these, so that they are not lost with one node. */
+static void add_drops(struct request *r, struct peer_view *v)
+{
+    const struct share_table *t = image_shares(request_image(r));
+    char name[GROUP_NAME_BYTES];
+    int groups = 0;
+
+    for (struct str group = STR_NULL; t->drops_count > 0 && groups <= DROPPING_GROUPS_MAX &&
+                                      !str_is_null(group = share_table_next_group(t, group));) {
+        const int64_t count = share_table_dropped(t, group);
+
+        if (count == 0 || groups++ == DROPPING_GROUPS_MAX)
+            continue;
+        (void)utf8_escape(group, UTF8_PLAIN, name, sizeof name);
+        add_problem(v, "dropped_records",
+                    request_text(r,
+                                 "reports that share group %s has dropped %" PRId64
+                                 " record%s at its delivery limit; `fluxmq group describe` shows "
+                                 "the offsets, and how to run them again or clear this finding",
+                                 name, count, count == 1 ? "" : "s"));
+    }
+    if (groups > DROPPING_GROUPS_MAX)
+        add_problem(v, "dropped_records",
+                    STR_LIT("reports that more share groups have dropped records; `fluxmq group "
+                            "describe` shows all groups"));
+}
+
 static void add_tiering(struct request *r, struct peer_view *v)
 {
     struct tier_admin_problems p = tier_admin_problems(r);
@@ -213,6 +244,7 @@ static void add_problems(struct request *r, const struct quorum_contact *c, stru
     add_tiering(r, v);
     add_stalled_followers(r, v);
     add_silent_leaders(r, v);
+    add_drops(r, v);
     add_losing_followers(r, v);
 }
 

@@ -16,5 +16,7 @@ MUST_USE enum err share_offsets_check_group(const struct request *r, const struc
 /* The text for an error of these APIs, or the null string. */
 struct str share_offsets_message(enum err e);
 int32_t share_offsets_timeout_ms(const struct request *r);
+/* Serves an AlterShareGroupOffsets with OWN_TAG_SHARE_DROPS, after share_offsets_catch_up(). */
+void share_drops_clear(struct request *r, enum err e);
 
 #endif

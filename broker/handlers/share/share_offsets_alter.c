@@ -10,6 +10,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/share/share_offsets.h"
 #include "broker/network/authorize.h"
+#include "protocol/wire/own_tags.h"
 #include "raft-meta/image/share_table.h"
 
 /* ---- both APIs ---- */
@@ -175,8 +176,11 @@ static void propose_resets(struct request *r, enum err e)
 
 void handle_alter_share_group_offsets(struct request *r)
 {
+    const struct alter_share_group_offsets_request *in = r->body;
+    const bool clears_drops = own_tag_find(in->unknown_tags, OWN_TAG_SHARE_DROPS) != NULL;
+
     request_response(r);
-    share_offsets_catch_up(r, propose_resets);
+    share_offsets_catch_up(r, clears_drops ? share_drops_clear : propose_resets);
 }
 
 /* ---- DeleteShareGroupOffsets ---- */

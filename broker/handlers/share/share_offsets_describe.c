@@ -117,9 +117,17 @@ static bool add_item(
         *out)
 {
     struct description *d = r->handler_state;
+    const struct share_drops drops =
+        share_table_drops(image_shares(d->image), group, &share->place);
     struct item *item = arena_alloc(&r->arena, sizeof *item);
 
     if (item == NULL)
+        return false;
+    if (d->wants_progress && drops.count > 0 &&
+        !own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_SHARE_DROPS, &peer_share_drops_desc,
+                     &(struct peer_share_drops){.count = drops.count,
+                                                .first_offset = drops.first_offset,
+                                                .last_offset = drops.last_offset}))
         return false;
     *item =
         (struct item){.next = d->waiting, .request = r, .group = group, .share = share, .out = out};

@@ -629,6 +629,16 @@ groups:
           summary: "Records were deleted before share group {{ $labels.group }} had finished them."
           description: Raise the retention or add consumers. If the group is no longer used, delete it.
 
+      - alert: FluxmqShareRecordsDropped
+        expr: >-
+          max by (job, group) (
+            fluxmq_sharegroup_dropped_records unless on (job, instance) fluxmq_metadata_stale == 1) > 0
+          or on (job, group) fluxmq:held_for_view{alertname="FluxmqShareRecordsDropped"}
+        labels: {severity: warning}
+        annotations:
+          summary: "Share group {{ $labels.group }} has dropped records at its delivery limit."
+          description: Run fluxmq group describe, which shows their offsets and the reset that runs them again.
+
       - alert: FluxmqDeadLettersStuck
         expr: >-
           fluxmq_share_dead_letters_stuck > 0

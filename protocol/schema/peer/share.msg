@@ -39,3 +39,9 @@ data PeerShareProgress 0 flexible 0+
     OldestDeliveryCount  int16   0+
     OldestUnfinishedMs   int64   0+
     EpochEndOffset       int64   0+
+
+# In the tag OWN_TAG_SHARE_DROPS. See struct share_drops in raft-meta/image/share_table.h.
+data PeerShareDrops 0 flexible 0+
+    Count        int64  0+
+    FirstOffset  int64  0+
+    LastOffset   int64  0+

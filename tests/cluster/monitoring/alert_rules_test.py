@@ -93,6 +93,10 @@ CASES = {
                                         'fluxmq_metadata_stale{instance="b"}': (1, 1)}, 3, {"consumergroup": "g"}),
     "FluxmqShareRecordIsOld": Case({'fluxmq_sharegroup_oldest_unfinished_seconds{group="g"}': (900, 901)}, 5, GROUP),
     "FluxmqShareRecordsLost": above_zero('fluxmq_sharegroup_lost_records_total{group="g"}', 0, GROUP),
+    # Node b is out of touch, and still reports a group whose drops were cleared.
+    "FluxmqShareRecordsDropped": Case({'fluxmq_sharegroup_dropped_records{group="g"}': (0, 1),
+                                       'fluxmq_sharegroup_dropped_records{group="old",instance="b"}': (1, 1),
+                                       'fluxmq_metadata_stale{instance="b"}': (1, 1)}, 0, GROUP),
     "FluxmqDeadLettersStuck": above_zero("fluxmq_share_dead_letters_stuck", 2, NODE),
     "FluxmqShareStateWritesFail": Case({"fluxmq_share_state_write_failures_total": (7, (10, 1))}, 3, {}),
     "FluxmqConnectionsRefused": Case({"fluxmq_connections_rejected_total": (7, (10, 1))}, 5, NODE),

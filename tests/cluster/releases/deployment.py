@@ -22,7 +22,7 @@ from tests.support.harness.wire import kafka as wire
 DAY_MS = 86_400_000
 NOT_READY = {3, 5, 6, 19}  # errors of Produce after which nothing was appended
 EXPORT_TOPIC = "exported-offsets"
-SECURITY, REGISTRY, LINKS, SHARES, STREAMS, TIERS = 10, 12, 13, 17, 18, 19  # feature levels
+SECURITY, REGISTRY, LINKS, SHARES, STREAMS, TIERS, DROPS = 10, 12, 13, 17, 18, 19, 20  # feature levels
 
 
 def long_sessions(protocol):

@@ -2,8 +2,8 @@
 
 import struct
 
-from tests.cluster.releases.deployment import (DAY_MS, EXPORT_TOPIC, SECURITY, SHARES, STREAMS, checked, no_error,
-                                               no_errors)
+from tests.cluster.releases.deployment import (DAY_MS, DROPS, EXPORT_TOPIC, SECURITY, SHARES, STREAMS, checked,
+                                               no_error, no_errors)
 from tests.cluster.releases.state import State, plain
 from tests.support.harness import keyed
 from tests.support.harness.wait import patiently
@@ -153,6 +153,30 @@ class Share(Group):
             assert sorted((r.offset, r.count) for r in records) == [(1, 2), (4, 1), (5, 1)]
             assert consumer.acknowledge(records) == {0}
         patiently(lambda: self.progress() == [6, 0], what="the end of the queue")
+
+
+class Drops(Group):
+    """The group has dropped its only record at the delivery limit."""
+
+    level = DROPS
+
+    def write(self):
+        self.cluster.create(self.name)
+        self.set_configs(share.GROUP_RESOURCE, self.name,
+                         {"share.auto.offset.reset": "earliest", "share.delivery.count.limit": 2})
+        self.d.produce(self.name, b"0")
+        consumer = share.Consumer(self.cluster, self.name, self.name)
+        for _ in range(2):
+            assert consumer.acknowledge(consumer.take(1), share.RELEASE) == {0}
+        patiently(lambda: (found := self.read())["dropped"] and found["lag"] == 0, what="the drop")
+
+    def read(self):
+        (partition,) = self.d.json("group", "describe", self.name)[0]["offsets"]
+        return {key: partition[key] for key in ("dropped", "lag")}
+
+    def use(self):
+        assert self.d.json("group", "clear-dropped", self.name, "--yes")["applied"]
+        assert self.read()["dropped"] is None
 
 
 class Streams(Group):

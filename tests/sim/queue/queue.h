@@ -44,6 +44,7 @@ struct queue {
     /* The group's configuration. */
     bool reads_committed;
     int lock_ms, delivery_limit;
+    bool keeps_drops; /* the cluster had SHARE_DROPS_LEVEL when the group was first configured */
 
     /* The sites' image is obsolete while this is true. It is NULL in an ordinary run. */
     const bool *needs_image;

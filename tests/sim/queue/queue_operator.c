@@ -1,11 +1,13 @@
 #include "tests/sim/queue/queue_operator.h"
 
+#include "raft-meta/fsm/feature_levels.h"
 #include "tests/sim/queue/share_history.h"
 
 static void configure_group(struct queue *q, struct site_client *a)
 {
     char lock[16], limit[16];
 
+    q->keeps_drops = image_feature(queue_image(q), "fluxmq.version") >= SHARE_DROPS_LEVEL;
     snprintf(lock, sizeof lock, "%d", q->lock_ms);
     snprintf(limit, sizeof limit, "%d", q->delivery_limit);
 

@@ -335,6 +335,23 @@ static bool may_be_exhausted(const struct queue_partition *p, const struct share
     return count >= p->queue->delivery_limit;
 }
 
+/* A recovery may lose the drops, with the rest of the newer metadata. */
+static void check_dropped(struct queue_partition *p, const struct share_fate *f)
+{
+    struct queue *q = p->queue;
+
+    if (!q->keeps_drops || q->run->oracle == NULL || queue_has(q, QUEUE_DEAD_LETTERS))
+        return;
+
+    const struct share_drops d =
+        share_table_drops(image_shares(queue_image(q)), STR_LIT(QUEUE_GROUP),
+                          &(struct topic_partition){p->topic->id[0], p->index});
+
+    sim_checked(q->sim, "SH10");
+    if (d.count == 0 || f->offset < d.first_offset || f->offset > d.last_offset)
+        broken(p, f, "SH10", "was dropped, and the quorum does not say so");
+}
+
 static void check_owed(struct queue_partition *p, const struct share_fate *f, bool has_dead_letters)
 {
     const struct share_offset *o = offset_at(p, f->offset);
@@ -346,6 +363,7 @@ static void check_owed(struct queue_partition *p, const struct share_fate *f, bo
     if (!f->may_be_rejected) {
         if (!may_be_exhausted(p, f, o->passed_ns))
             broken(p, f, invariant, "was skipped");
+        check_dropped(p, f);
         queue_count(p->queue, f->highest_count == p->queue->delivery_limit
                                   ? "delivery limit reached"
                                   : "record excused by lost fetches");

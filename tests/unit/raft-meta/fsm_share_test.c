@@ -494,6 +494,87 @@ static void a_full_table_survives_a_snapshot(void **state)
     assert_applies(m, base(m, CREATE, "g", 0, 0));
 }
 
+/* ---- drops (SH10) ---- */
+
+#define RECORD META_COMMAND__BODY_RECORD_DROPS
+#define CLEAR  META_COMMAND__BODY_CLEAR_DROPS
+
+static MetaCommand *drops(const struct meta *m, MetaCommand__BodyCase type, struct share_drops d)
+{
+    MetaShareDrops__Item *item = new_message(&meta_share_drops__item__descriptor);
+    const struct share_image *share = share_of(m, "g", 0);
+    MetaCommand *c = command_new(type);
+
+    item->group = binary("g", 1);
+    item->topic_id = id_of(m, "t");
+    item->state_epoch = share != NULL ? share->state_epoch : 0;
+    item->count = d.count;
+    item->first_offset = d.first_offset;
+    item->last_offset = d.last_offset;
+    c->record_drops = new_message(&meta_share_drops__descriptor);
+    c->record_drops->items = list_of(item);
+    c->record_drops->n_items = 1;
+    return c;
+}
+
+static void assert_drops(const struct meta *m, struct share_drops expected)
+{
+    const struct topic_partition place = place_of(m, "t", 0);
+    const struct share_table *t = image_shares(m->image);
+    const struct share_drops found = share_table_drops(t, STR_LIT("g"), &place);
+
+    assert_memory_equal(&found, &expected, sizeof found);
+    assert_int_equal(share_table_dropped(t, STR_LIT("g")), expected.count);
+    assert_int_equal(t->drops_count, expected.count > 0);
+}
+
+static void drops_add_up_and_stay_until_all_are_seen(void **state)
+{
+    const struct share_drops some = {2, 10, 12};
+    struct meta *m = *state;
+
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), SHARE_DROPS_LEVEL);
+    assert_int_equal(meta_do(m, drops(m, RECORD, some)), ERR_FENCED_STATE_EPOCH);
+    assert_applies(m, base(m, CREATE, "g", 0, 5));
+    assert_int_equal(meta_do(m, drops(m, RECORD, (struct share_drops){4, 10, 12})),
+                     ERR_INVALID_REQUEST);
+    assert_applies(m, drops(m, RECORD, some));
+    assert_applies(m, drops(m, RECORD, some));
+    assert_drops(m, (struct share_drops){3, 10, 12});
+    assert_applies(m, drops(m, RECORD, (struct share_drops){1, 7, 7}));
+    assert_applies(m, base(m, ADVANCE, "g", 0, 90));
+    meta_reload(m);
+    assert_int_equal(meta_do(m, drops(m, CLEAR, (struct share_drops){.count = 3})),
+                     ERR_INVALID_RECORD_STATE);
+    assert_drops(m, (struct share_drops){4, 7, 12});
+    assert_applies(m, drops(m, CLEAR, (struct share_drops){.count = 4}));
+    assert_drops(m, (struct share_drops){0});
+}
+
+static void a_reset_keeps_the_drops_that_it_does_not_run_again(void **state)
+{
+    const struct share_drops some = {5, 10, 19};
+    struct meta *m = *state;
+
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), SHARE_DROPS_LEVEL);
+    assert_applies(m, base(m, CREATE, "g", 0, 5));
+    assert_applies(m, drops(m, RECORD, some));
+
+    MetaCommand *late = drops(m, RECORD, some);
+
+    assert_applies(m, reset(m, "g", "t", 1, 20));
+    assert_drops(m, some);
+    assert_applies(m, reset(m, "g", "t", 1, 12));
+    assert_drops(m, (struct share_drops){2, 10, 11});
+    assert_applies(m, reset(m, "g", "t", 1, 10));
+    assert_int_equal(meta_do(m, late), ERR_FENCED_STATE_EPOCH);
+    assert_drops(m, (struct share_drops){0});
+    assert_applies(m, drops(m, RECORD, some));
+    assert_applies(m, delete_offsets(m, "g"));
+    assert_drops(m, (struct share_drops){0});
+    assert_int_equal(image_shares(m->image)->bytes, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -514,6 +595,8 @@ int main(void)
         TEST(an_import_keeps_an_epoch_above_the_leaders),
         TEST(an_import_adds_only_what_the_backup_lacks),
         TEST(a_full_table_survives_a_snapshot),
+        TEST(drops_add_up_and_stay_until_all_are_seen),
+        TEST(a_reset_keeps_the_drops_that_it_does_not_run_again),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
