@@ -31,7 +31,7 @@ ARROWS = {
         "handlers/share": ["handlers/groups", "handlers/cluster", "handlers/partitions", "share", "groups", "replicas",
                            "tier", *BELOW_NETWORK],
         "handlers/txn": ["handlers/groups", "handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
-        "handlers/groups": ["handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
+        "handlers/groups": ["handlers/cluster", "handlers/partitions", "txn", "share", "groups", *BELOW_NETWORK],
         "handlers/cluster": ["handlers/partitions", "links", "share", "registry", "tls", "replicas", "tier",
                              *BELOW_NETWORK, "os"],
         "handlers/partitions": ["txn", "registry", "replicas", "tier", *BELOW_NETWORK, "schemas"],

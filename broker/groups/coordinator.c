@@ -327,6 +327,11 @@ static struct live_group *find(struct coordinator *c, struct str id)
     return n != NULL ? CONTAINER_OF(n, struct live_group, by_id) : NULL;
 }
 
+struct live_group *coordinator_find(struct coordinator *c, struct str id)
+{
+    return c->closing ? NULL : find(c, id);
+}
+
 int32_t group_setting(const struct live_group *g, const char *key)
 {
     return config_group_number(g->owner->worker->node->config, group_image_now(g),

@@ -89,6 +89,8 @@ void coordinator_tour(struct group_tour *tour);
 
 /* ---- on the owner ---- */
 
+/* Returns NULL unless the group is in the memory of this worker. */
+struct live_group *coordinator_find(struct coordinator *c, struct str id);
 struct group *group_of(struct live_group *g);
 /* Somebody belongs to it, or the image knows it: not just a question that was asked. */
 bool group_exists(const struct live_group *g);

@@ -63,6 +63,12 @@ static struct call *call_of(struct list_node *n)
     return list_entry(n, struct call, node);
 }
 
+/* Whether the leader of the user's partition serves the call, and not the store. */
+static bool is_for_leader(const struct call *call)
+{
+    return call->wire.kind == SHARE_CALL_PROGRESS || call->wire.kind == SHARE_CALL_SURVEY;
+}
+
 static void flush_soon(struct share_client *c)
 {
     if (c->is_flush_posted)
@@ -133,11 +139,14 @@ static void succeed(struct share_client *c, struct call *call, struct bytes valu
     struct share_progress progress;
     struct share_state state;
 
-    if (is_progress && share_progress_decode(value, &progress))
+    if (call->wire.kind == SHARE_CALL_SURVEY && value.len == 1 &&
+        value.ptr[0] <= SHARE_BACKLOG_WAITING)
+        finish(c, call, (struct share_result){.backlog = (enum share_backlog)value.ptr[0]});
+    else if (is_progress && share_progress_decode(value, &progress))
         finish(c, call, (struct share_result){.progress = &progress});
-    else if (!is_progress && value.len <= 0)
+    else if (!is_for_leader(call) && value.len <= 0)
         finish(c, call, (struct share_result){.state = NULL});
-    else if (!is_progress && share_record_decode_state(value, &state, &ranges))
+    else if (!is_for_leader(call) && share_record_decode_state(value, &state, &ranges))
         finish(c, call, (struct share_result){.state = &state});
     else
         delay(c, call, ERR_CORRUPT_MESSAGE);
@@ -167,7 +176,7 @@ static void on_stale_sequence(struct share_client *c, struct call *call, int64_t
 
 static bool is_retriable(const struct call *call, enum err e)
 {
-    if (call->wire.kind == SHARE_CALL_PROGRESS)
+    if (is_for_leader(call))
         return e == ERR_NOT_LEADER_OR_FOLLOWER || e == ERR_OFFSET_NOT_AVAILABLE;
     return e != ERR_FENCED_STATE_EPOCH && e != ERR_FENCED_LEADER_EPOCH && e != ERR_INVALID_REQUEST;
 }
@@ -262,7 +271,7 @@ static int32_t destination(const struct image *i, const struct call *call)
     const struct partition_image *p = NULL;
     struct share_state_key key;
 
-    if (call->wire.kind != SHARE_CALL_PROGRESS) {
+    if (!is_for_leader(call)) {
         const struct topic_image *t = share_topic_find(i);
 
         p = t != NULL ? topic_partition(t, share_topic_partition(t, call->wire.key)) : NULL;
@@ -283,7 +292,7 @@ static void route_call(struct share_client *c, struct call *call)
         fail(c, call, ERR_COORDINATOR_NOT_AVAILABLE);
     } else if (node_id >= 0) {
         move_to(c, call, &route_to(c, node_id)->queued);
-    } else if (call->wire.kind == SHARE_CALL_PROGRESS) {
+    } else if (is_for_leader(call)) {
         fail(c, call, ERR_LEADER_NOT_AVAILABLE);
     } else if (share_topic_find(i) != NULL) {
         delay(c, call, ERR_LEADER_NOT_AVAILABLE);
@@ -364,7 +373,7 @@ static void time_out(struct share_client *c, struct call *call)
     const struct topic_image *t = share_topic_find(i);
     uint64_t now_ns = loop_now_ns(c->worker->loop);
 
-    if (t != NULL && call->wire.kind != SHARE_CALL_PROGRESS && now_ns >= c->next_warning_ns) {
+    if (t != NULL && !is_for_leader(call) && now_ns >= c->next_warning_ns) {
         c->next_warning_ns = after_ms(now_ns, WARNING_INTERVAL_MS);
         log_warn(c->worker->node->logger, "share",
                  SHARE_TOPIC_NAME "-%d (leader %d) was not available for %" PRId64 " ms: %s; its "

@@ -29,6 +29,15 @@ enum share_call_kind {
     /* Returns the share_progress from the leader of the user's partition. If the partition has no
      * leader, it fails at once with ERR_LEADER_NOT_AVAILABLE. */
     SHARE_CALL_PROGRESS = 3,
+    /* Returns the backlog from the same leader (share_survey.h). It needs SHARE_SURVEY_LEVEL. */
+    SHARE_CALL_SURVEY = 4,
+};
+
+/* These numbers travel between nodes. */
+enum share_backlog {
+    SHARE_BACKLOG_NONE = 0,
+    SHARE_BACKLOG_RECENT = 1,  /* the members have only just worked one off */
+    SHARE_BACKLOG_WAITING = 2, /* records have waited for a member without a break */
 };
 
 /* What the leader of a partition knows about a share partition. */
@@ -59,6 +68,7 @@ struct share_result {
     /* For a load or a read. NULL means that no state is stored: resume at the base offset (SH4). */
     const struct share_state *state;
     const struct share_progress *progress;
+    enum share_backlog backlog; /* for a survey */
 };
 
 struct share_call {

@@ -2,8 +2,10 @@
  * it. See share_leader_internal.h. */
 #include "broker/share/share_leader_internal.h"
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/groups/group_share_survey.h"
 
 void share_entry_post(struct share_entry *e)
 {
@@ -161,6 +163,23 @@ static void move_counts(struct share_entry *e) REQUIRES(e->lock)
     c->expired = c->archived = c->lost = 0;
 }
 
+void share_entry_follow_backlog(struct share_entry *e)
+{
+    bool has_backlog = e->is_loaded && share_partition_has_backlog(&e->core, e->readable_end);
+
+    if (has_backlog == e->has_backlog)
+        return;
+
+    uint64_t now_ns = env_now_ns(share_entry_node(e)->env);
+
+    e->has_backlog = has_backlog;
+    if (has_backlog)
+        e->backlog_began_ns = now_ns;
+    else if (elapsed_ns(now_ns, e->backlog_began_ns) >=
+             group_share_survey_interval_ns(e->core.settings.lock_duration_ms))
+        e->long_backlog_ended_ns = now_ns;
+}
+
 /* Only one fetch is woken at a time, so an append costs the same with any number of consumers. */
 static void wake_fetches(struct share_entry *e) REQUIRES(e->lock)
 {
@@ -197,6 +216,7 @@ void share_entry_unlock(struct share_entry *e)
     if (e->closed_seats > 0)
         free_closed_seats(e);
     move_counts(e);
+    share_entry_follow_backlog(e);
     wake_fetches(e);
     if (needs_owner(e))
         share_entry_post(e);

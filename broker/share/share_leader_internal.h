@@ -11,6 +11,7 @@
  *   share_sweep.c    finds share partitions without consumers, and frees unused entries
  *   share_ages.c     reads the timestamps of the oldest unfinished records
  *   share_tiered.c   checks a loaded state against the leader epochs of tiered records
+ *   share_survey.c   tells the coordinator where records wait
  *   share_report.c   events and log lines
  *   share_metrics.c  the scrape
  *
@@ -85,6 +86,8 @@ struct share_entry {
     bool is_wanted;    /* a fetch has asked for it since the last attempt to create it */
     bool is_busy;      /* a creation, a load or a write is under way */
     bool is_contended; /* fetches wait for record locks, so new ones must queue behind them */
+    bool has_backlog;  /* records wait for a member since `backlog_began_ns` (SH8) */
+    uint64_t backlog_began_ns, long_backlog_ended_ns;
     int32_t closed_seats;
     struct list fetches, acknowledgements; /* of struct share_wait */
     struct share_wait *turn;               /* the fetch that was woken and has not acquired yet */
@@ -227,6 +230,8 @@ void share_entry_drop(struct share_entry *e, enum err why) REQUIRES(e->lock);
 /* Ends the waits of the acknowledgements up to `version`. */
 void share_entry_confirm(struct share_entry *e, uint64_t version, enum err result)
     REQUIRES(e->lock);
+/* Notes when a backlog begins or ends. share_entry_unlock() does so too. */
+void share_entry_follow_backlog(struct share_entry *e) REQUIRES(e->lock);
 /* Wakes the next fetch and the owner if they have work, and unlocks the entry. */
 void share_entry_unlock(struct share_entry *e) RELEASE(e->lock);
 /* Makes the owner run share_owner_serve(). */

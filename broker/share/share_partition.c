@@ -226,6 +226,15 @@ int64_t share_partition_next_offset(const struct share_partition *p, int64_t rea
     return p->end_offset < readable_end && room_for_new(p, 1) > 0 ? p->end_offset : -1;
 }
 
+bool share_partition_has_backlog(const struct share_partition *p, int64_t readable_end)
+{
+    const struct share_summary *s = &p->summary;
+
+    if (s->available_offset >= 0)
+        return s->available_offset < readable_end;
+    return p->end_offset < readable_end && s->unfinished - s->held < p->settings.record_locks_max;
+}
+
 /* ---- acquiring ---- */
 
 struct acquiring {

@@ -96,6 +96,8 @@ void share_partition_leave(struct share_partition *p, struct share_holder *h);
 int32_t share_partition_allowance(const struct share_partition *p, const struct share_holder *h);
 /* The first offset below `readable_end` that a member with an allowance can acquire, or -1. */
 int64_t share_partition_next_offset(const struct share_partition *p, int64_t readable_end);
+/* Whether a member that joined now could acquire a record below `readable_end`. */
+bool share_partition_has_backlog(const struct share_partition *p, int64_t readable_end);
 void share_partition_acquire(struct share_partition *p, struct share_holder *h,
                              struct share_acquisition *a, uint64_t now_ns);
 /* ERR_AGAIN: the acknowledgements are applied, and succeed when the current version is durable.

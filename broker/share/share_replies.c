@@ -6,6 +6,7 @@
 #include "broker/network/worker.h"
 #include "broker/share/share_progress.h"
 #include "broker/share/share_stores.h"
+#include "broker/share/share_survey.h"
 #include "protocol/base/mutant.h"
 
 /* It is twice the number of share partitions that a cluster may have. */
@@ -131,6 +132,8 @@ void share_replies_serve(struct share_replies *q,
                         .deadline_ns = after_ms(loop_now_ns(q->worker->loop), q->timeout_ms)};
     if (call->kind == SHARE_CALL_PROGRESS)
         r->err = share_progress_serve(q->worker, call, caller_index, &r->outcome);
+    else if (call->kind == SHARE_CALL_SURVEY)
+        r->err = share_survey_serve(q->worker, call, caller_index, &r->outcome);
     else if (q->waiting_count < WAITING_MAX)
         r->err = share_stores_serve(q->worker, call, caller_index, &r->store, &r->outcome);
     else

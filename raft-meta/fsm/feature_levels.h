@@ -172,5 +172,7 @@
 #define DEAD_LETTER_USER_LEVEL 20
 /* The image holds the records that share groups have dropped at their delivery limit (SH10). */
 #define SHARE_DROPS_LEVEL 20
+/* The leaders of partitions serve the surveys of share groups (broker/share/share_survey.h). */
+#define SHARE_SURVEY_LEVEL 20
 
 #endif

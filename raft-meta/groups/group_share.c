@@ -32,6 +32,7 @@ static void entry_free(struct group_share *g, struct group_share_entry *e)
     group_texts_release(&g->texts, e->list);
     group_texts_resize(&g->texts, &e->size, (struct member_size){0, 0});
     partition_set_clear(&e->member.assigned);
+    partition_set_clear(&e->lent);
     free(e->memory);
     free(e);
 }
@@ -209,7 +210,8 @@ static enum err update(struct group_share *g, struct group_share_entry *e,
     if (err != ERR_NONE)
         return err;
     if (copy_texts(g, e, &m)) {
-        group_share_trim(&e->member, i);
+        group_share_trim(&e->member, &e->member.assigned, i);
+        group_share_trim(&e->member, &e->lent, i);
         e->is_changed = true;
         group_share_begin_epoch(g);
     } else if (!has_same_texts) {

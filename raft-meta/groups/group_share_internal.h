@@ -2,6 +2,7 @@
  *
  *     group_share.c         members, heartbeats and sessions
  *     group_share_topics.c  subscribed topics and assignments
+ *     group_share_survey.c  partitions that are lent to idle members
  *     group_share_store.c   the group as records
  */
 #ifndef FLUXMQ_RAFT_META_GROUP_SHARE_INTERNAL_H
@@ -20,6 +21,8 @@ struct group_share_entry {
     struct heap_node session; /* the key is the session's end */
     struct topic_list *list;  /* of member.topics */
     struct member_size size;
+    struct partition_set lent; /* the part of member.assigned that is beyond its share (SH8) */
+    uint64_t lent_until_ns;
     char *memory;
     uint64_t stored_hash; /* 0: this core has not stored it */
     bool is_changed;
@@ -30,6 +33,7 @@ struct group_share {
     int32_t epoch, assignment_epoch;
     uint64_t topics_hash;  /* of the subscribed topics and their partition counts */
     uint64_t topics_index; /* image_topics_index() when that hash was computed; 0: never */
+    uint64_t survey_began_ns, survey_due_ns;
     uint64_t assigned_ns;
     bool has_assigned;   /* assigned_ns is valid */
     struct list entries; /* in the order in which they joined */
@@ -55,7 +59,8 @@ uint64_t group_share_assignment_due_ns(const struct group_share *g);
 /* Begins an epoch if the subscribed topics have changed, and makes the assignments if they are due.
  */
 void group_share_follow_topics(struct group_share *g, const struct image *i, uint64_t now_ns);
-/* Removes the topics to which the member no longer subscribes from its assignment. */
-void group_share_trim(struct group_share_member *m, const struct image *i);
+/* Removes the topics to which the member does not subscribe from the set. */
+void group_share_trim(const struct group_share_member *m, struct partition_set *s,
+                      const struct image *i);
 
 #endif

@@ -97,7 +97,24 @@ static void find_indexes(struct subscription *s, const struct partition_set *all
     }
 }
 
-static void assign(struct group_share *g, const struct subscriptions *all)
+/* The member keeps its loans, or members that come and go could delay them without end (SH8). */
+static void take_target(struct group_share_entry *e, struct partition_set *target,
+                        const struct image *i)
+{
+    struct partition_set lent = partition_set_without(&e->lent, target);
+
+    e->is_changed =
+        e->is_changed || e->lent.n > 0 || !partition_set_eq(&e->member.assigned, target);
+    group_share_trim(&e->member, &lent, i);
+    partition_set_move(&e->lent, &lent);
+
+    struct partition_set all = partition_set_either(target, &e->lent);
+
+    partition_set_move(&e->member.assigned, &all);
+    partition_set_clear(target);
+}
+
+static void assign(struct group_share *g, const struct subscriptions *all, const struct image *i)
 {
     struct assignor_topic *topics = xcalloc((size_t)all->topics.n + 1, sizeof *topics);
     struct assignor_member *members = xcalloc(g->ids.count + 1, sizeof *members);
@@ -108,22 +125,19 @@ static void assign(struct group_share *g, const struct subscriptions *all)
     for (int32_t k = 0; k < all->n; k++)
         find_indexes(&all->v[k], &all->topics);
     list_for_each (n, &g->entries) {
-        const struct group_share_entry *e = group_share_entry_at(n);
+        struct group_share_entry *e = group_share_entry_at(n);
         const struct subscription *s = find_subscription(all, e->list);
+        struct partition_set own = partition_set_without(&e->member.assigned, &e->lent);
 
         CHECK(s != NULL);
+        partition_set_move(&e->member.assigned, &own);
         *m++ = (struct assignor_member){
             .topics = s->indexes, .topic_count = s->topics.n, .before = &e->member.assigned};
     }
     share_assignor_assign(topics, all->topics.n, members, group_share_member_count(g));
     m = members;
-    list_for_each (n, &g->entries) {
-        struct group_share_entry *e = group_share_entry_at(n);
-
-        e->is_changed = e->is_changed || !partition_set_eq(&e->member.assigned, &m->target);
-        partition_set_move(&e->member.assigned, &m->target);
-        m++;
-    }
+    list_for_each (n, &g->entries)
+        take_target(group_share_entry_at(n), &m++->target, i);
     free(members);
     free(topics);
 }
@@ -150,7 +164,7 @@ void group_share_follow_topics(struct group_share *g, const struct image *i, uin
     g->topics_hash = hash;
     g->topics_index = image_topics_index(i);
     if (g->epoch != g->assignment_epoch && is_due) {
-        assign(g, &all);
+        assign(g, &all, i);
         g->assignment_epoch = g->epoch;
         g->assigned_ns = now_ns;
         g->has_assigned = g->is_changed = true;
@@ -163,16 +177,17 @@ static int by_name(const void *a, const void *b)
     return str_cmp(*(const struct str *)a, *(const struct str *)b);
 }
 
-void group_share_trim(struct group_share_member *m, const struct image *i)
+void group_share_trim(const struct group_share_member *m, struct partition_set *s,
+                      const struct image *i)
 {
     int32_t kept = 0;
 
-    for (int32_t k = 0; k < m->assigned.n; k++) {
-        const struct topic_image *t = image_topic_by_id(i, &m->assigned.v[k].topic);
+    for (int32_t k = 0; k < s->n; k++) {
+        const struct topic_image *t = image_topic_by_id(i, &s->v[k].topic);
 
         if (t != NULL &&
             bsearch(&t->name, m->topics, (size_t)m->topic_count, sizeof t->name, by_name) != NULL)
-            m->assigned.v[kept++] = m->assigned.v[k];
+            s->v[kept++] = s->v[k];
     }
-    m->assigned.n = kept;
+    s->n = kept;
 }

@@ -4,6 +4,8 @@
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
 #include "broker/network/request_audit.h"
+#include "broker/network/worker.h"
+#include "broker/share/share_survey.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/groups/share_assignor.h"
 
@@ -63,6 +65,39 @@ static bool send_assignment(struct request *r, struct live_group *g, const struc
     return ok;
 }
 
+static void on_surveyed(struct worker *w, struct str id, const struct group_share_survey *survey)
+{
+    struct live_group *g = coordinator_find(w->coordinator, id);
+
+    if (g == NULL || group_of(g)->kind != GROUP_SHARE)
+        return;
+
+    const struct image *image = group_image_now(g);
+
+    if (group_share_end_survey(group_of(g)->share, survey, image, group_now_ns(g))) {
+        group_output(g)->store = true;
+        group_carry_out(g);
+    }
+}
+
+/* SH8. Returns the longest heartbeat interval. */
+static int32_t survey_if_due(struct live_group *g, struct str id)
+{
+    struct group_share *share = group_of(g)->share;
+    struct group_share_survey survey;
+
+    if (image_feature(group_image_now(g), "fluxmq.version") < SHARE_SURVEY_LEVEL)
+        return INT32_MAX;
+
+    int32_t lock_ms = group_setting(g, "share.record.lock.duration.ms");
+    uint64_t now_ns = group_now_ns(g);
+
+    if (group_share_survey_is_due(share, now_ns) &&
+        group_share_begin_survey(share, lock_ms, now_ns, &survey))
+        share_survey_start(group_worker(g), id, &survey, on_surveyed);
+    return group_share_heartbeat_interval_max_ms(share, lock_ms);
+}
+
 static void run_heartbeat(struct group_call *call, struct live_group *g)
 {
     const struct group_share_heartbeat *h = &CONTAINER_OF(call, struct heartbeat, call)->body;
@@ -85,7 +120,9 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
     } else {
         out->member_id = h->member_id;
         out->member_epoch = result.member != NULL ? result.member->epoch : h->epoch;
-        out->heartbeat_interval_ms = result.heartbeat_interval_ms;
+        if (result.member != NULL)
+            out->heartbeat_interval_ms =
+                MIN(result.heartbeat_interval_ms, survey_if_due(g, call->group));
         if (result.member != NULL && (result.sends_assignment || group_has_withheld(g)))
             call->overflow = !send_assignment(r, g, &result.member->assigned);
     }

@@ -117,6 +117,21 @@ def a_silent_member_is_removed(q):
     patiently(lambda: describe(q.conn, "hasty")["GroupState"] == "Empty", what="the session's end")
 
 
+@scenarios.add(like_kafka=False, partitions=2, group={"share.record.lock.duration.ms": 1000})
+def an_idle_member_is_lent_the_partition_of_a_stuck_one_until_it_has_no_backlog(q):
+    def assignment():
+        assert idle.heartbeat()
+        return idle.assignment
+    with share.Consumer(q.broker, q.name, q.name) as idle:
+        (own,) = idle.assignment
+        assert q.member().gets_nothing()  # It has fetched once, and now hangs.
+        assert share.heartbeat(q.conn, q.name, idle.member_id, idle.member_epoch)["HeartbeatIntervalMs"] == 333
+        q.produce(1, partition=1 - own)
+        patiently(lambda: assignment() == [0, 1], what="a loan")
+        patiently(lambda: idle.acknowledge(idle.take(1)) == {0}, what="an acceptance")
+        patiently(lambda: assignment() == [own], what="the end of the loan")
+
+
 @scenarios.add(like_kafka=False)
 def a_subscription_is_limited_and_metrics_name_the_kind(q):
     assert error_of(q.conn, "greedy", "m", 0, ["t" * 30000] * 110) == FULL

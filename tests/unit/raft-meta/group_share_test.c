@@ -3,6 +3,7 @@
 
 #include "raft-meta/groups/group_reset.h"
 #include "raft-meta/groups/offset_expiry.h"
+#include "raft-meta/groups/group_share_survey.h"
 #include "raft-meta/groups/share_assignor.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/image/share_table.h"
@@ -281,6 +282,63 @@ static void a_silent_member_is_removed(void **state)
     assert_int_equal(group_stored_member_count(stored(f)), 1);
 }
 
+/* `waiting` and `busy` have a bit for each partition. Returns whether an assignment has changed. */
+static bool survey(struct fixture *f, unsigned waiting, unsigned busy)
+{
+    struct group_share_survey s;
+
+    assert_true(group_share_survey_is_due(f->g.share, f->now_ns));
+    assert_true(group_share_begin_survey(f->g.share, 10000, f->now_ns, &s));
+    assert_false(group_share_survey_is_due(f->g.share, f->now_ns + 60000 * MS));
+    assert_int_equal(s.asked.n, 4);
+    for (int32_t k = 0; k < s.asked.n; k++) {
+        if ((waiting >> k & 1) != 0)
+            partition_set_add(&s.waiting, &s.asked.v[k]);
+        if (((waiting | busy) >> k & 1) != 0)
+            partition_set_add(&s.busy, &s.asked.v[k]);
+    }
+
+    bool is_changed = group_share_end_survey(f->g.share, &s, f->m->image, f->now_ns);
+
+    group_share_survey_clear(&s);
+    f->now_ns += 1000 * MS;
+    return is_changed;
+}
+
+/* SH8. The member x has the partitions 0 and 1. */
+static void a_backlog_is_lent_only_to_an_idle_member_and_only_for_a_time(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_told(f, beat(f, "x", 0, "a"), 2, 4);
+    assert_told(f, beat(f, "y", 0, "a"), 3, 2);
+    assert_false(survey(f, 0, 0));
+    assert_false(survey(f, 1 | 4, 0));
+    assert_false(survey(f, 1, 4));
+    assert_true(survey(f, 1, 0));
+    assert_told(f, beat(f, "y", 3, NULL), 4, 3);
+    assert_told(f, beat(f, "x", 2, NULL), 4, 2);
+    for (int k = 0; k < 20; k++)
+        assert_false(survey(f, k <= 10 ? 1 : 0, 0));
+    assert_true(survey(f, 0, 0));
+    assert_told(f, beat(f, "y", 4, NULL), 5, 2);
+}
+
+static void a_loan_outlasts_new_assignments_but_not_the_subscription(void **state)
+{
+    struct fixture *f = *state;
+
+    f->g.o.share.size_max = 3;
+    assert_told(f, beat(f, "x", 0, "a"), 2, 4);
+    assert_told(f, beat(f, "y", 0, "a"), 3, 2);
+    assert_true(survey(f, 1, 0));
+    assert_told(f, beat(f, "z", 0, "b"), 5, 0);
+    assert_told(f, beat(f, "y", 3, NULL), 5, 3);
+    assert_false(survey(f, 1, 0));
+    assert_told(f, beat(f, "y", 5, "b"), 6, 0);
+    assert_false(survey(f, 1, 0));
+}
+
 static bool expires(const struct fixture *f, const struct image *i, int64_t now_ms)
 {
     struct expired_offsets expired;
@@ -333,6 +391,8 @@ int main(void)
         T(assignments_follow_the_topics),
         T(an_idle_member_comes_back_when_the_next_assignment_is_due),
         T(a_silent_member_is_removed),
+        T(a_backlog_is_lent_only_to_an_idle_member_and_only_for_a_time),
+        T(a_loan_outlasts_new_assignments_but_not_the_subscription),
         T(an_empty_group_expires_only_without_progress),
         T(a_recovery_empties_the_group_and_keeps_its_kind),
     };

@@ -1,0 +1,99 @@
+#include "raft-meta/groups/group_share_survey.h"
+
+#include "protocol/base/elapsed.h"
+#include "raft-meta/groups/group_share_internal.h"
+
+int32_t group_share_heartbeat_interval_max_ms(const struct group_share *g, int32_t lock_ms)
+{
+    return group_share_member_count(g) > 1 ? MAX(lock_ms / 3, 1) : INT32_MAX;
+}
+
+bool group_share_survey_is_due(const struct group_share *g, uint64_t now_ns)
+{
+    return now_ns >= g->survey_due_ns;
+}
+
+/* Returns whether a survey could change an assignment. */
+static bool list_partitions(const struct group_share *g, struct partition_set *out)
+{
+    int32_t fewest = INT32_MAX;
+
+    list_for_each (n, &g->entries) {
+        const struct group_share_entry *e = group_share_entry_at(n);
+        struct partition_set own = partition_set_without(&e->member.assigned, &e->lent);
+
+        for (int32_t k = 0; k < own.n; k++)
+            partition_set_add(out, &own.v[k]);
+        fewest = MIN(fewest, own.n);
+        partition_set_clear(&own);
+    }
+    partition_set_end(out);
+    return fewest < out->n;
+}
+
+bool group_share_begin_survey(struct group_share *g, int32_t lock_ms, uint64_t now_ns,
+                              struct group_share_survey *out)
+{
+    *out = (struct group_share_survey){.began_ns = now_ns, .lock_ms = lock_ms};
+    if (!list_partitions(g, &out->asked)) {
+        group_share_survey_clear(out);
+        g->survey_due_ns = now_ns + group_share_survey_interval_ns(lock_ms);
+        return false;
+    }
+    g->survey_began_ns = now_ns;
+    g->survey_due_ns = UINT64_MAX;
+    return true;
+}
+
+/* Returns whether the member's assignment has changed. */
+static bool lend(struct group_share_entry *e, const struct group_share_survey *s,
+                 const struct image *i, uint64_t now_ns)
+{
+    struct partition_set *assigned = &e->member.assigned;
+    struct partition_set own = partition_set_without(assigned, &e->lent);
+
+    if (!partition_set_meets(assigned, &s->busy)) {
+        struct partition_set more = partition_set_either(&e->lent, &s->waiting);
+
+        group_share_trim(&e->member, &more, i);
+        partition_set_move(&e->lent, &more);
+    }
+    if (partition_set_meets(&e->lent, &s->busy))
+        e->lent_until_ns = after_ms(now_ns, s->lock_ms);
+    else if (now_ns >= e->lent_until_ns)
+        partition_set_clear(&e->lent);
+
+    struct partition_set next = partition_set_either(&own, &e->lent);
+    bool is_changed = !partition_set_eq(assigned, &next);
+
+    partition_set_move(assigned, &next);
+    partition_set_clear(&own);
+    e->is_changed |= is_changed;
+    return is_changed;
+}
+
+bool group_share_end_survey(struct group_share *g, const struct group_share_survey *s,
+                            const struct image *i, uint64_t now_ns)
+{
+    bool is_changed = false;
+
+    if (s->began_ns != g->survey_began_ns)
+        return false;
+    g->survey_due_ns = s->began_ns + group_share_survey_interval_ns(s->lock_ms);
+    list_for_each (n, &g->entries)
+        is_changed |= lend(group_share_entry_at(n), s, i, now_ns);
+    /* If new assignments are due anyway, their epoch carries the loans. */
+    if (is_changed && g->epoch == g->assignment_epoch) {
+        group_share_begin_epoch(g);
+        g->assignment_epoch = g->epoch;
+    }
+    g->is_changed |= is_changed;
+    return is_changed;
+}
+
+void group_share_survey_clear(struct group_share_survey *s)
+{
+    partition_set_clear(&s->asked);
+    partition_set_clear(&s->waiting);
+    partition_set_clear(&s->busy);
+}
