@@ -29,7 +29,8 @@ enum share_call_kind {
     /* Returns the share_progress from the leader of the user's partition. If the partition has no
      * leader, it fails at once with ERR_LEADER_NOT_AVAILABLE. */
     SHARE_CALL_PROGRESS = 3,
-    /* Returns the backlog from the same leader (share_survey.h). It needs SHARE_SURVEY_LEVEL. */
+    /* Returns the backlog from the same leader (share_survey.h). If the share partition does not
+     * exist, the leader creates it first. It needs SHARE_SURVEY_LEVEL. */
     SHARE_CALL_SURVEY = 4,
 };
 

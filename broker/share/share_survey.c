@@ -5,6 +5,7 @@
 #include "broker/share/share_leader_internal.h"
 #include "broker/share/share_record.h"
 #include "protocol/base/elapsed.h"
+#include "raft-meta/groups/group_kind.h"
 
 /* ---- the coordinator's end ---- */
 
@@ -80,19 +81,32 @@ static enum share_backlog backlog_of(struct share_entry *e, uint64_t now_ns) REQ
     return SHARE_BACKLOG_NONE;
 }
 
+/* SH11: the caller repeats the call after ERR_OFFSET_NOT_AVAILABLE. */
+static enum err ask_for_start(struct share_entry *e) REQUIRES(e->lock)
+{
+    e->is_wanted = true;
+    if (!e->is_busy)
+        share_entry_post(e);
+    return e->refusal != ERR_NONE ? e->refusal : ERR_OFFSET_NOT_AVAILABLE;
+}
+
 static enum err look(struct worker *w, struct str group, const struct topic_partition *place,
                      enum share_backlog *out)
 {
     struct share_owner *o = share_leader_owner(share_leader_of(w->node), group, place);
-    enum err error = ERR_NONE;
+    enum err error = ERR_TOO_LARGE;
 
     mutex_lock(&o->lock);
 
-    struct share_entry *e = share_leader_find(o, group, place);
+    struct share_entry *e = o->leader->bytes < SHARE_LEADER_BYTES_MAX
+                                ? share_leader_find_or_add(o, group, place)
+                                : share_leader_find(o, group, place);
 
     if (e != NULL) {
         mutex_lock(&e->lock);
         error = share_entry_check(e, w);
+        if (error == ERR_NONE && e->state_epoch == 0)
+            error = ask_for_start(e);
         share_entry_follow_backlog(e);
         *out = backlog_of(e, loop_now_ns(w->loop));
         share_entry_unlock(e);
@@ -115,6 +129,9 @@ enum err share_survey_serve(struct worker *w, const struct peer_share_request_pe
 
     if (e != ERR_NONE) /* this node may not know the topic yet */
         return image_index(worker_image(w)) < caller_index ? ERR_NOT_LEADER_OR_FOLLOWER : e;
+    if (group_stored_kind(group_table_find(image_groups(worker_image(w)), key.group)) !=
+        GROUP_SHARE)
+        return ERR_OFFSET_NOT_AVAILABLE; /* a new group is still being stored */
     e = look(w, key.group, &place, &backlog);
     if (e == ERR_NONE) {
         out->value = xmalloc(1);

@@ -1,5 +1,5 @@
 /* broker/share/share_survey.h -- both ends of SHARE_CALL_SURVEY, with which a group's coordinator
- * asks the partitions' leaders where records wait.
+ * asks the partitions' leaders where records wait (SH8), and has them fix its start offsets (SH11).
  *
  * Thread: a worker.
  */

@@ -134,6 +134,7 @@ static void remove_member(struct group_share *g, struct group_share_entry *e)
     if (list_empty(&g->entries)) {
         g->assignment_epoch = g->epoch; /* no heartbeat will come to compute the empty assignment */
         g->has_assigned = false;
+        g->surveyed_hash = 0; /* an operator may now delete start offsets */
     }
 }
 

@@ -34,6 +34,8 @@ struct group_share {
     uint64_t topics_hash;  /* of the subscribed topics and their partition counts */
     uint64_t topics_index; /* image_topics_index() when that hash was computed; 0: never */
     uint64_t survey_began_ns, survey_due_ns;
+    uint64_t surveyed_hash; /* the topics_hash at the last survey */
+    bool is_starting;       /* the survey that is under way fixes start offsets (SH11) */
     uint64_t assigned_ns;
     bool has_assigned;   /* assigned_ns is valid */
     struct list entries; /* in the order in which they joined */

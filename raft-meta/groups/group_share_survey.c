@@ -2,6 +2,7 @@
 
 #include "protocol/base/elapsed.h"
 #include "raft-meta/groups/group_share_internal.h"
+#include "raft-meta/image/share_table.h"
 
 int32_t group_share_heartbeat_interval_max_ms(const struct group_share *g, int32_t lock_ms)
 {
@@ -10,7 +11,8 @@ int32_t group_share_heartbeat_interval_max_ms(const struct group_share *g, int32
 
 bool group_share_survey_is_due(const struct group_share *g, uint64_t now_ns)
 {
-    return now_ns >= g->survey_due_ns;
+    return now_ns >= g->survey_due_ns ||
+           (g->epoch == g->assignment_epoch && g->topics_hash != g->surveyed_hash);
 }
 
 /* Returns whether a survey could change an assignment. */
@@ -31,11 +33,32 @@ static bool list_partitions(const struct group_share *g, struct partition_set *o
     return fewest < out->n;
 }
 
-bool group_share_begin_survey(struct group_share *g, int32_t lock_ms, uint64_t now_ns,
-                              struct group_share_survey *out)
+static struct partition_set without_start(const struct partition_set *all, struct str id,
+                                          const struct image *i)
+{
+    struct partition_set out = {0};
+
+    for (int32_t k = 0; k < all->n; k++)
+        if (share_table_find(image_shares(i), id, &all->v[k]) == NULL)
+            partition_set_add(&out, &all->v[k]);
+    return out;
+}
+
+bool group_share_begin_survey(struct group_share *g, struct str id, const struct image *i,
+                              int32_t lock_ms, uint64_t now_ns, struct group_share_survey *out)
 {
     *out = (struct group_share_survey){.began_ns = now_ns, .lock_ms = lock_ms};
-    if (!list_partitions(g, &out->asked)) {
+
+    bool may_lend = list_partitions(g, &out->asked);
+    struct partition_set unstarted = without_start(&out->asked, id, i);
+
+    g->is_starting = unstarted.n > 0;
+    if (!may_lend)
+        partition_set_move(&out->asked, &unstarted);
+    partition_set_clear(&unstarted);
+    if (g->epoch == g->assignment_epoch)
+        g->surveyed_hash = g->topics_hash;
+    if (out->asked.n == 0) {
         group_share_survey_clear(out);
         g->survey_due_ns = now_ns + group_share_survey_interval_ns(lock_ms);
         return false;
@@ -43,6 +66,11 @@ bool group_share_begin_survey(struct group_share *g, int32_t lock_ms, uint64_t n
     g->survey_began_ns = now_ns;
     g->survey_due_ns = UINT64_MAX;
     return true;
+}
+
+bool group_share_is_starting(const struct group_share *g)
+{
+    return g->is_starting;
 }
 
 /* Returns whether the member's assignment has changed. */
@@ -79,6 +107,7 @@ bool group_share_end_survey(struct group_share *g, const struct group_share_surv
 
     if (s->began_ns != g->survey_began_ns)
         return false;
+    g->is_starting = false;
     g->survey_due_ns = s->began_ns + group_share_survey_interval_ns(s->lock_ms);
     list_for_each (n, &g->entries)
         is_changed |= lend(group_share_entry_at(n), s, i, now_ns);

@@ -6,6 +6,8 @@
  * Invariants
  *  SH8  If records wait in a partition, each idle member that subscribes to it is assigned it
  *       within one lock time. A member is idle if none of its partitions has a backlog.
+ *  SH11  A leader fixes the group's start offset when a survey first asks for its partition. A
+ *       survey is due at once if a topic is newly assigned, and the assignments wait for it.
  *
  * A backlog counts after a tenth of the lock time, and the next survey is due after another tenth.
  * One heartbeat begins it and the next one carries the result, which takes two thirds at most.
@@ -38,8 +40,10 @@ static inline uint64_t group_share_survey_interval_ns(int32_t lock_ms)
 int32_t group_share_heartbeat_interval_max_ms(const struct group_share *g, int32_t lock_ms);
 bool group_share_survey_is_due(const struct group_share *g, uint64_t now_ns);
 /* Returns false if there is nothing to ask. Otherwise the caller must end and clear the survey. */
-bool group_share_begin_survey(struct group_share *g, int32_t lock_ms, uint64_t now_ns,
-                              struct group_share_survey *out);
+bool group_share_begin_survey(struct group_share *g, struct str id, const struct image *i,
+                              int32_t lock_ms, uint64_t now_ns, struct group_share_survey *out);
+/* Whether a survey is under way for a partition in which the group has no start offset. */
+bool group_share_is_starting(const struct group_share *g);
 /* True: the group must be stored. */
 bool group_share_end_survey(struct group_share *g, const struct group_share_survey *s,
                             const struct image *i, uint64_t now_ns);

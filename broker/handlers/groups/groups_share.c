@@ -6,12 +6,17 @@
 #include "broker/network/request_audit.h"
 #include "broker/network/worker.h"
 #include "broker/share/share_survey.h"
+#include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/groups/share_assignor.h"
 
 #define LEVEL_TOO_LOW                                                                              \
     "Share groups need the feature fluxmq.version at level 17 or higher. Raise it with `fluxmq "   \
     "feature upgrade`."
+
+/* SH11: an assignment waits so long for the group's start offsets, and looks at this interval. */
+#define START_WAIT_MS 5000
+#define START_LOOK_MS 10
 
 static bool is_enabled(const struct image *i)
 {
@@ -23,6 +28,7 @@ static bool is_enabled(const struct image *i)
 struct heartbeat {
     struct group_call call; /* first: the request's handler state */
     struct group_share_heartbeat body;
+    bool awaits_start;
 };
 
 static void refuse_heartbeat(struct request *r, enum err e)
@@ -80,7 +86,7 @@ static void on_surveyed(struct worker *w, struct str id, const struct group_shar
     }
 }
 
-/* SH8. Returns the longest heartbeat interval. */
+/* SH8 and SH11. Returns the longest heartbeat interval. */
 static int32_t survey_if_due(struct live_group *g, struct str id)
 {
     struct group_share *share = group_of(g)->share;
@@ -93,9 +99,38 @@ static int32_t survey_if_due(struct live_group *g, struct str id)
     uint64_t now_ns = group_now_ns(g);
 
     if (group_share_survey_is_due(share, now_ns) &&
-        group_share_begin_survey(share, lock_ms, now_ns, &survey))
+        group_share_begin_survey(share, id, group_image_now(g), lock_ms, now_ns, &survey))
         share_survey_start(group_worker(g), id, &survey, on_surveyed);
     return group_share_heartbeat_interval_max_ms(share, lock_ms);
+}
+
+static void run_start_check(struct group_call *call, struct live_group *g)
+{
+    CONTAINER_OF(call, struct heartbeat, call)->awaits_start =
+        group_of(g)->kind == GROUP_SHARE && group_share_is_starting(group_of(g)->share);
+    group_reply(call, false);
+}
+
+static void check_start(struct request *r)
+{
+    struct heartbeat *h = r->handler_state;
+
+    h->call.run = run_start_check;
+    coordinator_ask(&h->call);
+}
+
+/* SH11: if a member could begin its first job before that, the group might skip later jobs. */
+static void send_when_started(struct request *r)
+{
+    struct heartbeat *h = r->handler_state;
+    const struct share_group_heartbeat_response *out = r->response;
+    uint64_t now_ns = request_now_ns(r);
+
+    if (h->awaits_start && out->assignment != NULL && r->conn != NULL &&
+        now_ns < after_ms(r->started_ns, START_WAIT_MS))
+        request_park(r, after_ms(now_ns, START_LOOK_MS), check_start);
+    else
+        group_send(&h->call);
 }
 
 static void run_heartbeat(struct group_call *call, struct live_group *g)
@@ -125,6 +160,8 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
                 MIN(result.heartbeat_interval_ms, survey_if_due(g, call->group));
         if (result.member != NULL && (result.sends_assignment || group_has_withheld(g)))
             call->overflow = !send_assignment(r, g, &result.member->assigned);
+        CONTAINER_OF(call, struct heartbeat, call)->awaits_start =
+            group_share_is_starting(group_of(g)->share);
     }
     output->store = result.must_store;
     group_carry_out(g);
@@ -197,8 +234,11 @@ void handle_share_group_heartbeat(struct request *r)
         .topics = in->subscribed_topic_names.v,
         .topic_count = in->subscribed_topic_names.n,
     };
-    h->call = (struct group_call){
-        .request = r, .group = in->group_id, .run = run_heartbeat, .refuse = refuse_heartbeat};
+    h->call = (struct group_call){.request = r,
+                                  .group = in->group_id,
+                                  .run = run_heartbeat,
+                                  .refuse = refuse_heartbeat,
+                                  .next = send_when_started};
     coordinator_ask(&h->call);
 }
 

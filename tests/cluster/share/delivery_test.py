@@ -9,6 +9,7 @@ import time
 from tests.cluster.share import scenario
 from tests.cluster.share.scenario import FOREVER_MS, RECORD_LIMIT, batch_of
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import share
 from tests.support.harness.wire.share import ACCEPT, GAP, INVALID_RECORD_STATE, REJECT, RELEASE, RENEW
 
 OPTIONS = scenario.OPTIONS
@@ -55,11 +56,11 @@ def lag_leaves_out_finished_records(q):
     patiently(lambda: q.progress()[1] == 15, what="a lag of 15")
 
 
-@scenarios.add(group={"share.auto.offset.reset": "latest"})
+@scenarios.add()
 def a_group_can_start_at_the_end(q):
     q.produce(5)
-    member = q.member()
-    records = patiently(lambda: q.produce(1) or member.fetch(MaxWaitMs=100).records, what="a new record")
+    with share.Consumer(q.broker, "late", q.name) as consumer:
+        records = patiently(lambda: q.produce(1) or consumer.poll(MaxWaitMs=100), what="a new record")
     assert min(offsets(records)) >= 5
 
 

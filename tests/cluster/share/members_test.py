@@ -160,6 +160,18 @@ def test_topics_are_hidden_without_the_right_to_describe_them(fluxmq):
         assert partitions_of(share.heartbeat(alice, "g", "m", 3)) == [0]
 
 
+def test_a_new_group_has_its_start_on_all_brokers_before_its_first_assignment(fluxmq):
+    with Cluster(fluxmq=fluxmq, properties={"share.coordinator.state.topic.num.partitions": 1}) as cluster:
+        cluster.start()
+        cluster.create("jobs", 3)
+        cluster.wait_in_sync()
+        with share.Consumer(cluster, "g", "jobs") as consumer:
+            for partition, leader in consumer.leaders.items():
+                with cluster.nodes[leader].connect() as conn:
+                    wire.produce(conn, "jobs", partition, scenario.batch_of(1))
+            assert sorted((r.partition, r.offset) for r in consumer.take(3)) == [(0, 0), (1, 0), (2, 0)]
+
+
 def test_a_new_coordinator_knows_the_members(fluxmq):
     with Cluster(fluxmq=fluxmq) as cluster:
         cluster.start()

@@ -288,7 +288,7 @@ static bool survey(struct fixture *f, unsigned waiting, unsigned busy)
     struct group_share_survey s;
 
     assert_true(group_share_survey_is_due(f->g.share, f->now_ns));
-    assert_true(group_share_begin_survey(f->g.share, 10000, f->now_ns, &s));
+    assert_true(group_share_begin_survey(f->g.share, ID, f->m->image, 10000, f->now_ns, &s));
     assert_false(group_share_survey_is_due(f->g.share, f->now_ns + 60000 * MS));
     assert_int_equal(s.asked.n, 4);
     for (int32_t k = 0; k < s.asked.n; k++) {
@@ -337,6 +337,32 @@ static void a_loan_outlasts_new_assignments_but_not_the_subscription(void **stat
     assert_false(survey(f, 1, 0));
     assert_told(f, beat(f, "y", 5, "b"), 6, 0);
     assert_false(survey(f, 1, 0));
+}
+
+/* SH11 */
+static void a_new_topic_is_surveyed_at_once_until_it_has_start_offsets(void **state)
+{
+    struct fixture *f = *state;
+    struct image *started = image_edit(f->m->image);
+    struct group_share_survey s;
+
+    assert_told(f, beat(f, "x", 0, "a"), 2, 4);
+    for (int32_t k = 0; k < 4; k++) {
+        assert_true(group_share_begin_survey(f->g.share, ID, started, 10000, 0, &s));
+        assert_int_equal(s.asked.n, 4 - k);
+        assert_true(group_share_is_starting(f->g.share));
+        share_table_put(image_edit_shares(started), ID,
+                        &(struct share_image){.place = s.asked.v[0]}, 4);
+        assert_false(group_share_end_survey(f->g.share, &s, started, 0));
+        assert_false(group_share_is_starting(f->g.share));
+        group_share_survey_clear(&s);
+    }
+    assert_false(group_share_begin_survey(f->g.share, ID, started, 10000, 0, &s));
+    image_unref(started);
+    assert_false(group_share_survey_is_due(f->g.share, 0));
+    assert_int_equal(meta_do(f->m, create_topic("b", 1, 1)), ERR_NONE);
+    assert_told(f, beat(f, "x", 2, "b"), 3, 1);
+    assert_true(group_share_survey_is_due(f->g.share, 0));
 }
 
 static bool expires(const struct fixture *f, const struct image *i, int64_t now_ms)
@@ -391,6 +417,7 @@ int main(void)
         T(assignments_follow_the_topics),
         T(an_idle_member_comes_back_when_the_next_assignment_is_due),
         T(a_silent_member_is_removed),
+        T(a_new_topic_is_surveyed_at_once_until_it_has_start_offsets),
         T(a_backlog_is_lent_only_to_an_idle_member_and_only_for_a_time),
         T(a_loan_outlasts_new_assignments_but_not_the_subscription),
         T(an_empty_group_expires_only_without_progress),
