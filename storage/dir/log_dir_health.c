@@ -8,6 +8,7 @@
 
 #define URGENT_PROBE_EVERY_MS 100
 #define PROBE_EVERY_MS        5000
+#define OVERTAKEN_NS          UINT64_C(1500000000)
 /* a sync occupies a disk about as long as this many bytes */
 #define SYNC_WORK_BYTES (32u << 10)
 
@@ -35,13 +36,22 @@ static int32_t to_ms(uint64_t ns)
     return (int32_t)MIN(ns / 1000000, (uint64_t)INT32_MAX);
 }
 
+/* If a probe that began much later has ended, the one of `d` does not just wait in their queue. */
+static bool has_overtaken(const struct log_dir *other, const struct log_dir *d)
+{
+    uint64_t running_ns = atomic_load(&d->probe_running_ns);
+
+    return running_ns != 0 && atomic_load(&other->probe_began_ns) > running_ns + OVERTAKEN_NS;
+}
+
 /* The directories of one file system slow each other down, so they share their work. */
 static uint64_t work_bytes(const struct log_manager *m, const struct log_dir *d)
 {
     uint64_t bytes = 0;
 
     for (const struct log_dir *other = m->dirs; other < m->dirs + m->dir_count; other++)
-        if (d == m->metadata_apart ? other->budget->holds_metadata : other->budget == d->budget)
+        if ((d == m->metadata_apart ? other->budget->holds_metadata : other->budget == d->budget) &&
+            !has_overtaken(other, d))
             bytes += atomic_load(&other->write_back.written_bytes) +
                      atomic_load(&other->work_bytes) +
                      SYNC_WORK_BYTES * atomic_load(&other->sync_count);
