@@ -76,7 +76,7 @@ class World:
         self.join("a-consumers", "a-topic")
         self.join("a-spies", "hidden")
         self.set_share_offsets("a-queue")
-        share.Consumer(broker, "a-sharers", "a-topic")
+        self.sharer = share.Consumer(broker, "a-sharers", "a-topic")
         share.Consumer(broker, "a-share-spies", "hidden")
         for group, changelog in (("a-streams", "a-topic"), ("a-streams-spies", "hidden")):
             plan = streams.topology(streams.subtopology("0", ["a-topic"], changelogs=[streams.internal(changelog)]))

@@ -179,6 +179,9 @@ def share_request(w, acknowledges):
     """The administrator has opened the session. The record that it acknowledges is not held.
 
     Kafka fails the whole request for an unknown topic id, so share/access_test.py checks those."""
+    # The error depends on whether records are in flight, and only fluxmq delivers those from before the first fetch.
+    while records := w.sharer.poll(MaxWaitMs=0):
+        assert w.sharer.acknowledge(records) == {0}
     member = {"GroupId": "a-sharers", "MemberId": "member"}
     w.admin("ShareFetch", 1, member)
     batches = [{"FirstOffset": 10**6, "LastOffset": 10**6, "AcknowledgeTypes": [1]}] if acknowledges else []

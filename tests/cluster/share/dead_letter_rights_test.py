@@ -75,7 +75,11 @@ def test_the_settings_of_another_user_can_be_turned_off_but_not_extended(q):
 
 def test_a_topic_that_the_group_reads_only_later_is_not_copied_without_the_right(q):
     grant(q, "Write", "dlq.t", host=q.broker.host)
+    assert alter(q, TARGET | COPY) == acls.TOPIC_DENIED
+    wire.delete_topics(q.conn, [q.name])
     assert alter(q, TARGET | COPY) == 0
+    q.topic_id = wire.create_topics(q.conn, [wire.Topic(q.name)])[q.name][2]
+    q.place = q.places[0] = q.topic_id, 0
     assert alter(q, {USER_KEY: None}) == alter(q, {USER_KEY: "127.0.0.1 ANONYMOUS"}) == INVALID_CONFIG
     reject(q)
     assert_held(q, f"Read on topic {q.name}")
