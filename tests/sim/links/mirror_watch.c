@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "replication/replica_manager.h"
+#include "tests/sim/checkers/rewinds.h"
 #include "tests/sim/links/mirror_history.h"
 
 #define LOOK_NS        SIM_MS(30)
@@ -288,7 +289,9 @@ static void check_local_commit(struct sites *w, int32_t partition)
         return;
     sim_checked(w->sim, "N8");
     if (!site_committed(w, 1 - w->source, MOVED_GROUP, partition, &o) || o.is_copied ||
-        !str_eq_lit(o.metadata, "local"))
+        !(str_eq_lit(o.metadata, "local") ||
+          (o.metadata.len == 0 &&
+           rewinds_have_given(str_from(w->topics[EVENTS].name), partition, o.offset))))
         sim_violation(w->sim, "N8", "the local commit in events-%d is gone", partition);
 }
 

@@ -5,6 +5,9 @@
 #include "protocol/records/record_batch.h"
 #include "tests/sim/links/mirror_history.h"
 
+/* A link must not copy it (N1). A lower one could name records that a loss has taken (Q48). */
+#define COMMITTED_EPOCH INT32_MAX
+
 #define RETRY_NS               SIM_S(5)
 #define TRANSACTION_TIMEOUT_MS 4000
 
@@ -285,7 +288,7 @@ static int commit_in_transaction(struct site_client *a, const char *group, int32
     struct txn_offset_commit_request_txn_offset_commit_request_partition p = {
         .partition_index = partition,
         .committed_offset = offset,
-        .committed_leader_epoch = 0,
+        .committed_leader_epoch = COMMITTED_EPOCH,
         .committed_metadata = str_from(metadata)};
     struct txn_offset_commit_request_txn_offset_commit_request_topic t = {
         .name = str_from(a->w->topics[EVENTS].name), .partitions = {&p, 1}};
@@ -308,11 +311,11 @@ int site_commit(struct site_client *a, const char *group, int32_t partition, int
                 const char *metadata)
 {
     const struct site_topic *events = &a->w->topics[EVENTS];
-    struct offset_commit_request_offset_commit_request_partition p = {.partition_index = partition,
-                                                                      .committed_offset = offset,
-                                                                      .committed_leader_epoch = 0,
-                                                                      .committed_metadata =
-                                                                          str_from(metadata)};
+    struct offset_commit_request_offset_commit_request_partition p = {
+        .partition_index = partition,
+        .committed_offset = offset,
+        .committed_leader_epoch = COMMITTED_EPOCH,
+        .committed_metadata = str_from(metadata)};
     struct offset_commit_request_offset_commit_request_topic t = {
         .name = str_from(events->name), .topic_id = events->id[a->site], .partitions = {&p, 1}};
     const struct offset_commit_response *r;
