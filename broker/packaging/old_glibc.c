@@ -145,8 +145,7 @@ HIDDEN uint32_t arc4random(void)
     return value;
 }
 
-/* ---- C++ exceptions: libgcc asks for the unwinding table of the object that holds an address ----
- */
+/* ---- C++ exceptions: libgcc asks for the unwinding table that covers an address ---- */
 
 #if __GLIBC_PREREQ(2, 35)
 struct search {

@@ -1,8 +1,8 @@
 /* broker/share/share_drops.c -- records in the quorum what the delivery limit drops.
  *
- * SH10  If a group has no dead-letter topic, an exhausted record is finished only when the quorum
- * has its offset among the share partition's drops. Until then it is stored as archiving, so a new
- *      leader records it too, perhaps a second time.
+ * SH10 If a group has no dead-letter topic, an exhausted record is finished only when the quorum
+ *      has its offset among the share partition's drops. Until then it is stored as archiving, so
+ *      a new leader records it too, perhaps a second time.
  *
  * An owner has one command in flight, and fills the next meanwhile. See share_leader_internal.h.
  */
