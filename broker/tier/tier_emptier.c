@@ -152,7 +152,11 @@ static const struct tier_retired *next_due(const struct tier_emptier *e, const s
 
 void tier_emptier_tick(struct tier_emptier *e, const struct image *i)
 {
-    if (e->is_busy || env_now_ns(e->node->env) < e->retry_ns)
+    if (e->is_busy)
+        return;
+    if (tier_failure_is_settled(&e->task.failure, i))
+        e->retry_ns = 0;
+    if (env_now_ns(e->node->env) < e->retry_ns)
         return;
 
     const struct tier_retired *r = next_due(e, i);
@@ -209,5 +213,11 @@ struct tier_failure tier_emptier_failure(struct tier_emptier *e)
     struct tier_failure failure = e->failure;
 
     mutex_unlock(&e->lock);
+
+    struct image *i = image_slot_acquire(&e->node->images);
+
+    if (tier_failure_is_settled(&failure, i))
+        failure = (struct tier_failure){.problem = TIER_PROBLEM_NONE};
+    image_unref(i);
     return failure;
 }

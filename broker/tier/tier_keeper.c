@@ -138,15 +138,19 @@ static void propose_owner(struct tier_keeper *k, const struct image *i)
 
 /* ---- the tick ---- */
 
-/* After a claim, everything is due, because the claim may have ended a failure. */
+/* After a claim, everything is due, because the claim may have ended a failure. A duty that is
+ * running may still use the earlier token, so it is due again when it ends. */
 static void enqueue_due(struct tier_keeper *k, bool is_all_due, uint64_t now_ns)
 {
     list_for_each (n, &k->partitions) {
         struct led_partition *p = list_entry(n, struct led_partition, node);
 
-        for (struct duty *d = p->duties; d < p->duties + DUTY_KINDS; d++)
-            if (!d->is_active && (is_all_due || d->due_ns <= now_ns))
+        for (struct duty *d = p->duties; d < p->duties + DUTY_KINDS; d++) {
+            if (is_all_due)
+                d->due_ns = 0;
+            if (!d->is_active && d->due_ns <= now_ns)
                 tier_duty_enqueue(d);
+        }
     }
 }
 

@@ -32,6 +32,7 @@ struct tier_failure {
     enum tier_problem problem;
     enum s3_status status; /* for TIER_PROBLEM_STORE */
     int64_t since_ms;      /* the wall time of the first failure since the last success */
+    struct uuid token;     /* the image's owner token when the task checked the owner */
     struct errmsg why;     /* a sentence that says what to do */
 };
 

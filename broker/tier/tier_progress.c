@@ -21,16 +21,19 @@ const char *tier_problem_name(enum tier_problem p)
 
 /* A failed round fills the disk, so it counts before a failed sweep. Returns NULL if all is well.
  */
-static const struct tier_failure *failure_of(const struct led_partition *p)
+static const struct tier_failure *failure_of(const struct led_partition *p, const struct image *i)
 {
-    const struct tier_failure *f = p->duties[DUTY_ROUND].failure;
-
-    return f != NULL ? f : p->duties[DUTY_SWEEP].failure;
+    for (const struct duty *d = p->duties; d < p->duties + DUTY_KINDS; d++)
+        if (d->failure != NULL && !tier_failure_is_settled(d->failure, i))
+            return d->failure;
+    return NULL;
 }
 
 bool tier_keeper_progress(struct tier_keeper *k, const struct uuid *topic_id, int32_t partition,
                           struct tier_progress *out)
 {
+    struct image *i = image_slot_acquire(&k->node->images);
+
     *out = (struct tier_progress){.backlog_bytes = 0};
     mutex_lock(&k->lock);
 
@@ -38,15 +41,14 @@ bool tier_keeper_progress(struct tier_keeper *k, const struct uuid *topic_id, in
     bool is_known = p != NULL, is_flush_due = is_known && p->memory.is_flush_due;
 
     if (is_known) {
+        const struct tier_failure *f = failure_of(p, i);
+
         out->gap_offset = p->memory.summary.gap_offset;
         out->gap_end_offset = p->memory.summary.gap_end_offset;
-        if (failure_of(p) != NULL)
-            out->failure = *failure_of(p);
+        if (f != NULL)
+            out->failure = *f;
     }
     mutex_unlock(&k->lock);
-
-    struct image *i = image_slot_acquire(&k->node->images);
-
     out->backlog_bytes = tier_round_backlog(k->node, i, topic_id, partition, is_flush_due);
     image_unref(i);
     return is_known;
@@ -69,22 +71,25 @@ struct row {
 
 static size_t copy_rows(struct tier_keeper *k, struct row **out)
 {
+    struct image *i = image_slot_acquire(&k->node->images);
     size_t count = 0;
 
     mutex_lock(&k->lock);
     *out = xcalloc(k->map.count + 1, sizeof **out);
     list_for_each (n, &k->partitions) {
         const struct led_partition *p = list_entry(n, struct led_partition, node);
+        const struct tier_failure *f = failure_of(p, i);
 
         (*out)[count++] = (struct row){
             .topic_id = p->topic_id,
             .partition = p->place.partition,
-            .problem = failure_of(p) != NULL ? failure_of(p)->problem : TIER_PROBLEM_NONE,
+            .problem = f != NULL ? f->problem : TIER_PROBLEM_NONE,
             .is_flush_due = p->memory.is_flush_due,
             .has_gap = p->memory.summary.gap_end_offset > 0,
         };
     }
     mutex_unlock(&k->lock);
+    image_unref(i);
     return count;
 }
 

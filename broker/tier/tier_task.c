@@ -13,7 +13,7 @@ bool tier_task_fail(struct tier_task *t, enum tier_problem problem, const char *
 {
     va_list args;
 
-    t->failure = (struct tier_failure){.problem = problem};
+    t->failure = (struct tier_failure){.problem = problem, .token = t->token};
     va_start(args, fmt);
     (void)vsnprintf(t->failure.why.text, sizeof t->failure.why.text, fmt, args);
     va_end(args);
@@ -56,6 +56,7 @@ bool tier_task_is_owner(struct tier_task *t, const struct image *i)
     struct s3_failure f;
     struct uuid stored;
 
+    t->token = own.token;
     if (uuid_is_zero(&own.token))
         return tier_task_fail(t, TIER_PROBLEM_NOT_OWNER,
                               "this cluster's metadata was recovered or restored, so it may be a "
@@ -124,4 +125,12 @@ bool tier_failure_follow(struct tier_failure *kept, const struct tier_failure *n
     *kept = *now;
     kept->since_ms = now->problem != TIER_PROBLEM_NONE ? since_ms : 0;
     return is_changed;
+}
+
+bool tier_failure_is_settled(const struct tier_failure *f, const struct image *i)
+{
+    struct tier_owner owner = tier_table_owner(image_tiers(i));
+
+    return (f->problem == TIER_PROBLEM_NOT_OWNER || f->problem == TIER_PROBLEM_FOREIGN_HEAD) &&
+           !uuid_eq(&f->token, &owner.token);
 }

@@ -20,8 +20,9 @@ struct tier_task {
     struct tier_place place;
     struct uuid topic_id;
     int32_t leader_epoch;
-    /* The manifest that the image had when the task last looked. */
+    /* The manifest and the owner token that the image had when the task last looked. */
     struct tier_name current;
+    struct uuid token;
     /* The results. */
     struct tier_failure failure;
     bool is_outdated; /* it has given up because the image or the replica has changed */
@@ -53,5 +54,7 @@ void tier_task_propose(struct node *n, struct proposal *p, MetaCommand *command,
 /* Any thread. Replaces `kept` by the result of a later attempt, and keeps the time of the first
  * failure. Returns whether the problem or its cause has changed. */
 bool tier_failure_follow(struct tier_failure *kept, const struct tier_failure *now, int64_t now_ms);
+/* Any thread. Whether a claim is the remedy for this failure, and the image has a later claim. */
+bool tier_failure_is_settled(const struct tier_failure *f, const struct image *i);
 
 #endif

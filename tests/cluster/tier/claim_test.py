@@ -153,6 +153,28 @@ def test_claims_of_the_healthy_owner(tiered: TieredCluster, bucket: FaultyStore)
     assert c.partitions(["t"])["t", 0].leader_epoch == epoch
 
 
+def test_a_claim_ends_the_findings_that_ask_for_it(start_tiered: Start, bucket: FaultyStore) -> None:
+    c = start_tiered(properties={"remote.log.delete.delay.ms": 0})
+    for topic in ("t", "doomed"):
+        c.create_tiered(topic)
+        c.fill(topic, 1.5)
+        await_uploads(c, topic, above=0)
+    doomed = status(c, "doomed")["partitions"][0]["folder"]
+    call(c, b"fence")  # This claim is interrupted after its first step.
+    c.stop(1)
+    c.nodes[1].properties["remote.log.manager.task.interval.ms"] = 3_600_000
+    c.start()
+    out(c, "topic", "delete", "doomed", "--yes")
+    await_finding(c, "upload", "fluxmq tier claim")
+    await_finding(c, "emptying", "fluxmq tier claim")
+    assert bucket.keys(doomed)
+
+    out(c, "tier", "claim", "--yes")
+    assert status(c)["findings"] == []
+    assert "fluxmq tier claim" not in out(c, "status")
+    patiently(lambda: not bucket.keys(doomed), c.patience, what="the emptying, without a wait for the interval")
+
+
 @pytest.mark.parametrize("winner", ["own", "other"])
 def test_two_clusters_upload_one_generation(start_tiered: Start, bucket: FaultyStore, winner: str) -> None:
     """The second cluster does not see the first one's last uploads, and goes on from an earlier generation."""
