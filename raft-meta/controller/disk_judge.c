@@ -296,7 +296,7 @@ bool disk_judge_has_working_voter(const struct disk_judge *j, const struct image
         const struct report *r = find_report(j, image_broker(i, v->node_id));
         const struct directory *d = find_directory(r, &v->directory_id);
 
-        if (v->node_id == except)
+        if (v->node_id == except || (d != NULL && STALL_RATIO * stall_ns(d) > within_ns))
             continue;
         if (r == NULL || d == NULL ||
             (d->vitals.sync_age_ms == INT32_MAX && d->vitals.stall_ms == 0) ||

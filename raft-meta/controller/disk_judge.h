@@ -38,8 +38,8 @@ bool disk_judge_on_report(struct disk_judge *j, const struct image *i, const str
                           const struct directory_vitals *v, int count, uint64_t now_ns);
 /* Whether all nodes should probe their disks, because some directory is suspect or demoted. */
 bool disk_judge_wants_probes(const struct disk_judge *j, uint64_t now_ns);
-/* Whether another voter has begun and completed a probe of its metadata directory within that time.
- * A voter that cannot report such a probe counts as working. */
+/* Whether another voter has begun and completed a probe of its metadata directory within that time,
+ * and has not stalled since. A voter that cannot report such a probe counts as working. */
 bool disk_judge_has_working_voter(const struct disk_judge *j, const struct image *i, int32_t except,
                                   uint64_t within_ns, uint64_t now_ns);
 

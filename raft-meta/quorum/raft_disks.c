@@ -75,8 +75,8 @@ bool raft_disks_wants_probes(const struct raft_node *n)
            (is_log_waiting(n) || disk_judge_wants_probes(n->disks.judge, node_now_ns(n)));
 }
 
-/* A follower may have stored the entry just before all disks stalled. An election would then block
- * every voter's meta thread, which has to store the term. */
+/* A follower may have stored the entry just before all disks stalled. An election could then not
+ * end before the stall does, because each voter has to store the term. */
 bool raft_disks_may_hand_over(void *ctx, uint64_t age_ms)
 {
     const struct raft_node *n = ctx;

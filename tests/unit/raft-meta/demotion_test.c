@@ -372,6 +372,33 @@ static void no_command_makes_the_quorum_depend_on_a_stalled_voter(void **state)
     assert_non_null(strstr(meta_message(f->m), "node 1, whose disk is stalled"));
 }
 
+static bool has_working_voter(const struct fixture *f, uint64_t within_ms)
+{
+    return disk_judge_has_working_voter(f->judge, f->m->image, 1, within_ms * MS,
+                                        (uint64_t)f->m->now_ms * MS);
+}
+
+/* The leader's sync was slow, the others completed a probe meanwhile, and then they stalled too. */
+static void a_voter_that_has_stalled_since_its_probe_is_not_working(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(meta_do(f->m, record_voters(3)), ERR_NONE);
+    for (int n = 1; n <= 3; n++)
+        assert_true(
+            uuid_eq(&image_voter_of_node(f->m->image, n)->directory_id, &f->disks[n].vitals.id));
+    stall(f, 1, 1, true);
+    pass(f, 1000);
+    assert_true(has_working_voter(f, 900));
+    stall(f, 2, 3, true);
+    pass(f, 500);
+    assert_false(has_working_voter(f, 1400));
+    assert_true(has_working_voter(f, 5000)); /* A slow disk is better than a long stall. */
+    stall(f, 3, 3, false);
+    pass(f, 500);
+    assert_true(has_working_voter(f, 1900));
+}
+
 static void a_new_topic_avoids_a_node_without_a_good_disk(void **state)
 {
     struct fixture *f = *state;
@@ -411,6 +438,7 @@ int main(void)
         TEST(a_long_queue_is_no_stall_while_the_disk_works),
         TEST(only_a_stalled_disk_is_worse_than_maintenance),
         TEST(no_command_makes_the_quorum_depend_on_a_stalled_voter),
+        TEST(a_voter_that_has_stalled_since_its_probe_is_not_working),
         TEST(a_new_topic_avoids_a_node_without_a_good_disk),
         TEST(a_restart_ends_a_demotion),
     };
