@@ -52,6 +52,13 @@ static bool goes_with_topic(const struct image *before, const struct image *afte
     return image_topic_was_deleted(after, &m->topic_id) || MUTANT(212);
 }
 
+/* Below level 14, a partition that is added again after a recovery begins at epoch 0. If the stray
+ * became a replica later, no leader could tell where the two logs differ. */
+static bool reuses_epochs(const struct partition_image *p, const struct salvage_manifest *m)
+{
+    return p != NULL && p->leader_epoch < RECOVERY_EPOCH_JUMP && p->leader_epoch <= m->last_epoch;
+}
+
 enum salvage_review salvage_rules_review(const struct image *before, const struct image *after,
                                          const struct salvage_manifest *m)
 {
@@ -62,5 +69,7 @@ enum salvage_review salvage_rules_review(const struct image *before, const struc
     /* A restore has brought the topic back. */
     if (m->cause == SALVAGE_DELETED && partition_of(after, m) != NULL)
         return SALVAGE_MAY_BE_LAST_COPY;
+    if (m->cause == SALVAGE_STRAY && reuses_epochs(partition_of(after, m), m))
+        return SALVAGE_SUPERSEDED;
     return SALVAGE_UNCHANGED;
 }

@@ -72,7 +72,7 @@ static int64_t rank_for_taking_back(const void *ctx, const struct salvage_entry 
 
     if (m->cause != SALVAGE_STRAY || m->partition != id->partition || m->end_offset < 0 ||
         !uuid_eq(&m->topic_id, &id->topic_id) || strcmp(m->topic, id->topic) != 0 ||
-        e->size_bytes < (uint64_t)m->segment_bytes)
+        e->size_bytes < (uint64_t)m->segment_bytes || e->is_superseded)
         return -1;
     return (int64_t)INT32_MAX - m->last_epoch;
 }
@@ -270,6 +270,22 @@ static void renew(struct log_manager *m, const char *id, bool becomes_stray)
     salvage_catalog_release(m->shared.salvage, &e);
 }
 
+static void supersede(struct log_manager *m, const char *id)
+{
+    char path[LOG_PATH_MAX], file[LOG_PATH_MAX + sizeof FILE_SUPERSEDED];
+    struct salvage_entry e;
+    struct errmsg why = {""};
+
+    if (salvage_catalog_claim(m->shared.salvage, id, &e) != ERR_NONE)
+        return;
+    entry_path(m, &e, path);
+    (void)snprintf(file, sizeof file, "%s/" FILE_SUPERSEDED, path);
+    e.is_superseded = file_replace(m->env, file, "", 0, &why) == ERR_NONE;
+    if (!e.is_superseded) /* The next review tries again. */
+        log_warn(m->logger, "storage", "%s", why.text);
+    salvage_catalog_release(m->shared.salvage, &e);
+}
+
 void log_manager_salvage_review(struct log_manager *m,
                                 enum salvage_review (*review)(void *ctx,
                                                               const struct salvage_manifest *e),
@@ -284,6 +300,8 @@ void log_manager_salvage_review(struct log_manager *m,
             try_delete(m, e.id, "with its topic");
         else if (r == SALVAGE_MAY_BE_LAST_COPY)
             renew(m, e.id, true);
+        else if (r == SALVAGE_SUPERSEDED && !e.is_superseded)
+            supersede(m, e.id);
     }
 }
 

@@ -35,6 +35,7 @@ enum salvage_review {
     SALVAGE_UNCHANGED,
     SALVAGE_TOPIC_DELETED,
     SALVAGE_MAY_BE_LAST_COPY, /* its cause becomes SALVAGE_STRAY */
+    SALVAGE_SUPERSEDED,       /* another log uses its leader epochs, so it is never taken back */
 };
 /* [pool] Asks review() what the metadata now says of each entry, and acts on that. */
 void log_manager_salvage_review(struct log_manager *m,

@@ -171,11 +171,13 @@ static void take_name(const char *path, struct salvage_entry *out)
     }
 }
 
-static void count_segment(void *ctx, const struct dir_entry *e)
+static void note_file(void *ctx, const struct dir_entry *e)
 {
     struct salvage_entry *out = ctx;
     int64_t base_offset;
 
+    if (strcmp(e->name, FILE_SUPERSEDED) == 0)
+        out->is_superseded = true;
     if (!segment_name_offset(e->name, ".log", &base_offset))
         return;
     if (out->size_bytes == 0)
@@ -221,7 +223,7 @@ enum err salvage_describe(struct env *env, const char *path, struct salvage_entr
     };
     take_name(path, out);
 
-    enum err e = dir_list(env, path, count_segment, out, why);
+    enum err e = dir_list(env, path, note_file, out, why);
 
     if (e != ERR_NONE)
         return e;

@@ -24,6 +24,9 @@
 #define FILE_SALVAGE    "fluxmq-salvage" /* the manifest */
 #define SALVAGE_ID_SIZE 13               /* 12 hexadecimal digits */
 
+/* This empty file marks a stray whose leader epochs another log of the partition has used again. */
+#define FILE_SUPERSEDED "fluxmq-superseded"
+
 /* START.begun holds the batches of SV5, which lie below the start offset. */
 #define SALVAGE_BEGUN_SUFFIX ".begun"
 
@@ -58,6 +61,7 @@ struct salvage_entry {
     char id[SALVAGE_ID_SIZE]; /* unique on its node, and the same after a restart */
     char name[256];           /* of the directory */
     bool is_measured;         /* salvage_find_end() has run */
+    bool is_superseded;       /* it has FILE_SUPERSEDED */
     int dir_index;            /* in log.dirs */
     struct salvage_manifest manifest;
     uint64_t size_bytes;     /* of its segments */

@@ -108,12 +108,22 @@ static void a_harmless_stray_needs_attention_after_a_recovery(void **state)
     assert_int_equal(review(SALVAGE_DELETED, NULL, with_partition(9, 9)), SALVAGE_MAY_BE_LAST_COPY);
 }
 
+static void a_stray_is_superseded_if_its_epochs_are_used_again(void **state)
+{
+    (void)state;
+    assert_int_equal(review(SALVAGE_STRAY, NULL, with_partition(0, 0)), SALVAGE_SUPERSEDED);
+    assert_int_equal(review(SALVAGE_STRAY, NULL, with_partition(4, 0)), SALVAGE_SUPERSEDED);
+    assert_int_equal(review(SALVAGE_STRAY, NULL, with_partition(5, 5)), SALVAGE_UNCHANGED);
+    assert_int_equal(review(SALVAGE_STRAY, NULL, without_topic(LINKS_LEVEL)), SALVAGE_UNCHANGED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stray_is_harmless_only_if_the_metadata_proves_it),
         cmocka_unit_test(an_entry_goes_with_a_deleted_topic_but_not_with_a_forgotten_one),
         cmocka_unit_test(a_harmless_stray_needs_attention_after_a_recovery),
+        cmocka_unit_test(a_stray_is_superseded_if_its_epochs_are_used_again),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -453,6 +453,30 @@ static void a_stray_can_be_taken_back(void **state)
     assert_int_equal(log_fixture_read(f, 9, RECORDS + 1, 1 << 20), RECORDS + 1 - 9);
 }
 
+static enum salvage_review supersede(UNUSED void *ctx, UNUSED const struct salvage_manifest *m)
+{
+    return SALVAGE_SUPERSEDED;
+}
+
+static void a_superseded_stray_stays_an_entry(void **state)
+{
+    struct log_fixture *f = *state;
+    struct errmsg why = {""};
+
+    for (int restarts = 0; restarts < 2; restarts++) {
+        log_manager_keep_as_stray(f->manager, f->log); /* After the restart, this log is empty. */
+        log_unref(f->log);
+        if (restarts == 0)
+            log_manager_salvage_review(f->manager, supersede, NULL);
+        log_manager_take_back(f->manager, &f->id);
+        assert_int_equal(log_manager_create(f->manager, &f->id, &f->config, &f->log, &why),
+                         ERR_NONE);
+        assert_int_equal(log_end_offset(f->log), 0);
+        crash_and_open(f);
+        assert_int_equal(salvaged(f, 0), offsets(0, RECORDS));
+    }
+}
+
 static void an_entry_stays_if_the_disk_would_be_full_without_it(void **state)
 {
     struct log_fixture *f = *state;
@@ -498,6 +522,7 @@ int main(void)
         TEST(a_missing_segment_is_reported),
         TEST(an_entry_has_its_whole_time_after_a_pause),
         TEST(a_stray_can_be_taken_back),
+        TEST(a_superseded_stray_stays_an_entry),
         TEST(an_entry_stays_if_the_disk_would_be_full_without_it),
         TEST(a_new_log_does_not_overwrite_a_directory_without_a_topic_id),
     };
