@@ -22,8 +22,7 @@ bool fsm_is_share_group(const struct image *i, struct str group)
     return g != NULL && group_stored_kind(g) == GROUP_SHARE;
 }
 
-/* A group that holds only the first parts of a decision has no kind yet. */
-static bool is_other_group(const struct image *i, struct str group)
+bool fsm_is_non_share_group(const struct image *i, struct str group)
 {
     const struct group_image *g = group_table_find(image_groups(i), group);
     struct topic_partition place = TOPIC_PARTITION_FIRST;
@@ -45,7 +44,7 @@ bool fsm_change_mixes_kinds(const struct image *i, const MetaGroupChange *c)
     if (fsm_is_share_group(i, group))
         return group_change_stores(c, GROUP_RECORD_CLASSIC) ||
                group_change_stores(c, GROUP_RECORD_CONSUMER);
-    return group_change_is_of_share_group(c) && is_other_group(i, group);
+    return group_change_is_of_share_group(c) && fsm_is_non_share_group(i, group);
 }
 
 /* An empty value is a group without members. */
@@ -120,7 +119,7 @@ static enum err import_start(struct fsm_step *s, struct str group, struct share_
     const struct share_image *old = share_table_find(t, group, &share.place);
     const bool is_new_group = group_table_find(image_groups(s->after), group) == NULL;
 
-    if (is_other_group(s->after, group))
+    if (fsm_is_non_share_group(s->after, group))
         return ERR_GROUP_ID_NOT_FOUND;
     if (old != NULL && (old->was_reset || predates_recovery(t, old)))
         return ERR_NONE;

@@ -17,6 +17,8 @@ MetaOutcome *fsm_advance_shares(struct fsm_step *s, int32_t node, const MetaShar
 MetaOutcome *fsm_alter_shares(struct fsm_step *s, const MetaAlterShares *c);
 
 bool fsm_is_share_group(const struct image *i, struct str group);
+/* A group that holds only the first parts of a decision has no kind yet, so both are false. */
+bool fsm_is_non_share_group(const struct image *i, struct str group);
 /* Whether the change would turn a share group into another kind of group, or the reverse. The
  * coordinator cannot rule that out, because AlterShares and links create groups without it. */
 bool fsm_change_mixes_kinds(const struct image *i, const MetaGroupChange *c);
