@@ -28,6 +28,7 @@ struct cursor {
     bool follows;            /* that is no leader (KIP-392) */
     uint32_t sessions;       /* bits by node: that know it */
     struct oracle_mark mark; /* of the fetch under way */
+    int64_t tiered_limit;    /* when that fetch was sent; the tiering may end before it returns */
     bool dirty;              /* the session does not know the position yet */
     bool lost;               /* the topic is gone */
     bool shown;              /* in the answer */
@@ -166,6 +167,7 @@ static void fill_topics(struct consumer *k, struct fetch_request *q)
         if (at->node != k->node)
             continue;
         at->mark = oracle_mark(oracle_of(c), at->topic, at->partition, k->node);
+        at->tiered_limit = tiered_limit(c->run, at->topic, at->partition);
         if (!is_asked(k, at))
             continue;
         if (last < 0 || k->cursors[last].topic != at->topic) {
@@ -328,7 +330,9 @@ static int32_t take_partition(struct consumer *k, struct cursor *at,
 /* A response does not wait for a download if it sends the consumer to another replica. */
 static bool may_await_download(const struct consumer *k, const struct cursor *at, bool redirects)
 {
-    return at->position < tiered_limit(k->c->run, at->topic, at->partition) &&
+    int64_t limit_now = tiered_limit(k->c->run, at->topic, at->partition);
+
+    return at->position < MAX(at->tiered_limit, limit_now) &&
            (redirects || tiered_may_delay_download(k->c->run, at->mark.asked_ns));
 }
 
