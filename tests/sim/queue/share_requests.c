@@ -335,6 +335,16 @@ static void add_partitions(struct share_member *m, struct share_fetch_request *q
     }
 }
 
+/* If its locks expired during long polls of other nodes, a member would get single records (SH7),
+ * and the drain would measure the member instead of the brokers. */
+static bool may_long_poll(struct share_member *m, int node)
+{
+    EACH_MEMBER_PARTITION (p, m)
+        if (m->queue->is_draining && p->held_count > 0 && p->leader != node)
+            return false;
+    return true;
+}
+
 static struct share_fetch_request fetch_request(struct share_member *m, int node)
 {
     struct site_client *a = m->fetches;
@@ -345,7 +355,7 @@ static struct share_fetch_request fetch_request(struct share_member *m, int node
 
     q.is_renew_ack = !m->is_old && q.share_session_epoch > 0 && share_member_misbehaves(m, 0.05);
     if (!q.is_renew_ack) {
-        q.max_wait_ms = site_client_chance(a, 0.3) ? 0 : MAX_WAIT_MS;
+        q.max_wait_ms = site_client_chance(a, 0.3) || !may_long_poll(m, node) ? 0 : MAX_WAIT_MS;
         q.min_bytes = 1;
         q.max_bytes = site_client_chance(a, 0.2) ? 200 : 1 << 20;
         q.max_records = 1 + site_client_below(a, site_client_chance(a, 0.4) ? 3 : 60);
