@@ -208,17 +208,21 @@ static int64_t finished_count(const struct share_item *item)
 /* SH7: acknowledgements that came too late show the member's pace too. */
 static void measure_pace(struct request *r, struct share_request *c)
 {
-    int64_t count = 0;
+    int64_t in_time = 0, late = 0;
 
     for (int32_t i = 0; i < c->named_count; i++) {
         enum err e = c->named[i].ack_err;
 
-        if (e == ERR_NONE || e == ERR_AGAIN || e == ERR_INVALID_RECORD_STATE)
-            count += finished_count(&c->named[i]);
+        if (e == ERR_NONE || e == ERR_AGAIN)
+            in_time += finished_count(&c->named[i]);
+        else if (e == ERR_INVALID_RECORD_STATE)
+            late += finished_count(&c->named[i]);
     }
-    if (count == 0)
+    if (in_time + late == 0)
         return;
-    share_pace_on_finished(&c->use.pace, count, c->use.lock_duration_ms,
+    if (late > 0)
+        share_pace_on_late(&c->use.pace);
+    share_pace_on_finished(&c->use.pace, in_time + late, c->use.lock_duration_ms,
                            loop_now_ns(r->worker->loop));
     share_session_note_pace(&c->use);
 }

@@ -150,6 +150,17 @@ def a_slow_acceptance_shrinks_the_next_delivery_without_an_expiry(q):
     assert len(member.take(acknowledge={q.place: [(0, 1, ACCEPT)]}).records) <= 2
 
 
+@scenarios.add(like_kafka=False, group={"share.record.lock.duration.ms": 1000})
+def a_late_acceptance_earns_no_bulk_size(q):
+    q.produce(100)
+    member = q.member()
+    member.take()
+    assert member.take(MaxWaitMs=FOREVER_MS).acquired == [(0, 0, 2)]
+    time.sleep(0.3)
+    assert member.settle((99, 99, ACCEPT)) == INVALID_RECORD_STATE
+    assert len(member.take().records) == 1
+
+
 @scenarios.add(group={"share.record.lock.duration.ms": 1000})
 def a_renewal_restarts_the_lock(q):
     q.produce(1)
