@@ -220,9 +220,7 @@ static void measure_pace(struct request *r, struct share_request *c)
     }
     if (in_time + late == 0)
         return;
-    if (late > 0)
-        share_pace_on_late(&c->use.pace);
-    share_pace_on_finished(&c->use.pace, in_time + late, c->use.lock_duration_ms,
+    share_pace_on_finished(&c->use.pace, in_time + late, late > 0, c->use.lock_duration_ms,
                            loop_now_ns(r->worker->loop));
     share_session_note_pace(&c->use);
 }

@@ -185,10 +185,10 @@ static void fetch(struct world *w)
     a.is_record_limit = below(w, 2) == 0;
     a.range_capacity = 1 + below(w, ARRAY_COUNT(ranges));
     if (below(w, 4) == 0)
-        pace.record_ns = ns_of_ms(1 + below(w, 5));
+        pace.paced = 1 + below(w, 15);
     read_log(w, &a);
     share_partition_acquire(&w->p, &w->members[member], &a, w->now_ns);
-    EXPECT(w, a.record_count <= share_pace_limit(&pace, w->p.settings.lock_duration_ms)); /* SH7 */
+    EXPECT(w, a.record_count <= share_pace_limit(&pace)); /* SH7 */
     take_ranges(w, member, &a, MIN(a.records_max, allowance));
     for (int64_t o = a.read_offset; o < a.read_end; o++)
         if (w->content[w->batch_of[o]] != DATA && w->model.at[o].state <= AVAILABLE &&

@@ -136,7 +136,7 @@ static void finish(struct fixture *f, int member, int64_t took_ms)
 
     f->now_ns += ns_of_ms(took_ms);
     settle_last_fetch(f, member, SHARE_ACK_ACCEPT);
-    share_pace_on_finished(&f->paces[member], count, LOCK_MS, f->now_ns);
+    share_pace_on_finished(&f->paces[member], count, false, LOCK_MS, f->now_ns);
 }
 
 static void let_expire(struct fixture *f)
