@@ -1,37 +1,17 @@
 /* broker/share/share_bases.c -- creates share partitions in the quorum, and moves their base
- * offsets (SH4). One command carries many of them. See share_leader_internal.h. */
+ * offsets (SH4). See share_leader_internal.h. */
 #include "broker/share/share_leader_internal.h"
 
 #include <stdlib.h>
 
 #include "broker/share/share_epochs.h"
-#include "broker/share/share_stores.h"
 #include "broker/tier/tier_query.h"
-#include "raft-meta/fsm/command.h"
 #include "raft-meta/groups/group_kind.h"
 
-#define ITEMS_MAX           1000
-#define GROUP_BYTES_MAX     (128 * 1024)
-#define PROPOSAL_TIMEOUT_MS 5000
-#define REFUSED_RETRY_MS    1000
-#define TIER_TIMEOUT_MS     5000
+#define REFUSED_RETRY_MS 1000
+#define TIER_TIMEOUT_MS  5000
 /* A missing group may be on its way to this node. After so many looks, a fetch gets an error. */
 #define GROUP_MISSES_MAX 4
-
-struct item {
-    MetaShareBases__Item meta; /* it borrows the entry's group and topic id */
-    struct share_entry *entry; /* pinned */
-};
-
-struct share_bases {
-    struct message send;
-    struct proposal proposal;
-    struct share_owner *owner;
-    MetaCommand command;
-    MetaShareBases body;
-    int32_t group_bytes;
-    MetaShareBases__Item *items[ITEMS_MAX];
-};
 
 static void end_creation(struct share_entry *e, enum err error)
 {
@@ -52,126 +32,34 @@ static void end_creation(struct share_entry *e, enum err error)
     share_entry_unlock(e);
 }
 
-/* If a base offset has not moved, a later sweep proposes it again. */
-static void finish(struct share_bases *b)
+static void set_base(struct share_proposal *p, int32_t leader_epoch, struct share_base base)
 {
-    struct proposal *p = &b->proposal;
-
-    for (size_t k = 0; k < b->body.n_items; k++) {
-        struct item *item = CONTAINER_OF(b->items[k], struct item, meta);
-        bool has_own_error = p->err == ERR_NONE && k < p->outcome->n_items;
-
-        if (b->command.body_case == META_COMMAND__BODY_CREATE_SHARES)
-            end_creation(item->entry,
-                         has_own_error ? (enum err)p->outcome->items[k]->error : p->err);
-        item->entry->pins--;
-        free(item);
-    }
-    b->owner->outstanding--;
-    proposal_release(p);
-    free(b);
+    p->base.leader_epoch = leader_epoch;
+    p->base.base_offset = base.offset;
+    p->base.base_leader_epoch = base.epoch;
 }
 
-static void on_outcome(struct proposal *p)
-{
-    finish(CONTAINER_OF(p, struct share_bases, proposal));
-}
-
-static void propose(struct message *m)
-{
-    struct share_bases *b = CONTAINER_OF(m, struct share_bases, send);
-    struct share_owner *o = b->owner;
-
-    if (o->creations == b)
-        o->creations = NULL;
-    b->proposal = (struct proposal){.command = &b->command,
-                                    .lane = NODE_LANE_SHARE_OFFSETS,
-                                    .deadline_ns =
-                                        after_ms(loop_now_ns(o->worker->loop), PROPOSAL_TIMEOUT_MS),
-                                    .loop = o->worker->loop,
-                                    .done = on_outcome};
-    if (o->is_closed) {
-        b->proposal.err = ERR_CLOSED;
-        finish(b);
-    } else {
-        share_stores_want_topic(o->worker); /* the first load will need it */
-        raft_node_propose(o->leader->node->raft, &b->proposal);
-    }
-}
-
-static struct share_bases *bases_new(struct share_owner *o)
-{
-    struct share_bases *b = xcalloc(1, sizeof *b);
-
-    b->send.run = propose;
-    b->owner = o;
-    meta_command__init(&b->command);
-    meta_share_bases__init(&b->body);
-    b->body.items = b->items;
-    o->outstanding++;
-    return b;
-}
-
-/* Returns whether the command is full. */
-static bool add_item(struct share_bases *b, struct share_entry *e, int32_t leader_epoch,
-                     struct share_base base) REQUIRES(e->lock)
-{
-    struct item *item = xmalloc(sizeof *item);
-
-    meta_share_bases__item__init(&item->meta);
-    item->meta.group = proto_borrow(share_entry_group(e));
-    item->meta.topic_id = (ProtobufCBinaryData){sizeof e->place.topic, (uint8_t *)&e->place.topic};
-    item->meta.partition = e->place.partition;
-    item->meta.leader_epoch = leader_epoch;
-    item->meta.state_epoch = e->state_epoch;
-    item->meta.base_offset = base.offset;
-    item->meta.base_leader_epoch = base.epoch;
-    item->entry = e;
-    e->pins++;
-    b->items[b->body.n_items++] = &item->meta;
-    b->group_bytes += share_entry_group(e).len;
-    return b->body.n_items == ITEMS_MAX || b->group_bytes >= GROUP_BYTES_MAX;
-}
-
-/* ---- advancing ---- */
-
-void share_bases_flush(struct share_owner *o)
-{
-    if (o->advances != NULL)
-        loop_post(o->worker->loop, &o->advances->send);
-    o->advances = NULL;
-}
-
+/* If the base offset does not move, a later sweep proposes it again. */
 void share_bases_advance(struct share_entry *e)
 {
-    struct share_owner *o = e->owner;
-
-    if (o->advances == NULL) {
-        o->advances = bases_new(o);
-        o->advances->command.body_case = META_COMMAND__BODY_ADVANCE_SHARES;
-        o->advances->command.advance_shares = &o->advances->body;
-    }
-    if (add_item(o->advances, e, e->leader_epoch, e->durable))
-        share_bases_flush(o);
+    set_base(share_proposals_add(&e->owner->advances, META_COMMAND__BODY_ADVANCE_SHARES, e),
+             e->leader_epoch, e->durable);
 }
 
-/* ---- creating ---- */
+static void on_created(const struct share_proposal *p, enum err error)
+{
+    end_creation(p->entry, error);
+}
 
-/* The command is proposed after the messages that are already posted, which may add to it. */
 static void create_at(struct share_entry *e, int32_t leader_epoch, const struct log *log,
                       int64_t offset) REQUIRES(e->lock)
 {
-    struct share_owner *o = e->owner;
+    struct share_proposals *q = &e->owner->creations;
+    struct share_proposal *p = share_proposals_add(q, META_COMMAND__BODY_CREATE_SHARES, e);
 
-    if (o->creations == NULL) {
-        o->creations = bases_new(o);
-        o->creations->command.body_case = META_COMMAND__BODY_CREATE_SHARES;
-        o->creations->command.create_shares = &o->creations->body;
-        loop_post(o->worker->loop, &o->creations->send);
-    }
-    if (add_item(o->creations, e, leader_epoch,
-                 (struct share_base){offset, share_epoch_before(log, offset)}))
-        o->creations = NULL;
+    set_base(p, leader_epoch, (struct share_base){offset, share_epoch_before(log, offset)});
+    p->done = on_created;
+    share_proposals_send(q);
 }
 
 struct search {

@@ -29,6 +29,7 @@
 #include "broker/context/tier_view.h"
 #include "broker/share/share_leader.h"
 #include "broker/share/share_partition.h"
+#include "broker/share/share_proposals.h"
 #include "broker/share/share_seat.h"
 #include "protocol/base/hmap.h"
 #include "raft-meta/image/share_table.h"
@@ -112,9 +113,7 @@ struct share_entry {
     struct share_drops unreported_drops;
 };
 
-struct share_bases;
 struct share_ages;
-struct share_drop_batch;
 
 struct share_sweep {
     struct message begin;
@@ -141,12 +140,10 @@ struct share_owner {
     /* Only its worker writes the rest. */
     struct counter acknowledged[SHARE_ACK_TYPES]; /* by this worker's connections */
     struct counter write_failures;
-    int32_t outstanding;                      /* calls, proposals and jobs */
-    struct share_bases *creations, *advances; /* commands that are being filled */
-    struct share_ages *ages;                  /* likewise */
+    int32_t outstanding; /* calls, proposals and jobs */
+    struct share_proposals creations, advances, drops;
+    struct share_ages *ages; /* is being filled */
     int32_t age_jobs, age_queries;
-    struct share_drop_batch *drops; /* is being filled */
-    bool is_proposing_drops;
     uint64_t next_warning_ns;
     uint64_t report_window_end_ns;
     int32_t reports;
@@ -268,9 +265,8 @@ void share_report_failure(struct share_entry *e, const char *what, enum err why,
 
 /* Resolves share.auto.offset.reset, and proposes the creation. The entry is busy meanwhile. */
 void share_bases_create(struct share_entry *e, struct replica *r) REQUIRES(e->lock);
-/* Puts the durable start offset into the next command. */
+/* Puts the durable start offset into the next command of `advances`, which the sweep sends. */
 void share_bases_advance(struct share_entry *e) REQUIRES(e->lock);
-void share_bases_flush(struct share_owner *o);
 
 /* ---- share_drops.c; on the owner ---- */
 

@@ -169,6 +169,6 @@ void share_sweep_end(struct share_owner *o)
     if (s->image != NULL)
         image_unref(s->image);
     s->image = NULL;
-    share_bases_flush(o);
+    share_proposals_send(&o->advances);
     share_ages_flush(o);
 }
