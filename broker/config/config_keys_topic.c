@@ -131,7 +131,7 @@ const struct config_key config_group_keys[] = {
     WORKS("consumer.session.timeout.ms", INT, "45000", "[1,]", NULL, DYNAMIC,
           "A member of this group that sends no heartbeat for this long is removed."),
     WORKS("errors.deadletterqueue.copy.record.enable", BOOLEAN, "false", "", NULL, DYNAMIC,
-          "Whether a dead letter has the key and the value of the failed record."),
+          "Whether a dead letter has the key, value and headers of the failed record."),
     WORKS("errors.deadletterqueue.topic.name", STRING, "", "", NULL, DYNAMIC,
           "The dead-letter topic of this share group. If it is empty, failed records are skipped."),
     WORKS("share.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,

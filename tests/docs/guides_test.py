@@ -8,6 +8,7 @@ A script runs in an empty directory with the binary on its PATH. It has its own 
 page can use fixed ports, and no node outlives the script. Files outside that directory are the machine's own.
 
 A script with the line `# needs: --old` is a long test. It finds the binary of the last release in $OLD.
+A script with the line `# needs: --kafka` finds the folder with Kafka's jars in $KAFKA.
 """
 
 import collections
@@ -27,6 +28,7 @@ FUNCTIONS = ROOT / "tests/docs/guide_functions.sh"
 HEADING_OR_BLOCK = re.compile(r"^#+ +(?P<title>[^\n]*)|^ *```(?P<language>\w*)\n(?P<code>.*?)^ *```$", re.M | re.S)
 NAMESPACES = ["unshare", "--net", "--mount-proc", "--pid", "--kill-child"]
 HANG_SECONDS = 300
+MARKS = {"--old": [pytest.mark.slow, pytest.mark.old_release], "--kafka": [pytest.mark.kafka]}
 
 
 def blocks(page):
@@ -40,10 +42,10 @@ def blocks(page):
             yield f"{anchor}.{counts[anchor]}", match["language"], textwrap.dedent(match["code"])
 
 
-def run_script(script, fluxmq, old, directory):
+def run_script(script, fluxmq, old, kafka, directory):
     """Returns the script's exit code, or None if it hangs."""
     environment = {"PATH": f"{directory}/bin:{os.environ['PATH']}", "HOME": str(directory / "work"), "LC_ALL": "C",
-                   "GUIDE": str(directory), "ROOT": str(ROOT), "OLD": old or ""}
+                   "GUIDE": str(directory), "ROOT": str(ROOT), "OLD": old or "", "KAFKA": kafka or ""}
     (directory / "bin/fluxmq").symlink_to(fluxmq)
     as_root = [] if os.geteuid() == 0 else ["--map-root-user"]
     command = [*NAMESPACES, *as_root, "bash", "-c", 'source "$1"; source "$2"', "guide", FUNCTIONS, script]
@@ -56,8 +58,8 @@ def run_script(script, fluxmq, old, directory):
 
 
 def guide(script):
-    needs_old = "\n# needs: --old\n" in script.read_text()
-    return pytest.param(script, id=script.stem, marks=[pytest.mark.slow, pytest.mark.old_release] if needs_old else [])
+    needs = re.findall(r"(?m)^# needs: (\S+)$", script.read_text())
+    return pytest.param(script, id=script.stem, marks=[mark for need in needs for mark in MARKS[need]])
 
 
 @pytest.mark.parametrize("script", [guide(script) for script in sorted(SCRIPTS.glob("*.sh"))])
@@ -70,7 +72,7 @@ def test_guide(script, options, tmp_path):
     for name, _, code in found:
         (directory / "blocks" / name).write_text(code)
 
-    exit_code = run_script(script, Path(options.fluxmq).resolve(), options.old, directory)
+    exit_code = run_script(script, Path(options.fluxmq).resolve(), options.old, options.kafka, directory)
     tail = [line for name in ("log", "output") if (directory / name).exists()
             for line in (directory / name).read_text(errors="replace").splitlines()[-20:]]
     detail = "\n    ".join([f"exit code {exit_code}", *tail])
