@@ -599,6 +599,7 @@ static void follow_report(struct partition *p, const struct partition_state *s,
         .start_offset = log->log_start_offset,
         .high_watermark = MAX(MIN(p->high_watermark, log->log_end_offset), log->log_start_offset),
         .end_offset = log->log_end_offset,
+        .base_end_offset = log->base_end_offset,
         .last_epoch = log->last_epoch};
 }
 

@@ -72,6 +72,7 @@ struct partition_state {
     bool durable;             /* what ISR and ELR have acknowledged is on their disks */
     bool recovering;          /* unclean or last-known-leader election not settled yet [H21c] */
     bool reports_log;         /* a recovering leader must report its log (R26) */
+    int32_t first_lost_epoch; /* 0, or the report must say where the epochs before it end */
     int32_t recovering_epoch; /* the last that began so, also when it has been settled; -1: none */
     int64_t removal_offset;   /* tombstones and markers are removed only below it (R14) */
     bool is_electable;        /* this node is in the ISR or the ELR */
@@ -87,9 +88,11 @@ struct partition_state {
 /* The log's numbers at the moment of the event. */
 struct log_view {
     int64_t log_start_offset, log_end_offset, durable_end_offset;
-    int32_t last_epoch;  /* of the last record, or -1. It is set only for a state with R26. */
-    bool durable_wanted; /* flush.messages=1 */
-    bool durable_counts; /* that, or the image still says that it is so (R5) */
+    /* These two are set only for a state with R26. */
+    int64_t base_end_offset; /* where the epochs before the state's first lost epoch end */
+    int32_t last_epoch;      /* of the last record, or -1 */
+    bool durable_wanted;     /* flush.messages=1 */
+    bool durable_counts;     /* that, or the image still says that it is so (R5) */
 };
 
 enum effect_kind {
@@ -101,7 +104,7 @@ enum effect_kind {
 
 /* A leader's log when its epoch began. */
 struct log_report {
-    int64_t start_offset, high_watermark, end_offset;
+    int64_t start_offset, high_watermark, end_offset, base_end_offset;
     int32_t last_epoch;
 };
 

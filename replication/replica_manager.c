@@ -458,6 +458,17 @@ static void count_isr_change(struct replica *r, int before, bool led) REQUIRES(r
     (void)atomic_fetch_add(after < before ? &m->isr_shrinks : &m->isr_expands, 1);
 }
 
+static void add_epochs_of_report(const struct log *log, const struct partition_state *s,
+                                 struct log_view *view)
+{
+    int64_t start = view->log_start_offset, end = view->log_end_offset, base_end;
+    int32_t epoch;
+
+    view->last_epoch = end > start ? log_leader_epoch_at(log, end - 1) : -1;
+    log_epoch_end_offset(log, s->first_lost_epoch - 1, &epoch, &base_end);
+    view->base_end_offset = epoch < 0 ? end : MIN(MAX(base_end, start), end);
+}
+
 void replica_take_state(struct replica *r, const struct partition_state *s, struct effects *effects)
 {
     CHECK(!r->cutting);
@@ -478,9 +489,7 @@ void replica_take_state(struct replica *r, const struct partition_state *s, stru
     int isr_before = partition_isr_count(r->partition);
 
     if (s->recovering && s->reports_log)
-        view.last_epoch = view.log_end_offset > view.log_start_offset
-                              ? log_leader_epoch_at(r->log, view.log_end_offset - 1)
-                              : -1;
+        add_epochs_of_report(r->log, s, &view);
     partition_on_state(r->partition, s, &view, replica_now_ns(r), effects);
     count_isr_change(r, isr_before, led);
     if (partition_role(r->partition) == PARTITION_LEADER) {

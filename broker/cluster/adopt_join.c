@@ -47,13 +47,14 @@ static void on_adopted(struct proposal *p)
 static void jump_leader_epochs(struct adopt_join *m)
 {
     int32_t floor = recovery_floors_at(env_unix_ms(m->node->env)).leader_epoch;
+    int32_t lost = m->lost_leader_epoch < INT32_MAX / 2 ? m->lost_leader_epoch : 0;
 
     for (size_t t = 0; t < m->adoption.count; t++) {
         for (int32_t p = 0; p < m->adoption.v[t].partition_count; p++) {
             int32_t *epoch = &m->adoption.v[t].leader_epochs[p];
 
             if (*epoch < INT32_MAX / 2)
-                *epoch = recovery_epoch_above(floor, *epoch);
+                *epoch = recovery_epoch_above(floor, MAX(*epoch, lost));
         }
     }
 }
@@ -240,13 +241,17 @@ static bool reserve_ids(struct adopt_join *m)
     return true;
 }
 
+int32_t adopt_join_begin(struct adopt_join *m, const struct image *i)
+{
+    if (m->ids == NULL)
+        m->ids = id_keeper_new(m->node);
+    m->lost_leader_epoch = id_keeper_lost_leader_epoch(m->ids, i);
+    return m->lost_leader_epoch;
+}
+
 bool adopt_join_step(struct adopt_join *m)
 {
     struct errmsg why = {""};
-
-    if (m->ids == NULL)
-        m->ids = id_keeper_new(m->node);
-
     enum err e = m->adopting && !m->adoption_read ? read_adoption(m, &why) : ERR_NONE;
 
     if (e != ERR_NONE) {

@@ -25,12 +25,16 @@ struct adopt_join {
     size_t offsets_at, offsets_adopted;
     bool adopting, adoption_read;
     bool had_no_cluster_id; /* meta.properties was removed, so the logs are not Kafka's */
-    struct id_keeper *ids;  /* NULL before the first step */
+    struct id_keeper *ids;  /* NULL before adopt_join_begin() */
+    int32_t lost_leader_epoch;
     bool producer_ids_read;
     int64_t producer_ids_end;     /* a client has made up those from here on */
     int64_t greatest_producer_id; /* of the others that the logs knew at the start */
 };
 
+/* Call this when the node is registered in `i`, and before any step. It returns the leader epoch
+ * that the node's UnfenceBroker must name (Q49). */
+int32_t adopt_join_begin(struct adopt_join *m, const struct image *i);
 /* Proposes the next command. False: nothing is left to propose. */
 bool adopt_join_step(struct adopt_join *m);
 /* Once a second, after the last step. */

@@ -52,6 +52,11 @@ void id_keeper_on_adoption(struct id_keeper *k)
         k->floors = recovery_floors_at(env_unix_ms(k->env));
 }
 
+int32_t id_keeper_lost_leader_epoch(const struct id_keeper *k, const struct image *i)
+{
+    return id_note_lost_leader_epoch(&k->note, i);
+}
+
 /* Returns false if the cluster's level is too low. */
 static bool update(struct id_keeper *k, const struct image *i)
 {

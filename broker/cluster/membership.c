@@ -313,6 +313,7 @@ static void unfence_broker(struct membership *m)
     meta_unfence_broker__init(u);
     u->node = m->node->config->node_id;
     u->broker_epoch = node_broker_epoch(m->node);
+    u->lost_leader_epoch = adopt_join_begin(&m->adopt, image);
     o->proposal.command->body_case = META_COMMAND__BODY_UNFENCE_BROKER;
     o->proposal.command->unfence_broker = u;
     if (image_feature(image, "fluxmq.version") >= EPOCHS_LEVEL)

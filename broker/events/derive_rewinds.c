@@ -28,16 +28,20 @@ static void find_reports(const MetaPartitionChange *c, struct partition_set *out
 
 /* Returns how far the partition's new loss has moved the offset. */
 static int64_t distance(const struct derivation *d, const struct topic_partition *place,
-                        int64_t before, int64_t after)
+                        const struct committed_offset *was, const struct committed_offset *is)
 {
+    int64_t before = was->offset, after = is->offset;
     const struct topic_image *t = image_topic_by_id(d->after, &place->topic);
     const struct partition_image *p = t != NULL ? topic_partition(t, place->partition) : NULL;
     const struct log_loss *l =
         p != NULL && p->loss_count > 0 ? &p->losses[p->loss_count - 1] : NULL;
 
-    if (l == NULL || before <= after || (after != l->end_offset && after != l->shared_offset))
+    if (l == NULL || before <= after)
         return 0;
-    return before - after;
+    /* A commit in the same entry may have lowered the offset instead. */
+    return was->commit_ms == is->commit_ms || after == l->end_offset || after == l->shared_offset
+               ? before - after
+               : 0;
 }
 
 static void note(struct rewinds *r, const struct topic_partition *place, int64_t records)
@@ -58,12 +62,12 @@ static void compare(const struct derivation *d, const struct partition_set *repo
 
     while (group_image_offset_next(before, &at, &was)) {
         if (partition_set_has(reported, &at) && group_image_offset(after, &at, &is))
-            note(out, &at, distance(d, &at, was.offset, is.offset));
+            note(out, &at, distance(d, &at, &was, &is));
     }
     for (bool more = group_image_pending_next(before, NULL, &old); more;
          more = group_image_pending_next(before, &old, &old)) {
         if (partition_set_has(reported, &old.place) && group_image_pending(after, &old, &new))
-            note(out, &old.place, distance(d, &old.place, old.value.offset, new.value.offset));
+            note(out, &old.place, distance(d, &old.place, &old.value, &new.value));
     }
     partition_set_end(&out->partitions);
 }

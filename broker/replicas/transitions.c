@@ -117,6 +117,7 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         .recovering = p->leader_recovery == LEADER_RECOVERING,
         .reports_log = p->leader_recovery == LEADER_RECOVERING &&
                        image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL,
+        .first_lost_epoch = p->first_lost_epoch,
         .recovering_epoch = p->recovering_epoch > 0 ? p->recovering_epoch : -1,
         .removal_offset = p->removal_offset,
         .lacks_replicas = partition_lacks_replicas(i, p),

@@ -149,10 +149,9 @@ static void on_searched(struct job *j)
     tier_query_start(tier_reader_of(w->node), &s->query);
 }
 
-static void create_by_duration(struct share_entry *e, struct log *log, int64_t end_offset)
-    REQUIRES(e->lock)
+static void create_at_time(struct share_entry *e, struct log *log, int64_t timestamp_ms,
+                           int64_t end_offset) REQUIRES(e->lock)
 {
-    struct env *env = share_entry_node(e)->env;
     struct search *s = xmalloc(sizeof *s);
 
     *s = (struct search){
@@ -160,7 +159,7 @@ static void create_by_duration(struct share_entry *e, struct log *log, int64_t e
         .entry = e,
         .log = log_ref(log),
         .leader_epoch = e->leader_epoch,
-        .timestamp_ms = MAX(env_unix_ms(env) - e->core.settings.reset_duration_ms, (int64_t)0),
+        .timestamp_ms = MAX(timestamp_ms, (int64_t)0),
         .end_offset = end_offset,
     };
     e->owner->outstanding++;
@@ -203,7 +202,7 @@ static bool can_create(struct share_entry *e, struct replica *r, int64_t *end_of
 void share_bases_create(struct share_entry *e, struct replica *r)
 {
     struct log *log = replica_log(r);
-    int64_t end_offset = 0;
+    int64_t start_ms = share_table_start_ms(worker_image(e->owner->worker)), end_offset = 0;
 
     if (!can_create(e, r, &end_offset)) {
         e->retry_ns = after_ms(loop_now_ns(e->owner->worker->loop), SHARE_RETRY_MS);
@@ -217,10 +216,14 @@ void share_bases_create(struct share_entry *e, struct replica *r)
                   share_log_start(e->owner->worker, &e->place, log_start_offset(log)));
         break;
     case SHARE_RESET_LATEST:
-        create_at(e, e->leader_epoch, log, end_offset);
+        if (start_ms == INT64_MAX)
+            create_at(e, e->leader_epoch, log, end_offset);
+        else
+            create_at_time(e, log, start_ms, end_offset);
         break;
     case SHARE_RESET_BY_DURATION:
-        create_by_duration(e, log, end_offset);
+        start_ms = MIN(start_ms, env_unix_ms(share_entry_node(e)->env));
+        create_at_time(e, log, start_ms - e->core.settings.reset_duration_ms, end_offset);
         break;
     }
 }

@@ -1,7 +1,7 @@
 #include "broker/share/share_epochs.h"
 
 #include "protocol/base/mutant.h"
-#include "storage/log/log.h"
+#include "storage/log/log_cleaning.h"
 
 /* The log's newest epoch that is not above `epoch`. Both fields are -1 if it is unknown. */
 static struct share_epoch_end find(const struct log *log, int32_t epoch)
@@ -14,7 +14,7 @@ static struct share_epoch_end find(const struct log *log, int32_t epoch)
 
 int32_t share_epoch_before(const struct log *log, int64_t offset)
 {
-    int32_t epoch = log_leader_epoch_at(log, offset - 1);
+    int32_t epoch = log_leader_epoch_at(log, MAX(offset - 1, log_touched_offset(log)));
 
     if (epoch < 0)
         epoch = log_leader_epoch_at(log, MAX(offset, log_start_offset(log)));
@@ -30,7 +30,7 @@ void share_epochs_describe(const struct log *log, struct share_state *state)
     while (epoch > 0 && state->earlier_count < SHARE_EARLIER_EPOCHS_MAX) {
         struct share_epoch_end earlier = find(log, epoch - 1);
 
-        if (earlier.epoch < 0)
+        if (earlier.epoch < 0 || earlier.end_offset <= log_touched_offset(log))
             break;
         state->earlier[state->earlier_count++] = earlier;
         epoch = log_leader_epoch_at(log, earlier.end_offset - 1);
@@ -55,8 +55,7 @@ static bool find_with_tiered(const struct log *log, const struct share_tiered_lo
 }
 
 int64_t share_epochs_valid_end(const struct log *log, const struct share_tiered_log *tiered,
-                               int64_t touched_offset, int32_t leader_epoch,
-                               const struct share_state *state)
+                               int64_t shared_offset, const struct share_state *state)
 {
     struct share_epoch_end theirs = {state->last_batch_epoch, state->end_offset};
     struct share_epoch_end ours;
@@ -75,15 +74,6 @@ int64_t share_epochs_valid_end(const struct log *log, const struct share_tiered_
         if (i == state->earlier_count)
             break;
     }
-    /* A shorter list reaches back to the start of its log. The compacted part of a log can lack
-     * epochs without having diverged. */
-    bool is_list_enough =
-        state->earlier_count < SHARE_EARLIER_EPOCHS_MAX || state->end_offset <= touched_offset;
-
-    /* An epoch above the leader's is from lost metadata. The log's lower epochs may then be newer
-     * than the state. */
-    if (is_list_enough && theirs.epoch <= leader_epoch)
-        return end;
-    /* The logs diverge before all that the state names, so no record is known to be the same. */
-    return MIN(end, tiered != NULL ? tiered->start_offset : log_start_offset(log));
+    return MIN(end,
+               MAX(shared_offset, tiered != NULL ? tiered->start_offset : log_start_offset(log)));
 }

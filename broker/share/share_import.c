@@ -142,6 +142,8 @@ static void add_item(struct share_import *m, const struct share_start *start)
     item->leader_epoch = SHARE_IMPORT_EPOCH;
     item->base_offset = start->offset;
     item->base_leader_epoch = start->leader_epoch;
+    if (image_feature(worker_image(m->worker), "fluxmq.version") >= LOG_LOSS_LEVEL)
+        item->imported_epoch = start->state_epoch;
     m->item_list[m->body.n_items++] = item;
 }
 

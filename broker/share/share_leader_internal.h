@@ -247,7 +247,7 @@ void share_owner_serve(struct share_entry *e) REQUIRES(e->lock);
 
 /* As share_epochs_valid_end(). If that needs a manifest, this begins to read it and returns -1. The
  * entry is busy meanwhile, and is served again afterwards. */
-int64_t share_tiered_valid_end(struct share_entry *e, struct log *log,
+int64_t share_tiered_valid_end(struct share_entry *e, struct log *log, int64_t shared_offset,
                                const struct share_state *state) REQUIRES(e->lock);
 
 /* ---- share_report.c; on the owner ---- */

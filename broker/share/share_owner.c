@@ -7,11 +7,13 @@
 #include "broker/share/share_client.h"
 #include "broker/share/share_epochs.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_log_loss.h"
 
 /* An entry without consumers is loaded only while its owner has fewer calls outstanding, so that a
  * failover serves the consumers first. */
 #define BACKGROUND_CALLS_MAX   500
 #define DEAD_LETTER_RANGES_MAX 256
+#define REPORT_RETRY_MS        20
 
 static uint64_t now_ns(const struct share_entry *e)
 {
@@ -80,12 +82,32 @@ static struct share_state initial_state(struct share_entry *e, const struct log 
         .start_offset = offset, .end_offset = offset, .last_batch_epoch = e->base.epoch};
 }
 
+/* SH6: the image must have the losses up to this leader's own. If it does not have them yet, this
+ * returns NULL, and the load is repeated. */
+static const struct partition_image *reported_partition(struct share_entry *e) REQUIRES(e->lock)
+{
+    const struct topic_image *t =
+        image_topic_by_id(worker_image(e->owner->worker), &e->place.topic);
+    const struct partition_image *p = t != NULL ? topic_partition(t, e->place.partition) : NULL;
+
+    if (p != NULL && p->leader_epoch == e->leader_epoch && p->leader_recovery == LEADER_RECOVERED)
+        return p;
+    e->retry_ns = after_ms(now_ns(e), REPORT_RETRY_MS);
+    return NULL;
+}
+
 static void restore(struct share_entry *e, struct replica *r, const struct share_state *stored)
     REQUIRES(e->lock)
 {
+    const struct partition_image *p = reported_partition(e);
+
+    if (p == NULL)
+        return;
+
     struct log *log = replica_log(r);
     const struct share_state state = stored != NULL ? *stored : initial_state(e, log);
-    int64_t valid_end = share_tiered_valid_end(e, log, &state);
+    int64_t valid_end =
+        share_tiered_valid_end(e, log, log_loss_shared_offset(p, state.last_batch_epoch), &state);
 
     if (valid_end < 0)
         return;
@@ -126,7 +148,7 @@ static bool is_wanted(struct share_entry *e) REQUIRES(e->lock)
 
 static void load(struct share_entry *e, struct replica *r) REQUIRES(e->lock)
 {
-    if (now_ns(e) < e->retry_ns)
+    if (now_ns(e) < e->retry_ns || reported_partition(e) == NULL)
         return;
     if (e->state_epoch == 0 && (is_wanted(e) || e->is_added))
         share_bases_create(e, r);

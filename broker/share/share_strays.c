@@ -136,6 +136,7 @@ static bool decode_start(struct bytes value, struct share_start *out)
         !share_record_decode_state(encoded, &state, &ranges))
         return false;
     out->offset = state.start_offset;
+    out->state_epoch = version.state_epoch;
     out->leader_epoch = MAX(state.last_batch_epoch, 0);
     for (int32_t k = 0; k < state.earlier_count && state.earlier[k].end_offset >= out->offset; k++)
         out->leader_epoch = state.earlier[k].epoch;

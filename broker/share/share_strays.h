@@ -15,6 +15,7 @@ struct share_start {
     struct share_state_key key;
     int64_t offset;       /* -1: the share partition was deleted */
     int32_t leader_epoch; /* as base_leader_epoch in share_table.h */
+    uint64_t state_epoch;
 };
 
 /* Returns NULL if the node has no such stray. It does no I/O. */

@@ -6,7 +6,6 @@
 
 #include "broker/share/share_epochs.h"
 #include "broker/tier/tier_query.h"
-#include "storage/log/log_cleaning.h"
 
 #define QUERY_TIMEOUT_MS 5000
 /* Each attempt loads the state again, so a store that is down is asked only this often. */
@@ -70,7 +69,7 @@ static void read_manifest(struct share_entry *e, const struct manifest_lookup *m
     tier_query_start(tier_reader_of(share_entry_node(e)), &l->query);
 }
 
-int64_t share_tiered_valid_end(struct share_entry *e, struct log *log,
+int64_t share_tiered_valid_end(struct share_entry *e, struct log *log, int64_t shared_offset,
                                const struct share_state *state)
 {
     struct manifest_lookup l = {.entry = e, .log = log};
@@ -81,15 +80,14 @@ int64_t share_tiered_valid_end(struct share_entry *e, struct log *log,
     if (!tier_view_of(worker_image(e->owner->worker), &e->place.topic, e->place.partition,
                       &l.query.view) ||
         v->state.generation == 0 || v->state.start_offset >= MIN(local_start, state->end_offset))
-        return share_epochs_valid_end(log, NULL, log_touched_offset(log), e->leader_epoch, state);
+        return share_epochs_valid_end(log, NULL, shared_offset, state);
 
     const struct share_tiered_log tiered = {.start_offset = v->state.start_offset,
                                             .end_offset = v->state.end_offset,
                                             .end_epoch = v->state.end_epoch,
                                             .find = find_in_cache,
                                             .ctx = &l};
-    int64_t end =
-        share_epochs_valid_end(log, &tiered, log_touched_offset(log), e->leader_epoch, state);
+    int64_t end = share_epochs_valid_end(log, &tiered, shared_offset, state);
 
     if (end < 0)
         read_manifest(e, &l);

@@ -21,10 +21,24 @@ static int16_t register_broker_level(const MetaCommand *c)
     return c->register_broker->controller_only ? DEDICATED_CONTROLLER_LEVEL : 0;
 }
 
+static int16_t unfence_broker_level(const MetaCommand *c)
+{
+    return c->unfence_broker->lost_leader_epoch != 0 ? LOG_LOSS_LEVEL : 0;
+}
+
 static int16_t partition_change_level(const MetaCommand *c)
 {
     for (size_t k = 0; k < c->partition_change->n_items; k++) {
         if (c->partition_change->items[k]->log_report != NULL)
+            return LOG_LOSS_LEVEL;
+    }
+    return 0;
+}
+
+static int16_t create_shares_level(const MetaCommand *c)
+{
+    for (size_t k = 0; k < c->create_shares->n_items; k++) {
+        if (c->create_shares->items[k]->imported_epoch != 0)
             return LOG_LOSS_LEVEL;
     }
     return 0;
@@ -215,7 +229,7 @@ static const struct command_kind kinds[] = {
     ROW(REGISTER_BROKER, "RegisterBroker", FIRST_LEVEL, COMMAND_CONTROL | COMMAND_CHANGES_BROKERS,
         register_broker_level),
     ROW(UNFENCE_BROKER, "UnfenceBroker", FIRST_LEVEL, COMMAND_CONTROL | COMMAND_CHANGES_BROKERS,
-        NULL),
+        unfence_broker_level),
     ROW(FENCE_BROKER, "FenceBroker", FIRST_LEVEL, COMMAND_CONTROL | COMMAND_CHANGES_BROKERS, NULL),
     ROW(CONTROLLED_SHUTDOWN, "ControlledShutdown", FIRST_LEVEL,
         COMMAND_CONTROL | COMMAND_CHANGES_BROKERS, NULL),
@@ -245,7 +259,7 @@ static const struct command_kind kinds[] = {
         NULL),
     ROW(DELETE_ACLS, "DeleteAcls", SECURITY_LEVEL, COMMAND_LINK_MAY_SEND, delete_acls_level),
     ROW(GROUP_BATCH, "GroupBatch", GROUPS_LEVEL, 0, group_batch_level),
-    ROW(CREATE_SHARES, "CreateShares", SHARE_GROUPS_LEVEL, 0, NULL),
+    ROW(CREATE_SHARES, "CreateShares", SHARE_GROUPS_LEVEL, 0, create_shares_level),
     ROW(ADVANCE_SHARES, "AdvanceShares", SHARE_GROUPS_LEVEL, 0, NULL),
     ROW(ALTER_SHARES, "AlterShares", SHARE_GROUPS_LEVEL, 0, NULL),
     ROW(RECORD_DROPS, "RecordDrops", SHARE_DROPS_LEVEL, 0, NULL),

@@ -376,19 +376,19 @@ MetaOutcome *fsm_register_broker(struct fsm_step *s, const MetaRegisterBroker *c
 
 /* The log is from another recovery, which had jumped further and may have used still higher epochs
  * (Q37). No leader of a lower epoch could tell this replica where its log diverges. */
-static void jump_over_epoch(struct fsm_step *s, const struct uuid *id,
-                            const MetaUnfenceBroker__Epoch *e, const struct partition_image *p)
+static void jump_over_epoch(struct fsm_step *s, const struct uuid *id, int32_t partition,
+                            int32_t epoch, const struct partition_image *p)
 {
     struct partition_image n = *p;
 
-    n.leader_epoch = recovery_epoch_above(p->leader_epoch, e->leader_epoch);
+    n.leader_epoch = recovery_epoch_above(p->leader_epoch, epoch);
     if (p->leader >= 0) {
-        partition_store_as_recovering(s, id, e->partition, n);
+        partition_store_as_recovering(s, id, partition, n);
         return;
     }
     /* This neither begins nor ends the wait for the first leader. */
     n.recovering_epoch = partition_awaits_recovery(p) ? n.leader_epoch : n.leader_epoch - 1;
-    partition_store(s, id, e->partition, &n);
+    partition_store(s, id, partition, &n);
 }
 
 /* Of a partition without a leader; who leads it next does so in a later one. */
@@ -404,7 +404,7 @@ static void raise_epoch(struct fsm_step *s, const MetaUnfenceBroker__Epoch *e)
         e->leader_epoch > LEADER_EPOCH_RAISED_MAX)
         return;
     if (recovery_raises_epochs_of(s->after, p) && !MUTANT(227)) {
-        jump_over_epoch(s, &id, e, p);
+        jump_over_epoch(s, &id, e->partition, e->leader_epoch, p);
         return;
     }
     if (p->leader >= 0)
@@ -412,6 +412,26 @@ static void raise_epoch(struct fsm_step *s, const MetaUnfenceBroker__Epoch *e)
     n = *p;
     n.leader_epoch = e->leader_epoch;
     partition_store(s, &id, e->partition, &n);
+}
+
+/* Q49. A topic whose epochs have never jumped is newer than every recovery, so it needs nothing. */
+static void jump_over_lost_epoch(struct fsm_step *s, int32_t epoch)
+{
+    if (epoch <= 0 || epoch > LEADER_EPOCH_RAISED_MAX || MUTANT(378))
+        return;
+    for (const struct topic_image *t = image_topic_next(s->after, STR_NULL); t != NULL;
+         t = image_topic_next(s->after, t->name)) {
+        const struct uuid id = t->id;
+
+        for (int32_t k = 0; k < t->partition_count; k++) {
+            const struct partition_image *p = topic_partition(t, k);
+
+            if (p->leader_epoch > epoch || !recovery_raises_epochs_of(s->after, p))
+                continue;
+            jump_over_epoch(s, &id, k, epoch, p);
+            t = image_topic_by_id(s->after, &id);
+        }
+    }
 }
 
 MetaOutcome *fsm_unfence_broker(struct fsm_step *s, const MetaUnfenceBroker *c)
@@ -427,6 +447,7 @@ MetaOutcome *fsm_unfence_broker(struct fsm_step *s, const MetaUnfenceBroker *c)
         return outcome_new(ERR_NONE, NULL);
     if (b.in_controlled_shutdown)
         return outcome_new(ERR_INVALID_REQUEST, "Broker %d is shutting down", c->node);
+    jump_over_lost_epoch(s, c->lost_leader_epoch);
     for (size_t i = 0; i < c->n_epochs; i++)
         raise_epoch(s, c->epochs[i]);
     b.fenced = false;

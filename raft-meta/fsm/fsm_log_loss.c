@@ -8,14 +8,17 @@
 struct reported_loss {
     struct topic_partition place; /* first, for the comparison */
     struct log_loss loss;
-    bool
-        epochs_are_ambiguous; /* groups may have read records of older epochs that this log lacks */
+    /* Groups may have read records of older epochs that this log lacks. */
+    bool epochs_are_ambiguous;
+    int32_t first_lost_epoch;
+    int64_t base_end_offset;
 };
 
 bool log_report_is_valid(const MetaPartitionChange__LogReport *r)
 {
     return r->last_epoch >= -1 && 0 <= r->start_offset && r->start_offset <= r->high_watermark &&
-           r->high_watermark <= r->end_offset;
+           r->high_watermark <= r->end_offset && 0 <= r->base_end_offset &&
+           r->base_end_offset <= r->end_offset;
 }
 
 /* This log has no record from after the `earlier` loss, so it may be the very log that was given up
@@ -48,7 +51,9 @@ void fsm_note_log_loss(struct fsm_step *s, const struct topic_partition *place,
                                        .last_epoch = r->last_epoch,
                                        .end_offset = r->end_offset,
                                        .shared_offset = r->high_watermark,
-                                       .time_ms = image_time_ms(s->after)}};
+                                       .time_ms = image_time_ms(s->after)},
+                              .first_lost_epoch = p.first_lost_epoch,
+                              .base_end_offset = r->base_end_offset};
     struct log_loss list[LOG_LOSSES_MAX + 1];
     int16_t count = 0;
 
@@ -67,6 +72,7 @@ void fsm_note_log_loss(struct fsm_step *s, const struct topic_partition *place,
         merge_oldest(list, &count);
     p.losses = list;
     p.loss_count = count;
+    p.first_lost_epoch = 0;
     partition_store(s, &place->topic, place->partition, &p);
     if ((all->count & (all->count - 1)) == 0) /* the list is full at each power of two */
         all->v = xrealloc(all->v, (2 * all->count + 1) * sizeof *all->v);
@@ -90,8 +96,12 @@ static bool rewind_offset(const struct reported_loss *r, struct committed_offset
 {
     int32_t epoch = o->leader_epoch >= 0 ? o->leader_epoch : o->partition_leader_epoch;
     bool has_epoch = (epoch <= r->loss.last_epoch && !r->epochs_are_ambiguous) || MUTANT(375);
+    int64_t end = has_epoch ? r->loss.end_offset : r->loss.shared_offset;
 
-    return move_back(o, &r->loss, has_epoch ? r->loss.end_offset : r->loss.shared_offset);
+    /* The lost metadata may have had a loss too, and the records of its epochs followed that. */
+    if (epoch < r->first_lost_epoch && !MUTANT(379))
+        end = MIN(end, r->base_end_offset);
+    return move_back(o, &r->loss, end);
 }
 
 static int compare_places(const void *a, const void *b)
@@ -189,4 +199,17 @@ void fsm_place_commit(const struct image *i, const struct partition_image *p,
             l->time_ms >= image_time_ms(i) - LATE_COMMIT_MS)
             (void)move_back(o, l, epoch == l->last_epoch ? l->end_offset : l->shared_offset);
     }
+}
+
+int64_t log_loss_shared_offset(const struct partition_image *p, int32_t epoch)
+{
+    int64_t offset = INT64_MAX;
+    bool is_reported = p->recovering_epoch <= epoch;
+
+    for (int16_t k = 0; k < p->loss_count; k++) {
+        if (p->losses[k].leader_epoch > epoch)
+            offset = MIN(offset, p->losses[k].shared_offset);
+        is_reported = is_reported || p->losses[k].leader_epoch >= p->recovering_epoch;
+    }
+    return is_reported && p->jumped_epoch <= epoch && epoch <= p->leader_epoch ? offset : 0;
 }

@@ -6,7 +6,11 @@
  *
  * An offset *depends on* a leader epoch: the one that the client has named, or else the partition's
  * at the commit. If the new leader has a record of that epoch or of a later one, the logs agree up
- * to its end. Otherwise they are known to agree only up to its high watermark.
+ * to its end. Otherwise they are known to agree only up to its high watermark. An offset from
+ * a recovery's base also goes back to where the base's epochs end in the log.
+ *
+ * The state of a share partition is not in the image. Its leader applies the same rule when it
+ * loads the state (SH6).
  */
 #ifndef FLUXMQ_RAFT_META_FSM_LOG_LOSS_H
 #define FLUXMQ_RAFT_META_FSM_LOG_LOSS_H
@@ -34,5 +38,9 @@ void fsm_rewind_to_losses(struct fsm_step *s, struct log_losses *all);
 /* Completes a new commit. If it names records that the partition has lost, it is moved back too. */
 void fsm_place_commit(const struct image *i, const struct partition_image *p,
                       struct committed_offset *o);
+/* The offset up to which the leader's log is known to equal any log that had a record of `epoch`.
+ * It is INT64_MAX if the partition has had no loss since, and 0 if a loss has no report or if lost
+ * metadata may have used that epoch. */
+int64_t log_loss_shared_offset(const struct partition_image *p, int32_t epoch);
 
 #endif

@@ -111,8 +111,18 @@ static bool predates_recovery(const struct share_table *t, const struct share_im
     return count > 0 && share->state_epoch <= share_table_lost(t, count - 1)->after;
 }
 
-/* SH4: a consumer that came before the import may have started at `latest`, so its share partition
- * goes back. An import counts as a reset, so another replica's copy does not take it back again. */
+/* An import counts as a reset, so another replica's copy does not take the group back again. Only a
+ * copy that knows of a later reset does. */
+static bool yields_to_import(const struct share_table *t, const struct share_image *old,
+                             uint64_t imported_epoch)
+{
+    if (predates_recovery(t, old))
+        return false;
+    return !old->was_reset || (old->imported_epoch != 0 && old->imported_epoch < imported_epoch);
+}
+
+/* SH4: a consumer that came before the import may have started too late, so its share partition
+ * goes back. */
 static enum err import_start(struct fsm_step *s, struct str group, struct share_image share)
 {
     const struct share_table *t = image_shares(s->after);
@@ -121,7 +131,7 @@ static enum err import_start(struct fsm_step *s, struct str group, struct share_
 
     if (fsm_is_non_share_group(s->after, group))
         return ERR_GROUP_ID_NOT_FOUND;
-    if (old != NULL && (old->was_reset || predates_recovery(t, old)))
+    if (old != NULL && !yields_to_import(t, old, share.imported_epoch))
         return ERR_NONE;
     if ((old == NULL && !may_add(s->after, group, &share.place)) ||
         (is_new_group && !fsm_group_may_grow(s, group)))
@@ -130,9 +140,10 @@ static enum err import_start(struct fsm_step *s, struct str group, struct share_
         const struct topic_image *topic = image_topic_by_id(s->after, &share.place.topic);
 
         share.base_offset = MIN(share.base_offset, old->base_offset);
-        /* SH6: the lower epoch shows a truncation of either. An epoch above the leader's stays,
-         * because it shows that the imported offset is of another log. */
-        if (share.base_leader_epoch <= topic_partition(topic, share.place.partition)->leader_epoch)
+        /* SH6: only the imported epoch shows whether the offset is of another log. Below level 20,
+         * it stays only if it is above the leader's. */
+        if (share.imported_epoch == 0 &&
+            share.base_leader_epoch <= topic_partition(topic, share.place.partition)->leader_epoch)
             share.base_leader_epoch = MIN(share.base_leader_epoch, old->base_leader_epoch);
     }
     share.state_epoch = s->index;
@@ -150,8 +161,10 @@ static enum err create(struct fsm_step *s, const MetaShareBases__Item *item,
     const struct str group = proto_bytes_view(&item->group);
     const int32_t first_added = share_table_first_added(t, group, &share.place.topic);
 
-    if (item->leader_epoch == SHARE_IMPORT_EPOCH)
+    if (item->leader_epoch == SHARE_IMPORT_EPOCH) {
+        share.imported_epoch = item->imported_epoch;
         return import_start(s, group, share);
+    }
     if (!fsm_is_share_group(s->after, group))
         return ERR_GROUP_ID_NOT_FOUND;
     if (share_table_find(t, group, &share.place) != NULL)
@@ -176,6 +189,7 @@ static enum err advance(struct fsm_step *s, const MetaShareBases__Item *item,
         return ERR_FENCED_STATE_EPOCH;
     share.state_epoch = old->state_epoch;
     share.was_reset = old->was_reset;
+    share.imported_epoch = old->imported_epoch;
     put_share(s, group, &share);
     return ERR_NONE;
 }

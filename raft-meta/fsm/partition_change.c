@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/recovery.h"
 
 /* A partition's state taken apart; `pub` points into the arrays once it is put together. */
 struct partition_edit {
@@ -132,6 +133,11 @@ int32_t last_known_longest(const struct image *i, const struct partition_image *
 void partition_store(struct fsm_step *s, const struct uuid *id, int32_t partition,
                      struct partition_image *p)
 {
+    const struct partition_image *old = topic_partition(image_topic_by_id(s->after, id), partition);
+
+    if (p->leader_epoch - old->leader_epoch >= RECOVERY_EPOCH_JUMP &&
+        image_feature(s->after, "fluxmq.version") >= LOG_LOSS_LEVEL)
+        p->jumped_epoch = p->leader_epoch;
     p->partition_epoch++;
     image_put_partition(s->after, id, partition, p);
     step_topic_changed(s, id);

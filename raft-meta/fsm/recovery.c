@@ -226,6 +226,18 @@ static void note_lost_state_epochs(struct recovering *r, uint64_t index)
                              (struct share_lost_epochs){image_index(r->base), index});
 }
 
+/* SH4. Cluster time is behind the wall clock, unless the cluster was formed with a wrong one. */
+static void note_base_time(struct recovering *r)
+{
+    int64_t base_ms = MIN(image_time_ms(r->base), share_table_start_ms(r->base));
+
+    if (image_feature(r->base, "fluxmq.version") < LOG_LOSS_LEVEL)
+        return;
+    image_edit_shares(r->image)->recovery = (struct share_recovery){
+        .base_ms = r->o->base_unix_ms > 0 ? MIN(base_ms, r->o->base_unix_ms) : base_ms,
+        .until_ms = image_time_ms(r->base) + SHARE_RECOVERY_MS};
+}
+
 /* ---- rule 2 ---- */
 
 /* Whether the replica had all acknowledged records, as far as the base knows. */
@@ -268,6 +280,11 @@ static void reset_partition(struct recovering *r, const struct topic_image *t, i
     p.last_known_elr_count = p.replica_count;
     p.last_known_ends = ends;
     p.leader_epoch = p.recovering_epoch = jump_epoch(r, p.leader_epoch);
+    if (image_feature(r->base, "fluxmq.version") >= LOG_LOSS_LEVEL) {
+        p.jumped_epoch = p.leader_epoch;
+        if (p.first_lost_epoch == 0) /* otherwise the base has not used its own recovery's epochs */
+            p.first_lost_epoch = topic_partition(t, index)->leader_epoch + 1;
+    }
     p.partition_epoch = jump_epoch(r, p.partition_epoch);
     p.leader_recovery = LEADER_RECOVERED;
     p.durable = false;
@@ -457,6 +474,7 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
     reset_coordinators(&r);
     reset_groups(&r);
     note_lost_state_epochs(&r, index);
+    note_base_time(&r);
     reset_partitions(&r);
     unclean_hold_begin(base, r.image);
     replace_producers(&r, s);

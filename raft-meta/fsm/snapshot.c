@@ -17,6 +17,7 @@
 #include "raft-meta/image/deleted_topics.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/image/schema_table.h"
+#include "raft-meta/image/share_table.h"
 
 #define PARTITIONS_PER_RECORD 64
 /* A last_known_end is written as the numbers that it consists of. */
@@ -87,6 +88,8 @@ static void put_cluster(struct encoder *e, const struct image *i)
     c.unclean_elections = image_unclean_elections(i);
     c.next_raft_id = image_next_raft_id(i);
     c.schemas_revision = image_schemas(i)->revision;
+    c.share_recovery_base_ms = image_shares(i)->recovery.base_ms;
+    c.share_recovery_until_ms = image_shares(i)->recovery.until_ms;
     c.schema_id_floor = image_schemas(i)->id_floor;
     if (!id_blocks_is_empty(&lost))
         c.lost_schema_blocks = (ProtobufCBinaryData){sizeof lost.bits, lost.bits};
@@ -227,6 +230,8 @@ static void fill_partition(MetaSnapshotPartition *m, const struct partition_imag
     m->effective_min_isr = p->effective_min_isr;
     m->leader_recovery = p->leader_recovery;
     m->recovering_epoch = p->recovering_epoch;
+    m->jumped_epoch = p->jumped_epoch;
+    m->first_lost_epoch = p->first_lost_epoch;
     m->durable = p->durable;
     m->removal_offset = p->removal_offset;
     m->n_losses = (size_t)p->loss_count * LOG_LOSS_NUMBERS;
@@ -579,7 +584,8 @@ static bool take_deleted_topics(struct snapshot_records *d, const ProtobufCBinar
 
 static bool take_cluster(struct snapshot_records *d, const MetaSnapshotCluster *c)
 {
-    if (c->next_producer_id < 0 || c->unclean_elections < 0 || c->schema_id_floor < 0)
+    if (c->next_producer_id < 0 || c->unclean_elections < 0 || c->schema_id_floor < 0 ||
+        c->share_recovery_base_ms < 0)
         return bad(d, "a counter is negative");
     if (c->schemas_revision < image_schemas(d->image)->revision)
         return bad(d, "the revision of the schemas goes back");
@@ -588,6 +594,8 @@ static bool take_cluster(struct snapshot_records *d, const MetaSnapshotCluster *
         return bad(d, "the set of lost schema ids has a wrong size");
     image_edit_schemas(d->image)->id_floor = c->schema_id_floor;
     image_edit_schemas(d->image)->revision = c->schemas_revision;
+    image_edit_shares(d->image)->recovery =
+        (struct share_recovery){c->share_recovery_base_ms, c->share_recovery_until_ms};
     image_set_next_raft_id(d->image, c->next_raft_id);
     image_set_features_epoch(d->image, c->features_epoch);
     image_set_next_producer_id(d->image, c->next_producer_id);
@@ -729,6 +737,8 @@ static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
         .effective_min_isr = (int16_t)m->effective_min_isr,
         .leader_recovery = (uint8_t)m->leader_recovery,
         .recovering_epoch = m->recovering_epoch,
+        .jumped_epoch = m->jumped_epoch,
+        .first_lost_epoch = m->first_lost_epoch,
         .durable = m->durable,
         .removal_offset = m->removal_offset,
         .last_known_ends = (struct last_known_end *)(void *)m->last_known_ends,
@@ -746,8 +756,10 @@ static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
         return bad(d, "a partition's replica lists are invalid");
     if (m->effective_min_isr < 1 || m->effective_min_isr > (int32_t)m->n_replicas ||
         m->leader < -1 || m->leader_epoch < 0 || m->partition_epoch < 0 ||
-        m->recovering_epoch < 0 || m->recovering_epoch > m->leader_epoch ||
-        m->leader_recovery < LEADER_RECOVERED || m->leader_recovery > LEADER_RECOVERING)
+        m->recovering_epoch < 0 || m->recovering_epoch > m->leader_epoch || m->jumped_epoch < 0 ||
+        m->jumped_epoch > m->leader_epoch || m->first_lost_epoch < 0 ||
+        m->first_lost_epoch > m->jumped_epoch || m->leader_recovery < LEADER_RECOVERED ||
+        m->leader_recovery > LEADER_RECOVERING)
         return bad(d, "a partition's epochs or leader are invalid");
     if (m->removal_offset < 0)
         return bad(d, "a partition's removal offset is negative");

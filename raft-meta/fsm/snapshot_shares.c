@@ -37,6 +37,7 @@ static const struct share_image *fill_record(struct record *r, const struct shar
         p->base_offset = share->base_offset;
         p->base_leader_epoch = share->base_leader_epoch;
         p->was_reset = share->was_reset;
+        p->imported_epoch = share->imported_epoch;
         p->drop_count = drops.count;
         p->first_dropped_offset = drops.first_offset;
         p->last_dropped_offset = drops.last_offset;
@@ -92,7 +93,8 @@ static const char *take_shares(struct image *i, const MetaSnapshotShares *m)
                                           .state_epoch = p->state_epoch,
                                           .base_offset = p->base_offset,
                                           .base_leader_epoch = p->base_leader_epoch,
-                                          .was_reset = p->was_reset != 0};
+                                          .was_reset = p->was_reset != 0,
+                                          .imported_epoch = p->imported_epoch};
         const struct share_drops drops = {p->drop_count, p->first_dropped_offset,
                                           p->last_dropped_offset};
 

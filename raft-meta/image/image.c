@@ -33,7 +33,7 @@ struct image {
     uint64_t index;
     int64_t time_ms, features_epoch, next_producer_id, unclean_elections, partition_count,
         leaderless_count, lost_count;
-    int32_t demoted_count;
+    int32_t demoted_count, highest_leader_epoch;
     char cluster_id[CLUSTER_ID_MAX + 1];
     uint64_t next_raft_id, voters_epoch;
     struct pmap brokers;       /* node id, big endian */
@@ -428,13 +428,14 @@ static bool same_array(const void *a, int16_t a_count, const void *b, int16_t b_
 
 static bool same_partition(const struct partition_image *a, const struct partition_image *b)
 {
-    _Static_assert(sizeof *a == 128, "a new field must be compared here");
+    _Static_assert(sizeof *a == 136, "a new field must be compared here");
 #define SAME(array, count) same_array(a->array, a->count, b->array, b->count, sizeof *a->array)
     return a->leader == b->leader && a->leader_epoch == b->leader_epoch &&
            a->partition_epoch == b->partition_epoch &&
            a->effective_min_isr == b->effective_min_isr &&
            a->leader_recovery == b->leader_recovery && a->durable == b->durable &&
            a->recovering_epoch == b->recovering_epoch && a->removal_offset == b->removal_offset &&
+           a->jumped_epoch == b->jumped_epoch && a->first_lost_epoch == b->first_lost_epoch &&
            SAME(replicas, replica_count) && SAME(isr, isr_count) && SAME(elr, elr_count) &&
            SAME(last_known_elr, last_known_elr_count) && SAME(adding, adding_count) &&
            SAME(removing, removing_count) && SAME(offline, offline_count) &&
@@ -605,6 +606,12 @@ static void count_partition(struct image *i, const struct partition_image *p, in
         sign * (usage_of_partition(p->replica_count) + p->loss_count * USAGE_OF_LOG_LOSS);
     i->leaderless_count += p->leader < 0 ? sign : 0;
     i->lost_count += partition_is_lost(p) ? sign : 0;
+    i->highest_leader_epoch = MAX(i->highest_leader_epoch, p->leader_epoch);
+}
+
+int32_t image_highest_leader_epoch(const struct image *i)
+{
+    return i->highest_leader_epoch;
 }
 
 void image_remove_topic(struct image *i, const struct uuid *id)
@@ -1132,6 +1139,7 @@ struct image *image_edit(const struct image *base)
         .leaderless_count = base->leaderless_count,
         .lost_count = base->lost_count,
         .demoted_count = base->demoted_count,
+        .highest_leader_epoch = base->highest_leader_epoch,
         .next_raft_id = base->next_raft_id,
         .voters_epoch = base->voters_epoch,
         .voters = pmap_share(&base->voters),

@@ -160,6 +160,10 @@ struct partition_image {
     uint8_t leader_recovery;
     bool durable;             /* what ISR and ELR have acknowledged is on their disks [H3] */
     int32_t recovering_epoch; /* the last leader epoch that began as RECOVERING; 0: none */
+    /* These two are 0 below level 20. The first is the leader epoch after the last jump (Q37), so
+     * lost metadata may have used the epochs below it. The second is one above the leader epoch of
+     * a recovery's base, until a leader has reported its log (Q48). */
+    int32_t jumped_epoch, first_lost_epoch;
     /* Every assigned replica has cleaned its log up to here, so tombstones and markers below it may
      * be removed. */
     int64_t removal_offset;
@@ -199,6 +203,8 @@ const struct deleted_topics *image_deleted_topics(const struct image *i);
 /* As image_configs_index(), of which topics there are and how many partitions they have. */
 uint64_t image_topics_index(const struct image *i);
 int64_t image_partition_count(const struct image *i);
+/* At least the highest leader epoch. Nodes may differ in it, so no command may depend on it. */
+int32_t image_highest_leader_epoch(const struct image *i);
 int64_t image_leaderless_partition_count(const struct image *i);
 /* Of these the ones with last known members alone: neither ISR nor ELR [H3]. */
 int64_t image_lost_partition_count(const struct image *i);

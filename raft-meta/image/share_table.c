@@ -170,6 +170,13 @@ const struct share_lost_epochs *share_table_lost(const struct share_table *t, in
     return &CONTAINER_OF(pmap_at(&t->lost, rank), struct lost_item, item)->lost;
 }
 
+int64_t share_table_start_ms(const struct image *i)
+{
+    const struct share_recovery *r = &image_shares(i)->recovery;
+
+    return image_time_ms(i) < r->until_ms ? r->base_ms : INT64_MAX;
+}
+
 static bool is_lost_epoch(const struct share_table *t, uint64_t state_epoch)
 {
     const struct share_lost_epochs *lost;
@@ -282,6 +289,7 @@ struct share_table share_table_share(const struct share_table *t)
     return (struct share_table){.groups = pmap_share(&t->groups),
                                 .by_topic = pmap_share(&t->by_topic),
                                 .lost = pmap_share(&t->lost),
+                                .recovery = t->recovery,
                                 .count = t->count,
                                 .drops_count = t->drops_count,
                                 .bytes = t->bytes};

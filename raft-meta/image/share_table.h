@@ -32,6 +32,9 @@ struct share_image {
      * resumes at the epoch's end. It is never negative. */
     int32_t base_leader_epoch;
     bool was_reset; /* an operator or an import has chosen where this state epoch starts */
+    /* The state epoch that the imported state had. It is 0 after an operator's reset, and below
+     * level 20. */
+    uint64_t imported_epoch;
 };
 
 /* SH10: the records of a share partition that reached the delivery limit and got no dead letter.
@@ -53,13 +56,24 @@ struct share_lost_epochs {
     uint64_t after, before;
 };
 
+/* SH4: a share partition that is created soon after a recovery may have existed in the lost
+ * metadata. So its start is chosen as of the time of the recovery's base. Both are 0 below
+ * level 20. */
+struct share_recovery {
+    int64_t base_ms;  /* a Unix time at which the base was current, or an earlier one */
+    int64_t until_ms; /* cluster time */
+};
+
+#define SHARE_RECOVERY_MS 86400000
+
 struct share_table {
     struct pmap groups;   /* by group id */
     struct pmap by_topic; /* keys of a topic id and a group id */
     struct pmap lost;     /* of the last SHARE_RECOVERIES_MAX recoveries */
-    int32_t count;        /* of share partitions */
-    int32_t drops_count;  /* of share partitions with drops */
-    int64_t bytes;        /* at least what the table takes in a snapshot */
+    struct share_recovery recovery;
+    int32_t count;       /* of share partitions */
+    int32_t drops_count; /* of share partitions with drops */
+    int64_t bytes;       /* at least what the table takes in a snapshot */
 };
 
 const struct share_table *image_shares(const struct image *i);
@@ -82,6 +96,9 @@ struct share_drops share_table_drops(const struct share_table *t, struct str gro
 int64_t share_table_dropped(const struct share_table *t, struct str group);
 /* The oldest has the rank 0. Returns NULL after the last. */
 const struct share_lost_epochs *share_table_lost(const struct share_table *t, int32_t rank);
+
+/* The time as of which a new share partition starts, or INT64_MAX for the present. */
+int64_t share_table_start_ms(const struct image *i);
 
 /* What a record of the state topic is worth. */
 enum share_standing {

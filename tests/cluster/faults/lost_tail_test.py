@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -39,6 +40,25 @@ def commit(node, group, offset, epoch):
         return groups.fetch(conn, group)[1]["t", 0][1]
 
 
+def lose_power(cluster, size):
+    node = cluster.nodes[1]
+    cluster.kill(1)
+    Path(node.log_dirs[0], "storage-life").unlink()
+    Path(node.log_dirs[0], "recovery-point-offset-checkpoint").unlink(missing_ok=True)
+    os.truncate(node.segments()[0], size)
+    cluster.start()
+
+
+def restore(cluster, backup):
+    """Returns the leader epoch afterwards."""
+    node = cluster.nodes[1]
+    assert cluster.stop(1) == 0
+    shutil.rmtree(Path(node.log_dirs[0], "fluxmq-raft"))
+    subprocess.run([node.binary, "metadata", "restore", backup, node.log_dirs[0], "--yes"], check=True)
+    cluster.start()
+    return patiently(lambda: cluster.leader("t") == 1 and cluster.partitions()["t", 0].leader_epoch, what="a leader")
+
+
 def test_power_failure_of_a_single_node(fluxmq):
     with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
         c.start()
@@ -57,15 +77,34 @@ def test_power_failure_of_a_single_node(fluxmq):
         c.start()
         with node.connect() as conn:  # The page cache has survived, so nothing was lost.
             assert groups.fetch(conn, "ahead")[1]["t", 0] == (0, 1000)
-        c.kill(1)
-        Path(node.log_dirs[0], "storage-life").unlink()
-        Path(node.log_dirs[0], "recovery-point-offset-checkpoint").unlink(missing_ok=True)
-        os.truncate(node.segments()[0], size)
-        c.start()
+        lose_power(c, size)
         new = write(node, "new", 80)
         assert commit(node, "late", 150, epoch) == 100
         assert consume(node) == new
         assert sorted(rewound_groups(node)) == ["ahead", "billing"]
+
+
+def test_restores_of_a_backup_from_before_the_loss(fluxmq, tmp_path):
+    with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
+        c.start()
+        c.create("t", replication_factor=1)
+        node = c.nodes[1]
+        write(node, "synced", 100)
+        assert c.stop(1) == 0
+        size = os.path.getsize(node.segments()[0])
+        c.start()
+        write(node, "unsynced", 50)
+        assert commit(node, "billing", 150, -1) == 150
+        run(node, "metadata", "backup", tmp_path / "older")
+        lose_power(c, size)
+        new = write(node, "new", 80)
+
+        epochs = [restore(c, tmp_path / "older")]
+        assert set(rewound_groups(node)) == {"billing"}
+        assert consume(node) == new
+        run(node, "metadata", "backup", tmp_path / "newer")
+        epochs += [restore(c, tmp_path / "newer"), restore(c, tmp_path / "older")]
+        assert epochs == sorted(set(epochs))
 
 
 def test_unclean_election(fluxmq):

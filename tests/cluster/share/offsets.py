@@ -45,8 +45,8 @@ def delete(cluster, group, *topics):
     return response["ErrorCode"] or [t["ErrorCode"] for t in response["Responses"]]
 
 
-def produce(cluster, topic, count, partition=0):
-    batch = wire.encode_batch([(None, b"job", ())] * count)
+def produce(cluster, topic, count, partition=0, timestamp_ms=None):
+    batch = wire.encode_batch([(None, b"job", ())] * count, timestamp_ms)
     cluster.ask(lambda conn: wire.produce(conn, topic, partition, batch))
 
 

@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -66,6 +67,20 @@ def test_a_restore_continues_from_the_state_topic(one, fluxmq, tmp_path):
         for group in ("old", "rewound", "young"):
             assert work(one, group, 1) == [offset], group
         assert work(one, "overruled", 1, start=0) == [0]
+
+
+@pytest.mark.light
+def test_a_group_whose_state_or_topic_is_lost_gets_the_records_since_the_backup(one, fluxmq, tmp_path):
+    one.create("old", replication_factor=1)
+    produce(one, "old", 5, timestamp_ms=int(time.time() * 1000) - 3600_000)
+    back_up(one, fluxmq, tmp_path / "backup")
+    produce(one, "old", 3)
+    restore(one, fluxmq, tmp_path / "backup")
+    one.create("again", replication_factor=1)
+    produce(one, "again", 2)
+    for topic, offsets in (("old", [5, 6, 7]), ("again", [0, 1])):
+        with share.Consumer(one, "g", topic) as consumer:
+            assert accept(consumer, len(offsets)) == offsets
 
 
 @pytest.mark.slow
@@ -144,7 +159,7 @@ def test_a_consumer_that_comes_before_the_strays_goes_back(fluxmq, tmp_path):
             cluster.add(node)
         cluster.start()
         cluster.create("jobs", replicas=[[1]])
-        produce(cluster, "jobs", 20)
+        produce(cluster, "jobs", 20, timestamp_ms=int(time.time() * 1000) - 3600_000)
         back_up(cluster, fluxmq, tmp_path / "backup")
         for group in ("g", "overruled"):
             work(cluster, group, 3, start=0)

@@ -299,6 +299,44 @@ static void an_older_cluster_gets_no_command_and_no_note(void **state)
         raft_rebuild_has_note(&f->t.env, test_env_path(&f->t, dir, "fluxmq-raft"), IDS_NOTE));
 }
 
+static int32_t lost_leader_epoch(struct fixture *f)
+{
+    struct config config = {.metadata_log_dir = f->t.dir};
+    struct node node = {.env = &f->t.env, .config = &config};
+    struct id_keeper *k = id_keeper_new(&node);
+    int32_t epoch = id_keeper_lost_leader_epoch(k, f->m->image);
+
+    id_keeper_free(k);
+    return epoch;
+}
+
+/* Q49: the second recovery puts the epochs ahead of the clock, and the third lacks that lead. */
+static void a_node_remembers_the_leader_epochs_of_an_earlier_recovery(void **state)
+{
+    struct fixture *f = *state;
+
+    image_put_feature(edit_image(f->m), STR_LIT("fluxmq.version"), LOG_LOSS_LEVEL);
+    back_up(f);
+    (void)join(f, false);
+
+    struct image *oldest = image_ref(f->backup);
+
+    (void)restore(f, NOW_MS + MINUTE_MS, 0);
+    assert_int_equal(lost_leader_epoch(f), 0);
+    back_up(f);
+    (void)restore(f, NOW_MS + 2 * MINUTE_MS, 0);
+    (void)join(f, false);
+    assert_int_equal(lost_leader_epoch(f), 0);
+
+    int32_t highest = partition_of(f->m, "t", 0)->leader_epoch;
+
+    image_unref(f->backup);
+    f->backup = oldest;
+    (void)restore(f, NOW_MS + 3 * MINUTE_MS, 0);
+    assert_true(partition_of(f->m, "t", 0)->leader_epoch < highest);
+    assert_true(lost_leader_epoch(f) > highest);
+}
+
 static void a_damaged_note_is_written_again(void **state)
 {
     struct fixture *f = *state;
@@ -397,6 +435,7 @@ int main(void)
         TEST(a_node_notices_that_the_registry_has_gone_back),
         TEST(an_adoption_raises_the_counters),
         TEST(an_older_cluster_gets_no_command_and_no_note),
+        TEST(a_node_remembers_the_leader_epochs_of_an_earlier_recovery),
         TEST(a_damaged_note_is_written_again),
         TEST(lost_blocks_do_not_use_up_the_ids),
         TEST(an_interrupted_repair_still_ends_in_a_recovery),

@@ -10,6 +10,7 @@
 
 #include "broker/share/share_epochs.h"
 #include "storage/format/leader_epoch.h"
+#include "storage/log/log_internal.h"
 #include "tests/support/c/log_fixture.h"
 
 #define LEADER_EPOCH 9
@@ -22,13 +23,15 @@ static void make_log(struct log_fixture *f, const char *epochs)
         assert_int_equal(log_fixture_append(f, .leader_epoch = *c - '0'), ERR_NONE);
 }
 
-/* The group has finished all of the old log. */
-static int64_t valid_end(const char *old_log, const char *new_log, int64_t touched_offset)
+/* The group has finished all of the old log, which was compacted below `touched_offset`. */
+static int64_t valid_end_of_compacted(const char *old_log, int64_t touched_offset,
+                                      const char *new_log, int64_t shared_offset)
 {
     struct log_fixture f;
     struct share_state state = {0};
 
     make_log(&f, old_log);
+    atomic_store(&f.log->cleaning.touched_offset, touched_offset);
     state.start_offset = state.end_offset = log_end_offset(f.log);
     share_epochs_describe(f.log, &state);
     assert_true(share_state_is_valid(&state));
@@ -37,10 +40,15 @@ static int64_t valid_end(const char *old_log, const char *new_log, int64_t touch
     make_log(&f, new_log);
     log_begin_leader_epoch(f.log, LEADER_EPOCH);
 
-    int64_t end = share_epochs_valid_end(f.log, NULL, touched_offset, LEADER_EPOCH, &state);
+    int64_t end = share_epochs_valid_end(f.log, NULL, shared_offset, &state);
 
     log_fixture_deinit(&f);
     return end;
+}
+
+static int64_t valid_end(const char *old_log, const char *new_log, int64_t shared_offset)
+{
+    return valid_end_of_compacted(old_log, 0, new_log, shared_offset);
 }
 
 static void a_clean_election_keeps_the_state(UNUSED void **state)
@@ -59,15 +67,24 @@ static void the_state_ends_where_the_logs_diverge(UNUSED void **state)
     assert_int_equal(valid_end("11", "222", 0), 0);
 }
 
-static void without_a_common_epoch_the_whole_log_is_delivered_again(UNUSED void **state)
+static void without_a_common_epoch_the_recorded_losses_decide(UNUSED void **state)
 {
-    assert_int_equal(valid_end("00123456", "00111111", 7), 0);
+    assert_int_equal(valid_end("00123456", "00111111", 0), 0);
     assert_int_equal(valid_end("0345678", "0112222", 0), 0);
-    assert_int_equal(valid_end("00123456", "00111111", 8), 4);
+    assert_int_equal(valid_end("00123456", "00111111", 2), 2);
+    assert_int_equal(valid_end("00123456", "00111111", INT64_MAX), 4);
+}
+
+/* The old log is a copy of "112233" from which compaction had removed epoch 2. */
+static void an_epoch_that_ends_in_the_compacted_part_is_not_believed(UNUSED void **state)
+{
+    assert_int_equal(valid_end_of_compacted("111133", 4, "111111", 2), 2);
+    assert_int_equal(valid_end_of_compacted("111133", 4, "112233", 0), 6);
 }
 
 /* A base offset names a single epoch. */
-static int64_t valid_end_of_base(int64_t offset, char epoch, const char *new_log)
+static int64_t valid_end_of_base(int64_t offset, char epoch, const char *new_log,
+                                 int64_t shared_offset)
 {
     struct log_fixture f;
     const struct share_state state = {
@@ -76,7 +93,7 @@ static int64_t valid_end_of_base(int64_t offset, char epoch, const char *new_log
     make_log(&f, new_log);
     log_begin_leader_epoch(f.log, LEADER_EPOCH);
 
-    int64_t end = share_epochs_valid_end(f.log, NULL, 0, LEADER_EPOCH, &state);
+    int64_t end = share_epochs_valid_end(f.log, NULL, shared_offset, &state);
 
     log_fixture_deinit(&f);
     return end;
@@ -84,10 +101,16 @@ static int64_t valid_end_of_base(int64_t offset, char epoch, const char *new_log
 
 static void an_epoch_from_lost_metadata_says_nothing_about_lower_ones(UNUSED void **state)
 {
-    assert_int_equal(valid_end_of_base(4, 'A', "99"), 0);
-    assert_int_equal(valid_end_of_base(4, 'A', "778899"), 0);
-    assert_int_equal(valid_end_of_base(4, '8', "779999"), 2);
+    assert_int_equal(valid_end_of_base(4, 'A', "99", 0), 0);
+    assert_int_equal(valid_end_of_base(4, 'A', "778899", 0), 0);
+    assert_int_equal(valid_end_of_base(4, '8', "779999", INT64_MAX), 2);
     assert_int_equal(valid_end("11AA", "1199", 0), 2);
+}
+
+/* The second election has brought back epoch 1, of which the group had read only two records. */
+static void a_base_offset_follows_a_second_unclean_election(UNUSED void **state)
+{
+    assert_int_equal(valid_end_of_base(4, '2', "111111", 2), 2);
 }
 
 static bool find_in_manifest(void *epochs, int32_t epoch, struct share_epoch_end *out)
@@ -120,7 +143,7 @@ static int64_t tiered_valid_end(const char *old_log, const char *new_log, int64_
                                             .end_epoch = leader_epochs_latest(&epochs),
                                             .find = find_in_manifest,
                                             .ctx = has_manifest ? &epochs : NULL};
-    int64_t end = share_epochs_valid_end(f.log, &tiered, 0, LEADER_EPOCH, &state);
+    int64_t end = share_epochs_valid_end(f.log, &tiered, 0, &state);
 
     leader_epochs_deinit(&epochs);
     log_fixture_deinit(&f);
@@ -149,7 +172,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_clean_election_keeps_the_state),
         cmocka_unit_test(the_state_ends_where_the_logs_diverge),
-        cmocka_unit_test(without_a_common_epoch_the_whole_log_is_delivered_again),
+        cmocka_unit_test(without_a_common_epoch_the_recorded_losses_decide),
+        cmocka_unit_test(an_epoch_that_ends_in_the_compacted_part_is_not_believed),
+        cmocka_unit_test(a_base_offset_follows_a_second_unclean_election),
         cmocka_unit_test(an_epoch_from_lost_metadata_says_nothing_about_lower_ones),
         cmocka_unit_test(a_divergence_among_tiered_records_is_found),
         cmocka_unit_test(tiered_records_are_no_truncation),

@@ -2,6 +2,7 @@
 #include "tests/support/c/meta_fixture.h"
 
 #include "raft-meta/fsm/fsm_log_loss.h"
+#include "raft-meta/fsm/recovery.h"
 
 #define UNKNOWN (-1)
 
@@ -121,7 +122,7 @@ static MetaCommand *report(struct meta *m, int32_t last_epoch, int64_t high_wate
     meta_partition_change__log_report__init(r);
     r->last_epoch = last_epoch;
     r->high_watermark = high_watermark;
-    r->end_offset = end;
+    r->end_offset = r->base_end_offset = end;
     c->partition_change->items[0]->has_leader_recovery = true;
     c->partition_change->items[0]->log_report = r;
     return c;
@@ -259,6 +260,105 @@ static void a_report_that_is_not_due_changes_nothing(void **state)
     assert_int_equal(now(m)->loss_count, 0);
 }
 
+static void recover(struct meta *m)
+{
+    struct recovery_options o = {.node_id = 1, .unix_ms = INT64_C(1800000000000)};
+    struct errmsg why = {""};
+    struct recovery r;
+
+    assert_int_equal(recovery_make(m->image, &o, &r, &why), ERR_NONE);
+    image_unref(m->image);
+    m->image = r.image;
+    m->index = image_index(r.image);
+    meta_reload(m);
+}
+
+/* Only node 1 is back, and the controller elects it. */
+static void elect_after_recovery(struct meta *m)
+{
+    assert_int_equal(meta_do(m, unfence(m, 1)), ERR_NONE);
+
+    MetaCommand *c = partition_change(m, 1, -1, 0);
+    MetaPartitionChange__Item *item = c->partition_change->items[0];
+
+    c->partition_change->node = -1;
+    item->has_isr = false;
+    item->has_leader = item->last_known = true;
+    item->leader = 1;
+    assert_int_equal(meta_do(m, c), ERR_NONE);
+    assert_int_equal(now(m)->leader_recovery, LEADER_RECOVERING);
+}
+
+/* After the backup, an unclean election has replaced the records from offset 100 on. */
+static void an_offset_from_a_backup_ends_with_the_backups_epochs(void **state)
+{
+    struct meta *m = *state;
+
+    assert_int_equal(commit(m, "named", 150, 0), 150);
+    assert_int_equal(commit(m, "unnamed", 150, UNKNOWN), 150);
+    assert_int_equal(commit(m, "behind", 90, UNKNOWN), 90);
+    recover(m);
+    recover(m);
+    assert_int_equal(now(m)->first_lost_epoch, 1);
+    elect_after_recovery(m);
+    assert_int_equal(commit(m, "newer", 170, 2), 170);
+
+    MetaCommand *c = report(m, 2, 200, 200);
+
+    c->partition_change->items[0]->log_report->base_end_offset = 100;
+    assert_int_equal(meta_do(m, c), ERR_NONE);
+    assert_int_equal(stored(m, "named", 0).offset, 100);
+    assert_int_equal(stored(m, "unnamed", 0).offset, 100);
+    assert_int_equal(stored(m, "behind", 0).offset, 90);
+    assert_int_equal(stored(m, "newer", 0).offset, 170);
+    assert_int_equal(now(m)->first_lost_epoch, 0);
+}
+
+static void each_later_loss_bounds_what_an_epoch_shares(void **state)
+{
+    struct meta *m = *state;
+
+    assert_int_equal(log_loss_shared_offset(now(m), 0), INT64_MAX);
+    elect_uncleanly(m, 2);
+
+    int32_t second = now(m)->leader_epoch;
+
+    assert_int_equal(log_loss_shared_offset(now(m), 0), 0);
+    assert_int_equal(meta_do(m, report(m, 0, 100, 100)), ERR_NONE);
+    assert_int_equal(log_loss_shared_offset(now(m), 0), 100);
+    assert_int_equal(log_loss_shared_offset(now(m), second), INT64_MAX);
+    elect_uncleanly(m, 1);
+    assert_int_equal(meta_do(m, report(m, 0, 200, 200)), ERR_NONE);
+    assert_int_equal(log_loss_shared_offset(now(m), second), 100);
+    assert_int_equal(log_loss_shared_offset(now(m), now(m)->leader_epoch + 1), 0);
+}
+
+/* Q49: node 2 returns late, and has seen a recovery that had jumped further. */
+static void a_node_raises_the_epochs_above_those_that_it_knows(void **state)
+{
+    struct meta *m = *state;
+
+    recover(m);
+    elect_after_recovery(m);
+    assert_int_equal(meta_do(m, report(m, 0, 0, 0)), ERR_NONE);
+    assert_int_equal(meta_do(m, create_topic("new", 1, 1)), ERR_NONE);
+
+    int32_t lost = now(m)->leader_epoch + 2 * RECOVERY_EPOCH_JUMP + 7;
+    MetaCommand *c = unfence(m, 2);
+
+    c->unfence_broker->lost_leader_epoch = lost;
+    assert_int_equal(command_level(c), LOG_LOSS_LEVEL);
+    assert_int_equal(meta_do(m, c), ERR_NONE);
+    assert_true(now(m)->leader_epoch > lost);
+    assert_true(partition_of(m, "t", 1)->leader_epoch > lost);
+    assert_int_equal(partition_of(m, "new", 0)->leader_epoch, 0);
+    assert_int_equal(meta_do(m, report(m, lost - 7, 50, 50)), ERR_NONE);
+    meta_reload(m);
+    /* The records of the first recovery are not those that the log has now. */
+    assert_int_equal(log_loss_shared_offset(now(m), lost), 0);
+    assert_int_equal(log_loss_shared_offset(now(m), now(m)->leader_epoch), INT64_MAX);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -270,6 +370,9 @@ int main(void)
         TEST(only_a_late_commit_of_lost_records_is_moved),
         TEST(a_single_replica_keeps_what_its_log_has),
         TEST(a_report_that_is_not_due_changes_nothing),
+        TEST(an_offset_from_a_backup_ends_with_the_backups_epochs),
+        TEST(each_later_loss_bounds_what_an_epoch_shares),
+        TEST(a_node_raises_the_epochs_above_those_that_it_knows),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

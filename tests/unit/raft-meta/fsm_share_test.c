@@ -453,6 +453,54 @@ static void an_import_keeps_an_epoch_above_the_leaders(void **state)
     assert_int_equal(share_of(m, "g", 0)->base_leader_epoch, lost_epoch);
 }
 
+static MetaCommand *import_in_epoch(const struct meta *m, int64_t offset, uint64_t state_epoch)
+{
+    MetaCommand *c = import_of(m, "g", 0, offset);
+
+    c->create_shares->items[0]->imported_epoch = state_epoch;
+    return c;
+}
+
+/* The first replica of the lost state topic had missed a reset from 90 to 20. */
+static void an_import_that_knows_a_later_reset_wins(void **state)
+{
+    struct meta *m = *state;
+
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), LOG_LOSS_LEVEL);
+    assert_applies(m, import_in_epoch(m, 90, 5));
+    assert_applies(m, import_in_epoch(m, 80, 5));
+    assert_int_equal(share_of(m, "g", 0)->base_offset, 90);
+    meta_reload(m);
+    assert_applies(m, import_in_epoch(m, 20, 6));
+    assert_applies(m, import_in_epoch(m, 10, 5));
+    assert_int_equal(share_of(m, "g", 0)->base_offset, 20);
+    assert_applies(m, reset(m, "g", "t", 1, 50));
+    assert_applies(m, import_in_epoch(m, 20, 7));
+    assert_int_equal(share_of(m, "g", 0)->base_offset, 50);
+}
+
+static void for_a_day_after_a_recovery_groups_start_as_of_its_base(void **state)
+{
+    struct meta *m = *state;
+    const int64_t base_ms = image_time_ms(m->image);
+
+    recover(m);
+    assert_int_equal(share_table_start_ms(m->image), INT64_MAX);
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), LOG_LOSS_LEVEL);
+    recover(m);
+    m->now_ms = base_ms + SHARE_RECOVERY_MS - 1000;
+    assert_applies(m, unfence(m, 1));
+    meta_reload(m);
+    assert_int_equal(share_table_start_ms(m->image), base_ms);
+    recover(m);
+    m->now_ms += SHARE_RECOVERY_MS - 1000;
+    assert_applies(m, unfence(m, 1));
+    assert_int_equal(share_table_start_ms(m->image), base_ms);
+    m->now_ms += 2000;
+    assert_applies(m, unfence(m, 2));
+    assert_int_equal(share_table_start_ms(m->image), INT64_MAX);
+}
+
 static void an_import_adds_only_what_the_backup_lacks(void **state)
 {
     struct meta *m = *state;
@@ -593,6 +641,8 @@ int main(void)
         TEST(a_recovery_below_the_level_notes_nothing),
         TEST(an_import_takes_an_automatic_start_back_once),
         TEST(an_import_keeps_an_epoch_above_the_leaders),
+        TEST(an_import_that_knows_a_later_reset_wins),
+        TEST(for_a_day_after_a_recovery_groups_start_as_of_its_base),
         TEST(an_import_adds_only_what_the_backup_lacks),
         TEST(a_full_table_survives_a_snapshot),
         TEST(drops_add_up_and_stay_until_all_are_seen),
