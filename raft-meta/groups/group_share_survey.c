@@ -73,19 +73,54 @@ bool group_share_is_starting(const struct group_share *g)
     return g->is_starting;
 }
 
+/* The idle members take the waiting partitions in turn, so many each. */
+struct turns {
+    int32_t size;
+    int64_t next;
+};
+
+static bool is_idle(const struct group_share_entry *e, const struct group_share_survey *s)
+{
+    return !partition_set_meets(&e->member.assigned, &s->busy);
+}
+
+static struct turns begin_turns(const struct group_share *g, const struct group_share_survey *s)
+{
+    int32_t idle = 0;
+
+    list_for_each (n, &g->entries)
+        idle += is_idle(group_share_entry_at(n), s);
+    return (struct turns){.size = MAX(s->waiting.n / MAX(idle, 1) + 1, GROUP_SHARE_LOAN_SIZE)};
+}
+
+/* The member's earlier loans have no backlog, so they end if the new ones need their place. */
+static void take_turn(struct group_share_entry *e, const struct group_share_survey *s,
+                      const struct image *i, struct turns *t)
+{
+    struct partition_set waiting = partition_set_copy(&s->waiting);
+    struct partition_set taken = {0};
+
+    group_share_trim(&e->member, &waiting, i);
+    for (int32_t k = 0; k < MIN(t->size, waiting.n); k++)
+        partition_set_add(&taken, &waiting.v[t->next++ % waiting.n]);
+    if (taken.n == 0 || taken.n + e->lent.n <= t->size)
+        for (int32_t k = 0; k < e->lent.n; k++)
+            partition_set_add(&taken, &e->lent.v[k]);
+    partition_set_end(&taken);
+    group_share_trim(&e->member, &taken, i);
+    partition_set_move(&e->lent, &taken);
+    partition_set_clear(&waiting);
+}
+
 /* Returns whether the member's assignment has changed. */
 static bool lend(struct group_share_entry *e, const struct group_share_survey *s,
-                 const struct image *i, uint64_t now_ns)
+                 const struct image *i, struct turns *t, uint64_t now_ns)
 {
     struct partition_set *assigned = &e->member.assigned;
     struct partition_set own = partition_set_without(assigned, &e->lent);
 
-    if (!partition_set_meets(assigned, &s->busy)) {
-        struct partition_set more = partition_set_either(&e->lent, &s->waiting);
-
-        group_share_trim(&e->member, &more, i);
-        partition_set_move(&e->lent, &more);
-    }
+    if (is_idle(e, s))
+        take_turn(e, s, i, t);
     if (partition_set_meets(&e->lent, &s->busy))
         e->lent_until_ns = after_ms(now_ns, s->lock_ms);
     else if (now_ns >= e->lent_until_ns)
@@ -103,6 +138,7 @@ static bool lend(struct group_share_entry *e, const struct group_share_survey *s
 bool group_share_end_survey(struct group_share *g, const struct group_share_survey *s,
                             const struct image *i, uint64_t now_ns)
 {
+    struct turns turns = begin_turns(g, s);
     bool is_changed = false;
 
     if (s->began_ns != g->survey_began_ns)
@@ -110,7 +146,7 @@ bool group_share_end_survey(struct group_share *g, const struct group_share_surv
     g->is_starting = false;
     g->survey_due_ns = s->began_ns + group_share_survey_interval_ns(s->lock_ms);
     list_for_each (n, &g->entries)
-        is_changed |= lend(group_share_entry_at(n), s, i, now_ns);
+        is_changed |= lend(group_share_entry_at(n), s, i, &turns, now_ns);
     /* If new assignments are due anyway, their epoch carries the loans. */
     if (is_changed && g->epoch == g->assignment_epoch) {
         group_share_begin_epoch(g);

@@ -5,7 +5,9 @@
  *
  * Invariants
  *  SH8  If records wait in a partition, each idle member that subscribes to it is assigned it
- *       within one lock time. A member is idle if none of its partitions has a backlog.
+ *       within one lock time. A member is idle if none of its partitions has a backlog. If records
+ *       wait in more than GROUP_SHARE_LOAN_SIZE partitions, the idle members divide those among
+ *       themselves, and each gets at least so many.
  *  SH11  A leader fixes the group's start offset when a survey first asks for its partition. A
  *       survey is due at once if a topic is newly assigned, and the assignments wait for it.
  *
@@ -21,6 +23,10 @@
 #define FLUXMQ_RAFT_META_GROUP_SHARE_SURVEY_H
 
 #include "raft-meta/groups/group_share.h"
+
+/* If each idle member got every waiting partition, the stored assignments and the share sessions
+ * would grow with the product of both numbers. */
+#define GROUP_SHARE_LOAN_SIZE 64
 
 struct group_share_survey {
     uint64_t began_ns;

@@ -339,6 +339,45 @@ static void a_loan_outlasts_new_assignments_but_not_the_subscription(void **stat
     assert_false(survey(f, 1, 0));
 }
 
+/* SH8. Each of eight members owns 125 partitions. In each round, two of the first four hang. */
+static void idle_members_divide_many_waiting_partitions(void **state)
+{
+    static const char *const names[] = {"0", "1", "2", "3", "4", "5", "6", "7"};
+    struct fixture *f = *state;
+    const struct group_share_member *members[ARRAY_COUNT(names)];
+    struct partition_set waiting[2] = {0};
+
+    f->g.o.share.size_max = ARRAY_COUNT(names);
+    assert_int_equal(meta_do(f->m, create_topic("b", 1000, 1)), ERR_NONE);
+    for (size_t m = 0; m < ARRAY_COUNT(names); m++) {
+        assert_int_equal(beat(f, names[m], 0, "b"), ERR_NONE);
+        members[m] = f->result.member;
+    }
+    for (size_t round = 0; round < 2; round++)
+        waiting[round] =
+            partition_set_either(&members[2 * round]->assigned, &members[2 * round + 1]->assigned);
+    for (size_t round = 0; round < 2; round++) {
+        struct group_share_survey s;
+        struct partition_set left = partition_set_copy(&waiting[round]);
+
+        assert_true(group_share_begin_survey(f->g.share, ID, f->m->image, 10000, round, &s));
+        s.waiting = waiting[round];
+        s.busy = partition_set_copy(&s.waiting);
+        assert_true(group_share_end_survey(f->g.share, &s, f->m->image, round));
+        for (size_t m = 0; m < ARRAY_COUNT(names); m++) {
+            assert_in_range(members[m]->assigned.n, 125, 125 + GROUP_SHARE_LOAN_SIZE);
+            assert_true(partition_set_meets(&members[m]->assigned, &s.waiting));
+            if (m / 2 != round) {
+                struct partition_set rest = partition_set_without(&left, &members[m]->assigned);
+
+                partition_set_move(&left, &rest);
+            }
+        }
+        assert_int_equal(left.n, 0);
+        group_share_survey_clear(&s);
+    }
+}
+
 /* SH11 */
 static void a_new_topic_is_surveyed_at_once_until_it_has_start_offsets(void **state)
 {
@@ -420,6 +459,7 @@ int main(void)
         T(a_new_topic_is_surveyed_at_once_until_it_has_start_offsets),
         T(a_backlog_is_lent_only_to_an_idle_member_and_only_for_a_time),
         T(a_loan_outlasts_new_assignments_but_not_the_subscription),
+        T(idle_members_divide_many_waiting_partitions),
         T(an_empty_group_expires_only_without_progress),
         T(a_recovery_empties_the_group_and_keeps_its_kind),
     };
