@@ -68,6 +68,9 @@ enum link_finding_flag {
       "These groups have offsets that the source lacks:", "its offsets exist only here") \
     X(groups_without_output, FINDING_OF_GROUPS | FINDING_STORED | FINDING_IN_PLANS | FINDING_NOTE, \
       "These groups may skip input whose output is missing:", "the group's output may be missing") \
+    X(share_groups_not_copied, FINDING_OF_GROUPS | FINDING_STORED | FINDING_IN_PLANS | \
+      FINDING_NOTE, "These share groups are not ready to run here:", \
+      "the share group is not ready to run here") \
     X(offsets_left_out, FINDING_OF_TOPICS | FINDING_STORED | FINDING_IN_PLANS, \
       "The group offsets do not wait for these topics:", "the group offsets do not wait") \
     X(deleted_here, FINDING_OF_TOPICS | FINDING_STORED | FINDING_IN_PLANS | FINDING_NOTE, \

@@ -100,6 +100,7 @@ static void take_rounds(struct peer_link_result_peer_link *to,
     to->schemas_ms = from->schemas_ms;
     to->schemas_copied = from->schemas_copied;
     to->group_total = from->group_total;
+    to->share_group_total = from->share_group_total;
     to->groups = from->groups;
     to->notes = from->notes;
 }

@@ -197,6 +197,8 @@ static void add_rounds(json_t *row, const struct peer_link_result_peer_link *l, 
     json_object_update_new(
         row, json_pack("{so so}", "schemas_time_ms", time_or_null(l->schemas_ms), "schemas_copied",
                        json_of_count(has_schema_count ? l->schemas_copied : -1)));
+    json_object_set_new(row, "share_group_count",
+                        json_of_count(l->has_rounds ? l->share_group_total : -1));
 }
 
 json_t *links_json_summary(const struct peer_link_result *all,
@@ -262,9 +264,10 @@ json_t *links_json_whole(const struct peer_link_result *all,
     for (int32_t i = 0; i < l->groups.n; i++) {
         const struct peer_link_result_peer_link_group *g = &l->groups.v[i];
 
-        rows_add(groups, "{so so so si so}", "name", json_of_text(g->id), "state",
-                 json_of_text(g->state), "reason", text_or_null(g->reason), "partition_count",
-                 g->partitions, "copied_time_ms", time_or_null(g->copied_ms));
+        rows_add(groups, "{so ss so so si so}", "name", json_of_text(g->id), "type",
+                 g->is_share ? "share" : "consumer", "state", json_of_text(g->state), "reason",
+                 text_or_null(g->reason), "partition_count", g->partitions, "copied_time_ms",
+                 time_or_null(g->copied_ms));
     }
     json_object_set_new(row, "topics", topics);
     json_object_set_new(row, "groups", groups);

@@ -266,11 +266,30 @@ static void check_groups_here(struct link_check *c, const struct str *ids, int32
     }
 }
 
+static void check_share_group(struct link_check *c, struct str id, bool matches)
+{
+    if (!matches)
+        link_check_add(c, CHECK_WARNING, "share_group", id,
+                       "--groups does not match these share groups. By default, they would start "
+                       "here at the end, and skip their unfinished records.");
+    else if (!c->copies_shares)
+        link_check_add(c, CHECK_WARNING, "share_group", id,
+                       "Below feature level %d, a link does not copy these share groups. By "
+                       "default, they would start here at the end, and skip their unfinished "
+                       "records. Run `fluxmq feature upgrade` first.",
+                       LINKED_SHARES_LEVEL);
+    else
+        link_check_add(c, CHECK_NOTE, "share_group", id,
+                       "A link copies the start offsets and the configs of these share groups. For "
+                       "the configs, the source's login needs DescribeConfigs on them.");
+}
+
 void link_check_groups(struct link_check *c)
 {
     struct group_listing theirs;
     int32_t count = 0;
 
+    c->copies_shares = link_check_level(c->here) >= LINKED_SHARES_LEVEL;
     if (!groups_list(c->source, &theirs))
         link_check_skip(c, c->source, "the source's groups");
 
@@ -278,16 +297,13 @@ void link_check_groups(struct link_check *c)
 
     for (int32_t i = 0; i < theirs.n; i++) {
         const struct list_groups_response_listed_group *g = theirs.v[i];
+        const bool is_share = is_of_type(g, "share");
+        const bool matches =
+            c->group_pattern != NULL && link_pattern_matches(c->group_pattern, g->group_id);
 
-        if (is_of_type(g, "share")) {
-            link_check_add(
-                c, CHECK_WARNING, "share_group", g->group_id,
-                "A link copies neither the state nor the settings of these share groups. By "
-                "default, they would start here at the end, and skip their unfinished records. "
-                "Before you start one here, run `fluxmq group reset --type share`.");
-            continue;
-        }
-        if (c->group_pattern != NULL && !link_pattern_matches(c->group_pattern, g->group_id))
+        if (is_share)
+            check_share_group(c, g->group_id, matches);
+        if (!matches && (is_share || c->group_pattern != NULL))
             continue;
         if (is_of_type(g, "streams"))
             link_check_streams_group(c, g->group_id);

@@ -25,6 +25,7 @@ struct link_check {
     int64_t batch_bytes_max, replicas; /* of this cluster; -1: unknown */
     int64_t transaction_ms_max;        /* of the source */
     bool lacks_streams;                /* this cluster has no streams groups */
+    bool copies_shares;                /* this cluster's level is high enough for that */
     int32_t streams_groups_asked;
 
     struct checked_topic *topics; /* that a link would mirror, sorted by name */

@@ -262,8 +262,9 @@ int link_describe_run(struct cli *cli)
                 words_plural(l->hidden_mirrors));
     if (l->groups.n > 0) {
         cli_say(cli, "%s", "");
-        cli_print_table(cli, json_object_get(cli->result, "groups"),
-                        "GROUP=name state PARTITIONS=partition_count AS_OF=copied_time_ms reason");
+        cli_print_table(
+            cli, json_object_get(cli->result, "groups"),
+            "GROUP=name type state PARTITIONS=partition_count AS_OF=copied_time_ms reason");
     }
     link_describe_print_notes(cli, l, NULL);
     print_unstored_skips(cli, l);

@@ -72,7 +72,6 @@ static void print_promotion(const struct link_plan *p, const json_t *topics)
     cli_say(cli, "seconds and all is copied. If that takes more than %s, they stay mirrors.",
             units_format_duration(p->timeout_ms, timeout));
     cli_say(cli, "Stop their producers and consumers first.");
-    cli_say(cli, "Share groups are not copied. Reset each one here before you start it.");
     if (p->link.group_pattern.len <= 0)
         cli_say(cli,
                 "The link copies no group offsets. `fluxmq link alter --groups` changes that.");
@@ -126,8 +125,6 @@ static void print_failover(const struct link_plan *p, const json_t *topics)
             units_format_duration(MAX(p->fresh.view.all.now_ms - l->offsets_ms, (int64_t)0), age));
     else
         cli_say(cli, "- Group offsets of an unknown period. Consumers read those records again.");
-    cli_say(cli,
-            "- The state of share groups. Reset each one here first, or it skips its backlog.");
     if (!link_plan_has_source(p))
         cli_say(cli,
                 "- Topics and partitions that the source created after the link last read it.");
@@ -139,6 +136,24 @@ static void print_failover(const struct link_plan *p, const json_t *topics)
                      "records.");
     else if (l->has_rounds && l->is_source_reachable && !l->is_paused)
         cli_say(cli, "The source was reachable in the last round, but has not been checked again.");
+}
+
+/* The last round that has reached the source has counted them. */
+static void print_group_counts(const struct link_plan *p)
+{
+    const struct peer_link_result_peer_link *l = p->whole;
+    const bool is_known =
+        l->has_rounds && (l->group_total > 0 || l->offsets_ms > 0 || l->group_pattern.len <= 0);
+
+    json_object_update_new(
+        p->cli->result,
+        json_pack("{so so}", "group_count", json_of_count(is_known ? l->group_total : -1),
+                  "share_group_count", json_of_count(is_known ? l->share_group_total : -1)));
+    if (p->link.mirrors.n > 0 && l->group_total > 0)
+        cli_say(p->cli, "The link follows the offsets of %d consumer group%s and %d share group%s.",
+                l->group_total - l->share_group_total,
+                words_plural(l->group_total - l->share_group_total), l->share_group_total,
+                words_plural(l->share_group_total));
 }
 
 /* ---- findings ---- */
@@ -278,6 +293,7 @@ void link_plan_print(const struct link_plan *p)
                   p->link.mirrors.n > 0 ? json_of_text(deny) : json_null(), "topics", topics);
     if (p->link.mirrors.n > 0)
         (p->is_failover ? print_failover : print_promotion)(p, topics);
+    print_group_counts(p);
     print_source_writes(p);
     link_plan_print_findings(p, p->whole);
     if (p->is_failover) {

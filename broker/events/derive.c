@@ -97,6 +97,7 @@ void derive_events(const struct applied_command *c, derive_sink *sink, void *ctx
     derive_tiers(&d);
     derive_partitions(&d);
     derive_rewinds(&d);
+    derive_reversals(&d);
     for (int k = 0; k < EVENT_KIND_COUNT; k++) {
         if (d.summaries[k] != NULL)
             deliver_summary(&d, (enum event_kind)k);

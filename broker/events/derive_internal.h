@@ -41,6 +41,7 @@ void derive_shares(struct derivation *d);     /* derive_shares.c */
 void derive_tiers(struct derivation *d);      /* derive_tiers.c */
 void derive_partitions(struct derivation *d); /* derive_partitions.c */
 void derive_rewinds(struct derivation *d);    /* derive_rewinds.c */
+void derive_reversals(struct derivation *d);  /* derive_reversals.c */
 /* As in "lost the leader". It is NULL if the kind is not about the state of partitions. */
 const char *derive_partition_verb(enum event_kind kind);
 

@@ -5,9 +5,10 @@
 #include "broker/text/words.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/fsm_rewind.h"
+#include "raft-meta/fsm/link_positions.h"
 
 #define AHEAD_TEXT                                                                                 \
-    "It has committed in this cluster, %" PRId64 " record%s ahead of its offsets from the "        \
+    "It has run in this cluster, and is %" PRId64 " record%s ahead of its offsets from the "       \
     "source. Unless it has moved here on purpose, reset its offsets, or it skips those records."
 #define TRUNCATED_TEXT                                                                             \
     "It has kept its offsets through a truncation. If it wrote the truncated records, it skips "   \
@@ -76,7 +77,7 @@ void group_findings_report(const struct round_offsets *c, struct round_report *o
         if (g->behind > 0)
             (void)round_report_count(
                 out, &out->view.groups_behind, g->id, g->behind,
-                "It has committed in this cluster, %" PRId64 " record%s behind the source. "
+                "It has run in this cluster, and is %" PRId64 " record%s behind the source. "
                 "If that was a trial, delete the group here, or it repeats those records.",
                 g->behind, words_plural(g->behind));
         if (g->only_here > 0)
@@ -97,7 +98,7 @@ static bool has_copied_offset(const struct image *i, struct str link, const stru
     struct topic_partition at = TOPIC_PARTITION_FIRST;
     struct committed_offset o;
 
-    while (group_image_offset_next(g, &at, &o)) {
+    while (link_position_next(i, g, &at, &o)) {
         const struct mirror_image *m =
             o.is_copied ? link_table_mirror(image_links(i), &at.topic) : NULL;
 
@@ -138,7 +139,7 @@ static struct distances measure(const struct search *s, const struct group_image
     struct distances d = {0, 0};
     struct committed_offset o;
 
-    while (group_image_offset_next(g, &at, &o)) {
+    while (link_position_next(s->image, g, &at, &o)) {
         /* Below SAFE_LINKS_LEVEL, a reversal stores no safe offset and rewinds no group. */
         if (o.offset <= o.safe_offset ||
             !(o.has_safe_offset || (o.is_copied && s->has_fresh_truncation)))

@@ -63,6 +63,8 @@ static const struct step {
     {round_plan_offsets, ON_POOL},
     {round_store_offsets, false},
     {round_end_offsets, false},
+    {round_copy_share_configs, false}, /* N22: the offsets have created the groups */
+    {round_check_share_configs, false},
     {round_note_deletions, false},
     {round_promote, false},
 };
@@ -377,11 +379,13 @@ struct round_call *round_call_new(struct link_round *r, int32_t broker, int16_t 
                                   const void *request,
                                   void (*take)(struct link_round *r, struct round_call *c))
 {
-    /* Kafka 3.1 has one version of each. Later versions need fields that a round does not fill. */
+    /* Kafka 3.1 has one version of each, except of the API for share groups. Later versions need
+     * fields that a round does not fill. */
     static const int16_t versions[][2] = {
-        [API_METADATA] = {10, 12},    [API_DESCRIBE_CONFIGS] = {1, 4}, [API_LIST_OFFSETS] = {5, 7},
-        [API_LIST_GROUPS] = {0, 4},   [API_FIND_COORDINATOR] = {4, 4}, [API_OFFSET_FETCH] = {8, 9},
-        [API_DESCRIBE_ACLS] = {1, 3},
+        [API_METADATA] = {10, 12},       [API_DESCRIBE_CONFIGS] = {1, 4},
+        [API_LIST_OFFSETS] = {5, 7},     [API_LIST_GROUPS] = {0, 5},
+        [API_FIND_COORDINATOR] = {4, 4}, [API_OFFSET_FETCH] = {8, 9},
+        [API_DESCRIBE_ACLS] = {1, 3},    [API_DESCRIBE_SHARE_GROUP_OFFSETS] = {0, 1},
     };
     struct round_call *c = ROUND_ARRAY(&r->scratch, struct round_call, 1);
 

@@ -99,6 +99,7 @@ struct link_round {
     uint64_t ends_asked_ns;
     int64_t ends_asked_unix_ms;
     int32_t listings, offsets_stored;
+    int32_t share_configs_due; /* groups whose configs the source has yet to return */
     struct round_acls acls;
     enum acl_phase acl_phase;
     bool are_acls_in_step;
@@ -193,5 +194,10 @@ void round_report_offsets(struct link_round *r);
 void round_ask_acls(struct link_round *r);
 void round_plan_acls(struct link_round *r);
 void round_change_acls(struct link_round *r); /* one phase */
+
+/* ---- round_share_configs.c ---- */
+
+void round_copy_share_configs(struct link_round *r);
+void round_check_share_configs(struct link_round *r);
 
 #endif

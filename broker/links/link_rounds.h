@@ -33,6 +33,7 @@ struct link_group_view {
     struct str reason;      /* why it has failed; otherwise empty */
     int32_t partitions;     /* of mirrors, with an offset at the source */
     int64_t copied_unix_ms; /* when its copied offsets were read at the source; 0: never */
+    bool is_share;
 };
 
 struct link_end_view {
@@ -78,6 +79,7 @@ struct link_rounds_view {
 
     struct link_group_view *groups; /* sorted by id */
     int32_t group_count, group_total;
+    int32_t share_group_total;    /* among `group_total` */
     int64_t offsets_unix_ms;      /* when the offsets of the last complete copy were read */
     int64_t offsets_wait_unix_ms; /* since when the next copy waits; 0: it does not wait */
 

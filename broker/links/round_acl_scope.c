@@ -1,6 +1,7 @@
 /* broker/links/round_acl_scope.c -- which cluster serves the topics and groups that ACLs cover. */
 #include "broker/links/round_acls_internal.h"
 #include "broker/links/round_deletions.h"
+#include "raft-meta/fsm/link_positions.h"
 
 int32_t acl_names_first(struct acl_names n, const struct acl *a)
 {
@@ -85,7 +86,7 @@ static bool group_has_moved(const struct acl_planner *p, const struct group_imag
 
     if (g == NULL || p->topics.moved.count == 0)
         return false;
-    while (group_image_offset_next(g, &at, &o)) {
+    while (link_position_next(p->in->image, g, &at, &o)) {
         if (!o.is_copied)
             return true;
         has_copies = true;

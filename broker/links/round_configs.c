@@ -1,6 +1,8 @@
 /* broker/links/round_configs.c -- the topic configs that a link copies (N10). */
 #include "broker/config/config.h"
+#include "broker/config/config_share.h"
 #include "broker/links/round_topics.h"
+#include "raft-meta/fsm/link_positions.h"
 #include "raft-meta/fsm/mirror_configs.h"
 
 #define VALUE_BYTES_MAX 64
@@ -8,18 +10,20 @@
 
 _Static_assert(ROUND_CONFIGS_MAX == MIRROR_CONFIG_COUNT, "a round copies all of these configs");
 
-#define MIN_ISR_KEY "min.insync.replicas"
+#define MIN_ISR_KEY      "min.insync.replicas"
+#define DEAD_LETTERS_KEY "errors.deadletterqueue.group.enable"
 /* Before Kafka 3.6, this key limits timestamps in both directions. */
 #define OLD_TIMESTAMP_KEY "message.timestamp.difference.max.ms"
 
 struct str_array round_config_keys(struct arena *a)
 {
-    struct str_array keys = {ROUND_ARRAY(a, struct str, ROUND_CONFIGS_MAX + 2), 0};
+    struct str_array keys = {ROUND_ARRAY(a, struct str, ROUND_CONFIGS_MAX + 3), 0};
 
     for (int k = 0; k < ROUND_CONFIGS_MAX; k++)
         keys.v[keys.n++] = str_from(mirror_config_keys[k]);
     keys.v[keys.n++] = STR_LIT(MIN_ISR_KEY);
     keys.v[keys.n++] = STR_LIT(OLD_TIMESTAMP_KEY);
+    keys.v[keys.n++] = STR_LIT(DEAD_LETTERS_KEY);
     return keys;
 }
 
@@ -65,7 +69,7 @@ void round_topic_take_configs(struct round_topics *l, struct round_topic *t, con
     }
     t->has_configs = true;
     t->memory.note = STR_EMPTY;
-    t->configs = ROUND_ARRAY(&l->arena, struct config_entry, ROUND_CONFIGS_MAX);
+    t->configs = ROUND_ARRAY(&l->arena, struct config_entry, ROUND_CONFIGS_MAX + 1);
     for (int k = 0; k < ROUND_CONFIGS_MAX; k++) {
         struct str value = value_of(in, mirror_config_keys[k]);
 
@@ -74,6 +78,12 @@ void round_topic_take_configs(struct round_topics *l, struct round_topic *t, con
         if (!str_is_null(value))
             add_config(l, t, i, str_from(mirror_config_keys[k]), value);
     }
+    /* N22: copied share groups need their dead-letter topics. Other mirrors do not get the key. */
+    const struct str accepts = value_of(in, DEAD_LETTERS_KEY);
+
+    if (link_copies_shares(i) && !str_is_null(accepts) &&
+        (str_eq_lit(accepts, "true") || config_accepts_dead_letters(i, t->name)))
+        add_config(l, t, i, STR_LIT(DEAD_LETTERS_KEY), accepts);
     if (!parse_int32(value_of(in, MIN_ISR_KEY), &t->source_min_isr))
         t->source_min_isr = 1;
 }

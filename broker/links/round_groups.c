@@ -17,6 +17,11 @@
 
 /* ---- reading offsets ---- */
 
+static bool is_share_type(struct str type)
+{
+    return str_eq_lit(type, "share") || str_eq_lit(type, "Share");
+}
+
 static void take_listing(struct link_round *r, struct round_call *c)
 {
     const struct list_groups_response *response = c->call.response;
@@ -29,7 +34,8 @@ static void take_listing(struct link_round *r, struct round_call *c)
     r->listings++;
     for (int32_t k = 0; k < response->groups.n; k++)
         if (link_pattern_matches(r->group_pattern, response->groups.v[k].group_id))
-            round_offsets_add_group(r->waiting_offsets, response->groups.v[k].group_id);
+            round_offsets_add_group(r->waiting_offsets, response->groups.v[k].group_id,
+                                    is_share_type(response->groups.v[k].group_type));
 }
 
 void round_list_groups(struct link_round *r)
@@ -116,6 +122,30 @@ static void fetch_offsets(struct link_round *r, struct source_group *const *grou
     round_ask(round_call_new(r, groups[0]->coordinator, API_OFFSET_FETCH, q, take_offsets));
 }
 
+static void take_starts(struct link_round *r, struct round_call *c)
+{
+    const struct describe_share_group_offsets_response *response = c->call.response;
+
+    for (int32_t k = 0; k < response->groups.n; k++)
+        round_offsets_take_starts(r->waiting_offsets, &response->groups.v[k]);
+}
+
+static void fetch_starts(struct link_round *r, struct source_group *const *groups, int32_t count)
+{
+    struct describe_share_group_offsets_request *q =
+        ROUND_ARRAY(&r->scratch, struct describe_share_group_offsets_request, 1);
+
+    CHECK(CODEC_ARRAY(
+        &r->scratch, q->groups, count,
+        describe_share_group_offsets_request_describe_share_group_offsets_request_group));
+    for (int32_t k = 0; k < count; k++) {
+        q->groups.v[k].group_id = groups[k]->id;
+        q->groups.v[k].topics.n = -1;
+    }
+    round_ask(round_call_new(r, groups[0]->coordinator, API_DESCRIBE_SHARE_GROUP_OFFSETS, q,
+                             take_starts));
+}
+
 static int compare_coordinators(const void *a, const void *b)
 {
     const struct source_group *x = *(struct source_group *const *)a;
@@ -123,7 +153,7 @@ static int compare_coordinators(const void *a, const void *b)
 
     if (x->coordinator != y->coordinator)
         return x->coordinator < y->coordinator ? -1 : 1;
-    return str_cmp(x->id, y->id);
+    return x->is_share != y->is_share ? x->is_share - y->is_share : str_cmp(x->id, y->id);
 }
 
 void round_fetch_offsets(struct link_round *r)
@@ -136,14 +166,15 @@ void round_fetch_offsets(struct link_round *r)
     int32_t count = 0;
 
     for (int32_t k = 0; k < c->group_count; k++)
-        if (round_topics_has_broker(r->topics, c->groups[k].coordinator))
+        if (!c->groups[k].is_read && round_topics_has_broker(r->topics, c->groups[k].coordinator))
             groups[count++] = &c->groups[k];
     qsort(groups, (size_t)count, sizeof(struct source_group *), compare_coordinators);
     for (int32_t first = 0, end = 0; first < count; first = end) {
         while (end < count && end - first < GROUPS_PER_REQUEST &&
-               groups[end]->coordinator == groups[first]->coordinator)
+               groups[end]->coordinator == groups[first]->coordinator &&
+               groups[end]->is_share == groups[first]->is_share)
             end++;
-        fetch_offsets(r, groups + first, end - first);
+        (groups[first]->is_share ? fetch_starts : fetch_offsets)(r, groups + first, end - first);
     }
 }
 
@@ -221,6 +252,7 @@ static void store_changes(struct link_round *r, const struct offset_change *chan
             body->groups[body->n_groups++] = g = ROUND_ARRAY(a, MetaLinkOffsets__Group, 1);
             meta_link_offsets__group__init(g);
             g->id = round_text(a, changes[k].group->id);
+            g->is_share = changes[k].group->is_share;
             g->topics = &topics[k];
         }
         if (is_new_group || o->topic != changes[k - 1].value.topic) {

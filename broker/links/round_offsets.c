@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #include "protocol/base/hmap.h"
+#include "raft-meta/fsm/link_positions.h"
+#include "raft-meta/groups/group_kind.h"
 
 #define GROUP_NAME_SHOWN 200
 
@@ -110,7 +112,7 @@ struct source_topic *round_offsets_topic(const struct round_offsets *c, const st
     return t != NULL && uuid_eq(&t->id, id) ? t : NULL;
 }
 
-static void add_group(struct round_offsets *c, struct str id)
+static void add_group(struct round_offsets *c, struct str id, bool is_share, bool is_listed)
 {
     if (!has_room(c, (size_t)id.len)) {
         c->is_listed = false;
@@ -120,11 +122,13 @@ static void add_group(struct round_offsets *c, struct str id)
         c->group_capacity = 2 * c->group_capacity + 16;
         c->groups = xrealloc(c->groups, (size_t)c->group_capacity * sizeof *c->groups);
     }
-    c->groups[c->group_count++] =
-        (struct source_group){.id = {round_text(&c->arena, id), id.len}, .coordinator = -1};
+    c->groups[c->group_count++] = (struct source_group){.id = {round_text(&c->arena, id), id.len},
+                                                        .coordinator = -1,
+                                                        .is_share = is_share,
+                                                        .is_listed = is_listed};
 }
 
-void round_offsets_add_group(struct round_offsets *c, struct str id)
+void round_offsets_add_group(struct round_offsets *c, struct str id, bool is_share)
 {
     if (memchr(id.ptr, 0, (size_t)id.len) != NULL) {
         round_offsets_fail(c, "The id of the group '%.*s' has a NUL, which this cluster refuses.",
@@ -133,7 +137,7 @@ void round_offsets_add_group(struct round_offsets *c, struct str id)
         round_offsets_fail(c, "More than %d groups match the pattern.", ROUND_GROUPS_MAX);
         c->is_listed = false;
     } else {
-        add_group(c, id);
+        add_group(c, id, is_share, true);
     }
 }
 
@@ -143,7 +147,7 @@ static bool has_copied_offset(const struct round_offsets *c, const struct image 
     struct topic_partition at = TOPIC_PARTITION_FIRST;
     struct committed_offset o;
 
-    while (group_image_offset_next(g, &at, &o))
+    while (link_position_next(i, g, &at, &o))
         if (o.is_copied && round_offsets_topic(c, i, &at.topic) != NULL)
             return true;
     return false;
@@ -158,13 +162,34 @@ void round_offsets_end_listing(struct round_offsets *c, const struct image *i,
     for (const struct group_image *g = group_table_next(local, STR_NULL); g != NULL;
          g = group_table_next(local, group_image_id(g)))
         if (link_pattern_matches(pattern, group_image_id(g)) && has_copied_offset(c, i, g))
-            add_group(c, group_image_id(g));
+            add_group(c, group_image_id(g), group_stored_kind(g) == GROUP_SHARE, false);
     if (c->group_count > 1)
         qsort(c->groups, (size_t)c->group_count, sizeof *c->groups, compare_names);
-    for (int32_t k = 0; k < c->group_count; k++)
+    for (int32_t k = 0; k < c->group_count; k++) {
         if (kept == 0 || !str_eq(c->groups[kept - 1].id, c->groups[k].id))
             c->groups[kept++] = c->groups[k];
+        else if (c->groups[k].is_listed)
+            c->groups[kept - 1] = c->groups[k];
+    }
     c->group_count = kept;
+    /* Below that level, a share group has no offsets to copy, and a finding names it. */
+    for (int32_t k = 0; !link_copies_shares(i) && k < kept; k++)
+        c->groups[k].is_read = c->groups[k].is_share;
+}
+
+static void add_offset(struct round_offsets *c, struct source_group *g, enum err error,
+                       struct source_offset o)
+{
+    if (error != ERR_NONE) {
+        g->error = error;
+        c->topics[o.topic].has_error = true;
+        o.offset = -1;
+    }
+    g->offsets[g->count++] = o;
+
+    const int64_t numbers[] = {g - c->groups, o.topic, o.partition, o.offset};
+
+    c->hash += hash_bytes(0, numbers, sizeof numbers);
 }
 
 static void take_topic(struct round_offsets *c, struct source_group *g, struct source_topic *t,
@@ -173,23 +198,14 @@ static void take_topic(struct round_offsets *c, struct source_group *g, struct s
     for (int32_t k = 0; k < in->partitions.n; k++) {
         const struct offset_fetch_response_offset_fetch_response_partitions *p =
             &in->partitions.v[k];
-        struct source_offset o = {(int32_t)(t - c->topics), p->partition_index, -1, STR_EMPTY};
+        struct source_offset o = {(int32_t)(t - c->topics), p->partition_index, p->committed_offset,
+                                  STR_EMPTY};
 
         if (o.partition < 0 || (p->error_code == 0 && p->committed_offset < 0))
             continue;
-        if (p->error_code != 0) {
-            g->error = (enum err)p->error_code;
-            t->has_error = true;
-        } else {
-            o.offset = p->committed_offset;
-        }
         if (p->metadata.len > 0)
             o.metadata = (struct str){round_text(&c->arena, p->metadata), p->metadata.len};
-        g->offsets[g->count++] = o;
-
-        const int64_t numbers[] = {g - c->groups, o.topic, o.partition, o.offset};
-
-        c->hash += hash_bytes(0, numbers, sizeof numbers);
+        add_offset(c, g, (enum err)p->error_code, o);
     }
 }
 
@@ -199,7 +215,7 @@ void round_offsets_take(struct round_offsets *c,
     struct source_group *g = round_offsets_group(c, in->group_id);
     size_t count = 0, text_bytes = 0;
 
-    if (g == NULL || g->is_read)
+    if (g == NULL || g->is_read || g->is_share)
         return;
     g->error = in->error_code == ERR_GROUP_ID_NOT_FOUND ? ERR_NONE : (enum err)in->error_code;
     for (int32_t k = 0; k < in->topics.n; k++) {
@@ -219,6 +235,48 @@ void round_offsets_take(struct round_offsets *c,
 
         if (t != NULL)
             take_topic(c, g, t, &in->topics.v[k]);
+    }
+    qsort(g->offsets, (size_t)g->count, sizeof *g->offsets, compare_places);
+}
+
+/* Kafka has no start offset for a partition until the group has acknowledged a record there,
+ * although records may be waiting. So such a partition begins at its log's start. */
+static void take_starts(
+    struct round_offsets *c, struct source_group *g, struct source_topic *t,
+    const struct describe_share_group_offsets_response_describe_share_group_offsets_response_topic
+        *in)
+{
+    for (int32_t k = 0; k < in->partitions.n; k++)
+        if (in->partitions.v[k].partition_index >= 0)
+            add_offset(c, g, (enum err)in->partitions.v[k].error_code,
+                       (struct source_offset){
+                           (int32_t)(t - c->topics), in->partitions.v[k].partition_index,
+                           MAX(in->partitions.v[k].start_offset, (int64_t)0), STR_EMPTY});
+}
+
+void round_offsets_take_starts(
+    struct round_offsets *c,
+    const struct describe_share_group_offsets_response_describe_share_group_offsets_response_group
+        *in)
+{
+    struct source_group *g = round_offsets_group(c, in->group_id);
+    size_t count = 0;
+
+    if (g == NULL || g->is_read || !g->is_share)
+        return;
+    g->error = in->error_code == ERR_GROUP_ID_NOT_FOUND ? ERR_NONE : (enum err)in->error_code;
+    for (int32_t k = 0; k < in->topics.n; k++)
+        if (topic_named(c, in->topics.v[k].topic_name) != NULL)
+            count += (size_t)MAX(in->topics.v[k].partitions.n, 0);
+    if (g->error != ERR_NONE || !has_room(c, count * sizeof *g->offsets))
+        return;
+    g->is_read = true;
+    g->offsets = ROUND_ARRAY(&c->arena, struct source_offset, count);
+    for (int32_t k = 0; k < in->topics.n; k++) {
+        struct source_topic *t = topic_named(c, in->topics.v[k].topic_name);
+
+        if (t != NULL)
+            take_starts(c, g, t, &in->topics.v[k]);
     }
     qsort(g->offsets, (size_t)g->count, sizeof *g->offsets, compare_places);
 }
@@ -330,6 +388,7 @@ static void report_group(const struct source_group *g, struct round_report *out)
     if (g->is_read && g->count == 0)
         return;
     v->group_total++;
+    v->share_group_total += g->is_share;
     if (v->group_count == LINK_GROUPS_MAX)
         return;
     v->groups[v->group_count++] = (struct link_group_view){
@@ -340,6 +399,7 @@ static void report_group(const struct source_group *g, struct round_report *out)
                                                 : STR_LIT("no response"),
         .partitions = g->count,
         .copied_unix_ms = g->copied_unix_ms,
+        .is_share = g->is_share,
     };
 }
 

@@ -25,6 +25,8 @@ struct source_offset {
 struct source_group {
     struct str id; /* a NUL follows it */
     int32_t coordinator;
+    bool is_share;
+    bool is_listed; /* Otherwise it has the kind of the group that was copied here. */
     bool is_read;
     enum err error; /* of the group, or of one of its offsets */
     struct source_offset *offsets;
@@ -95,7 +97,7 @@ void round_offsets_free(struct round_offsets *c); /* NULL is allowed */
 /* Keeps the first problem. */
 void round_offsets_fail(struct round_offsets *c, const char *fmt, ...) PRINTF(2, 3);
 
-void round_offsets_add_group(struct round_offsets *c, struct str id);
+void round_offsets_add_group(struct round_offsets *c, struct str id, bool is_share);
 /* A listing can miss a group without an error. So this adds the matching groups that have copied
  * offsets here, and only their coordinators can say that an offset is gone. */
 void round_offsets_end_listing(struct round_offsets *c, const struct image *i,
@@ -103,6 +105,10 @@ void round_offsets_end_listing(struct round_offsets *c, const struct image *i,
 struct source_group *round_offsets_group(const struct round_offsets *c, struct str id);
 void round_offsets_take(struct round_offsets *c,
                         const struct offset_fetch_response_offset_fetch_response_group *in);
+void round_offsets_take_starts(
+    struct round_offsets *c,
+    const struct describe_share_group_offsets_response_describe_share_group_offsets_response_group
+        *in);
 
 /* Call it in each round, after round_topics_confirm(). It takes the targets that are still missing.
  * Returns false if the copy must be dropped, because the source has lost records since, or because

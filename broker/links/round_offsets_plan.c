@@ -6,7 +6,8 @@
 #include "broker/links/round_equal.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
-#include "raft-meta/groups/group_kind.h"
+#include "raft-meta/fsm/fsm_share.h"
+#include "raft-meta/fsm/link_positions.h"
 
 struct plan {
     struct round_offsets *copy;
@@ -16,6 +17,7 @@ struct plan {
     bool must_delete; /* the mirrors follow the source's deletions, even past a group's offset */
     struct source_group *group;
     const struct group_image *local; /* the same group here, or NULL */
+    bool is_busy;                    /* link_group_is_busy() */
 };
 
 static void add_change(const struct plan *p, struct source_offset value)
@@ -124,12 +126,17 @@ static enum link_group_state plan_offset(const struct plan *p, const struct roun
     struct committed_offset old = {.offset = -1};
     bool has_old =
         p->local != NULL &&
-        group_image_offset(p->local, &(struct topic_partition){s->id, o.partition}, &old);
+        link_position(p->in->image, p->local, &(struct topic_partition){s->id, o.partition}, &old);
     bool is_usable = s->has_offsets && o.partition < t->count &&
                      t->partitions[o.partition].ends[END_LOCAL_STABLE] >= 0;
+
+    /* A share group would count the offsets below the log's start as lost records. */
+    if (p->group->is_share && is_usable && o.offset >= 0)
+        o.offset = MAX(o.offset, local_start(t, o.partition));
+
     const int64_t at_source = o.offset;
 
-    if (has_old && !old.is_copied && !MUTANT(208)) {
+    if (has_old && (!old.is_copied || p->is_busy) && !MUTANT(208)) {
         if (is_usable && o.offset >= 0)
             plan_moved(p, t, o, &old);
         return LINK_GROUP_MOVED;
@@ -172,16 +179,25 @@ static bool was_deleted(const struct plan *p, const struct round_topic *t, int32
     return previous != NULL && previous->read_ns <= p->copy->read_ns &&
            previous->session == p->in->session && is_trusted(p->copy, t) &&
            round_offsets_has(previous, p->group->id, t->name, partition) &&
-           group_image_record_count(p->local) == 0; /* It has had no members here. */
+           !link_group_has_had_members(p->local);
 }
 
+static bool reads_topic(const struct source_group *g, int32_t topic)
+{
+    for (int32_t k = 0; k < g->count; k++)
+        if (g->offsets[k].topic == topic)
+            return true;
+    return false;
+}
+
+/* A share group's offsets are removed by topic. */
 static void plan_missing(const struct plan *p)
 {
     const struct round_offsets *c = p->copy;
     struct topic_partition at = TOPIC_PARTITION_FIRST;
     struct committed_offset old;
 
-    while (group_image_offset_next(p->local, &at, &old)) {
+    while (link_position_next(p->in->image, p->local, &at, &old)) {
         const struct source_topic *s =
             old.is_copied ? round_offsets_topic(c, p->in->image, &at.topic) : NULL;
         const struct round_topic *t =
@@ -193,7 +209,8 @@ static void plan_missing(const struct plan *p)
 
         struct source_offset o = {(int32_t)(s - c->topics), at.partition, -1, STR_EMPTY};
 
-        if (was_deleted(p, t, at.partition)) {
+        if (was_deleted(p, t, at.partition) &&
+            !(p->group->is_share && reads_topic(p->group, o.topic))) {
             add_change(p, o);
         } else if (old.offset < local_start(t, at.partition)) {
             o.offset = local_start(t, at.partition);
@@ -231,19 +248,18 @@ static bool has_old_transaction(const struct plan *p, const struct source_topic 
     return false;
 }
 
-/* If a share group of this cluster has the id, the state machine would store none of the offsets.
- */
-static bool has_conflict(struct round_offsets *c, struct source_group *g,
-                         const struct group_image *local)
+/* If another kind of group has the id here, the state machine would store none of the offsets. */
+static bool has_conflict(struct round_offsets *c, struct source_group *g, const struct image *i)
 {
-    if (g->count == 0 || group_kind_commits_offsets(group_stored_kind(local)))
+    if (g->count == 0 ||
+        !(g->is_share ? fsm_is_non_share_group(i, g->id) : fsm_is_share_group(i, g->id)))
         return false;
     g->state = LINK_GROUP_FAILED;
     g->error = ERR_INCONSISTENT_GROUP_PROTOCOL;
     round_offsets_fail(c,
-                       "The offsets of the group '%.200s' are not copied, because a share group of "
+                       "The offsets of the group '%.200s' are not copied, because a %s group of "
                        "this cluster has the same id.",
-                       g->id.ptr);
+                       g->id.ptr, g->is_share ? "consumer" : "share");
     return true;
 }
 
@@ -281,9 +297,10 @@ bool round_offsets_plan(struct round_offsets *c, const struct round_offsets_inpu
         struct source_group *g = p.group = &c->groups[k];
 
         p.local = group_table_find(image_groups(in->image), g->id);
+        p.is_busy = link_group_is_busy(p.local);
         g->state = g->is_read ? LINK_GROUP_COPIED : LINK_GROUP_FAILED;
         g->held = g->ahead = g->behind = g->only_here = g->passed = g->without_output = 0;
-        if (has_conflict(c, g, p.local))
+        if (has_conflict(c, g, in->image))
             continue;
         for (int32_t n = 0; n < g->count; n++) {
             const struct round_topic *t = round_offsets_mirror(l, &c->topics[g->offsets[n].topic]);
@@ -292,7 +309,8 @@ bool round_offsets_plan(struct round_offsets *c, const struct round_offsets_inpu
             if (t != NULL && mirror_is_running(t->mirror))
                 g->state = MAX(g->state, plan_offset(&p, t, g->offsets[n]));
         }
-        if (g->is_read && p.local != NULL)
+        if (g->is_read && p.local != NULL && !p.is_busy &&
+            g->is_share == fsm_is_share_group(in->image, g->id))
             plan_missing(&p);
         if (!is_done)
             g->state = LINK_GROUP_WAITING;

@@ -1,5 +1,6 @@
 #include "broker/links/safe_offsets.h"
 
+#include "raft-meta/fsm/link_positions.h"
 #include "raft-meta/image/link_table.h"
 
 #define GROUP_BYTES  48 /* beside its id */
@@ -15,15 +16,16 @@ static bool reserve(size_t *bytes, struct str group, int32_t partitions)
     return true;
 }
 
-static bool reads_topic(const struct group_image *g, const struct uuid *topic_id)
+static bool reads_topic(const struct image *i, const struct group_image *g,
+                        const struct uuid *topic_id)
 {
     struct topic_partition at = {*topic_id, -1};
     struct committed_offset o;
 
-    return group_image_offset_next(g, &at, &o) && uuid_eq(&at.topic, topic_id);
+    return link_position_next(i, g, &at, &o) && uuid_eq(&at.topic, topic_id);
 }
 
-static bool list_group(struct arena *a, const struct group_image *g,
+static bool list_group(struct arena *a, const struct image *i, const struct group_image *g,
                        const struct peer_link_result_peer_topic_log *log,
                        struct peer_link_result_peer_safe_offsets *out)
 {
@@ -33,7 +35,7 @@ static bool list_group(struct arena *a, const struct group_image *g,
     if (!CODEC_ARRAY_PLAIN(a, out->offsets, log->partition_count))
         return false;
     for (int32_t p = 0; p < log->partition_count; p++) {
-        bool is_there = group_image_offset(g, &(struct topic_partition){log->topic_id, p}, &o);
+        bool is_there = link_position(i, g, &(struct topic_partition){log->topic_id, p}, &o);
 
         out->offsets.v[p] = is_there && o.has_safe_offset ? MIN(o.safe_offset, o.offset) : -1;
     }
@@ -50,7 +52,7 @@ void safe_offsets_list(struct arena *a, const struct image *i,
         return;
     for (const struct group_image *g = group_table_next(groups, STR_NULL); g != NULL;
          g = group_table_next(groups, group_image_id(g))) {
-        if (!reads_topic(g, &log->topic_id))
+        if (!reads_topic(i, g, &log->topic_id))
             continue;
         if (!reserve(bytes, group_image_id(g), log->partition_count))
             break;
@@ -61,8 +63,8 @@ void safe_offsets_list(struct arena *a, const struct image *i,
     log->safe_offsets.n = 0;
     for (const struct group_image *g = group_table_next(groups, STR_NULL);
          g != NULL && log->safe_offsets.n < count; g = group_table_next(groups, group_image_id(g)))
-        if (reads_topic(g, &log->topic_id) &&
-            list_group(a, g, log, &log->safe_offsets.v[log->safe_offsets.n]))
+        if (reads_topic(i, g, &log->topic_id) &&
+            list_group(a, i, g, log, &log->safe_offsets.v[log->safe_offsets.n]))
             log->safe_offsets.n++;
 }
 

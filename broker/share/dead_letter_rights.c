@@ -59,6 +59,11 @@ bool dead_letter_rights_allow(struct worker *w, struct str group, struct str sou
     if (w->options.authorizer == NULL ||
         !image_config_get(i, CONFIG_GROUP, group, STR_LIT(DEAD_LETTER_USER_KEY), &stored))
         return true;
+    if (str_eq_lit(stored, DEAD_LETTER_USER_LINK)) {
+        errmsg_set(why, "a cluster link has copied the group's settings, so a user of this cluster "
+                        "must set errors.deadletterqueue.topic.name again");
+        return false;
+    }
     config_share_settings(w->node->config, i, group, &settings);
 
     const struct asker a = {w->options.authorizer, image_acls(i), principal_of(stored)};

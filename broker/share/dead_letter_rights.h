@@ -17,6 +17,8 @@
 
 /* Its value is the client's address, a space, and the user's name. */
 #define DEAD_LETTER_USER_KEY "errors.deadletterqueue.configured.by"
+/* The value for settings that a cluster link has copied. It has no right (N22). */
+#define DEAD_LETTER_USER_LINK "link"
 
 struct worker;
 

@@ -200,6 +200,15 @@ static int16_t link_round_level(const MetaCommand *c)
     return c->link_round->source_mirrors_us != 0 ? SAFE_LINKS_LEVEL : 0;
 }
 
+static int16_t link_offsets_level(const MetaCommand *c)
+{
+    for (size_t k = 0; k < c->link_offsets->n_groups; k++) {
+        if (c->link_offsets->groups[k]->is_share)
+            return LINKED_SHARES_LEVEL;
+    }
+    return 0;
+}
+
 static int16_t delete_acls_level(const MetaCommand *c)
 {
     return c->delete_acls->includes_local || c->delete_acls->forgets_revocations ? SAFE_LINKS_LEVEL
@@ -276,7 +285,7 @@ static const struct command_kind kinds[] = {
     ROW(DELETE_LINK, "DeleteLink", LINKS_LEVEL, 0, NULL),
     ROW(RECOPY_TOPICS, "RecopyTopics", SAFE_LINKS_LEVEL, 0, NULL),
     ROW(LINK_ROUND, "LinkRound", LINKS_LEVEL, COMMAND_LINK_MAY_SEND, link_round_level),
-    ROW(LINK_OFFSETS, "LinkOffsets", LINKS_LEVEL, COMMAND_LINK_MAY_SEND, NULL),
+    ROW(LINK_OFFSETS, "LinkOffsets", LINKS_LEVEL, COMMAND_LINK_MAY_SEND, link_offsets_level),
     ROW(MOVE_MIRRORS, "MoveMirrors", LINKS_LEVEL, COMMAND_LINK_MAY_SEND, NULL),
     ROW(MIRROR_REPORTS, "MirrorReports", LINKS_LEVEL, 0, mirror_reports_level),
     ROW(REVERSE_MIRRORS, "ReverseMirrors", LINKS_LEVEL, 0, reverse_mirrors_level),

@@ -12,6 +12,7 @@
 #include "raft-meta/fsm/fsm_group_parts.h"
 #include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/fsm_share.h"
+#include "raft-meta/fsm/link_positions.h"
 #include "raft-meta/image/share_table.h"
 
 #define GROUPS_BYTES_MAX (512ll << 20) /* of group_table.bytes */
@@ -108,8 +109,11 @@ static enum err change_group(struct fsm_step *s, int32_t node, const MetaGroupCh
         return ERR_GROUP_ID_NOT_FOUND;
     if (c->only_if_unused && share_table_next(image_shares(s->after), id, NULL) != NULL)
         return ERR_NONE;
-    if (c->part != 0)
-        return group_parts_apply(t, id, c);
+    if (c->part != 0) {
+        e = group_parts_apply(t, id, c);
+        link_positions_follow_members(s, id);
+        return e;
+    }
     if (c->forget) {
         group_table_remove(t, id);
         share_table_remove_group(image_edit_shares(s->after), id);
@@ -120,6 +124,7 @@ static enum err change_group(struct fsm_step *s, int32_t node, const MetaGroupCh
         group_table_clear_records(t, id);
     for (size_t i = 0; i < c->n_records; i++)
         group_table_put_record(t, id, view(&c->records[i]->key), view(&c->records[i]->value));
+    link_positions_follow_members(s, id);
     return ERR_NONE;
 }
 

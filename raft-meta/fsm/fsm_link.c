@@ -4,6 +4,7 @@
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_schema.h"
+#include "raft-meta/fsm/link_positions.h"
 #include "raft-meta/image/link_notes.h"
 
 /* ---- the fence ---- */
@@ -277,6 +278,8 @@ bool fsm_link_admits_configs(const struct fsm_step *s, const MetaSetConfigs__Res
                              MetaItemOutcome *item)
 {
     return s->link == NULL ||
+           (r->type == CONFIG_GROUP &&
+            link_owns_share_group(s->after, proto_view(s->link->name), proto_view(r->name))) ||
            admits_change_by_link(
                s, r->type == CONFIG_TOPIC ? image_topic(s->after, proto_view(r->name)) : NULL,
                item);

@@ -54,7 +54,7 @@ void fsm_stop_recovered_mirrors(struct fsm_step *s);
 /* ---- fsm_link_offsets.c: the groups' offsets of mirrors (N8) ---- */
 
 MetaOutcome *fsm_link_offsets(struct fsm_step *s, const MetaLinkOffsets *c);
-/* Calls `change` for each committed offset of these topics, and stores the offset if that returns
+/* Calls `change` for each group's position in these topics, and stores the position if that returns
  * true. The ids must be sorted by their bytes. */
 void fsm_change_offsets(struct fsm_step *s, const struct uuid *topics, size_t count,
                         bool (*change)(const struct fsm_step *s, const struct topic_partition *p,

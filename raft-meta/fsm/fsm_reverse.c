@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/fsm/fsm_link_deletions.h"
@@ -202,7 +203,8 @@ static bool flag_offset(const struct fsm_step *s, const struct topic_partition *
 {
     int64_t end = link_table_partition(image_links(s->after), &p->topic, p->partition).cut;
 
-    o->offset = MIN(o->offset, MAX(end, 0));
+    if (!MUTANT(380))
+        o->offset = MIN(o->offset, MAX(end, 0));
     o->leader_epoch = -1;
     o->expire_ms = 0;
     o->is_copied = true;

@@ -7,6 +7,7 @@
 
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/link_positions.h"
 #include "raft-meta/image/link_table.h"
 
 struct finished {
@@ -96,16 +97,12 @@ static void rewind_all(struct fsm_step *s, struct str link, struct rewind *x)
         struct topic_partition at = TOPIC_PARTITION_FIRST;
         struct committed_offset o;
 
-        while (group_image_offset_next(g, &at, &o)) {
+        while (link_position_next(s->after, g, &at, &o)) {
             m = o.is_copied ? link_table_mirror(links, &at.topic) : NULL;
             if (m == NULL || !str_eq(m->link, link) ||
                 !rewind_offset(x, group_image_id(g), &at, &o))
                 continue;
-
-            struct group_image *own = group_table_make(groups, group_image_id(g));
-
-            group_table_put_offset(groups, own, &at, &o);
-            g = own;
+            g = link_position_put(s, g, &at, &o);
         }
     }
 }

@@ -48,7 +48,7 @@ bool fsm_change_mixes_kinds(const struct image *i, const MetaGroupChange *c)
 }
 
 /* An empty value is a group without members. */
-static void put_empty_group(struct fsm_step *s, struct str group)
+void fsm_put_empty_share_group(struct fsm_step *s, struct str group)
 {
     group_table_put_record(image_edit_groups(s->after), group, SHARE_GROUP_KEY,
                            (struct bytes){(const uint8_t *)"", 0});
@@ -150,7 +150,7 @@ static enum err import_start(struct fsm_step *s, struct str group, struct share_
     share.was_reset = true;
     put_share(s, group, &share);
     if (is_new_group)
-        put_empty_group(s, group);
+        fsm_put_empty_share_group(s, group);
     return ERR_NONE;
 }
 
@@ -172,8 +172,13 @@ static enum err create(struct fsm_step *s, const MetaShareBases__Item *item,
     if (!may_add(s->after, group, &share.place))
         return ERR_GROUP_MAX_SIZE_REACHED;
     /* SH4: all records of an added partition are newer than the group's start in the topic. */
-    if (first_added >= 0 && share.place.partition >= first_added)
+    if (first_added >= 0 && share.place.partition >= first_added) {
         share.base_offset = 0;
+        /* N22: a link that follows the topic's other partitions may replace this one too. */
+        share.copy.is_copied =
+            share_table_next(t, group, &(struct topic_partition){share.place.topic, -1})
+                ->copy.is_copied;
+    }
     share.state_epoch = s->index;
     put_share(s, group, &share);
     return ERR_NONE;
@@ -190,6 +195,7 @@ static enum err advance(struct fsm_step *s, const MetaShareBases__Item *item,
     share.state_epoch = old->state_epoch;
     share.was_reset = old->was_reset;
     share.imported_epoch = old->imported_epoch;
+    share.copy = old->copy;
     put_share(s, group, &share);
     return ERR_NONE;
 }
@@ -329,6 +335,6 @@ MetaOutcome *fsm_alter_shares(struct fsm_step *s, const MetaAlterShares *c)
     }
     share_table_drop(&before);
     if (!fsm_is_share_group(s->after, group))
-        put_empty_group(s, group);
+        fsm_put_empty_share_group(s, group);
     return outcome_new(ERR_NONE, NULL);
 }

@@ -16,6 +16,8 @@ MetaOutcome *fsm_create_shares(struct fsm_step *s, int32_t node, const MetaShare
 MetaOutcome *fsm_advance_shares(struct fsm_step *s, int32_t node, const MetaShareBases *c);
 MetaOutcome *fsm_alter_shares(struct fsm_step *s, const MetaAlterShares *c);
 
+/* The group must not exist, or have no kind yet. */
+void fsm_put_empty_share_group(struct fsm_step *s, struct str group);
 bool fsm_is_share_group(const struct image *i, struct str group);
 /* A group that holds only the first parts of a decision has no kind yet, so both are false. */
 bool fsm_is_non_share_group(const struct image *i, struct str group);

@@ -38,6 +38,9 @@ static const struct share_image *fill_record(struct record *r, const struct shar
         p->base_leader_epoch = share->base_leader_epoch;
         p->was_reset = share->was_reset;
         p->imported_epoch = share->imported_epoch;
+        p->is_copied = share->copy.is_copied;
+        p->safe_offset_plus_one =
+            share->copy.has_safe_offset ? (uint64_t)share->copy.safe_offset + 1 : 0;
         p->drop_count = drops.count;
         p->first_dropped_offset = drops.first_offset;
         p->last_dropped_offset = drops.last_offset;
@@ -89,17 +92,22 @@ static const char *take_shares(struct image *i, const MetaSnapshotShares *m)
         return "share partitions have an invalid topic or group";
     for (size_t k = 0; k < m->n_partitions; k++) {
         const MetaSnapshotShares__Partition *p = m->partitions[k];
-        const struct share_image share = {.place = {id, p->partition},
-                                          .state_epoch = p->state_epoch,
-                                          .base_offset = p->base_offset,
-                                          .base_leader_epoch = p->base_leader_epoch,
-                                          .was_reset = p->was_reset != 0,
-                                          .imported_epoch = p->imported_epoch};
+        const struct share_image share = {
+            .place = {id, p->partition},
+            .state_epoch = p->state_epoch,
+            .base_offset = p->base_offset,
+            .base_leader_epoch = p->base_leader_epoch,
+            .was_reset = p->was_reset != 0,
+            .imported_epoch = p->imported_epoch,
+            .copy = {.safe_offset = (int64_t)(MAX(p->safe_offset_plus_one, (uint64_t)1) - 1),
+                     .is_copied = p->is_copied != 0,
+                     .has_safe_offset = p->safe_offset_plus_one != 0}};
         const struct share_drops drops = {p->drop_count, p->first_dropped_offset,
                                           p->last_dropped_offset};
 
         if (topic_partition(topic, p->partition) == NULL || p->base_offset < 0 ||
-            p->base_leader_epoch < 0 || (drops.count != 0 && !share_drops_are_valid(&drops)))
+            p->base_leader_epoch < 0 || share.copy.safe_offset < 0 ||
+            (drops.count != 0 && !share_drops_are_valid(&drops)))
             return "a share partition is invalid";
         if (t->count >= SHARE_PARTITIONS_MAX)
             return "there are too many share partitions";

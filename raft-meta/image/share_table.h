@@ -21,6 +21,12 @@
 
 struct image;
 
+/* N22: what a cluster link knows of a share partition. The fields are as in committed_offset. */
+struct share_copy {
+    int64_t safe_offset;
+    bool is_copied, has_safe_offset;
+};
+
 struct share_image {
     struct topic_partition place;
     uint64_t state_epoch; /* the Raft index of its creation, or of its last reset */
@@ -35,6 +41,7 @@ struct share_image {
     /* The state epoch that the imported state had. It is 0 after an operator's reset, and below
      * level 20. */
     uint64_t imported_epoch;
+    struct share_copy copy;
 };
 
 /* SH10: the records of a share partition that reached the delivery limit and got no dead letter.

@@ -1,7 +1,12 @@
 /* The source's responses in one round of a link, through the cores that plan mirrors, offsets and
  * ACLs. The input is a Metadata v12, a DescribeConfigs v4, an OffsetFetch v8 and a DescribeAcls v3
- * response, without headers. The link has the mirror "a". */
+ * response, without headers. A DescribeShareGroupOffsets v1 response may follow. The link has the
+ * mirror "a". */
+#include "broker/config/config_sources.h"
 #include "broker/links/round_acls.h"
+#include "broker/links/round_shares.h"
+#include "broker/share/dead_letter_rights.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/image_edit.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -11,6 +16,7 @@ struct responses {
     struct describe_configs_response configs;
     struct offset_fetch_response offsets;
     struct describe_acls_response acls;
+    struct describe_share_group_offsets_response starts;
 };
 
 static bool decode(struct bytes *rest, struct arena *a, const struct codec_struct *d,
@@ -29,12 +35,30 @@ static struct image *image_with_mirror(void)
     const struct uuid id = {{1}};
     struct image *i = image_new();
 
+    image_put_feature(i, STR_LIT("fluxmq.version"), LINKED_SHARES_LEVEL);
     image_put_topic(i, &id, STR_LIT("a"), 1);
     image_add_partition(i, &id, &(struct partition_image){.leader = -1});
     link_table_put_mirror(
         image_edit_links(i),
         &(struct mirror_image){.topic_id = id, .link = STR_LIT("old"), .source_topic_id = id});
     return i;
+}
+
+static void plan_share_configs(const struct describe_configs_response_describe_configs_result *in,
+                               const struct image *i, struct round_report *report)
+{
+    struct config *c = NULL;
+    struct errmsg why;
+
+    CHECK(config_load(&(struct config_arguments){0}, &c, &why) == ERR_NONE);
+
+    const MetaSetConfigs__Resource *change =
+        round_share_plan_configs(&(struct round_share_input){c, i, in}, &report->arena, report);
+
+    for (size_t k = 0; change != NULL && k < change->n_entries; k++) /* SH9 */
+        CHECK(strcmp(change->entries[k]->key, DEAD_LETTER_USER_KEY) != 0 ||
+              strcmp(change->entries[k]->value, DEAD_LETTER_USER_LINK) == 0);
+    config_free(c);
 }
 
 static void plan(const struct responses *in, const struct image *i, struct round_report *report)
@@ -49,10 +73,17 @@ static void plan(const struct responses *in, const struct image *i, struct round
     round_topics_confirm(l, &in->metadata);
     if (in->configs.results.n > 0)
         round_topic_take_configs(l, mirror, i, in->configs.results.v);
+    if (in->configs.results.n > 1)
+        plan_share_configs(&in->configs.results.v[1], i, report);
     for (int32_t k = 0; k < in->offsets.groups.n; k++)
         if (link_pattern_matches(all, in->offsets.groups.v[k].group_id))
-            round_offsets_add_group(copy, in->offsets.groups.v[k].group_id);
+            round_offsets_add_group(copy, in->offsets.groups.v[k].group_id, false);
+    for (int32_t k = 0; k < in->starts.groups.n; k++)
+        if (link_pattern_matches(all, in->starts.groups.v[k].group_id))
+            round_offsets_add_group(copy, in->starts.groups.v[k].group_id, true);
     round_offsets_end_listing(copy, i, all);
+    for (int32_t k = 0; k < in->starts.groups.n; k++)
+        round_offsets_take_starts(copy, &in->starts.groups.v[k]);
     for (int32_t k = 0; k < in->offsets.groups.n; k++)
         round_offsets_take(copy, &in->offsets.groups.v[k]);
     mirror->partitions[0].ends[END_LOCAL_STABLE] = mirror->partitions[0].ends[END_LOCAL] = 5;
@@ -88,6 +119,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         struct image *i = image_with_mirror();
         struct round_report *report = round_report_new();
 
+        if (!decode(&rest, &a, &describe_share_group_offsets_response_desc, 1, &in.starts))
+            in.starts.groups.n = 0;
         plan(&in, i, report);
         round_report_free(report);
         image_unref(i);

@@ -59,6 +59,9 @@ MUTANTS = {
     379: ("a backup's offset ignores lost losses", "fsm_log_loss", "an_offset_from_a_backup_ends_with_the_backups_epochs"),
     400: ("an idle member keeps its bulk size", "share_pace", "an_expiry_sets_back_only_idle_or_stuck_members"),
     401: ("the pause of trials only grows", "share_pace", "outages_during_trials_do_not_add_up"),
+    380: ("a group stays beyond the cut of a reversal", "link_shares", "a_reversal_moves_a_share_group_back"),
+    381: ("a reversal keeps a share group's state", "link_shares", "a_reversal_moves_a_share_group_back"),
+    382: ("a link replaces a share group's progress", "link_shares", "local_progress_is_never_replaced"),
 }
 
 

@@ -293,6 +293,7 @@ static bool add_groups(const struct description *d, const struct link_rounds_vie
                        struct peer_link_result_peer_link *out)
 {
     out->group_total = v->group_total;
+    out->share_group_total = v->share_group_total;
     if (!d->call->with_groups)
         return true;
     if (!CODEC_ARRAY(d->arena, out->groups, v->group_count, peer_link_result_peer_link_group))
@@ -301,15 +302,18 @@ static bool add_groups(const struct description *d, const struct link_rounds_vie
     for (int32_t n = 0; n < v->group_count; n++) {
         const struct link_group_view *g = &v->groups[n];
 
-        if (!may_describe(d, ACL_GROUP, g->id))
+        if (!may_describe(d, ACL_GROUP, g->id)) {
             out->group_total--;
-        else
+            out->share_group_total -= g->is_share;
+        } else {
             out->groups.v[out->groups.n++] = (struct peer_link_result_peer_link_group){
                 .id = g->id,
                 .state = str_from(link_group_state_name(g->state)),
                 .reason = g->reason,
                 .partitions = g->partitions,
-                .copied_ms = g->copied_unix_ms};
+                .copied_ms = g->copied_unix_ms,
+                .is_share = g->is_share};
+        }
     }
     return true;
 }

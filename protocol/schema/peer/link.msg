@@ -158,6 +158,7 @@ data PeerLinkResult 0 flexible 0+
             Reason      string  0+
             Partitions  int32   0+
             CopiedMs    int64   0+
+            IsShare     bool    0+  tag 0
         Notes  []PeerLinkNotes  0+               # only the lists that are not empty
             Kind   string  0+                    # the name of the list, such as not_mirrored
             Total  int32   0+                    # with those that are left out
@@ -172,3 +173,4 @@ data PeerLinkResult 0 flexible 0+
         ExcludedTopics  string  0+  tag 1
         ExcludedGroups  string  0+  tag 2
         IsActive        int8    0+  tag 3  = -1 # link_table_is_active(); -1: unknown
+        ShareGroupTotal  int32  0+  tag 4        # among GroupTotal

@@ -283,12 +283,13 @@ def check_what_only_kafka_has(target):
         assert found == {("blocking", "message_format"): ["old"], ("blocking", "disk_space"): [],
                          ("blocking", "hanging_transaction"): ["old-0"], ("warning", "tiered"): ["old"],
                          ("warning", "config_refused"): ["old"], ("warning", "config_ignored"): ["old"],
-                         ("warning", "share_group"): ["s"], ("warning", "streams_group"): ["t"],
+                         ("note", "share_group"): ["s"], ("warning", "streams_group"): ["t"],
                          ("warning", "delegation_tokens"): ["ann"], ("note", "send_buffer"): []}
         source.newest["Fetch"] = 12
         source.answers["ListTransactions"] = {"TransactionStates": [{"ProducerId": 5, "TransactionState": "Ongoing"}]}
         found = check(target, "--source", source.bootstrap)[2]
         assert ("blocking", "source_version") in found and ("blocking", "hanging_transaction") not in found
+        assert found["warning", "share_group"] == ["s"]
 
 
 # ---- schemas ----

@@ -9,6 +9,7 @@
 #define LINK_NAME    "old"
 #define LINK_UNIX_MS INT64_C(1800000000000)
 #define STEP(name)   META_MOVE_MIRRORS__STEP__##name
+#define GO(name)     META_REVERSE_MIRRORS__TOPIC__STEP__##name
 #define REPORT(name) META_MIRROR_REPORTS__ITEM__KIND__##name
 
 UNUSED static const struct link_image *link_of(const struct meta *m)
@@ -158,6 +159,38 @@ UNUSED static MetaCommand *link_offset(const struct meta *m, const char *group, 
     t->offsets = xmalloc(sizeof *t->offsets);
     t->offsets[0] = offset;
     return by_link(m, c);
+}
+
+/* A step of `link reverse`. Both partitions end at 10. The first one matches up to `offset`. */
+UNUSED static MetaCommand *reverse(const struct meta *m, const char *topic,
+                                   MetaReverseMirrors__Topic__Step step, int64_t offset)
+{
+    MetaCommand *c = command_new(META_COMMAND__BODY_REVERSE_MIRRORS);
+    MetaReverseMirrors *r = c->reverse_mirrors = xmalloc(sizeof *r);
+    MetaReverseMirrors__Topic *t = xmalloc(sizeof *t);
+
+    meta_reverse_mirrors__init(r);
+    meta_reverse_mirrors__topic__init(t);
+    r->link = xstrdup(LINK_NAME);
+    r->link_id = link_of(m)->id;
+    r->source_cluster_id = xstrdup("source");
+    r->n_topics = 1;
+    r->topics = xmalloc(sizeof(MetaReverseMirrors__Topic *));
+    r->topics[0] = t;
+    t->topic_id = binary(id_of(m, topic), sizeof(struct uuid));
+    t->step = step;
+    t->source_topic_id = binary_id(9, 9);
+    t->source_sealed_unix_ms = 77;
+    t->n_leader_epochs = t->n_ends = t->n_offsets = 2;
+    t->leader_epochs = xcalloc(2, sizeof *t->leader_epochs);
+    t->ends = xcalloc(2, sizeof *t->ends);
+    t->offsets = xcalloc(2, sizeof *t->offsets);
+    for (int32_t p = 0; p < 2; p++) {
+        t->leader_epochs[p] = partition_of(m, topic, p)->leader_epoch;
+        t->ends[p] = 10;
+        t->offsets[p] = p == 0 ? offset : 10;
+    }
+    return c;
 }
 
 /* One node with the link, which has reached its source. */

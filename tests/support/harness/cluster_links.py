@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 from tests.support.harness.broker import NotReady
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import eventually
-from tests.support.harness.wire import groups
+from tests.support.harness.wire import groups, schema
 from tests.support.harness.wire import kafka as wire
 
 PATIENCE = 120
@@ -140,6 +140,18 @@ def group_offsets(cluster: Cluster, group: str) -> dict[tuple[str, int], int]:
         if error := error or max((code for code, _ in found.values()), default=0):
             raise wire.KafkaError(error, group)
         return {place: at for place, (_, at) in found.items()}
+    return dict(cluster.ask(question))
+
+
+def share_starts(cluster: Cluster, group: str) -> dict[tuple[str, int], int]:
+    """The start offsets of a share group."""
+    def question(conn: Any) -> dict[tuple[str, int], int]:
+        request = {"Groups": [{"GroupId": group, "Topics": None}]}
+        (found,) = schema.call(conn, "DescribeShareGroupOffsets", 1, request)["Groups"]
+        rows = {(t["TopicName"], p["PartitionIndex"]): p for t in found["Topics"] for p in t["Partitions"]}
+        if error := found["ErrorCode"] or max((p["ErrorCode"] for p in rows.values()), default=0):
+            raise wire.KafkaError(error, group)
+        return {place: p["StartOffset"] for place, p in rows.items()}
     return dict(cluster.ask(question))
 
 

@@ -253,7 +253,7 @@ static void read_offset(struct fixture *f, const char *name, int64_t offset)
     f->previous = f->copy;
     f->copy = round_offsets_new(f->list, f->now_ns, LINK_UNIX_MS);
     if (offset >= 0)
-        round_offsets_add_group(f->copy, g.group_id);
+        round_offsets_add_group(f->copy, g.group_id, false);
     round_offsets_end_listing(f->copy, f->m->image, f->all);
     round_offsets_take(f->copy, &g);
     assert_true(round_offsets_take_ends(f->copy, f->list));
@@ -385,6 +385,59 @@ static void a_group_fails_if_a_share_group_has_its_id(void **state)
     assert_int_equal(planned(f), -2);
     assert_int_equal(f->copy->groups[0].state, LINK_GROUP_FAILED);
     assert_non_null(strstr(f->copy->problem.text, "share group"));
+}
+
+/* Reads the start offset of the share group "q" in one topic, unless `name` is NULL. */
+static void read_start(struct fixture *f, const char *name, int64_t offset)
+{
+    struct describe_share_group_offsets_response_describe_share_group_offsets_response_partition p =
+        {.start_offset = offset};
+    struct describe_share_group_offsets_response_describe_share_group_offsets_response_topic t = {
+        .topic_name = str_from(name != NULL ? name : ""), .partitions = {&p, 1}};
+    const struct describe_share_group_offsets_response_describe_share_group_offsets_response_group
+        g = {.group_id = STR_LIT("q"), .topics = {&t, name != NULL}};
+
+    round_offsets_free(f->previous);
+    f->previous = f->copy;
+    f->copy = round_offsets_new(f->list, f->now_ns, LINK_UNIX_MS);
+    if (name != NULL)
+        round_offsets_add_group(f->copy, g.group_id, true);
+    round_offsets_end_listing(f->copy, f->m->image, f->all);
+    round_offsets_take_starts(f->copy, &g);
+    assert_true(round_offsets_take_ends(f->copy, f->list));
+}
+
+/* N22 */
+static void a_share_group_follows_the_rules_of_offsets(void **state)
+{
+    struct fixture *f = *state;
+
+    run_round(f, 100, 100);
+    read_start(f, "in", 7);
+    assert_int_equal(planned(f), -2);
+    assert_string_equal(f->copy->problem.text, "");
+
+    struct image *next = image_edit(f->m->image);
+
+    image_put_feature(next, STR_LIT("fluxmq.version"), LINKED_SHARES_LEVEL);
+    image_unref(f->m->image);
+    f->m->image = next;
+    run_round(f, 100, 99);
+    ends(f, "in")[END_LOCAL_START] = 2;
+    read_start(f, "in", 7);
+    assert_int_equal(planned(f), -2);
+    ends(f, "out")[END_LOCAL_STABLE] = 100;
+    assert_int_equal(planned(f), 7);
+    read_start(f, "in", -1); /* Kafka, before the first acknowledgement */
+    assert_int_equal(planned(f), 2);
+
+    MetaCommand *c = link_offset(f->m, "q", "in", 2);
+
+    c->link_offsets->groups[0]->is_share = true;
+    assert_done(f, c);
+    read_start(f, NULL, 0);
+    assert_int_equal(planned(f), -1);
+    assert_true(f->copy->changes[0].group->is_share);
 }
 
 /* ---- promotion ---- */
@@ -624,6 +677,7 @@ int main(void)
         TEST(a_paused_output_holds_offsets_and_for_a_while_deletions),
         TEST(a_copied_offset_stays_until_its_coordinator_says_that_it_is_gone),
         TEST(a_group_fails_if_a_share_group_has_its_id),
+        TEST(a_share_group_follows_the_rules_of_offsets),
         TEST(a_promotion_follows_deletions_but_not_forever),
         TEST(a_promotion_waits_for_a_quiet_source_and_a_last_round),
         TEST(cuts_are_confirmed_only_where_the_source_ends),
