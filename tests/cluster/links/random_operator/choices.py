@@ -9,8 +9,9 @@ from collections.abc import Callable
 from tests.cluster.links.random_operator import link_steps, site_steps
 from tests.cluster.links.random_operator.model import INPUT, OUTPUT, names
 from tests.cluster.links.random_operator.settled_checks import settle
-from tests.cluster.links.random_operator.sites import GROUPS, Site
+from tests.cluster.links.random_operator.sites import GROUPS, QUEUE, Site
 from tests.cluster.links.random_operator.world import World
+from tests.support.harness.wire import share
 
 Step = Callable[..., bool]
 
@@ -171,6 +172,8 @@ def set_up(w: World) -> None:
     a, b = w.sites
     for site in w.sites:
         site_steps.start(w, site)
+        if site.has_queues:  # As the consumers do, it reads a partition from the start unless it has a position.
+            site.ask(lambda conn: share.set_group_configs(conn, QUEUE, {"share.auto.offset.reset": "earliest"}))
     for name in site_steps.TOPICS[:3]:
         site_steps.create_topic(w, a, name)
         site_steps.grant(w, a)

@@ -4,23 +4,23 @@ import json
 import re
 from collections import Counter
 
-from tests.cluster.links.random_operator.model import names, some
-from tests.cluster.links.random_operator.sites import GROUPS, Site
+from tests.cluster.links.random_operator.model import APPLICATION, names, some
+from tests.cluster.links.random_operator.sites import ALL_GROUPS, Site
 from tests.cluster.links.random_operator.state_checks import below_start, known_to_lack
 from tests.cluster.links.random_operator.world import Result, World
 
 CLOCK_SLACK_S = 1.0  # COMPLETE-AS-OF is put together from two clocks and two responses.
 
 
-def warned_groups(result: Result) -> set[str]:
-    """The groups that a plan names with a number, in a line or under a heading that speaks of skipping."""
+def warns_of_lost_output(result: Result) -> bool:
+    """Whether a plan names the application with a number, in a line or under a heading that speaks of skipping."""
     lines, heading = [], ""
     for line in result.text.splitlines():
         heading = heading if re.match(r" |\S+  ", line) else line  # An item or a table's row follows its heading.
         warns = "skip" in heading + line or (result.words[1] == "promote" and "lacks their output" in line)
         if warns and re.search(r"\d", line):
             lines.append(line)
-    return {group for group in GROUPS if any(names(line, group) for line in lines)}
+    return any(names(line, APPLICATION) for line in lines)
 
 
 def states_are(w: World, site: Site, topics: list[str], *states: str) -> None:
@@ -80,7 +80,7 @@ def promoted_topic(w: World, site: Site, name: str, result: Result) -> None:
         if there.start:
             w.report.check("3-promotion-keeps-deleted-records", min(here.records, default=there.start) >= there.start,
                            f"{name}-{p} starts at {here.start} in {site.name}, and at {there.start} in its source")
-        for group in GROUPS:
+        for group in ALL_GROUPS:
             wanted, found = source.offsets[group].get((name, p)), view.offsets[group].get((name, p))
             if wanted is not None and view.selects("group", group):
                 w.report.check("2-promotion-misses-offset", found is not None or names(result.text, group),

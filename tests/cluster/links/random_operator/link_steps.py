@@ -1,25 +1,17 @@
 """The steps that run `fluxmq link`. Each takes a site that runs, and returns whether it had an effect."""
 
-import functools
 import json
-import subprocess
 import time
 from collections.abc import Callable
 from itertools import pairwise
 
 from tests.cluster.links.random_operator import command_checks
-from tests.cluster.links.random_operator.model import APPLICATION, INPUT, OUTPUT, input_of
-from tests.cluster.links.random_operator.sites import Site
+from tests.cluster.links.random_operator.model import INPUT, OUTPUT, input_of
+from tests.cluster.links.random_operator.sites import Site, offers
 from tests.cluster.links.random_operator.world import Result, World
 
 SAVE_FILE = "lost.json"
 LIVE_GAP_S = 1.5  # A producer that never pauses for longer is plainly running.
-
-
-@functools.cache
-def offers(binary: str, command: str, word: str) -> bool:
-    """Whether the command's help has this option or subcommand. An older release lacks some."""
-    return word in subprocess.check_output([binary, *command.split(), "--help"], text=True)
 
 
 def pick(w: World, site: Site) -> list[str]:
@@ -99,10 +91,10 @@ def move_clients(w: World, site: Site, result: Result) -> bool:
 
 def carry_out(w: World, site: Site, words: list[str], meanwhile: Callable[[], object] | None = None) -> Result:
     if interrupt_s := maybe_interrupt(w):  # The signal may cut the plan off.
-        w.warned[site] |= command_checks.warned_groups(w.run(site, *words, "--dry-run"))
+        w.warned[site] |= command_checks.warns_of_lost_output(w.run(site, *words, "--dry-run"))
     result = w.run(site, *words, "--yes", interrupt_s=interrupt_s, meanwhile=meanwhile)
     if result.code == 0 or result.is_interrupted:
-        w.warned[site] |= command_checks.warned_groups(result)
+        w.warned[site] |= command_checks.warns_of_lost_output(result)
     w.look()
     return result
 
@@ -172,8 +164,8 @@ def reverse(w: World, site: Site, topics: list[str] | None = None) -> bool:
         w.model.saved |= {json.loads(line)["value"] for line in file.read_text().splitlines() if line.endswith("}")}
     w.metadata_backups.pop(site, None)
     w.look()
-    if APPLICATION in command_checks.warned_groups(result) and site.view.state(INPUT) not in ("mirroring", "paused"):
-        w.model.waived[APPLICATION] |= {input_of(value) for value in w.model.saved & result.before.committed(OUTPUT)}
+    if command_checks.warns_of_lost_output(result) and site.view.state(INPUT) not in ("mirroring", "paused"):
+        w.model.waived_output |= {input_of(value) for value in w.model.saved & result.before.committed(OUTPUT)}
     if live and truncate and max(b - a for a, b in pairwise(attempts)) < LIVE_GAP_S:
         w.report.check("1-live-topic-truncated", site.view.state(live) in ("local", "promoted", "reversing"),
                        f"{live} in {site.name} became a mirror under a running producer")
@@ -204,7 +196,7 @@ def copy_back(w: World, site: Site) -> bool:
         for name in promoted:  # The operator has asked for their records.
             w.model.facts[site.other].deleted_topics.pop(name, None)
         if OUTPUT not in (topics or promoted):  # Otherwise the plan's warning does not apply.
-            w.warned[site.other] |= command_checks.warned_groups(result) & {APPLICATION}
+            w.warned[site.other] |= command_checks.warns_of_lost_output(result)
         w.look()
         command_checks.copy_back(w, site, topics or promoted, result)
         has_copied |= result.code == 0

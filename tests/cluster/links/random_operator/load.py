@@ -11,13 +11,15 @@ from collections.abc import Callable
 from typing import Any
 
 from tests.cluster.links.random_operator.model import APPLICATION, INPUT, OUTPUT, Model, Write
-from tests.cluster.links.random_operator.sites import GROUPS, Place, Site, raise_error
-from tests.support.harness.wire import groups, txn
+from tests.cluster.links.random_operator.sites import GROUPS, QUEUE, Place, Site, raise_error
+from tests.support.harness.wait import eventually
+from tests.support.harness.wire import groups, share, txn
 from tests.support.harness.wire import kafka as wire
 
 POLICY_VIOLATION = 44
 ASK_AGAIN = {3, 5, 6, 7, 14, 15, 16, 19, 20, 51}  # another node is in charge, or this one is not ready
 TRANSACTION_TIMEOUT_MS = 900_000
+JOB_WAIT_S = 2
 
 
 def outcome(site: Site, request: Callable[[Any], int]) -> int:
@@ -70,7 +72,22 @@ class Load:
         self.model.read[group].update(values)
         return values, offsets[-1] + 1 if offsets else position
 
+    def take_jobs(self, site: Site, topic: str, count: int) -> bool:
+        """A member joins the share group, accepts the records of one poll, and leaves."""
+        starts, logs = site.view.offsets[QUEUE], site.view.topics[topic].logs
+        if not site.has_queues or all(max(log.committed, default=-1) < starts.get((topic, p), 0)
+                                      for p, log in enumerate(logs)):
+            return False
+        with share.Consumer(site.cluster, QUEUE, topic) as member:
+            jobs = eventually(lambda: member.poll(MaxRecords=count, ShareAcquireMode=1), JOB_WAIT_S) or []
+            self.model.read[QUEUE].update(job.value.decode() for job in jobs)
+            member.acknowledge(jobs)
+        self.model.facts[site].own_offsets.update((QUEUE, (topic, job.partition)) for job in jobs)
+        return bool(jobs)
+
     def consume(self, site: Site, group: str, place: Place, count: int) -> bool:
+        if group == QUEUE:
+            return self.take_jobs(site, place[0], count)
         values, offset = self.poll(site, group, place, count)
         if values:
             self.commit(site, group, place, offset)
@@ -111,6 +128,6 @@ class Load:
         for name in writable:
             if name == INPUT or (name != OUTPUT and rng.random() < 0.5):
                 self.produce(site, name, rng)
-            if rng.random() < 0.4:
+            if rng.random() < 0.55:
                 place = name, rng.randrange(len(site.view.topics[name].logs))
-                self.consume(site, rng.choice(GROUPS[1:]), place, rng.randint(1, 8))
+                self.consume(site, rng.choice([*GROUPS[1:], QUEUE]), place, rng.randint(1, 8))

@@ -51,7 +51,7 @@ class Model:
     held_before_restore: set[str] = field(default_factory=set)  # the records that a site had when it was restored
     saved: set[str] = field(default_factory=set)  # records in the file of `reverse --truncate`
     read: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))  # by group
-    waived: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))  # skips that the operator accepted
+    waived_output: set[str] = field(default_factory=set)  # input that was read, and whose output the operator gave up
     deleted_groups: set[str] = field(default_factory=set)
     grants: dict[str, str] = field(default_factory=dict)  # the topic of each principal's ACL
     owner: dict[str, Site] = field(default_factory=dict)  # the site in which a topic last became writable

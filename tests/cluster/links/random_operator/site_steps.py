@@ -5,8 +5,8 @@ import functools
 import subprocess
 
 from tests.cluster.links.random_operator.load import outcome
-from tests.cluster.links.random_operator.model import APPLICATION, INPUT, OUTPUT, SiteFacts, input_of
-from tests.cluster.links.random_operator.sites import COPIED_CONFIG, GROUPS, Site, View
+from tests.cluster.links.random_operator.model import INPUT, OUTPUT, SiteFacts, input_of
+from tests.cluster.links.random_operator.sites import COPIED_CONFIG, GROUPS, QUEUE, Site, View
 from tests.cluster.links.random_operator.world import Abandoned, World
 from tests.support.harness.wait import eventually
 from tests.support.harness.wire import acls, groups, schema
@@ -62,7 +62,7 @@ def delete_topic(w: World, site: Site, name: str = "") -> bool:
     if state == "promoted" and w.model.owner.get(name) is site:
         w.model.facts[site].deleted_topics[name] = topic.values()
     if name == OUTPUT and state not in READ_ONLY:  # The operator has thrown this output away, and no link.
-        w.model.waived[APPLICATION] |= {input_of(value) for value in topic.values()}
+        w.model.waived_output |= {input_of(value) for value in topic.values()}
     if state not in READ_ONLY or name not in site.other.view.writable:
         w.model.disturbed.add(name)
     w.model.facts[site].unmirrored.clear()
@@ -137,7 +137,7 @@ def stray_write(w: World, site: Site) -> bool:
 def stray_consumer(w: World, site: Site) -> bool:
     if not (name := one_of(w, sorted(site.view.topics))):
         return False
-    group = w.rng.choice(GROUPS[1:])
+    group = w.rng.choice([*GROUPS[1:], QUEUE])
     w.say(f"{group} reads {name} in {site.name}")
     has_read = w.load.consume(site, group, (name, 0), w.rng.randint(1, 20))
     w.look()
@@ -145,7 +145,7 @@ def stray_consumer(w: World, site: Site) -> bool:
 
 
 def delete_group(w: World, site: Site) -> bool:
-    group = GROUPS[-1]
+    group = w.rng.choice([GROUPS[-1], QUEUE])
     w.say(f"delete the group {group} in {site.name}")
     if (code := outcome(site, lambda conn: groups.delete(conn, group))) == 0:
         w.model.deleted_groups.add(group)

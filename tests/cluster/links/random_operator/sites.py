@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from tests.support.harness import cluster_links
 from tests.support.harness.cluster import Cluster
-from tests.support.harness.wire import acls, groups, schema
+from tests.support.harness.wire import acls, groups, schema, share
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire.primitives import WireError
 
@@ -20,6 +20,8 @@ T = TypeVar("T")
 Place = tuple[str, int]  # a topic and a partition
 
 GROUPS = ("billing", "archive", "fraud")
+QUEUE = "mailers"  # a share group
+ALL_GROUPS = (*GROUPS, QUEUE)
 COPIED_CONFIG = "retention.ms"
 COMMAND_LIMIT_S = 180
 
@@ -121,14 +123,28 @@ def read_logs(conn: Any, places: list[Place]) -> dict[Place, Log]:
     return logs
 
 
+@functools.cache
+def offers(binary: str, command: str, word: str) -> bool:
+    """Whether the command's help has this option or subcommand. An older release lacks some."""
+    done = subprocess.run([binary, *command.split(), "--help"], capture_output=True, text=True, check=True)
+    return word in done.stdout
+
+
+def queue_properties(nodes: int) -> dict[str, int]:
+    return {**share.ONE_NODE, "share.coordinator.state.topic.replication.factor": nodes,
+            "group.share.assignment.interval.ms": 0}
+
+
 class Site:
     other: "Site"
 
     def __init__(self, name: str, binary: str, nodes: int, round_ms: int) -> None:
         self.name, self.binary = name, binary
+        self.has_queues = offers(binary, "group", "clear-dropped")  # That release is the first whose links copy them.
         self.cluster = Cluster(nodes, {
             "link.sync.interval.ms": round_ms, "auto.create.topics.enable": "true", "default.replication.factor": nodes,
-            "authorizer.class.name": acls.AUTHORIZER, "super.users": "User:ANONYMOUS"}, fluxmq=binary, workers=1)
+            "authorizer.class.name": acls.AUTHORIZER, "super.users": "User:ANONYMOUS",
+            **(queue_properties(nodes) if self.has_queues else {})}, fluxmq=binary, workers=1)
         self.folder = Path(self.cluster.nodes[1].dir)
         self.view = View()  # While the site is down, this is the last one.
 
@@ -192,7 +208,7 @@ class Site:
         """Without `describe`, it keeps the last description unless the set of topics has changed."""
         ids = self.ask(self._topic_ids) if describe else {name: t.id for name, t in self.view.topics.items()}
         link = {} if not has_link else self.describe() if describe else self.view.link
-        view = self.ask(lambda conn: View(link, {group: self._offsets(conn, group) for group in GROUPS},
+        view = self.ask(lambda conn: View(link, {group: self._offsets(conn, group) for group in ALL_GROUPS},
                                           self._principals(conn), self._topics(conn)))
         # A mirror that appeared after the description would pass for a local topic.
         return view if ids == {name: t.id for name, t in view.topics.items()} else self.look(has_link)
@@ -208,6 +224,8 @@ class Site:
         return [t for t in topics if not t.name.startswith("_")]
 
     def _offsets(self, conn: Any, group: str) -> dict[Place, int]:
+        if group == QUEUE:
+            return cluster_links.share_starts(self.cluster, group) if self.has_queues else {}
         if len(self.cluster.nodes) > 1:
             return cluster_links.group_offsets(self.cluster, group)
         error, found = groups.fetch(conn, group, stable=True)

@@ -3,7 +3,7 @@
 from itertools import pairwise
 
 from tests.cluster.links.random_operator.model import APPLICATION, INPUT, OUTPUT, Model, Report, input_of, some
-from tests.cluster.links.random_operator.sites import GROUPS, Site, Topic, View
+from tests.cluster.links.random_operator.sites import ALL_GROUPS, QUEUE, Site, Topic, View
 
 
 def learn(model: Model, site: Site, before: View) -> None:
@@ -56,27 +56,18 @@ def passed(view: View, group: str, topics: list[str]) -> set[str]:
             for at, value in view.topics[name].logs[p].committed.items() if at < offset}
 
 
-def unread(model: Model, view: View, group: str, topics: list[str]) -> set[str]:
-    return passed(view, group, topics) - model.read[group] - model.deleted - model.waived[group]
-
-
 def without_output(model: Model, view: View) -> set[str]:
     done = {input_of(value) for value in view.committed(OUTPUT) | model.deleted}
-    return passed(view, APPLICATION, [INPUT]) - done - model.deleted - model.waived[APPLICATION]
-
-
-def waive_skips(model: Model, view: View, group: str) -> None:
-    model.waived[group] |= unread(model, view, group, list(view.topics))
-    if group == APPLICATION:
-        model.waived[group] |= without_output(model, view)
+    return passed(view, APPLICATION, [INPUT]) - done - model.deleted - model.waived_output
 
 
 def groups_skip_nothing(model: Model, report: Report, site: Site) -> None:
+    """No warning excuses a record that the group has not read. That holds in mirrors too."""
     writable = site.view.writable
-    for group in GROUPS:
-        if any(name in writable for name, _ in site.view.offsets[group]):
-            skipped = unread(model, site.view, group, writable)
-            report.check("2-group-skips-records", not skipped,
+    for group in ALL_GROUPS:
+        if site.view.offsets[group]:
+            skipped = passed(site.view, group, list(site.view.topics)) - model.read[group] - model.deleted
+            report.check("2-queue-skips-records" if group == QUEUE else "2-group-skips-records", not skipped,
                          f"{group} in {site.name} is past records that it has read in neither site: {some(skipped)}")
     if {INPUT, OUTPUT} <= set(writable):
         skipped = without_output(model, site.view)

@@ -52,7 +52,7 @@ class World:
         a.other, b.other = b, a
         self.sites = a, b
         self.active = a  # where the clients are
-        self.warned: dict[Site, set[str]] = {a: set(), b: set()}  # groups that the plan of a running step has named
+        self.warned: dict[Site, bool] = {a: False, b: False}  # of lost output, by the plan of a running step
         self.last_promotion: Result | None = None
         self.backups: dict[Site, SiteFacts] = {}
         self.metadata_backups: dict[Site, SiteFacts] = {}
@@ -72,10 +72,10 @@ class World:
             state_checks.learn(self.model, site, old)
             if (line := summary(site.view)) != summary(old):
                 self.say(f"    {site.name} = {line}")
-            for group in self.warned[site]:
-                state_checks.waive_skips(self.model, site.view, group)
+            if self.warned[site]:
+                self.model.waived_output |= state_checks.without_output(self.model, site.view)
             if not site.view.in_state("draining", "sealing"):
-                self.warned[site].clear()
+                self.warned[site] = False
         for site, old in before.items():
             state_checks.check(self.model, self.report, site, old)
 
