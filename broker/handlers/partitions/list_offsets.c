@@ -12,6 +12,7 @@
 #include "broker/handlers/partitions/tier_queries.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
+#include "protocol/base/mutant.h"
 #include "protocol/wire/own_tags.h"
 #include "replication/replica_link.h"
 
@@ -393,6 +394,34 @@ void handle_list_offsets(struct request *r)
 
 /* ---- OffsetForLeaderEpoch (KIP-320): where did that epoch end? ---- */
 
+/* Q48 for a running consumer. If the log lacks the consumer's epoch, the two may differ before the
+ * end of the earlier epoch that was found. A follower then asks again, but a consumer does not. So
+ * it gets the offset up to which the log is known to be the one that it has read. */
+static void stop_at_shared_offset(struct request *r, struct replica *replica, int32_t epoch,
+                                  struct offset_for_leader_epoch_response_epoch_end_offset *out)
+{
+    const struct offset_for_leader_epoch_request *in = r->body;
+
+    if (in->replica_id >= 0 || out->error_code != ERR_NONE || out->leader_epoch < 0 ||
+        out->leader_epoch == epoch || MUTANT(391))
+        return;
+
+    const struct log_identity *id = log_identity(replica_log(replica));
+    const struct topic_image *t = image_topic_by_id(request_image(r), &id->topic_id);
+    const struct partition_image *p = t != NULL ? topic_partition(t, id->partition) : NULL;
+
+    if (p == NULL || p->leader_epoch < log_latest_epoch(replica_log(replica)) ||
+        p->leader_recovery == LEADER_RECOVERING) { /* the image may lack the last loss */
+        out->error_code = err_to_wire(ERR_NOT_LEADER_OR_FOLLOWER);
+        out->leader_epoch = -1;
+        out->end_offset = -1;
+        return;
+    }
+    for (int16_t k = 0; k < p->loss_count; k++)
+        if (p->losses[k].leader_epoch > epoch)
+            out->end_offset = MIN(out->end_offset, p->losses[k].shared_offset);
+}
+
 /* On a tiered partition the epoch may end below the local start. */
 struct tiered_epoch {
     struct offset_for_leader_epoch_response_epoch_end_offset *out;
@@ -424,6 +453,7 @@ static void take_epoch(struct request *r, int32_t i, const struct tier_query *q)
     x->out->error_code = err_to_wire(is_known ? ERR_NONE : ERR_NOT_LEADER_OR_FOLLOWER); /* TS10 */
     x->out->leader_epoch = is_known ? q->epoch_end.epoch : -1;
     x->out->end_offset = is_known ? q->epoch_end.end_offset : -1;
+    stop_at_shared_offset(r, x->replica, x->epoch, x->out);
 }
 
 /* Sets `handler_state` if the request may need the bucket. A follower sees only the local log.
@@ -473,6 +503,8 @@ static void look_epoch(struct request *r, struct str topic,
 
         s->v[s->queries.count++] = (struct tiered_epoch){out, replica, in->leader_epoch};
         arena_hold(&r->arena, replica_ref(replica), release_replica);
+    } else if (e == ERR_NONE) {
+        stop_at_shared_offset(r, replica, in->leader_epoch, out);
     }
     replica_unref(replica);
 }
