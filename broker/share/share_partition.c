@@ -396,6 +396,8 @@ static void unlock(struct share_span *s)
 static int32_t paced_size(const struct share_partition *p, const struct share_acquisition *a,
                           uint64_t now_ns)
 {
+    if (MUTANT(392))
+        return INT32_MAX;
     if (p->expired_ns > a->pace->restarted_ns || (p->has_slow_jobs && a->pace->since_ns == 0))
         share_pace_restart(a->pace, p->settings.lock_duration_ms, now_ns);
     return MAX(share_pace_limit(a->pace) - a->records_before, 0);

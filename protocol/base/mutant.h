@@ -142,7 +142,14 @@
     X(332, "n=3,w=5,f=1,s=3000,e=8000", "a relapse does not prolong a demotion")                   \
     X(340, "n=1,w=5,f=1", "a restarted log shows consumers an early end")                          \
     X(341, "n=1,w=5,f=100", "a running sync leaves no mark for recovery")                          \
-    X(342, "n=1,w=5,f=100", "recovery rewrites nothing after a failed sync")
+    X(342, "n=1,w=5,f=100", "recovery rewrites nothing after a failed sync")                       \
+    X(375, "n=3,w=1,f=1,s=3000,q=4801", "a log that may differ counts up to its end")              \
+    X(376, "n=1,w=1,f=4,s=15000,q=4001", "pending offsets stay beyond the log's end")              \
+    X(390, "n=1,w=1,f=4,s=15000,q=4001", "a late commit of lost records is stored as it is")       \
+    X(391, "n=3,w=1,f=1,s=3000,q=4801", "a running consumer goes on in a log that differs")        \
+    X(392, "n=3,w=1,f=1,s=1000,q=8001", "a delivery ignores the member's pace")                    \
+    X(393, "n=3,w=1,f=1,s=1000,q=8001", "a backlog is lent to no idle member")                     \
+    X(394, "n=3,w=1,f=1,s=1000,q=8001", "a new share group starts only where it fetches")
 
 #ifdef FLUXMQ_MUTANTS
 /* 0: none. Set once, before the first thread; the one mutable datum that all nodes of a process

@@ -192,7 +192,7 @@ void fsm_place_commit(const struct image *i, const struct partition_image *p,
     if (epoch < 0 && image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL)
         o->partition_leader_epoch = p->leader_epoch;
     /* The log has all that is left of the epochs before its last one. */
-    for (int16_t k = 0; k < p->loss_count && epoch >= 0; k++) {
+    for (int16_t k = 0; k < p->loss_count && epoch >= 0 && !MUTANT(390); k++) {
         const struct log_loss *l = &p->losses[k];
 
         if (l->last_epoch <= epoch && epoch < l->leader_epoch &&

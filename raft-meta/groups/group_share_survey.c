@@ -1,6 +1,7 @@
 #include "raft-meta/groups/group_share_survey.h"
 
 #include "protocol/base/elapsed.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/groups/group_share_internal.h"
 #include "raft-meta/image/share_table.h"
 
@@ -39,7 +40,7 @@ static struct partition_set without_start(const struct partition_set *all, struc
     struct partition_set out = {0};
 
     for (int32_t k = 0; k < all->n; k++)
-        if (share_table_find(image_shares(i), id, &all->v[k]) == NULL)
+        if (share_table_find(image_shares(i), id, &all->v[k]) == NULL && !MUTANT(394))
             partition_set_add(&out, &all->v[k]);
     return out;
 }
@@ -119,7 +120,7 @@ static bool lend(struct group_share_entry *e, const struct group_share_survey *s
     struct partition_set *assigned = &e->member.assigned;
     struct partition_set own = partition_set_without(assigned, &e->lent);
 
-    if (is_idle(e, s))
+    if (is_idle(e, s) && !MUTANT(393))
         take_turn(e, s, i, t);
     if (partition_set_meets(&e->lent, &s->busy))
         e->lent_until_ns = after_ms(now_ns, s->lock_ms);

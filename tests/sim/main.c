@@ -27,6 +27,7 @@
 #include "tests/sim/farm.h"
 #include "tests/sim/links/sites.h"
 #include "tests/sim/recovery/rescue.h"
+#include "tests/sim/workloads/group_readers.h"
 
 #define CHUNK            100 /* seeds of one line in the ledger */
 #define TOTALS_MAX       512
@@ -216,8 +217,17 @@ static const char *const expected_of_queues[] = {
     "queue: all nodes failed",
     "queue: stale replica elected",
 };
-static const char *const checked_of_queues[] = {"SH1",     "SH2",         "SH4",      "SH5",  "SH6",
+static const char *const checked_of_queues[] = {"SH1",     "SH2",         "SH4",      "SH5",
+                                                "SH6",     "SH7",         "SH8",      "SH11",
                                                 "aborted", "dead-letter", "delivery", "drain"};
+
+/* The same for the seeds with consumer groups that read records. */
+static const char *const expected_of_readers[] = {
+    "groups: new record at an offset that was read",
+    "groups: truncation detected",
+    "groups: late commit moved back",
+    "groups: transaction committed across a loss",
+};
 
 /* The same for the seeds with a streams group. */
 static const char *const expected_of_streams[] = {
@@ -622,6 +632,19 @@ static int check_rare_of_queues(struct totals *t)
     return rare;
 }
 
+static int check_rare_of_readers(struct totals *t)
+{
+    uint64_t all = t->seeds;
+    int rare = 0;
+
+    t->seeds = total_of(t, GROUP_READERS_RUN, false)->seeds;
+    if (t->seeds >= CHUNK)
+        rare = check_all(t, expected_of_readers, ARRAY_COUNT(expected_of_readers), false) +
+               check_total(t, "no-skip", true);
+    t->seeds = all;
+    return rare;
+}
+
 static int check_rare_of_streams(struct totals *t)
 {
     uint64_t all = t->seeds;
@@ -701,7 +724,8 @@ static int run_many(const struct arguments *a)
         rare = check_rare(t, a->plan);
     rare += check_rare_of_links(t) + check_rare_of_rescues(t);
     if (a->plan == NULL)
-        rare += check_rare_of_queues(t) + check_rare_of_streams(t) + check_rare_of_tiers(t);
+        rare += check_rare_of_queues(t) + check_rare_of_readers(t) + check_rare_of_streams(t) +
+                check_rare_of_tiers(t);
     ledger_close(&l);
     farm_free(farm);
 

@@ -285,6 +285,13 @@ static void draw_link(struct plan *p)
             p->link_kinds |= 1u << i;
 }
 
+static int rescue_percent(enum rescue_kind k)
+{
+    if (k == RESCUE_GROUPS)
+        return 80;
+    return k == RESCUE_LEVEL_13 ? 20 : k >= RESCUE_LINK ? 35 : 60;
+}
+
 static void draw_disasters(struct plan *p)
 {
     uint64_t x = p->seed * UINT64_C(0x8ebc6af09c88c6e3) + 11;
@@ -293,7 +300,7 @@ static void draw_disasters(struct plan *p)
     p->disasters = draw_chance(&x, 11) && p->seed > 100 && !p->has_link ? count : 0;
     p->rescue_kinds = 1u << RESCUE_RESTORE;
     for (int i = 0; i < RESCUE_KIND_COUNT; i++)
-        if (draw_chance(&x, i == RESCUE_LEVEL_13 ? 20 : i >= RESCUE_LINK ? 35 : 60))
+        if (draw_chance(&x, rescue_percent((enum rescue_kind)i)))
             p->rescue_kinds |= 1u << i;
 }
 
@@ -305,7 +312,7 @@ void plan_add_queue(struct plan *p)
     p->rescue_kinds &= ~(1u << RESCUE_LEVEL_13);
     p->queue_kinds = 1u << QUEUE_PLAIN;
     for (int i = 0; i < QUEUE_KIND_COUNT; i++)
-        if (draw_chance(&x, i < QUEUE_LATEST ? 55 : 30))
+        if (draw_chance(&x, i == QUEUE_GROUPS ? 80 : i < QUEUE_LATEST ? 55 : 30))
             p->queue_kinds |= 1u << i;
 }
 

@@ -171,7 +171,8 @@ const char *link_kind_name(enum link_kind k);
     X(NAME_SERVER, "a failing name server")                                                        \
     X(QUOTAS, "used-up disk quotas")                                                               \
     X(RECREATE, "a topic that is deleted and created again")                                       \
-    X(LEVEL_13, "fluxmq.version 13")
+    X(LEVEL_13, "fluxmq.version 13")                                                               \
+    X(GROUPS, "consumer groups")
 
 enum rescue_kind {
 #define RESCUE_KIND_ENUM_(name, text) RESCUE_##name,
@@ -197,7 +198,9 @@ const char *rescue_kind_name(enum rescue_kind k);
     X(OUTAGES, "outages of leader, store and coordinator")                                         \
     X(UNCLEAN, "an unclean election in a queue")                                                   \
     X(FRAIL_STATE, "a state topic with one replica")                                               \
-    X(BLACKOUT, "a failure of all nodes after a confirmation")
+    X(BLACKOUT, "a failure of all nodes after a confirmation")                                     \
+    X(GROUPS, "consumer groups on the queue's topics")                                             \
+    X(JOBS, "a second share group with slow jobs")
 
 enum queue_kind {
 #define QUEUE_KIND_ENUM_(name, text) QUEUE_##name,
@@ -306,6 +309,7 @@ bool plan_has_outages(const struct plan *p, enum extra e);
 struct availability;
 struct faults;
 struct group_oracle;
+struct group_readers;
 struct keyed;
 struct queue;
 struct schema_history;
@@ -319,6 +323,7 @@ struct run {
     struct plan plan;
     struct oracle *oracle;
     struct group_oracle *groups;
+    struct group_readers *readers;       /* NULL without QUEUE_GROUPS or RESCUE_GROUPS */
     struct keyed *keyed;                 /* NULL without WORKLOAD_KEYED */
     struct txn_oracle *txns;             /* NULL without WORKLOAD_TRANSACTIONS */
     struct schema_history *schemas;      /* NULL without WORKLOAD_SCHEMAS */

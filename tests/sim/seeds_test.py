@@ -34,6 +34,13 @@ def test_seeds_with_a_share_group(plan):
 
 
 @pytest.mark.parametrize(
+    "plan", ["n=1,w=1,f=4,s=10000,q=c001", "n=3,w=1,f=4,s=3000,q=c801"], ids=["power_failures", "unclean_elections"]
+)
+def test_seeds_with_consumer_groups_and_slow_jobs(plan):
+    assert subprocess.call([SIMULATOR, "--seeds", "3", "--first", "1", "--plan", plan]) == 0
+
+
+@pytest.mark.parametrize(
     ("seeds", "plan"),
     [("8", "n=1,w=1,t=1f"), ("6", "n=3,w=1,f=180013,s=20000,t=1f"), ("2", "n=3,w=81001,f=3,s=20000,t=f")],
     ids=["one_node", "failovers", "upgrade"],

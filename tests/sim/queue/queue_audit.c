@@ -6,6 +6,7 @@
 #include "protocol/records/record_batch.h"
 #include "tests/sim/queue/queue_operator.h"
 #include "tests/sim/queue/share_history.h"
+#include "tests/sim/workloads/group_readers.h"
 
 /* A member may first wait for a silent node with a heartbeat and a fetch, and so may a producer. */
 #define CONFIRMATION_NS SIM_S(60)
@@ -175,6 +176,8 @@ static void take_state(struct audit *a, const struct record *r)
     if (!share_record_decode_key(r->key, &key) ||
         !share_record_decode_value(r->value, &version, &state))
         sim_violation(q->sim, "SH2", "the state at offset %lld is malformed", (long long)r->offset);
+    if (!str_eq_lit(key.group, QUEUE_GROUP))
+        return;
 
     const struct queue_partition *p = queue_find(q, &key.topic_id, key.partition);
 
@@ -221,7 +224,11 @@ void queue_audit(struct queue *q)
         if (has_dead_letters)
             scan(&a, letters, 0, take_dead_letter);
         share_history_check(p, &log, has_dead_letters);
+        if (queue_has(q, QUEUE_GROUPS))
+            group_readers_drain(q->run->readers, p->topic, p->index);
     }
+    if (queue_has(q, QUEUE_GROUPS))
+        group_readers_end(q->run->readers);
     free(log.v);
     queue_pause(q);
     /* A restore can take epochs back, so runs with disasters leave this out. */

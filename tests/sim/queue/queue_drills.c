@@ -162,6 +162,8 @@ void queue_drills_run(struct queue *q)
 
     queue_await_confirmation(queue_next(q, NULL));
     fiber_sleep(q->sim, CALM_NS);
+    if (queue_has(q, QUEUE_JOBS))
+        job_drills_run(q);
     if (queue_has(q, QUEUE_OUTAGES) && q->run->node_count > 1) {
         fail_roles(q, LEADER, all, "leader failed");
         fail_roles(q, STORE, all, "store failed");

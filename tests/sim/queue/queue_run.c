@@ -1,6 +1,8 @@
 #include "tests/sim/queue/queue_run.h"
 
 #include "tests/sim/drills.h"
+#include "tests/sim/queue/job_worker.h"
+#include "tests/sim/workloads/group_readers.h"
 
 #define LOOK_NS SIM_MS(20)
 
@@ -66,14 +68,16 @@ static void create_topic(struct client *c, struct sites *w, enum site_topic_numb
                          const char *name, const struct topic_setting *settings, int count)
 {
     struct site_topic *t = &w->topics[number];
-    int topic = workload_create_apart(c, name, number == EVENTS || number == ORDERS ? 2 : 1,
-                                      settings, count);
+    int partitions = number == JOBS                         ? SITE_PARTITIONS_MAX
+                     : number == EVENTS || number == ORDERS ? 2
+                                                            : 1;
+    int topic = workload_create_apart(c, name, partitions, settings, count);
     uint64_t since = sim_now(w->sim);
 
     t->name = name;
     t->id[0] = *oracle_topic_id(c->run->oracle, topic);
-    t->is_used = true;
-    t->has_lost[0] = true; /* history_read() does not judge losses */
+    t->is_used = number != JOBS; /* only its drill writes to that one */
+    t->has_lost[0] = true;       /* history_read() does not judge losses */
     if (number == RISKY)
         oracle_may_elect_unclean(c->run->oracle, topic);
     /* The oracle counts the losses of a partition from the first question on. */
@@ -103,6 +107,8 @@ static void create_topics(struct client *c, struct sites *w)
         create_topic(c, w, RISKY, "q.risky", risky, ARRAY_COUNT(risky));
     if (plan_queue_has(p, QUEUE_DEAD_LETTERS))
         create_topic(c, w, DEAD_LETTERS, "dlq.queue", &letters, 1);
+    if (plan_queue_has(p, QUEUE_JOBS))
+        create_topic(c, w, JOBS, "q.jobs", NULL, 0);
 }
 
 /* ---- producers ---- */
@@ -141,6 +147,8 @@ void queue_run_begin(struct client *c)
     create_topics(c, w);
     r->queue = queue_begin(w, NULL);
     start_producers(r->queue);
+    if (queue_has(r->queue, QUEUE_GROUPS))
+        r->readers = group_readers_begin(w);
     if (queue_has_level(r->queue))
         queue_drills_run(r->queue);
     r->queue->allows_changes = true;

@@ -5,6 +5,7 @@
 #include "tests/sim/links/mirror_history.h"
 #include "tests/sim/recovery/last_copy.h"
 #include "tests/sim/recovery/unique_ids.h"
+#include "tests/sim/workloads/group_readers.h"
 #include "tests/sim/workloads/workload_schemas.h"
 
 static void on_producer_id(struct site_client *a)
@@ -75,6 +76,8 @@ void rescue_clients_begin(struct rescue *r)
         site_start_writer(site_client_new(w), step_linked_topic, 300);
     if (rescue_has(r, RESCUE_SCHEMAS))
         site_start_writer(site_client_new(w), step_register_schema, 700);
+    if (rescue_has(r, RESCUE_GROUPS) && !rescue_has(r, RESCUE_LEVEL_13))
+        w->run->readers = group_readers_begin(w);
 }
 
 void rescue_clients_await_steps(struct rescue *r)
@@ -101,4 +104,9 @@ void rescue_clients_end(struct rescue *r)
             sites_wait(w, since, "hanging", "the last stable offset of %s-%d stays at %lld",
                        t->name, p, (long long)copy.end);
     free(copy.v);
+    if (w->run->readers == NULL)
+        return;
+    EACH_PARTITION (t, p, w, HOME)
+        group_readers_drain(w->run->readers, t, p);
+    group_readers_end(w->run->readers);
 }

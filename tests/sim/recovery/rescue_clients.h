@@ -7,7 +7,7 @@
 void rescue_clients_begin(struct rescue *r);
 /* Every client must complete a step that begins after this call. */
 void rescue_clients_await_steps(struct rescue *r);
-/* Stops the clients. No transaction may then stay open. */
+/* Stops the clients. No transaction may then stay open, and the groups must read all records. */
 void rescue_clients_end(struct rescue *r);
 
 #endif
