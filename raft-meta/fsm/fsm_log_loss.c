@@ -82,7 +82,7 @@ void fsm_note_log_loss(struct fsm_step *s, const struct topic_partition *place,
 /* Returns whether the offset was beyond `end`. It then depends on no epoch that the log lacks. */
 static bool move_back(struct committed_offset *o, const struct log_loss *l, int64_t end)
 {
-    if (o->offset <= end)
+    if (o->offset <= end || MUTANT(380))
         return false;
     o->offset = end;
     o->leader_epoch = -1;

@@ -123,7 +123,7 @@ void fsm_rewind_groups(struct fsm_step *s, const MetaReverseMirrors *c, const Me
             x.topics[x.count++].in = in;
     }
     qsort(x.topics, x.count, sizeof *x.topics, compare_ids);
-    if (x.count > 0)
+    if (x.count > 0 && !MUTANT(380))
         rewind_all(s, proto_view(c->link), &x);
     free(x.topics);
 }

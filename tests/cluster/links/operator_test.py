@@ -20,6 +20,16 @@ def test_more_seeds(fluxmq):
 
 
 @pytest.mark.slow
+@pytest.mark.heavy
+@pytest.mark.build("mutants", "fluxmq")
+def test_it_finds_a_group_that_a_truncation_leaves_ahead(monkeypatch):
+    """With mutant 380, neither a reversal nor the report of a loss moves an offset back."""
+    monkeypatch.setenv("FLUXMQ_MUTANT", "380")
+    failed, _ = runner.run("build/mutants/fluxmq", [9, 67, 110, 112], jobs=4, turns=1)
+    assert "2-group-skips-records" in failed
+
+
+@pytest.mark.slow
 @pytest.mark.old_release(13)
 def test_it_finds_the_faults_of_level_13(old_fluxmq):
     """That release breaks each of the four rules. Timing decides which seeds show it."""

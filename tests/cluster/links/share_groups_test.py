@@ -109,12 +109,15 @@ def test_a_queue_moves_from_kafka(fluxmq, kafka):
     with two_clusters(fluxmq, 1, 1, share.ONE_NODE, share.ONE_NODE, kafka=kafka) as (a, b):
         begin(a)
         configure(a, {"share.delivery.count.limit": 7})
+        work(a, 2)
+        start = share_starts(a, "workers")[JOBS]  # Kafka may report the offset from before the last acknowledgement.
+        assert 2 <= start <= 4
         link = Link(b, a).create("--groups", ".*")
-        wait_start(b, 2)
+        wait_start(b, start)
         plan = link.json("promote", "--yes")
         assert plan["share_group_count"] == 1 and not named(plan)
         assert "7" in run(b, "config", "describe", "--group", "workers").partition("count.limit")[2].split()[0]
-        assert work(b, 8) == [f"a{n}" for n in range(2, 10)]
+        assert work(b, 10 - start) == [f"a{n}" for n in range(start, 10)]
 
 
 @pytest.mark.slow

@@ -1,8 +1,9 @@
 """What is kept in a second place: mirrors, the bucket, salvage entries and backups."""
 
 import json
+import subprocess
 
-from tests.cluster.releases.deployment import LINKS, TIERS, no_errors
+from tests.cluster.releases.deployment import LINKED_SHARES, LINKS, TIERS, no_errors
 from tests.cluster.releases.logs import SMALL_SEGMENTS
 from tests.cluster.releases.state import State, plain, summary
 from tests.cluster.tier.tiered_cluster import EARLIEST_LOCAL, LATEST_TIERED
@@ -96,6 +97,31 @@ class Link(State):
         self.wait_acls(0)  # The link still knows that the ACL is its copy.
         self.copy_schema(2)
         assert self.d.produce(self.topic("promoted"), b"new") == 2
+
+
+class Queue(State):
+    """A share group that a link has copied."""
+
+    level = LINKED_SHARES
+
+    def copy_start(self, offset):
+        self.d.source.ask(lambda conn: wire.produce(conn, self.name, 0, self.d.batch([(None, b"job", ())])))
+        subprocess.run([self.d.source.nodes[1].binary, "group", "reset", self.name, "--type", "share", "--topic",
+                        self.name, "--to-offset", str(offset), "--yes", "--bootstrap", self.d.source.bootstrap],
+                       check=True, capture_output=True)
+        patiently(lambda: self.read() == [offset], pause=0.05, what="the copy of the start offset")
+
+    def write(self):
+        self.d.source.create(self.name, replication_factor=1)
+        self.d.cli("link", "create", self.name, "--source-config", "source.properties", "--topics", self.name,
+                   "--groups", self.name)
+        self.copy_start(1)
+
+    def read(self):
+        return list(cluster_links.share_starts(self.cluster, self.name).values())
+
+    def use(self):
+        self.copy_start(2)  # The link still knows that the start offset is its copy.
 
 
 class Tiered(State):

@@ -23,6 +23,7 @@ DAY_MS = 86_400_000
 NOT_READY = {3, 5, 6, 19}  # errors of Produce after which nothing was appended
 EXPORT_TOPIC = "exported-offsets"
 SECURITY, REGISTRY, LINKS, SHARES, STREAMS, TIERS, DROPS = 10, 12, 13, 17, 18, 19, 20  # feature levels
+LINKED_SHARES = 20
 
 
 def long_sessions(protocol):

@@ -7,7 +7,7 @@ would take next, and with episodes, which put random steps into the moments at w
 from collections.abc import Callable
 
 from tests.cluster.links.random_operator import link_steps, site_steps
-from tests.cluster.links.random_operator.model import INPUT, OUTPUT, names
+from tests.cluster.links.random_operator.model import APPLICATION, INPUT, OUTPUT, names
 from tests.cluster.links.random_operator.settled_checks import settle
 from tests.cluster.links.random_operator.sites import GROUPS, QUEUE, Site
 from tests.cluster.links.random_operator.world import World
@@ -158,6 +158,32 @@ def try_group_on_mirror(w: World, standby: Site) -> bool:
     return True
 
 
+def outrun_standby(w: World, standby: Site) -> bool:
+    """Groups read records that a reversal then truncates. The link back does not copy their offsets at first."""
+    source = standby.other
+    if standby.view.state(INPUT) != "mirroring" or INPUT not in source.view.writable:
+        return False
+    take(w, link_steps.pause, standby, [])
+    w.work(source, 2)
+    for group in (GROUPS[1], QUEUE):
+        w.say(f"{group} reads all of {INPUT} in {source.name}")
+        for p in range(len(source.view.topics[INPUT].logs)):
+            w.load.consume(source, group, (INPUT, p), 1000)
+    w.look()
+    lose_source(w, standby)
+    if INPUT in standby.view.writable:
+        w.load.write(standby, (INPUT, 0), [""] * 3)
+        w.look(standby, describe=False)
+    take(w, site_steps.start, source)
+    if not source.view.link:
+        take(w, link_steps.create, source)
+    link_steps.link(w, source, "alter", "--groups", APPLICATION)
+    is_reversed = take(w, link_steps.reverse, source, [])
+    take(w, settle, source)
+    link_steps.link(w, source, "alter", "--groups", ".*")
+    return is_reversed
+
+
 def return_by_copy(w: World, standby: Site) -> bool:
     if not standby.other.view.in_state("promoted") or not standby.view.writable:
         return False
@@ -165,7 +191,9 @@ def return_by_copy(w: World, standby: Site) -> bool:
     return take(w, link_steps.copy_back, standby.other)
 
 
-EPISODES: dict[Step, int] = {fall_behind: 8, rewind_source: 3, forget_failover: 1, try_group_on_mirror: 1}
+EPISODES: dict[Step, int] = {
+    fall_behind: 8, rewind_source: 3, outrun_standby: 3, forget_failover: 1, try_group_on_mirror: 1,
+}
 
 
 def set_up(w: World) -> None:
