@@ -567,6 +567,8 @@ static bool follow_brokers(struct node *n, const struct transition *x)
 
     log_manager_allow_cleaning(n->logs,
                                image_feature(x->after, "fluxmq.version") >= COMPACTION_LEVEL);
+    if (image_feature(x->after, "fluxmq.version") >= STAMPS_LEVEL)
+        log_manager_allow_stamps(n->logs);
     tell_fetchers(n, x->after);
     while (!x->everything && (t = image_topic_next(x->after, after)) != NULL) {
         for (int32_t p = 0; p < t->partition_count && !atomic_load(x->ended); p++)

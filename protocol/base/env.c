@@ -322,6 +322,17 @@ enum err file_store(struct file *f, uint64_t offset, uint64_t value, struct errm
     return f->ops->store(f, offset, value, why);
 }
 
+enum err file_store_two(struct file *f, uint64_t offset, uint64_t value, uint64_t next_offset,
+                        uint64_t next_value, struct errmsg *why)
+{
+    if (f->ops->store_two != NULL)
+        return f->ops->store_two(f, offset, value, next_offset, next_value, why);
+
+    enum err e = file_store(f, offset, value, why);
+
+    return e == ERR_NONE ? file_store(f, next_offset, next_value, why) : e;
+}
+
 enum err file_trim(struct file *f, struct errmsg *why)
 {
     return f->ops->trim(f, why);

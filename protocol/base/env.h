@@ -345,6 +345,9 @@ MUST_USE enum err file_make_cells(struct file *f, uint64_t end, struct errmsg *w
 /* Eight bytes at a multiple of 8 below that end, by a single store: neither torn nor lost when the
  * process ends. Who stores to other cells may run beside it. ERR_NO_SPACE, ERR_IO. */
 MUST_USE enum err file_store(struct file *f, uint64_t offset, uint64_t value, struct errmsg *why);
+/* Two such stores, in this order, for about the cost of one. */
+MUST_USE enum err file_store_two(struct file *f, uint64_t offset, uint64_t value,
+                                 uint64_t next_offset, uint64_t next_value, struct errmsg *why);
 /* Gives back what was preallocated beyond file_size() and unmaps the tail. [pool] */
 MUST_USE enum err file_trim(struct file *f, struct errmsg *why);
 /* Truncates the file to `size`. No view may reach beyond it. If one did earlier, disk_detach() must
@@ -520,6 +523,9 @@ struct file_ops {
     enum err (*ask_errors)(struct file *f, struct errmsg *why);
     enum err (*make_cells)(struct file *f, uint64_t end, struct errmsg *why);
     enum err (*store)(struct file *f, uint64_t offset, uint64_t value, struct errmsg *why);
+    /* If it is NULL, `store` is called twice. */
+    enum err (*store_two)(struct file *f, uint64_t offset, uint64_t value, uint64_t next_offset,
+                          uint64_t next_value, struct errmsg *why);
     enum err (*trim)(struct file *f, struct errmsg *why);
     enum err (*truncate)(struct file *f, uint64_t size, struct errmsg *why);
     /* For stream_send of the same implementation: a descriptor, or -1 (the simulator's). */

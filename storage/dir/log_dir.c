@@ -47,6 +47,7 @@ static void deinit_dir(struct log_dir *d)
     if (d->lock_file != NULL)
         file_unref(d->lock_file);
     published_free(d->published);
+    free(d->before.v);
     free((char *)(uintptr_t)d->offline);
     free(d->path);
     log_dir_forget_names(d, UINT64_MAX);
@@ -131,6 +132,11 @@ void log_dir_set_offline(struct log_dir *d, const char *why)
 void log_manager_allow_cleaning(struct log_manager *m, bool allowed)
 {
     cleaner_allow(m->cleaner, allowed);
+}
+
+void log_manager_allow_stamps(struct log_manager *m)
+{
+    atomic_store(&m->shared.has_stamps, true);
 }
 
 void log_manager_configure_cleaner(struct log_manager *m, const struct cleaner_config *config)
@@ -564,13 +570,18 @@ static enum err make_folder(struct log_dir *d, const struct log_identity *id, st
 /* Nobody appends to it any more, and nobody shall miss it. */
 static void give_up_witness(struct log *l)
 {
+    struct errmsg why = {""};
+
     log_lock_between_writes(l);
     uint32_t cell = l->cell;
 
     l->cell = 0;
     mutex_unlock(&l->lock);
-    if (cell != 0)
-        published_forget(l->dir->published, cell);
+    if (cell == 0)
+        return;
+    published_forget(l->dir->published, cell);
+    if (!MUTANT(413) && log_outdate_stamps(l, &why) != ERR_NONE)
+        log_warn(l->logger, "storage", "%s", why.text);
 }
 
 static void take_out_of_table(struct log_manager *m, struct log *l)

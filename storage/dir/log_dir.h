@@ -82,6 +82,8 @@ void log_manager_start(struct log_manager *m);
 /* No log is compacted until this is called with true. The caller does that once fluxmq.version has
  * reached the level of compaction, because older software ignores an unfinished swap. */
 void log_manager_allow_cleaning(struct log_manager *m, bool allowed);
+/* From now on, appends are stamped (storage/log/log_stamp.h). The caller waits for the level. */
+void log_manager_allow_stamps(struct log_manager *m);
 /* Until the first call, the cleaner has no threads. */
 void log_manager_configure_cleaner(struct log_manager *m, const struct cleaner_config *config);
 /* Clean stop: everything synced, trimmed, checkpointed, the marker written. The manager is gone for

@@ -6,6 +6,7 @@
 
 #include "storage/dir/log_manager.h"
 #include "protocol/base/line_budget.h"
+#include "protocol/base/mutant.h"
 #include "storage/format/published.h"
 #include "storage/log/log_doubt.h"
 
@@ -69,7 +70,7 @@ static enum cache_fate fate_since(const struct log_dir *d, const struct storage_
     return l->directory.super_block != d->identity.super_block ? CACHE_REMOUNTED : CACHE_KEPT;
 }
 
-void log_dir_read_life(struct log_dir *d)
+static void read_lives(struct log_dir *d)
 {
     struct errmsg why = {""}, ignored;
     struct disk_identity file;
@@ -108,6 +109,38 @@ void log_dir_read_life(struct log_dir *d)
         log_dir_doubt(d, FILE_STORAGE_LIFE " cannot be removed");
     if (fate != CACHE_KEPT || d->doubt.text[0] == '\0')
         log_doubt_load(d, fate, &file);
+}
+
+static void read_published(struct log_dir *d)
+{
+    struct published_before *b = &d->before;
+    char path[LOG_PATH_MAX];
+    uint8_t *p;
+    size_t size;
+
+    (void)log_dir_path(d, FILE_PUBLISHED, path);
+    if (file_slurp(d->env, path, PUBLISHED_BYTES_MAX, &p, &size, &b->why) != ERR_NONE)
+        return;
+    b->is_valid = published_decode(p, size, &b->v, &b->count);
+    if (!b->is_valid)
+        errmsg_set(&b->why, "%s: the file is damaged or has an unknown format", path);
+
+    bool cache_kept = !d->clean && d->doubt.text[0] == '\0';
+    bool stamps_count = d->marker != MARKER_KAFKA && !d->adopted &&
+                        (cache_kept || !published_was_outdated(p, size)); /* EP2, EP4 */
+
+    for (size_t i = 0; i < b->count; i++) {
+        b->had_stamps = b->had_stamps || b->v[i].stamp != 0;
+        if (!stamps_count)
+            b->v[i].stamp = 0;
+    }
+    free(p);
+}
+
+void log_dir_read_life(struct log_dir *d)
+{
+    read_lives(d);
+    read_published(d);
 }
 
 struct tail {
@@ -201,26 +234,15 @@ struct witness {
     size_t count;
 };
 
-static void read_witness(struct log_dir *d, struct witness *w)
+/* It takes over the entries that read_published() has found. */
+static void take_witness(struct log_dir *d, struct witness *w)
 {
-    char path[LOG_PATH_MAX];
-    struct errmsg why = {""};
-    uint8_t *p = NULL;
-    size_t size;
-
-    *w = (struct witness){.dir = d};
-    (void)log_dir_path(d, FILE_PUBLISHED, path);
-
-    bool sound = file_slurp(d->env, path, PUBLISHED_BYTES_MAX, &p, &size, &why) == ERR_NONE;
-
-    if (sound && !published_decode(p, size, &w->v, &w->count)) {
-        errmsg_set(&why, "%s: the file is damaged or has an unknown format", path);
-        sound = false;
-    }
-    if (!sound && !d->clean)
-        log_dir_doubt(d, "%s", why.text);
+    *w = (struct witness){.dir = d, .v = d->before.v, .count = d->before.count};
+    d->before.v = NULL;
+    d->before.count = 0;
+    if (!d->before.is_valid && !d->clean)
+        log_dir_doubt(d, "%s", d->before.why.text);
     w->cache_kept = d->doubt.text[0] == '\0';
-    free(p);
 }
 
 /* What is known of the log from before; it keeps that until somebody has repaired it. */
@@ -233,6 +255,10 @@ static int64_t check_log(struct log *l, struct witness *w, bool trusted)
 
     l->found_offline = log_offline_reason(l) != NULL;
     l->reached = MAX(MAX(before, l->checkpointed_high_watermark), 0);
+    if (e != NULL && e->stamp != 0 && (before == end || (l->found_offline && before > end))) {
+        l->stamp = e->stamp; /* EP3 */
+        atomic_store(&l->dir->shared->has_stamps, true);
+    }
     if (e != NULL)
         e->end_offset = 0; /* it is there */
     if (l->found_offline)
@@ -316,6 +342,17 @@ static void witness_logs(struct log_dir *d, struct log **logs, const struct publ
     write_storage_life(d);
 }
 
+/* EP3: the file that this start has found must not come back after a power failure. */
+static void retire_stamps(struct log_dir *d)
+{
+    struct errmsg why = {""};
+
+    if (d->published == NULL)
+        (void)discard(d, FILE_PUBLISHED);
+    if (!MUTANT(414) && dir_sync(d->env, d->path, &why) != ERR_NONE)
+        log_warn(d->logger, "storage", "%s", why.text);
+}
+
 /* The logs of the directory, to the front; the other references go. */
 static struct log **own_logs(struct log_dir *d, size_t *count)
 {
@@ -377,11 +414,13 @@ void log_dir_begin_life(struct log_dir *d)
     struct log **logs = own_logs(d, &count);
     struct published_entry *entries = xcalloc(count + 1, sizeof *entries);
 
-    read_witness(d, &w);
-    for (size_t i = 0; i < count; i++)
+    take_witness(d, &w);
+    for (size_t i = 0; i < count; i++) {
         entries[i] = (struct published_entry){.topic_id = logs[i]->id.topic_id,
                                               .partition = logs[i]->id.partition,
                                               .end_offset = check_log(logs[i], &w, d->clean)};
+        entries[i].stamp = logs[i]->stamp;
+    }
     if (!d->clean)
         check_missing(d, &w);
     tell_verdict(d, count);
@@ -399,6 +438,8 @@ void log_dir_begin_life(struct log_dir *d)
         (void)discard(d, FILE_DISK_LIFE);
     }
     witness_logs(d, logs, entries, count);
+    if (d->before.had_stamps)
+        retire_stamps(d);
     for (size_t i = 0; i < count; i++)
         log_unref(logs[i]);
     free(logs);

@@ -89,6 +89,8 @@ static void stop_dir(struct log_dir *d, struct log **all, size_t count)
         else if (log_offline_reason(all[i]) != NULL && !all[i]->found_offline)
             log_dir_end_life(d); /* the marker must not vouch for what was lost */
     }
+    if (d->published != NULL)
+        published_settle(d->published);
 
     enum err e = log_dir_write_last_checkpoints(d, &why);
 

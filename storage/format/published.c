@@ -3,10 +3,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
 #include "protocol/records/crc32c.h"
 #include "storage/format/sync_marks.h"
 
 #define ENTRY          ((size_t)PUBLISHED_ENTRY_SIZE)
+#define CELL           (2 * ENTRY) /* an entry or the head, and the record that follows it */
+#define AT_END         24
+#define AT_WORD        (CELL - 8)
 #define STEP_BYTES     ((uint64_t)4 << 10)
 #define PATH_BYTES_MAX 4096
 
@@ -19,16 +23,35 @@ struct published {
     uint32_t end GUARDED_BY(lock);
     uint32_t *free GUARDED_BY(lock); /* cells that were given up */
     uint32_t free_count GUARDED_BY(lock), free_capacity GUARDED_BY(lock);
+    bool is_outdated GUARDED_BY(lock);     /* the disk has the mark */
+    bool has_failed_sync GUARDED_BY(lock); /* later syncs may skip pages (S3) */
 };
 
 /* ---- the bytes ---- */
 
-static void encode(const struct published_entry *e, uint8_t out[PUBLISHED_ENTRY_SIZE])
+static void encode(const struct published_entry *e, uint8_t out[CELL])
 {
+    memset(out, 0, CELL);
     memcpy(out, e->topic_id.b, sizeof e->topic_id.b);
     store_be32(out + 16, (uint32_t)e->partition);
     store_be32(out + 20, crc32c(0, out, 20));
-    store_be64(out + 24, (uint64_t)e->end_offset);
+    store_be64(out + AT_END, (uint64_t)e->end_offset);
+    store_be64(out + AT_WORD, e->stamp);
+}
+
+/* The word that follows the record at `at`. In a file of an earlier release, it is 0. */
+static uint64_t word_after(const uint8_t *p, size_t size, size_t at)
+{
+    static const uint8_t zeros[AT_WORD - ENTRY];
+
+    return at + CELL <= size && memcmp(p + at + ENTRY, zeros, sizeof zeros) == 0
+               ? load_be64(p + at + AT_WORD)
+               : 0;
+}
+
+bool published_was_outdated(const uint8_t *p, size_t size)
+{
+    return word_after(p, size, 0) != 0;
 }
 
 static int by_partition(const void *a, const void *b)
@@ -51,7 +74,8 @@ bool published_decode(const uint8_t *p, size_t size, struct published_entry **ou
 
         memcpy(e->topic_id.b, p + at, sizeof e->topic_id.b);
         e->partition = (int32_t)load_be32(p + at + 16);
-        e->end_offset = (int64_t)load_be64(p + at + 24);
+        e->end_offset = (int64_t)load_be64(p + at + AT_END);
+        e->stamp = word_after(p, size, at);
         if (load_be32(p + at + 20) == crc32c(0, p + at, 20) && e->partition >= 0 &&
             e->end_offset >= 0 && !uuid_is_zero(&e->topic_id))
             (*count)++;
@@ -74,14 +98,14 @@ struct published_entry *published_find(struct published_entry *v, size_t count,
 static enum err write_all(struct file *f, const struct published_entry *v, size_t count,
                           struct errmsg *why)
 {
-    size_t size = (count + 1) * ENTRY + SYNC_MARKS_BYTES;
-    uint8_t *bytes = xmalloc(size);
+    size_t size = (count + 1) * CELL + SYNC_MARKS_BYTES;
+    uint8_t *bytes = xcalloc(size, 1);
     enum err e;
 
     memcpy(bytes, head, ENTRY);
     for (size_t i = 0; i < count; i++)
-        encode(&v[i], bytes + (i + 1) * ENTRY);
-    sync_marks_encode_empty(bytes + (count + 1) * ENTRY);
+        encode(&v[i], bytes + (i + 1) * CELL);
+    sync_marks_encode_empty(bytes + (count + 1) * CELL);
     e = file_write(f, 0, bytes, size, why);
     free(bytes);
     if (e == ERR_NONE)
@@ -112,10 +136,10 @@ enum err published_new(struct env *env, const char *dir, const struct published_
     }
     p = xcalloc(1, sizeof *p);
     p->file = p->marks.file = f;
-    p->marks.start = (count + 1) * ENTRY;
+    p->marks.start = (count + 1) * CELL;
     mutex_init(&p->lock, env);
     mutex_lock(&p->lock);
-    p->end = (uint32_t)(count + 1 + SYNC_MARKS_BYTES / ENTRY);
+    p->end = (uint32_t)(count + 1 + SYNC_MARKS_BYTES / CELL);
     mutex_unlock(&p->lock);
     *out = p;
     return ERR_NONE;
@@ -138,7 +162,7 @@ struct sync_marks *published_marks(struct published *p)
 
 static enum err take_cell(struct published *p, uint32_t *cell, struct errmsg *why) REQUIRES(p->lock)
 {
-    uint64_t end = ((uint64_t)p->end + 1) * ENTRY;
+    uint64_t end = ((uint64_t)p->end + 1) * CELL;
 
     if (p->free_count > 0) {
         *cell = p->free[--p->free_count];
@@ -157,7 +181,7 @@ static enum err take_cell(struct published *p, uint32_t *cell, struct errmsg *wh
 enum err published_add(struct published *p, const struct published_entry *entry, uint32_t *cell,
                        struct errmsg *why)
 {
-    uint8_t bytes[PUBLISHED_ENTRY_SIZE];
+    uint8_t bytes[CELL];
 
     encode(entry, bytes);
     mutex_lock(&p->lock);
@@ -165,7 +189,7 @@ enum err published_add(struct published *p, const struct published_entry *entry,
     enum err e = take_cell(p, cell, why);
 
     if (e == ERR_NONE)
-        e = file_write(p->file, *cell * ENTRY, bytes, ENTRY, why);
+        e = file_write(p->file, *cell * CELL, bytes, CELL, why);
     mutex_unlock(&p->lock);
     return e;
 }
@@ -185,10 +209,54 @@ void published_forget(struct published *p, uint32_t cell)
     mutex_unlock(&p->lock);
 }
 
+static enum err store(struct published *p, uint64_t position, uint64_t value, struct errmsg *why)
+{
+    uint64_t word;
+
+    store_be64(&word, value);
+    return file_store(p->file, position, word, why);
+}
+
 enum err published_store(struct published *p, uint32_t cell, int64_t end_offset, struct errmsg *why)
 {
-    uint64_t value;
+    return store(p, cell * CELL + AT_END, (uint64_t)end_offset, why);
+}
 
-    store_be64(&value, (uint64_t)end_offset);
-    return file_store(p->file, cell * ENTRY + 24, value, why);
+enum err published_store_stamped(struct published *p, uint32_t cell, int64_t end_offset,
+                                 uint64_t stamp, struct errmsg *why)
+{
+    uint64_t stamp_word, end_word;
+
+    store_be64(&stamp_word, stamp);
+    store_be64(&end_word, (uint64_t)end_offset);
+    return file_store_two(p->file, cell * CELL + AT_WORD, stamp_word, cell * CELL + AT_END,
+                          end_word, why);
+}
+
+enum err published_outdate(struct published *p, struct errmsg *why)
+{
+    enum err e = ERR_NONE;
+
+    mutex_lock(&p->lock);
+    if (!p->is_outdated) {
+        e = store(p, AT_WORD, 1, why);
+        if (e == ERR_NONE && !MUTANT(412))
+            e = file_sync(p->file, why);
+        p->is_outdated = e == ERR_NONE;
+        p->has_failed_sync = p->has_failed_sync || e != ERR_NONE;
+    }
+    mutex_unlock(&p->lock);
+    return e;
+}
+
+void published_settle(struct published *p)
+{
+    struct errmsg ignored;
+
+    mutex_lock(&p->lock);
+    if (p->is_outdated && !p->has_failed_sync && file_sync(p->file, &ignored) == ERR_NONE) {
+        p->is_outdated = false;
+        (void)store(p, AT_WORD, 0, &ignored); /* a mark that stays only costs the stamps */
+    }
+    mutex_unlock(&p->lock);
 }

@@ -7,6 +7,7 @@
 
 #include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_stamp.h"
 #include "storage/log/log_txn.h"
 
 /* ---- life ---- */
@@ -450,6 +451,31 @@ enum err log_witness(struct log *l, int64_t end_offset, struct errmsg *why)
     return e;
 }
 
+static bool has_stamps(const struct log *l)
+{
+    return atomic_load(&l->dir->shared->has_stamps);
+}
+
+static enum err store_batch(struct log *l, const struct record_batch *b, struct errmsg *why)
+    REQUIRES(l->writing)
+{
+    int64_t end_offset = record_batch_last_offset(b) + 1;
+
+    if (l->cell == 0 || !has_stamps(l))
+        return store_end(l, end_offset, why);
+    return published_store_stamped(l->dir->published, l->cell, end_offset,
+                                   log_stamp_make(b, b->partition_leader_epoch), why);
+}
+
+enum err log_outdate_stamps(struct log *l, struct errmsg *why)
+{
+    mutex_lock(&l->lock);
+    l->stamp = 0;
+    mutex_unlock(&l->lock);
+    return l->dir->published != NULL && has_stamps(l) ? published_outdate(l->dir->published, why)
+                                                      : ERR_NONE;
+}
+
 /* Returns true if the batch has ended a transaction. */
 static bool update_producers(struct log *l, const struct record_batch *b,
                              struct completed_transaction *ended) REQUIRES(l->lock)
@@ -545,7 +571,7 @@ static enum err write_batch(struct log *l, const struct record_batch *b, const u
     bool is_written = e == ERR_NONE;
 
     if (is_written) /* L2. If this fails, the batch stays, but it is not acknowledged. */
-        e = store_end(l, record_batch_last_offset(b) + 1, &why);
+        e = store_batch(l, b, &why);
     log_dir_io_end(l->dir, slot);
     mutex_lock(&l->lock);
     CHECK(!l->room_closed && s == log_active(l) && s->file == file && s->size_bytes == position);

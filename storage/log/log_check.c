@@ -14,6 +14,7 @@
 
 #include "storage/log/log_internal.h"
 #include "storage/log/log_locks.h"
+#include "storage/log/log_stamp.h"
 
 /* Who reads on finds this much checked ahead of need: one visit to the pool for several reads. */
 #define CHECK_AHEAD_BYTES ((uint64_t)4 << 20)
@@ -25,6 +26,8 @@ struct check {
     struct batch_reader reader;
     int64_t next_offset;
     int32_t epoch, epoch_max; /* epoch_max -1: nothing is known of epochs */
+    uint64_t stamp;
+    int64_t stamp_end_offset;
 };
 
 static enum err contradiction(struct errmsg *why, uint64_t position, const char *what,
@@ -59,6 +62,11 @@ static enum err check_next(struct check *c, struct record_batch *b, struct errms
     if (c->epoch_max >= 0 && b->partition_leader_epoch > c->epoch_max)
         return contradiction(why, position, "leader epoch", b->partition_leader_epoch,
                              c->epoch_max);
+
+    int32_t stamped = log_stamp_epoch(c->stamp, c->stamp_end_offset, b);
+
+    if (b->partition_leader_epoch != stamped)
+        return contradiction(why, position, "leader epoch", b->partition_leader_epoch, stamped);
     c->next_offset = record_batch_last_offset(b) + 1;
     c->epoch = b->partition_leader_epoch;
     return ERR_NONE;
@@ -70,6 +78,10 @@ static void check_init(struct check *c, struct log *l, const struct segment_view
     *c =
         (struct check){.dir = l->dir, .view = v, .next_offset = v->base_offset, .epoch = INT32_MIN};
     c->epoch_max = log_latest_epoch(l);
+    mutex_lock(&l->lock);
+    c->stamp = l->stamp;
+    c->stamp_end_offset = l->reached;
+    mutex_unlock(&l->lock);
     batch_reader_init(&c->reader, v->file, position, v->size_bytes, buffer, BATCH_READER_LARGE);
 }
 

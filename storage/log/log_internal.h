@@ -236,6 +236,7 @@ struct log {
     int64_t checkpointed_high_watermark;
     int64_t synced_at_start; /* the recovery point that this start found */
     int64_t reached; /* known to have been published before this start, -1: there was no log */
+    uint64_t stamp;  /* of the batch that ended there; 0: none, or the log was truncated since */
     uint64_t dirty_since_ns; /* 0: all synced */
 
     /* ---- under the manager's or the directory's lock ---- */
@@ -263,6 +264,7 @@ struct log_dir_shared {
      * mount. A sync of the log directory's file system does not cover them. */
     _Atomic bool spans_file_systems;
     _Atomic bool needs_space; /* appends were refused since retention was last checked */
+    _Atomic bool has_stamps;  /* see log_stamp.h; it is never cleared */
     struct descriptor_share descriptors;
     struct log_configs configs;
     struct salvage_catalog *salvage;
@@ -289,6 +291,14 @@ struct log_dir_calls {
     uint64_t (*quorum_reserve_bytes)(const struct log_manager *m);
     /* How much of that the quorum can take from its own reserve file. */
     uint64_t (*quorum_ballast_bytes)(const struct log_manager *m);
+};
+
+/* What the last process has left in published-offsets. The stamps that do not count are 0. */
+struct published_before {
+    struct published_entry *v;
+    size_t count;
+    bool is_valid, had_stamps;
+    struct errmsg why; /* if it is not valid */
 };
 
 struct log_dir {
@@ -343,8 +353,9 @@ struct log_dir {
      * checkpoint_lock. */
     struct disk_identity identity;
     struct lives whole, synced;
-    bool life_ended;             /* an error was met: the next start may not trust it */
-    struct published *published; /* NULL: there is no witness */
+    bool life_ended;                /* an error was met: the next start may not trust it */
+    struct published *published;    /* NULL: there is no witness */
+    struct published_before before; /* it has entries only during the start */
 
     /* These belong to log_doubt.c. */
     struct last_run *last_run; /* only during the start; NULL: all unsynced bytes are in doubt */
@@ -404,6 +415,8 @@ void log_push_segment(struct log *l, struct segment *s);
 void log_lock_between_writes(struct log *l) ACQUIRE(l->lock);
 /* Stores the log end offset in published-offsets, for a truncation (L2). [pool] */
 MUST_USE enum err log_witness(struct log *l, int64_t end_offset, struct errmsg *why);
+/* EP2: this must succeed before the offsets of a log are used again. [pool] */
+MUST_USE enum err log_outdate_stamps(struct log *l, struct errmsg *why);
 static inline struct segment *log_active(const struct log *l)
 {
     return l->segment_count > 0 ? l->segments[l->segment_count - 1] : NULL;

@@ -698,6 +698,8 @@ enum err log_truncate_salvaging(struct log *l, int64_t offset, const struct salv
         if (e == ERR_NONE)
             e = log_lower_cleaned(l, c.end, &why);
         if (e == ERR_NONE)
+            e = log_outdate_stamps(l, &why);
+        if (e == ERR_NONE)
             e = lower_recovery_point(l, c.end, &why);
         if (e == ERR_NONE) {
             e = truncate_files(l, offset, &c, &renamed, &why);
@@ -793,6 +795,8 @@ enum err log_restart_salvaging(struct log *l, int64_t offset, const uint8_t *pro
             e = log_salvage(l, order, &(struct dropped_tail){.offset = 0}, &why);
         if (e == ERR_NONE)
             e = log_lower_cleaned(l, 0, &why);
+        if (e == ERR_NONE)
+            e = log_outdate_stamps(l, &why);
         if (e == ERR_NONE)
             e = lower_checkpoints(l, offset, &why);
         if (e == ERR_NONE) {

@@ -9,6 +9,9 @@
 #include "storage/format/swap_files.h"
 #include "storage/log/log_doubt.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_stamp.h"
+
+#define AT_LEADER_EPOCH 12 /* in a batch */
 
 /* ---- a recovery in progress ---- */
 
@@ -24,6 +27,7 @@ struct recovery {
     bool scanned;           /* the tail was read: epochs from it are known */
     bool gaps;       /* offsets may be missing: FILE_GAPS, or what a cleaner thinned out was seen */
     uint8_t *buffer; /* BATCH_READER_LARGE */
+    const struct published_entry *before; /* or NULL */
     struct errmsg why;
 
     /* Of the segment that is looked at, if it lies below the recovery point: a sync may come
@@ -159,6 +163,31 @@ static enum err next_batch(struct recovery *r, struct batch_reader *reader, cons
     return e;
 }
 
+/* EP1. `b` is the segment's next batch. */
+static enum err correct_epoch(struct recovery *r, const struct segment *s, struct file *f,
+                              struct record_batch *b)
+{
+    int32_t epoch = r->before != NULL ? log_stamp_epoch(r->before->stamp, r->before->end_offset, b)
+                                      : b->partition_leader_epoch;
+    uint8_t bytes[4];
+    char name[288];
+
+    if (epoch == b->partition_leader_epoch)
+        return ERR_NONE;
+    log_name(r->l, name);
+    log_warn(r->l->logger, "storage",
+             "%s: the batch at offset %lld in %020lld.log has leader epoch %d, but was written "
+             "with epoch %d; the epoch is corrected, and no record is lost. Check the disk",
+             name, (long long)b->base_offset, (long long)s->base_offset, b->partition_leader_epoch,
+             epoch);
+    b->partition_leader_epoch = epoch;
+    store_be32(bytes, (uint32_t)epoch);
+
+    enum err e = file_write(f, s->size_bytes + AT_LEADER_EPOCH, bytes, sizeof bytes, &r->why);
+
+    return e == ERR_NONE ? file_sync(f, &r->why) : e;
+}
+
 /* Accounts for the batches from `position` on until the first that does not fit, or the end.
  * ERR_CORRUPT: r->why says what ended them; s->size_bytes is where. */
 static enum err walk(struct recovery *r, struct segment *s, struct file *f, uint64_t position,
@@ -179,6 +208,9 @@ static enum err walk(struct recovery *r, struct segment *s, struct file *f, uint
     while ((e = next_batch(r, &reader, w, s->modified_ms, &b)) == ERR_NONE) {
         bool gap = b.base_offset != s->next_offset;
 
+        e = correct_epoch(r, s, f, &b);
+        if (e != ERR_NONE)
+            return e;
         if (!fits(r, s, &b, w, epoch)) {
             /* A lost page may take the base offset alone of the first batch that was not synced.
              * That says nothing of the epoch before it, nor against the recovery point. */
@@ -1130,6 +1162,8 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
     char path[LOG_PATH_MAX];
     struct folder f;
 
+    r.before =
+        published_find(l->dir->before.v, l->dir->before.count, &l->id.topic_id, l->id.partition);
     l->recovering = true;
     log_path(l, "", path);
 

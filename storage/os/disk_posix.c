@@ -688,6 +688,33 @@ static enum err posix_store(struct file *file, uint64_t offset, uint64_t value, 
                : write_at(f, offset, (const uint8_t *)&value, sizeof value, why);
 }
 
+/* Every append calls this, so it has its own guard and does not pay for store_mapped(). */
+static enum err posix_store_two(struct file *file, uint64_t offset, uint64_t value,
+                                uint64_t next_offset, uint64_t next_value, struct errmsg *why)
+{
+    sigjmp_buf here;
+
+    DCHECK((offset | next_offset) % sizeof value == 0 &&
+           MAX(offset, next_offset) < posix_size(file));
+    if (sigsetjmp(here, 0) != 0) {
+        escape = NULL;
+
+        enum err e = posix_store(file, offset, value, why);
+
+        return e == ERR_NONE ? posix_store(file, next_offset, next_value, why) : e;
+    }
+
+    _Atomic uint64_t *words = (_Atomic uint64_t *)(void *)posix(file)->cells;
+
+    escape = &here;
+    atomic_signal_fence(memory_order_seq_cst);
+    atomic_store_explicit(&words[offset / sizeof value], value, memory_order_release);
+    atomic_store_explicit(&words[next_offset / sizeof value], next_value, memory_order_release);
+    atomic_signal_fence(memory_order_seq_cst);
+    escape = NULL;
+    return ERR_NONE;
+}
+
 static void note_fresh(struct posix_file *f, uint64_t offset)
 {
     uint64_t now_ns = coarse_ns();
@@ -1204,6 +1231,7 @@ static const struct file_ops posix_file_ops = {
     .ask_errors = posix_ask_errors,
     .make_cells = posix_make_cells,
     .store = posix_store,
+    .store_two = posix_store_two,
     .trim = posix_trim,
     .truncate = posix_truncate,
     .descriptor = posix_descriptor,

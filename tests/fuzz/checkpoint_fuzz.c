@@ -79,6 +79,7 @@ static void try_published(const uint8_t *data, size_t size)
     size_t count;
 
     try_marks(data, size);
+    (void)published_was_outdated(data, size);
     if (published_decode(data, size, &v, &count)) {
         for (size_t i = 0; i < count; i++)
             CHECK(published_find(v, count, &v[i].topic_id, v[i].partition) != NULL);

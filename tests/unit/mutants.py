@@ -62,6 +62,11 @@ MUTANTS = {
     380: ("a group stays beyond the cut of a reversal", "link_shares", "a_reversal_moves_a_share_group_back"),
     381: ("a reversal keeps a share group's state", "link_shares", "a_reversal_moves_a_share_group_back"),
     382: ("a link replaces a share group's progress", "link_shares", "local_progress_is_never_replaced"),
+    410: ("the last batch's epoch is believed", "log_stamp", "each_flipped_bit_is_corrected"),
+    411: ("a damaged stamp is believed", "log_stamp", "a_damaged_stamp_changes_nothing"),
+    412: ("stamps outlive a truncation", "log_stamp", "a_stamp_from_before_a_truncation_changes_nothing"),
+    413: ("stamps outlive a deletion", "log_stamp", "a_stamp_of_a_deleted_replica_changes_nothing"),
+    414: ("stamps outlive a start", "log_stamp", "a_stamp_from_before_a_start_changes_nothing"),
 }
 
 

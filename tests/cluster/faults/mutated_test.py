@@ -23,6 +23,9 @@ each partition that takes one, and it is stopped.
   M6  what is written to a partition afterwards is there;
   M7  the stop after it ends with 0.
 
+The seed fixes the choices, but not the two directories: their load runs for a time, their segments roll by the
+clock, and the kill comes during the load. So a failed run keeps them, and prints the command that repeats it.
+
     ./dev test mutated --count 200               # damaged directories
     ./dev test mutated --keep DIR --only 17      # one of them again
     ./dev test mutated --count 5 --plant         # must fail: a changed truth
@@ -58,6 +61,7 @@ SETTLE_S = 10
 STORAGE_ERROR = 56
 NOT_YET = {3, 5, 6, 78, 100}  # a start in progress answers so
 BLOCKS = (512, 4096)
+LAST_EPOCHS = -1  # the number of the one directory whose damage is not random
 
 # kind of file -> (its weight, names): in this order, the first that fits.
 FILES = [
@@ -184,6 +188,20 @@ def damage(rng, data):
             if rng.random() < 0.5:  # rot leaves the time as it was
                 os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
         out.append(Damage(kind, what, os.path.relpath(path, data)))
+    return out
+
+
+def flip_last_epochs(_, data):
+    """No CRC covers a leader epoch, and no later batch contradicts the last one. -> [Damage]"""
+    out = []
+    for codec, bit in zip(OTHER_CODECS, (0, 16, 31)):
+        path = "codec-%s-0/%020d.log" % (codec, 0)
+        with open(os.path.join(data, path), "r+b") as f:
+            content = f.read()
+            last = wire.split_batches(content)[-1]
+            f.seek(len(content) - len(last.data) + 12)
+            f.write(struct.pack(">I", last.leader_epoch ^ 1 << bit))
+        out.append(Damage("log", "last epoch", path))
     return out
 
 
@@ -494,7 +512,7 @@ class Mutated:
                 t = truth["rolls", 0]
                 base = sorted(t.batches)[len(t.batches) // 2]
                 t.batches[base] = t.batches[base][:-1] + b"?"
-        numbers = range(self.options.count) if self.options.only is None else [self.options.only]
+        numbers = range(LAST_EPOCHS, self.options.count) if self.options.only is None else [self.options.only]
         for number in numbers:
             self.one(number, originals)
 
@@ -503,7 +521,7 @@ class Mutated:
         name = ("clean", "killed")[number % 2]
         self.found = []
         self.place(os.path.join(self.folder, name))
-        done = damage(rng, self.broker.log_dirs[0])
+        done = (flip_last_epochs if number == LAST_EPOCHS else damage)(rng, self.broker.log_dirs[0])
         try:
             outcome = self.start(done)
             if outcome == "served":
@@ -512,6 +530,8 @@ class Mutated:
             self.complain("M1", "%r; the server %s" % (e, "runs" if self.broker.ended() is None else
                                                        "ended with %d" % self.broker.ended()))
             outcome = "lost contact"
+        if number == LAST_EPOCHS and outcome != "all served":
+            self.complain("M3", "the epochs were not corrected")
         log = self.broker.log_since_start()
         if self.broker.process:
             self.stop()

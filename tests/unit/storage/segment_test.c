@@ -306,6 +306,13 @@ static void a_mapped_page_may_refuse_a_store(void **state)
     assert_int_equal(file_store(f, 200000, UINT64_MAX, &why), ERR_NONE);
     assert_int_equal(file_read(f, 200000, found, 8, &n), ERR_NONE);
     assert_memory_equal(found, "\377\377\377\377\377\377\377\377", 8);
+
+    uint64_t two[2];
+
+    assert_int_equal(truncate(path, 0), 0);
+    assert_int_equal(file_store_two(f, 250008, 2, 250000, 1, &why), ERR_NONE);
+    assert_int_equal(file_read(f, 250000, two, sizeof two, &n), ERR_NONE);
+    assert_true(two[0] == 1 && two[1] == 2);
     file_unref(f);
 }
 
