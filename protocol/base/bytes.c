@@ -63,9 +63,13 @@ bool uuid_eq(const struct uuid *a, const struct uuid *b)
     return memcmp(a->b, b->b, sizeof a->b) == 0;
 }
 
+/* The order is that of memcmp, whose call would be most of the cost of a search. */
 int uuid_cmp(const struct uuid *a, const struct uuid *b)
 {
-    return memcmp(a->b, b->b, sizeof a->b);
+    size_t at = load_be64(a->b) == load_be64(b->b) ? 8 : 0;
+    uint64_t x = load_be64(a->b + at), y = load_be64(b->b + at);
+
+    return (x > y) - (x < y);
 }
 
 bool uuid_is_zero(const struct uuid *u)

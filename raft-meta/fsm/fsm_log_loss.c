@@ -133,16 +133,16 @@ static const struct group_image *rewind_committed(struct group_table *t,
 {
     struct topic_partition at = TOPIC_PARTITION_FIRST;
     const struct reported_loss *r;
+    struct group_image *own = NULL;
     struct committed_offset o;
 
     while (group_image_offset_next(g, &at, &o) && (r = first_from(all, &at)) != NULL) {
         if (topic_partition_cmp(&r->place, &at) != 0) {
             at = (struct topic_partition){r->place.topic, r->place.partition - 1};
         } else if (rewind_offset(r, &o)) {
-            struct group_image *own = group_table_make(t, group_image_id(g));
-
+            if (own == NULL)
+                g = own = group_table_make(t, group_image_id(g));
             group_table_put_offset(t, own, &at, &o);
-            g = own;
         }
     }
     return g;

@@ -99,6 +99,21 @@ static void uuids_have_kafkas_text(void **state)
     assert_false(uuid_is_zero(&back));
 }
 
+/* Stored tables are in this order. */
+static void uuids_are_ordered_by_their_bytes(void **state)
+{
+    (void)state;
+    for (size_t at = 0; at < sizeof(struct uuid); at++) {
+        struct uuid low = {{0}}, high = {{0}};
+
+        memset(low.b + at, 0xff, sizeof low.b - at);
+        low.b[at] = 0x7f;
+        high.b[at] = 0x80;
+        assert_true(uuid_cmp(&low, &high) < 0 && uuid_cmp(&high, &low) > 0);
+        assert_int_equal(uuid_cmp(&low, &low), 0);
+    }
+}
+
 static void numbers_in_text_are_whole_or_refused(void **state)
 {
     static const char *const bad[] = {
@@ -499,6 +514,7 @@ int main(void)
         cmocka_unit_test(varints_that_do_not_fit_are_refused),
         cmocka_unit_test(strings_compare_bytewise_with_null_first),
         cmocka_unit_test(uuids_have_kafkas_text),
+        cmocka_unit_test(uuids_are_ordered_by_their_bytes),
         cmocka_unit_test(numbers_in_text_are_whole_or_refused),
         cmocka_unit_test(local_errors_become_wire_codes),
         cmocka_unit_test(arena_memory_is_aligned_zeroed_and_within_budget),
