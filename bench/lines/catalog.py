@@ -1,7 +1,7 @@
 """All lines, and the names that select several of them."""
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
-from bench.lines import flush, links, operator, ordinary, schemas, security, share, tier, transactions
+from bench.lines import flush, links, operator, ordinary, rewinds, schemas, security, share, tier, transactions
 
 SETS = {
     "ordinary": ordinary.LINES,
@@ -13,6 +13,7 @@ SETS = {
     "failover": failover.LINES,
     "groups": groups.LINES,
     "commits": commits.LINES,
+    "rewinds": rewinds.LINES,
     "share": share.LINES,
     "transactions": transactions.LINES,
     "compaction": compaction.LINES,

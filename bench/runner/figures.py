@@ -39,6 +39,7 @@ FIGURES = {
     "consume_cpu_per_record": "CPU µs per record read",
     "leader_s": "s until leaders are named",
     "acknowledged_s": "s until all acknowledge",
+    "delay_s": "s that the groups add",
     "rejoin_s": "s to rejoin the ISRs",
     "crash_start_s": "start after kill -9 in s",
     "added_mb": "added MB",

@@ -32,6 +32,7 @@ FLAGS_OF_SETS = {
     "failover": "--beside 1 --trials 1 --clients raw java --librdkafka system --seed 2 --plant gap --logs",
     "groups": "--members 2 --partitions 4 --rounds 1 --warm 1",
     "commits": "--groups 9 --many 99 --connections 3 3 --seconds 1 --rounds 1",
+    "rewinds": "--groups 9 --partitions 9 --rounds 1",
     "commands": "--megabytes 1 --partitions 1 --rounds 1",
     "transactions": "--baseline /bin/true --protocol v1 --producers 1 2 --seconds 1 --commits 9 --ids 9 --records 9",
     "compaction": "--megabytes 1 --rounds 1 --keys 99",
