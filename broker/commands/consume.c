@@ -315,7 +315,8 @@ static bool run_share_consumer(struct admin *a, const struct consumer_options *o
     if (str_eq_lit(row_text(configs_row(configs, STR_LIT("share.auto.offset.reset")), "value"),
                    "latest"))
         admin_warn(a,
-                   "note: share group %.*s is new, so it starts with new records; `fluxmq group "
+                   "note: share group %.*s is new, so it starts with new records unless a restore "
+                   "has lost it; `fluxmq group "
                    "reset` can give it the earlier ones",
                    STR_ARG(o->group));
     json_decref(configs);

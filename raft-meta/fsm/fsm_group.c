@@ -182,11 +182,15 @@ static void commit_topic(struct fsm_step *s, const MetaCommitOffsets *c,
         };
 
         place.partition = t->partitions[i];
-        if (topic_partition(topic, place.partition) == NULL ||
-            o.metadata.len > OFFSET_METADATA_MAX ||
+
+        const struct partition_image *p = topic_partition(topic, place.partition);
+
+        if (p == NULL || o.metadata.len > OFFSET_METADATA_MAX ||
             (c->adopted && has_offset(groups, proto_view(c->group), &place)))
             continue;
-        fsm_place_commit(s->after, topic_partition(topic, place.partition), &o);
+        fsm_place_commit(
+            s->after, p,
+            log_loss_commit_limit(s->after, proto_view(c->group), &place, p, o.leader_epoch), &o);
         if (g == NULL)
             g = group_table_make(groups, proto_view(c->group));
         if (like != NULL) {

@@ -4,6 +4,7 @@
 
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/groups/group.h"
 
 struct reported_loss {
     struct topic_partition place; /* first, for the comparison */
@@ -94,7 +95,7 @@ static bool move_back(struct committed_offset *o, const struct log_loss *l, int6
 
 static bool rewind_offset(const struct reported_loss *r, struct committed_offset *o)
 {
-    int32_t epoch = o->leader_epoch >= 0 ? o->leader_epoch : o->partition_leader_epoch;
+    int32_t epoch = MAX(o->leader_epoch, o->partition_leader_epoch);
     bool has_epoch = (epoch <= r->loss.last_epoch && !r->epochs_are_ambiguous) || MUTANT(375);
     int64_t end = has_epoch ? r->loss.end_offset : r->loss.shared_offset;
 
@@ -184,13 +185,35 @@ void fsm_rewind_to_losses(struct fsm_step *s, struct log_losses *all)
     *all = (struct log_losses){.v = NULL};
 }
 
-void fsm_place_commit(const struct image *i, const struct partition_image *p,
+int64_t log_loss_commit_limit(const struct image *i, struct str group,
+                              const struct topic_partition *place, const struct partition_image *p,
+                              int32_t epoch)
+{
+    const struct group_image *g =
+        p->loss_count > 0 && epoch <= 0 ? group_table_find(image_groups(i), group) : NULL;
+    int64_t limit = INT64_MAX;
+    struct group_summary generation;
+    struct committed_offset stored;
+
+    if (g == NULL || group_stored_kind(g) != GROUP_CLASSIC || group_stored_member_count(g) == 0 ||
+        !group_stored_summary(g, &generation) || MUTANT(374))
+        return limit;
+    for (int16_t k = 0; k < p->loss_count; k++) {
+        if (p->losses[k].time_ms >= generation.state_ms)
+            limit = MIN(limit, p->losses[k].shared_offset);
+    }
+    return group_image_offset(g, place, &stored) ? MAX(limit, stored.offset) : limit;
+}
+
+void fsm_place_commit(const struct image *i, const struct partition_image *p, int64_t limit,
                       struct committed_offset *o)
 {
     int32_t epoch = o->leader_epoch;
 
-    if (epoch < 0 && image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL)
+    if (image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL)
         o->partition_leader_epoch = p->leader_epoch;
+    if (p->loss_count > 0)
+        (void)move_back(o, &p->losses[p->loss_count - 1], limit);
     /* The log has all that is left of the epochs before its last one. */
     for (int16_t k = 0; k < p->loss_count && epoch >= 0 && !MUTANT(390); k++) {
         const struct log_loss *l = &p->losses[k];

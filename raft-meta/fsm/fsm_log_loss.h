@@ -4,8 +4,8 @@
  *     offset of the partition lies beyond the records that this log shares with the one that the
  *     group has read. The leader takes no record before that (R26).
  *
- * An offset *depends on* a leader epoch: the one that the client has named, or else the partition's
- * at the commit. If the new leader has a record of that epoch or of a later one, the logs agree up
+ * An offset *depends on* the partition's leader epoch at the commit, or on a higher one that the
+ * client has named. If the new leader has a record of that epoch or a later one, the logs agree up
  * to its end. Otherwise they are known to agree only up to its high watermark. An offset from
  * a recovery's base also goes back to where the base's epochs end in the log.
  *
@@ -35,8 +35,15 @@ void fsm_note_log_loss(struct fsm_step *s, const struct topic_partition *place,
                        const MetaPartitionChange__LogReport *r, struct log_losses *all);
 /* Moves the offsets of all groups back, in one pass over the groups. It frees `all`. */
 void fsm_rewind_to_losses(struct fsm_step *s, struct log_losses *all);
-/* Completes a new commit. If it names records that the partition has lost, it is moved back too. */
-void fsm_place_commit(const struct image *i, const struct partition_image *p,
+/* The highest offset that the group may commit with this leader epoch, or INT64_MAX. A client that
+ * names no epoch, or always 0, does not notice a loss. So until a classic group has begun a
+ * generation after the loss, such a commit cannot rise. Its coordinator then begins a rebalance,
+ * after which the members read the committed offsets again. */
+int64_t log_loss_commit_limit(const struct image *i, struct str group,
+                              const struct topic_partition *place, const struct partition_image *p,
+                              int32_t epoch);
+/* Completes a new commit. It is moved back if it is above `limit`, or if it names lost records. */
+void fsm_place_commit(const struct image *i, const struct partition_image *p, int64_t limit,
                       struct committed_offset *o);
 /* The offset up to which the leader's log is known to equal any log that had a record of `epoch`.
  * It is INT64_MAX if the partition has had no loss since, and 0 if a loss has no report or if lost

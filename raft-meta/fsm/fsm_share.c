@@ -117,7 +117,7 @@ static bool yields_to_import(const struct share_table *t, const struct share_ima
                              uint64_t imported_epoch)
 {
     if (predates_recovery(t, old))
-        return false;
+        return old->state_epoch < imported_epoch;
     return !old->was_reset || (old->imported_epoch != 0 && old->imported_epoch < imported_epoch);
 }
 

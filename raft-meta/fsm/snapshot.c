@@ -414,12 +414,13 @@ static void put_group(struct encoder *e, const struct group_image *g)
 /* Offsets of one topic on their way into a record. */
 struct offsets_message {
     MetaSnapshotOffsets m;
-    int32_t partitions[OFFSETS_PER_RECORD], leader_epochs[OFFSETS_PER_RECORD];
+    int32_t partitions[OFFSETS_PER_RECORD], leader_epochs[OFFSETS_PER_RECORD],
+        partition_leader_epochs[OFFSETS_PER_RECORD];
     int64_t offsets[OFFSETS_PER_RECORD], commit_ms[OFFSETS_PER_RECORD],
         expire_ms[OFFSETS_PER_RECORD], safe_offsets[OFFSETS_PER_RECORD];
     ProtobufCBinaryData metadata[OFFSETS_PER_RECORD];
     protobuf_c_boolean copied[OFFSETS_PER_RECORD];
-    bool has_metadata, has_expiry, has_copied, has_safe;
+    bool has_metadata, has_expiry, has_copied, has_safe, has_partition_epochs;
 };
 
 static void offsets_begin(struct offsets_message *o, const struct uuid *topic)
@@ -429,12 +430,13 @@ static void offsets_begin(struct offsets_message *o, const struct uuid *topic)
     o->m.partitions = o->partitions;
     o->m.offsets = o->offsets;
     o->m.leader_epochs = o->leader_epochs;
+    o->m.partition_leader_epochs = o->partition_leader_epochs;
     o->m.commit_ms = o->commit_ms;
     o->m.metadata = o->metadata;
     o->m.expire_ms = o->expire_ms;
     o->m.copied = o->copied;
     o->m.safe_offsets = o->safe_offsets;
-    o->has_metadata = o->has_expiry = o->has_copied = o->has_safe = false;
+    o->has_metadata = o->has_expiry = o->has_copied = o->has_safe = o->has_partition_epochs = false;
 }
 
 static void offsets_add(struct offsets_message *o, int32_t partition,
@@ -444,7 +446,9 @@ static void offsets_add(struct offsets_message *o, int32_t partition,
 
     o->partitions[n] = partition;
     o->offsets[n] = c->offset;
-    o->leader_epochs[n] = offset_packed_epochs(c);
+    o->leader_epochs[n] = c->leader_epoch;
+    o->partition_leader_epochs[n] = c->partition_leader_epoch;
+    o->has_partition_epochs = o->has_partition_epochs || c->partition_leader_epoch != 0;
     o->commit_ms[n] = c->commit_ms;
     o->expire_ms[n] = c->expire_ms;
     o->metadata[n] = view(c->metadata.ptr, (size_t)c->metadata.len);
@@ -468,6 +472,7 @@ static void offsets_end(struct encoder *e, struct offsets_message *o)
     o->m.n_expire_ms = o->has_expiry ? n : 0;
     o->m.n_copied = o->has_copied ? n : 0;
     o->m.n_safe_offsets = o->has_safe ? n : 0;
+    o->m.n_partition_leader_epochs = o->has_partition_epochs ? n : 0;
     r.body_case = META_SNAPSHOT_RECORD__BODY_OFFSETS;
     r.offsets = &o->m;
     put_record(e, &r);
@@ -854,6 +859,7 @@ static bool take_offsets(struct snapshot_records *d, const MetaSnapshotOffsets *
     if (d->group == NULL || !proto_uuid(&m->topic_id, &p.place.topic) || m->n_offsets != n ||
         m->n_leader_epochs != n || m->n_commit_ms != n ||
         (m->n_metadata != n && m->n_metadata != 0) ||
+        (m->n_partition_leader_epochs != n && m->n_partition_leader_epochs != 0) ||
         (m->n_safe_offsets != n && m->n_safe_offsets != 0) ||
         (m->n_expire_ms != n && m->n_expire_ms != 0) || (m->n_copied != n && m->n_copied != 0))
         return bad(d, "a group's committed offsets are invalid");
@@ -861,6 +867,9 @@ static bool take_offsets(struct snapshot_records *d, const MetaSnapshotOffsets *
         p.place.partition = m->partitions[k];
         p.value = (struct committed_offset){
             .offset = m->offsets[k],
+            .leader_epoch = m->leader_epochs[k],
+            .partition_leader_epoch =
+                m->n_partition_leader_epochs > 0 ? m->partition_leader_epochs[k] : 0,
             .commit_ms = m->commit_ms[k],
             .expire_ms = m->n_expire_ms > 0 ? m->expire_ms[k] : 0,
             .is_copied = m->n_copied > 0 && m->copied[k],
@@ -870,7 +879,6 @@ static bool take_offsets(struct snapshot_records *d, const MetaSnapshotOffsets *
                                                          (int32_t)m->metadata[k].len}
                                           : STR_EMPTY,
         };
-        offset_unpack_epochs(&p.value, m->leader_epochs[k]);
         if (p.place.partition < 0)
             return bad(d, "the partition of a committed offset is invalid");
         if (m->pending)

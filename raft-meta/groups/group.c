@@ -2,6 +2,7 @@
 
 #include "meta_group.pb-c.h"
 #include "raft-meta/groups/consumer_protocol.h"
+#include "raft-meta/image/share_table.h"
 
 bool group_stored_protocol_type(const struct group_image *stored, struct arena *a, struct str *out)
 {
@@ -221,6 +222,18 @@ static struct group_consumer *as_consumer(const struct group *g, const struct im
     return c;
 }
 
+enum err group_unknown_error(const struct image *i)
+{
+    return share_table_start_ms(i) != INT64_MAX ? ERR_UNKNOWN_MEMBER_ID : ERR_GROUP_ID_NOT_FOUND;
+}
+
+/* For a heartbeat of another protocol than the group's. */
+static enum err other_kind_error(const struct group *g, const struct image *i)
+{
+    return g->kind == GROUP_CLASSIC && group_member_count(g) == 0 ? group_unknown_error(i)
+                                                                  : ERR_GROUP_ID_NOT_FOUND;
+}
+
 enum err group_on_consumer_heartbeat(struct group *g, const struct consumer_heartbeat *h,
                                      const struct image *i, uint64_t now_ns,
                                      struct classic_output *out, struct consumer_answer *answer)
@@ -237,7 +250,7 @@ enum err group_on_consumer_heartbeat(struct group *g, const struct consumer_hear
                        ? ", and cannot become one: its assignor puts user data into the "
                          "assignments, or a member's subscription or assignment cannot be decoded"
                        : "");
-        return ERR_GROUP_ID_NOT_FOUND;
+        return other_kind_error(g, i);
     }
     e = consumer_on_heartbeat(c, h, i, now_ns, answer);
     if (c == g->consumer)
@@ -261,7 +274,7 @@ enum err group_on_share_heartbeat(struct group *g, bool exists,
     }
     if (exists || h->epoch != SHARE_GROUP_EPOCH_JOIN) {
         *out = (struct group_share_result){.member = NULL};
-        return ERR_GROUP_ID_NOT_FOUND;
+        return exists ? ERR_GROUP_ID_NOT_FOUND : group_unknown_error(i);
     }
 
     struct group_share *share = group_share_new(&g->o.share);
@@ -284,7 +297,7 @@ enum err group_on_streams_heartbeat(struct group *g, const struct group_streams_
     }
     if (g->kind != GROUP_CLASSIC || group_member_count(g) > 0 || h->topology == NULL) {
         *result = (struct group_streams_result){.member = NULL};
-        return ERR_GROUP_ID_NOT_FOUND;
+        return other_kind_error(g, i);
     }
 
     struct group_streams *streams = group_streams_new(&g->o.streams, h->topology);

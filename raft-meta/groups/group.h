@@ -49,6 +49,11 @@ void group_widen(struct group *g);
 /* What the members have said together, with each one's topics counted in full. */
 size_t group_said_bytes(const struct group *g);
 
+/* The error for a member of a group that does not exist. GROUP_ID_NOT_FOUND ends a client, so for a
+ * day after a recovery, which may have lost the group, the member is told to join again. The three
+ * kinds of heartbeat below use it too. */
+MUST_USE enum err group_unknown_error(const struct image *i);
+
 /* For one who is about to join by the classic protocol. A group of the other one stays as it is,
  * when it has members: `consumer` is set then, and takes both. */
 void group_for_classic(struct group *g);
@@ -110,7 +115,9 @@ MUST_USE bool group_stored_protocol_type(const struct group_image *stored, struc
 /* What a group's own record says. */
 struct group_summary {
     int32_t generation; /* or group epoch */
-    int64_t state_ms;   /* when it was stored last, by the time of the commands */
+    /* When it was stored last, by the time of the commands. For a classic group with members, it is
+     * when the generation began. */
+    int64_t state_ms;
 };
 /* False: nobody has ever managed the group: it has offsets alone. */
 bool group_stored_summary(const struct group_image *stored, struct group_summary *out);

@@ -50,8 +50,9 @@ struct group_classic {
     bool members_left;             /* since the last rebalance() or generation */
     struct protocol_choice choice; /* of all members */
     uint64_t stored;               /* hash of the group's record */
-    int64_t state_ms;              /* when that was stored first */
-    struct hmap topics;            /* struct text_node: to which members subscribe */
+    int64_t state_ms;              /* when `stored_generation` was stored first */
+    int32_t stored_generation;
+    struct hmap topics; /* struct text_node: to which members subscribe */
     bool topics_known;
     bool reads_all; /* for all that is known: somebody's subscription cannot be read */
     struct group_texts texts;
@@ -823,6 +824,12 @@ void classic_on_left(struct group_classic *g, uint64_t now_ns, struct classic_ou
     after_departures(g, "members have left", now_ns, out);
 }
 
+void classic_on_log_loss(struct group_classic *g, uint64_t now_ns, struct classic_output *out)
+{
+    if (g->state == CLASSIC_STABLE)
+        rebalance(g, "a partition may have lost records that a member has read", now_ns, out);
+}
+
 enum err classic_on_commit(struct group_classic *g, struct str member_id, struct str instance_id,
                            int32_t generation, uint64_t now_ns)
 {
@@ -1054,7 +1061,9 @@ void classic_store(struct group_classic *g, int64_t now_ms, struct group_changes
 {
     MetaClassicGroup r = META_CLASSIC_GROUP__INIT;
 
-    g->state_ms = now_ms;
+    if (g->stored_generation != g->generation || g->member_count == 0)
+        g->state_ms = now_ms;
+    g->stored_generation = g->generation;
     r.generation = g->generation;
     r.state = (int32_t)g->state;
     r.protocol_type = view_str(g->protocol_type);
@@ -1162,7 +1171,7 @@ enum err classic_load(const struct classic_options *o, const struct group_image 
     r = meta_classic_group__unpack(NULL, (size_t)value.len, value.ptr);
     if (r == NULL || r->state < CLASSIC_EMPTY || r->state > CLASSIC_STABLE)
         goto fail;
-    g->generation = r->generation;
+    g->generation = g->stored_generation = r->generation;
     g->state = (enum classic_state)r->state;
     g->state_ms = r->state_ms;
     set_text(&g->protocol_type, r->protocol_type.len > 0 ? text_of(&r->protocol_type) : STR_NULL);

@@ -128,6 +128,9 @@ MUST_USE enum err classic_on_leave(struct group_classic *g, struct str member_id
                                    struct str instance_id, struct classic_output *out);
 void classic_on_left(struct group_classic *g, uint64_t now_ns, struct classic_output *out);
 
+/* The members must read their committed offsets again (Q48). */
+void classic_on_log_loss(struct group_classic *g, uint64_t now_ns, struct classic_output *out);
+
 /* Whether it may commit offsets. That is a sign of life, too. */
 MUST_USE enum err classic_on_commit(struct group_classic *g, struct str member_id,
                                     struct str instance_id, int32_t generation, uint64_t now_ns);

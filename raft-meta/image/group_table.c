@@ -287,7 +287,7 @@ struct offset_extra {
 };
 
 struct offset_slot {
-    int32_t partition, packed_epochs;
+    int32_t partition, leader_epoch, partition_leader_epoch;
     int64_t offset, commit_ms;
     struct offset_extra *extra; /* NULL: no metadata, no expiry of its own, and no link */
 };
@@ -371,10 +371,11 @@ static void show_slot(const struct offset_slot *s, struct committed_offset *out)
 {
     *out = (struct committed_offset){
         .offset = s->offset,
+        .leader_epoch = s->leader_epoch,
+        .partition_leader_epoch = s->partition_leader_epoch,
         .commit_ms = s->commit_ms,
         .metadata = STR_EMPTY,
     };
-    offset_unpack_epochs(out, s->packed_epochs);
     if (s->extra != NULL) {
         out->expire_ms = s->extra->expire_ms;
         out->is_copied = s->extra->is_copied;
@@ -417,7 +418,8 @@ static void fill_slot(struct offset_slot *s, int32_t partition, const struct com
             memcpy(extra->metadata, o->metadata.ptr, size);
     }
     extra_unref(s->extra);
-    *s = (struct offset_slot){partition, offset_packed_epochs(o), o->offset, o->commit_ms, extra};
+    *s = (struct offset_slot){partition, o->leader_epoch, o->partition_leader_epoch,
+                              o->offset, o->commit_ms,    extra};
 }
 
 bool group_image_offset(const struct group_image *g, const struct topic_partition *p,

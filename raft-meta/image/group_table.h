@@ -62,7 +62,7 @@ int32_t group_image_record_count(const struct group_image *g);
 struct committed_offset {
     int64_t offset;
     int32_t leader_epoch; /* of the last record before it; -1: unknown */
-    /* If that is unknown, the partition's at the commit, which is no lower. 0 below level 20. */
+    /* The partition's at the commit, because some clients name a stale epoch. 0 below level 20. */
     int32_t partition_leader_epoch;
     int64_t commit_ms;   /* by the time of the commands [H40] */
     int64_t expire_ms;   /* 0: by the broker's retention */
@@ -73,18 +73,6 @@ struct committed_offset {
     bool has_safe_offset;
     int64_t safe_offset;
 };
-
-/* The table and the snapshot store both epochs as one number. */
-static inline int32_t offset_packed_epochs(const struct committed_offset *o)
-{
-    return o->leader_epoch >= 0 ? o->leader_epoch : -1 - o->partition_leader_epoch;
-}
-
-static inline void offset_unpack_epochs(struct committed_offset *o, int32_t packed)
-{
-    o->leader_epoch = MAX(packed, -1);
-    o->partition_leader_epoch = packed >= 0 ? 0 : -1 - packed;
-}
 
 bool group_image_offset(const struct group_image *g, const struct topic_partition *p,
                         struct committed_offset *out);

@@ -52,6 +52,7 @@ MUTANTS = {
     238: ("a sync is repeated over lost pages", "log_rewrite", "dropped_pages_take_the_log_offline"),
     241: ("a stopped mirror resumes unproven", "link_verify", "records_that_may_be_the_only_copy_are_not_dropped"),
     356: ("an epoch begins during a blocked write", "replica_manager", "a_blocked_write_outlasts_its_leadership"),
+    374: ("a member commits past a loss", "fsm_log_loss", "a_generation_from_before_the_loss_cannot_commit_past_it"),
     375: ("a log that may differ counts up to its end", "fsm_log_loss", "a_longer_log_that_may_differ_is_read_again"),
     376: ("pending offsets stay beyond the end", "fsm_log_loss", "offsets_of_an_open_transaction_go_back_too"),
     377: ("a leader appends before its report", "partition", "a_leader_takes_no_record_before_its_report"),

@@ -45,8 +45,10 @@ static enum err authorize_sources(struct request *r, struct str group, enum acl_
 
         if (source == NULL || authorize(r, operation, ACL_TOPIC, source->name) == ERR_NONE)
             continue;
-        errmsg_set(why, "Dead letters %s a copy need %s on every topic that the group reads.",
-                   operation == ACL_READ ? "with" : "without", acl_operation_name(operation));
+        errmsg_set(why,
+                   "The principal needs %s on every topic that the group reads, for dead letters "
+                   "%s a copy.",
+                   acl_operation_name(operation), operation == ACL_READ ? "with" : "without");
         return ERR_TOPIC_AUTHORIZATION_FAILED;
     }
     return ERR_NONE;
@@ -56,7 +58,7 @@ static enum err authorize_route(struct request *r, struct str group, struct str 
                                 struct errmsg *why)
 {
     if (target.len > 0 && authorize(r, ACL_WRITE, ACL_TOPIC, target) != ERR_NONE) {
-        errmsg_set(why, "Dead letters need Write on the group's dead-letter topic.");
+        errmsg_set(why, "The principal needs Write on the group's dead-letter topic.");
         return ERR_TOPIC_AUTHORIZATION_FAILED;
     }
     return authorize_sources(r, group, copies ? ACL_READ : ACL_DESCRIBE, why);

@@ -6,6 +6,7 @@
 #include "broker/network/authorize.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm_log_loss.h"
 
 bool commit_topic_begin(struct commit_topic *t, struct request *r, enum err refusal,
                         struct str name, const struct uuid *id, int32_t partition_count)
@@ -98,4 +99,38 @@ enum err commit_check_member(struct live_group *g, struct str member_id, struct 
         core->kind != GROUP_CLASSIC && has_held_all(g, member_id, generation, c))
         return ERR_NONE;
     return e;
+}
+
+static bool exceeds_limit(const struct image *i, struct str group,
+                          const MetaCommitOffsets__Topic *t)
+{
+    struct topic_partition at;
+    const struct topic_image *topic =
+        proto_uuid(&t->topic_id, &at.topic) ? image_topic_by_id(i, &at.topic) : NULL;
+
+    for (size_t k = 0; topic != NULL && k < t->n_partitions; k++) {
+        at.partition = t->partitions[k];
+
+        const struct partition_image *p =
+            t->leader_epochs[k] <= 0 ? topic_partition(topic, at.partition) : NULL;
+
+        if (p != NULL &&
+            t->offsets[k] > log_loss_commit_limit(i, group, &at, p, t->leader_epochs[k]))
+            return true;
+    }
+    return false;
+}
+
+bool commit_rebalance_after_loss(struct live_group *g, struct str group, const MetaCommitOffsets *c)
+{
+    if (group_of(g)->kind != GROUP_CLASSIC || group_member_count(group_of(g)) == 0)
+        return false;
+    for (size_t t = 0; t < c->n_topics; t++) {
+        if (!exceeds_limit(group_image_now(g), group, c->topics[t]))
+            continue;
+        classic_on_log_loss(group_of(g)->classic, group_now_ns(g), group_output(g));
+        group_carry_out(g);
+        return true;
+    }
+    return false;
 }

@@ -94,7 +94,7 @@ static enum err check_commit(const struct commit *c, struct live_group *g)
     int32_t generation = in->generation_id_or_member_epoch;
 
     if (generation >= 0 && !group_exists(g))
-        return r->version >= 9 ? ERR_GROUP_ID_NOT_FOUND : ERR_ILLEGAL_GENERATION;
+        return r->version >= 9 ? group_unknown_error(group_image_now(g)) : ERR_ILLEGAL_GENERATION;
 
     enum err e = commit_check_member(g, in->member_id, in->group_instance_id, generation, &c->body);
 
@@ -115,6 +115,7 @@ static void run_commit(struct group_call *call, struct live_group *g)
         group_reply(call, false);
         return;
     }
+    (void)commit_rebalance_after_loss(g, call->group, &c->body);
     if (c->may_be_reset && group_exists(g))
         group_remember_offsets(call);
     group_commit(call, g, &c->body, on_committed);

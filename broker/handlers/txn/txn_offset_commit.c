@@ -67,7 +67,7 @@ static enum err check_member(const struct commit *c, struct live_group *g)
     if (generation < 0 && in->member_id.len <= 0 && str_is_null(in->group_instance_id))
         return ERR_NONE;
     if (generation >= 0 && !group_exists(g))
-        return knows_kip_1319 ? ERR_GROUP_ID_NOT_FOUND : ERR_ILLEGAL_GENERATION;
+        return knows_kip_1319 ? group_unknown_error(group_image_now(g)) : ERR_ILLEGAL_GENERATION;
 
     enum err e =
         commit_check_member(g, in->member_id, in->group_instance_id, generation, &c->offsets);
@@ -83,6 +83,9 @@ static void run(struct group_call *call, struct live_group *g)
     struct commit *c = CONTAINER_OF(call, struct commit, call);
     enum err e = check_member(c, g);
 
+    /* If the offsets were only moved back, the transaction's output would be written twice. */
+    if (e == ERR_NONE && commit_rebalance_after_loss(g, call->group, &c->offsets))
+        e = ERR_ILLEGAL_GENERATION;
     if (e != ERR_NONE || c->offsets.n_topics == 0) {
         settle(call->request, e);
         group_reply(call, false);

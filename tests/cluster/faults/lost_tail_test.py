@@ -84,6 +84,37 @@ def test_power_failure_of_a_single_node(fluxmq):
         assert sorted(rewound_groups(node)) == ["ahead", "billing"]
 
 
+def test_a_running_member_without_epochs_is_sent_back(fluxmq):
+    def join(member_id=""):
+        with node.connect() as conn:
+            joined = groups.join(conn, "g", member_id=member_id)
+            groups.sync(conn, "g", joined, {joined.member_id: b""})
+        return joined
+
+    def commit_as(member, offset):
+        """Returns the offset that is stored, and the result of the next heartbeat."""
+        with node.connect() as conn:
+            groups.commit(conn, "g", {("t", 0): offset}, member.generation, member.member_id)
+            stored = groups.fetch(conn, "g")[1]["t", 0][1]
+            return stored, wire.error_name(groups.heartbeat(conn, "g", member.generation, member.member_id))
+
+    with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
+        c.start()
+        c.create("t", replication_factor=1)
+        node = c.nodes[1]
+        write(node, "synced", 100)
+        assert c.stop(1) == 0
+        size = os.path.getsize(node.segments()[0])
+        c.start()
+        write(node, "unsynced", 50)
+        member = join()
+        assert commit_as(member, 90) == (90, "NONE")
+        lose_power(c, size)
+        write(node, "new", 80)
+        assert commit_as(member, 180) == (100, "REBALANCE_IN_PROGRESS")
+        assert commit_as(join(member.member_id), 180) == (180, "NONE")
+
+
 def test_restores_of_a_backup_from_before_the_loss(fluxmq, tmp_path):
     with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
         c.start()
@@ -102,6 +133,9 @@ def test_restores_of_a_backup_from_before_the_loss(fluxmq, tmp_path):
         epochs = [restore(c, tmp_path / "older")]
         assert set(rewound_groups(node)) == {"billing"}
         assert consume(node) == new
+        with node.connect() as conn:  # A member of a group that the backup lacks is told to join again.
+            answer = schema.call(conn, "ConsumerGroupHeartbeat", 1, {"GroupId": "young", "MemberId": "m", "MemberEpoch": 3})
+            assert wire.error_name(answer["ErrorCode"]) == "UNKNOWN_MEMBER_ID"
         run(node, "metadata", "backup", tmp_path / "newer")
         epochs += [restore(c, tmp_path / "newer"), restore(c, tmp_path / "older")]
         assert epochs == sorted(set(epochs))

@@ -143,18 +143,18 @@ static void excuse_if_blind(const struct partition_image *p, const struct commit
 
 /* A commit without a response may arrive at any time, so only the state machine knows its order.
  * NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
-void __real_fsm_place_commit(const struct image *i, const struct partition_image *p,
+void __real_fsm_place_commit(const struct image *i, const struct partition_image *p, int64_t limit,
                              struct committed_offset *o);
-void __wrap_fsm_place_commit(const struct image *i, const struct partition_image *p,
+void __wrap_fsm_place_commit(const struct image *i, const struct partition_image *p, int64_t limit,
                              struct committed_offset *o);
 
-void __wrap_fsm_place_commit(const struct image *i, const struct partition_image *p,
+void __wrap_fsm_place_commit(const struct image *i, const struct partition_image *p, int64_t limit,
                              struct committed_offset *o)
 {
     int64_t asked = o->offset;
 
     excuse_if_blind(p, o);
-    __real_fsm_place_commit(i, p, o);
+    __real_fsm_place_commit(i, p, limit, o);
     if (o->offset < asked && skips.w != NULL)
         sim_count(skips.w->sim, "groups: late commit moved back");
 }

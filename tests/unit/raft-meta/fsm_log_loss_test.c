@@ -1,8 +1,10 @@
 /* Q48: where the groups' offsets go when a leader reports that its log may have lost its end. */
 #include "tests/support/c/meta_fixture.h"
 
+#include "meta_group.pb-c.h"
 #include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/recovery.h"
+#include "raft-meta/groups/group_changes.h"
 
 #define UNKNOWN (-1)
 
@@ -156,12 +158,14 @@ static void a_longer_log_that_may_differ_is_read_again(void **state)
     assert_int_equal(meta_do(m, fence(m, 1)), ERR_NONE);
     assert_int_equal(commit(m, "named", 150, now(m)->leader_epoch), 150);
     assert_int_equal(commit(m, "unnamed", 150, UNKNOWN), 150);
+    assert_int_equal(commit(m, "stale", 150, 0), 150);
     meta_reload(m);
     assert_int_equal(stored(m, "unnamed", 0).leader_epoch, UNKNOWN);
     elect_uncleanly(m, 1);
     assert_int_equal(meta_do(m, report(m, 0, 100, 200)), ERR_NONE);
     assert_int_equal(stored(m, "named", 0).offset, 100);
     assert_int_equal(stored(m, "unnamed", 0).offset, 100);
+    assert_int_equal(stored(m, "stale", 0).offset, 100);
     assert_int_equal(stored(m, "early", 0).offset, 120);
 }
 
@@ -219,6 +223,40 @@ static void only_a_late_commit_of_lost_records_is_moved(void **state)
     assert_int_equal(commit(m, "g", 152, 0), 152); /* as from a client that never sets the epoch */
     m->now_ms += LATE_COMMIT_MS + 1;
     assert_int_equal(commit(m, "g", 153, 1), 153);
+}
+
+/* Group "g" is a classic group with one member. */
+static void begin_generation(struct meta *m)
+{
+    MetaClassicGroup r = META_CLASSIC_GROUP__INIT;
+    const uint8_t own[] = {GROUP_RECORD_CLASSIC}, member[] = {GROUP_RECORD_CLASSIC_MEMBER, 'a'};
+    struct image *i = image_edit(m->image);
+    uint8_t packed[32];
+
+    r.state_ms = m->now_ms += 1000;
+    group_table_put_record(image_edit_groups(i), STR_LIT("g"), (struct bytes){own, 1},
+                           (struct bytes){packed, (int32_t)meta_classic_group__pack(&r, packed)});
+    group_table_put_record(image_edit_groups(i), STR_LIT("g"), (struct bytes){member, 2},
+                           (struct bytes){packed, 0});
+    image_unref(m->image);
+    m->image = i;
+}
+
+static void a_generation_from_before_the_loss_cannot_commit_past_it(void **state)
+{
+    struct meta *m = *state;
+
+    begin_generation(m);
+    assert_int_equal(commit(m, "g", 90, UNKNOWN), 90);
+    elect_uncleanly(m, 2);
+    assert_int_equal(meta_do(m, report(m, 0, 80, 100)), ERR_NONE);
+    m->now_ms += LATE_COMMIT_MS + 1;
+    assert_int_equal(commit(m, "g", 90, UNKNOWN), 90);
+    assert_int_equal(commit(m, "g", 170, UNKNOWN), 90);
+    assert_int_equal(commit(m, "g", 170, 0), 90);
+    assert_int_equal(commit(m, "g", 120, now(m)->leader_epoch), 120);
+    begin_generation(m);
+    assert_int_equal(commit(m, "g", 170, UNKNOWN), 170);
 }
 
 static void a_single_replica_keeps_what_its_log_has(void **state)
@@ -368,6 +406,7 @@ int main(void)
         TEST(a_log_that_was_given_up_comes_back),
         TEST(offsets_of_an_open_transaction_go_back_too),
         TEST(only_a_late_commit_of_lost_records_is_moved),
+        TEST(a_generation_from_before_the_loss_cannot_commit_past_it),
         TEST(a_single_replica_keeps_what_its_log_has),
         TEST(a_report_that_is_not_due_changes_nothing),
         TEST(an_offset_from_a_backup_ends_with_the_backups_epochs),

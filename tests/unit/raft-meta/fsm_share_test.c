@@ -477,6 +477,14 @@ static void an_import_that_knows_a_later_reset_wins(void **state)
     assert_applies(m, reset(m, "g", "t", 1, 50));
     assert_applies(m, import_in_epoch(m, 20, 7));
     assert_int_equal(share_of(m, "g", 0)->base_offset, 50);
+
+    const uint64_t in_backup = share_of(m, "g", 0)->state_epoch;
+
+    recover(m);
+    assert_applies(m, import_in_epoch(m, 30, in_backup));
+    assert_int_equal(share_of(m, "g", 0)->base_offset, 50);
+    assert_applies(m, import_in_epoch(m, 30, in_backup + 1));
+    assert_int_equal(share_of(m, "g", 0)->base_offset, 30);
 }
 
 static void for_a_day_after_a_recovery_groups_start_as_of_its_base(void **state)
