@@ -162,7 +162,8 @@ static bool is_copied(struct str_array keys, struct str key)
     for (int32_t i = 0; i < ROUND_CONFIGS_MAX; i++)
         if (str_eq(keys.v[i], key))
             return true;
-    return str_eq_lit(key, "message.timestamp.difference.max.ms"); /* it becomes two newer keys */
+    return str_eq_lit(key, "errors.deadletterqueue.group.enable") ||
+           str_eq_lit(key, "message.timestamp.difference.max.ms"); /* it becomes two newer keys */
 }
 
 static void check_copied_config(struct link_check *c, struct str topic, struct str name,

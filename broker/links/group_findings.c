@@ -75,11 +75,12 @@ void group_findings_report(const struct round_offsets *c, struct round_report *o
                                      "source's offsets, even if another topic lacks their output.",
                                      g->held, words_plural(g->held));
         if (g->behind > 0)
-            (void)round_report_count(
-                out, &out->view.groups_behind, g->id, g->behind,
-                "It has run in this cluster, and is %" PRId64 " record%s behind the source. "
-                "If that was a trial, delete the group here, or it repeats those records.",
-                g->behind, words_plural(g->behind));
+            (void)round_report_count(out, &out->view.groups_behind, g->id, g->behind,
+                                     "It has run in this cluster, and is %" PRId64
+                                     " record%s behind the source. "
+                                     "It repeats those records. If that was a trial, delete the "
+                                     "group here before the promotion.",
+                                     g->behind, words_plural(g->behind));
         if (g->only_here > 0)
             (void)round_report_count(out, &out->view.groups_only_here, g->id, g->only_here,
                                      "If it was deleted at the source in order to start anew, "

@@ -359,7 +359,8 @@ static void on_response(struct link_call *call)
     struct link_round *r = c->round;
 
     /* A broker of this cluster that does not answer shows in what the round waits for. */
-    if (call->failure != LINK_OK && !c->is_local && !r->is_ending)
+    if (call->failure != LINK_OK && !c->is_local && !r->is_ending &&
+        !(c->is_optional && call->failure == LINK_UNSUPPORTED))
         round_report_problem(r->report, "%s", call->why.text);
     if (c->take == NULL) {
         r->kept = c;
@@ -379,13 +380,18 @@ struct round_call *round_call_new(struct link_round *r, int32_t broker, int16_t 
                                   const void *request,
                                   void (*take)(struct link_round *r, struct round_call *c))
 {
-    /* Kafka 3.1 has one version of each, except of the API for share groups. Later versions need
+    /* Kafka 3.1 has one version of each, except of the APIs for share groups. Later versions need
      * fields that a round does not fill. */
     static const int16_t versions[][2] = {
-        [API_METADATA] = {10, 12},       [API_DESCRIBE_CONFIGS] = {1, 4},
-        [API_LIST_OFFSETS] = {5, 7},     [API_LIST_GROUPS] = {0, 5},
-        [API_FIND_COORDINATOR] = {4, 4}, [API_OFFSET_FETCH] = {8, 9},
-        [API_DESCRIBE_ACLS] = {1, 3},    [API_DESCRIBE_SHARE_GROUP_OFFSETS] = {0, 1},
+        [API_METADATA] = {10, 12},
+        [API_DESCRIBE_CONFIGS] = {1, 4},
+        [API_LIST_OFFSETS] = {5, 7},
+        [API_LIST_GROUPS] = {0, 5},
+        [API_FIND_COORDINATOR] = {4, 4},
+        [API_OFFSET_FETCH] = {8, 9},
+        [API_DESCRIBE_ACLS] = {1, 3},
+        [API_DESCRIBE_SHARE_GROUP_OFFSETS] = {0, 1},
+        [API_LIST_CONFIG_RESOURCES] = {1, 1},
     };
     struct round_call *c = ROUND_ARRAY(&r->scratch, struct round_call, 1);
 

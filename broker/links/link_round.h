@@ -32,6 +32,7 @@ struct round_call {
     /* Runs if there is a response. Without it, the response is kept until round_release(). */
     void (*take)(struct link_round *r, struct round_call *c);
     bool is_local;
+    bool is_optional;    /* It is no problem if the source lacks the API. */
     enum round_end kind; /* of ListOffsets */
 };
 
@@ -107,6 +108,7 @@ struct link_round {
     /* From round to round. */
     struct round_topics *topics;
     int32_t config_cursor;
+    uint64_t lists_configs_ns; /* not before this, after a denial */
     bool has_send_buffer_answer;
     int32_t send_buffer_bytes;
     uint64_t other_cluster_since_ns;

@@ -59,6 +59,8 @@ static void compare_key(struct change *c, struct str key)
     const bool has_old = image_config_get(c->in->image, CONFIG_GROUP, c->group, key, &old);
     struct errmsg why = {"The value is too long, or is no text."};
 
+    if (has_old && c->in->only_adds)
+        return;
     if (str_is_null(value)) {
         if (has_old)
             c->ops[c->count++] =
@@ -171,7 +173,10 @@ MetaSetConfigs__Resource *round_share_plan_configs(const struct round_share_inpu
 
     const bool waits =
         mark_dead_letters(&c) && config_value(in->config, NULL, "authorizer.class.name").len > 0;
+    const struct str topic = source_value(&c, STR_LIT(TOPIC_KEY));
 
+    if (topic.len > 0 && image_topic(in->image, topic) == NULL && c.problem.text[0] == '\0')
+        errmsg_set(&c.problem, "Its dead-letter topic does not exist here. Let --topics match it.");
     if (waits || c.problem.text[0] != '\0')
         round_report_note(report, notes, c.group, "%s%s%s",
                           waits ? "Its dead letters wait until a user of this cluster sets its "

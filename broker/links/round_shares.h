@@ -17,6 +17,7 @@ struct round_share_input {
     const struct config *config;
     const struct image *image;
     const struct describe_configs_response_describe_configs_result *source;
+    bool only_adds; /* The group has not started, so a key that is set here stays. */
 };
 
 /* Returns the change that gives the group the source's configs, or NULL if there is none. It lies

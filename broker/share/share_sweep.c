@@ -6,6 +6,8 @@
  */
 #include "broker/share/share_leader_internal.h"
 
+#include "raft-meta/image/link_table.h"
+
 #define DISCOVERY_PAUSE_MS  10
 #define VISITS_IN_SLICE     250
 #define VISIT_PAUSE_MS      100
@@ -61,6 +63,14 @@ static void discover_slice(struct share_owner *o)
     }
 }
 
+/* The plans of a link compare the base offsets of a mirror with the source's (N22). */
+static bool reads_mirror(struct share_entry *e) REQUIRES(e->lock)
+{
+    const struct link_table *links = image_links(worker_image(e->owner->worker));
+
+    return mirror_is_running(link_table_mirror(links, &e->place.topic));
+}
+
 static void maintain(struct share_entry *e) REQUIRES(e->lock)
 {
     const struct share_sweep *s = &e->owner->sweep;
@@ -74,7 +84,8 @@ static void maintain(struct share_entry *e) REQUIRES(e->lock)
         return;
     /* A base offset that is too high could skip records, so it does not wait for the minute. */
     if ((e->durable.offset < e->base.offset && e->pins == 0) ||
-        (e->durable.offset > e->base.offset && s->advances_bases))
+        (e->durable.offset > e->base.offset &&
+         (s->advances_bases || (e->pins == 0 && reads_mirror(e)))))
         share_bases_advance(e);
     if (s->reads_ages)
         share_ages_update(e);

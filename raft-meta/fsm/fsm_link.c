@@ -279,7 +279,8 @@ bool fsm_link_admits_configs(const struct fsm_step *s, const MetaSetConfigs__Res
 {
     return s->link == NULL ||
            (r->type == CONFIG_GROUP &&
-            link_owns_share_group(s->after, proto_view(s->link->name), proto_view(r->name))) ||
+            (link_owns_share_group(s->after, proto_view(s->link->name), proto_view(r->name)) ||
+             link_may_add_group_configs(s->after, proto_view(r->name)))) ||
            admits_change_by_link(
                s, r->type == CONFIG_TOPIC ? image_topic(s->after, proto_view(r->name)) : NULL,
                item);

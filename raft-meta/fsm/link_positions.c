@@ -81,6 +81,11 @@ bool link_owns_share_group(const struct image *i, struct str link, struct str gr
     return reads_mirror && !link_group_is_busy(group_table_find(image_groups(i), group));
 }
 
+bool link_may_add_group_configs(const struct image *i, struct str group)
+{
+    return link_copies_shares(i) && group_table_find(image_groups(i), group) == NULL;
+}
+
 static void put_share(struct fsm_step *s, struct str group, const struct topic_partition *place,
                       const struct committed_offset *o)
 {

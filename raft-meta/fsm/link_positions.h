@@ -26,6 +26,8 @@ bool link_group_is_busy(const struct group_image *g);
 bool link_group_has_had_members(const struct group_image *g);
 /* N22: whether that link may set the configs of the group. */
 bool link_owns_share_group(const struct image *i, struct str link, struct str group);
+/* N22: whether a link may give configs to a group that has not started. */
+bool link_may_add_group_configs(const struct image *i, struct str group);
 
 /* ---- for the state machine alone ---- */
 

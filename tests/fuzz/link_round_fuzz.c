@@ -52,8 +52,8 @@ static void plan_share_configs(const struct describe_configs_response_describe_c
 
     CHECK(config_load(&(struct config_arguments){0}, &c, &why) == ERR_NONE);
 
-    const MetaSetConfigs__Resource *change =
-        round_share_plan_configs(&(struct round_share_input){c, i, in}, &report->arena, report);
+    const MetaSetConfigs__Resource *change = round_share_plan_configs(
+        &(struct round_share_input){c, i, in, false}, &report->arena, report);
 
     for (size_t k = 0; change != NULL && k < change->n_entries; k++) /* SH9 */
         CHECK(strcmp(change->entries[k]->key, DEAD_LETTER_USER_KEY) != 0 ||

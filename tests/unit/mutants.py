@@ -57,7 +57,7 @@ MUTANTS = {
     376: ("pending offsets stay beyond the end", "fsm_log_loss", "offsets_of_an_open_transaction_go_back_too"),
     377: ("a leader appends before its report", "partition", "a_leader_takes_no_record_before_its_report"),
     378: ("a restore lowers epochs", "fsm_log_loss", "a_node_raises_the_epochs_above_those_that_it_knows"),
-    379: ("a backup's offset ignores lost losses", "fsm_log_loss", "an_offset_from_a_backup_ends_with_the_backups_epochs"),
+    379: ("a lost loss is ignored", "fsm_log_loss", "an_offset_from_a_backup_ends_with_the_backups_epochs"),
     400: ("an idle member keeps its bulk size", "share_pace", "an_expiry_sets_back_only_idle_or_stuck_members"),
     401: ("the pause of trials only grows", "share_pace", "outages_during_trials_do_not_add_up"),
     380: ("a group stays beyond the cut of a reversal", "link_shares", "a_reversal_moves_a_share_group_back"),

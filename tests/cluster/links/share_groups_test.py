@@ -88,6 +88,26 @@ def test_a_queue_fails_over_and_comes_back(fluxmq, tmp_path):
         back.wait(lambda d: d["groups_only_here"], "a group that has had members here stays")
 
 
+def test_a_group_that_has_not_started_and_a_trial_on_the_mirror(fluxmq):
+    with two_clusters(fluxmq, 1, 1, share.ONE_NODE, share.ONE_NODE) as (a, b):
+        a.create("jobs", replication_factor=1)
+        put(a, b"a", 10)
+        a.ask(lambda conn: wire.create_topics(conn, [wire.Topic("dlq.jobs", 1, OPT_IN)]))
+        configure(a, {"share.auto.offset.reset": "earliest", "share.delivery.count.limit": 7, TOPIC_NAME: "dlq.jobs"})
+        configure(b, {"share.delivery.count.limit": 3})
+        link = Link(b, a).create("--topics", "jobs", "--groups", ".*")
+        link.wait(lambda d: "does not exist here" in named(d).get("workers", ""), "the missing topic is named")
+        link.wait_caught_up(["jobs"])
+        assert "3" in run(b, "config", "describe", "--group", "workers").partition("count.limit")[2].split()[0]
+        assert work(b, 2) == ["a0", "a1"]
+
+        run(a, "group", "reset", "tried", "--type", "share", "--topic", "jobs", "--to-earliest", "--yes")
+        check_soon(lambda: share_starts(b, "tried").get(JOBS) == 0, "the group is copied", PATIENCE)
+        with share.Consumer(b, "tried", "jobs") as consumer:
+            assert consumer.acknowledge(consumer.take(5)) == {0}
+        link.wait(lambda d: [(g["name"], g["count"]) for g in d["groups_ahead"]] == [("tried", 5)], "the trial is named")
+
+
 @pytest.mark.slow
 def test_a_denial_is_named_and_a_deletion_follows(fluxmq):
     with two_clusters(fluxmq, 1, 3, share.ONE_NODE | OPEN_AUTHORIZER) as (a, b):

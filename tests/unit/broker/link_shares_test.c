@@ -132,7 +132,7 @@ static void a_copy_is_a_reset_and_goes_with_its_source(void **state)
 {
     struct meta *m = *state;
 
-    assert_int_equal(link_sets_config(m), ERR_POLICY_VIOLATION);
+    assert_int_equal(link_sets_config(m), ERR_NONE); /* The group has not started. */
     assert_done(m, link_start(m, "t", 0, 5));
     assert_false(fsm_is_share_group(m->image, STR_LIT("q")));
     assert_done(m, link_start(m, "m", 0, 5));
@@ -245,7 +245,7 @@ static bool copy_configs(struct meta *m, const char *const *pairs)
     assert_int_equal(config_load(&(struct config_arguments){0}, &config, &why), ERR_NONE);
 
     const MetaSetConfigs__Resource *r = round_share_plan_configs(
-        &(struct round_share_input){config, m->image, &source}, &report->arena, report);
+        &(struct round_share_input){config, m->image, &source, false}, &report->arena, report);
     const bool is_named = report->view.share_groups_not_copied.total > 0;
 
     for (size_t k = 0; r != NULL && k < r->n_entries; k++)
