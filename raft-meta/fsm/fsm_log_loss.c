@@ -99,8 +99,9 @@ static bool rewind_offset(const struct reported_loss *r, struct committed_offset
     bool has_epoch = (epoch <= r->loss.last_epoch && !r->epochs_are_ambiguous) || MUTANT(375);
     int64_t end = has_epoch ? r->loss.end_offset : r->loss.shared_offset;
 
-    /* The lost metadata may have had a loss too, and the records of its epochs followed that. */
-    if (epoch < r->first_lost_epoch && !MUTANT(379))
+    /* The lost metadata may have had a loss too, and the records of its epochs followed that. A
+     * commit since the recovery may be older than that loss as well. */
+    if (r->first_lost_epoch > 0 && !MUTANT(379))
         end = MIN(end, r->base_end_offset);
     return move_back(o, &r->loss, end);
 }

@@ -6,8 +6,8 @@
  *
  * An offset *depends on* the partition's leader epoch at the commit, or on a higher one that the
  * client has named. If the new leader has a record of that epoch or a later one, the logs agree up
- * to its end. Otherwise they are known to agree only up to its high watermark. An offset from
- * a recovery's base also goes back to where the base's epochs end in the log.
+ * to its end. Otherwise they are known to agree only up to its high watermark. After a recovery,
+ * an offset also goes back to where the epochs of the recovery's base end in the log.
  *
  * The state of a share partition is not in the image. Its leader applies the same rule when it
  * loads the state (SH6).

@@ -348,7 +348,8 @@ static void an_offset_from_a_backup_ends_with_the_backups_epochs(void **state)
     assert_int_equal(stored(m, "named", 0).offset, 100);
     assert_int_equal(stored(m, "unnamed", 0).offset, 100);
     assert_int_equal(stored(m, "behind", 0).offset, 90);
-    assert_int_equal(stored(m, "newer", 0).offset, 170);
+    assert_int_equal(stored(m, "newer", 0).offset, 100);
+    assert_int_equal(commit(m, "newer", 170, 2), 170);
     assert_int_equal(now(m)->first_lost_epoch, 0);
 }
 
