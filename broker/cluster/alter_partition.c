@@ -1,6 +1,9 @@
 #include "broker/cluster/alter_partition.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
+
+#include "protocol/base/line_budget.h"
 
 #define ISRS_MAX 1000 /* in one command */
 
@@ -12,7 +15,7 @@ struct isr_proposal {
     struct isr_proposer *proposer;
     struct uuid topic_id;
     int32_t partition, leader_epoch, partition_epoch;
-    bool recovered, has_durable, durable, has_report;
+    bool recovered, has_durable, durable, has_report, is_logged;
     struct log_report report;
     int count;
     struct isr_member {
@@ -108,6 +111,33 @@ static MetaPartitionChange__Item *isr_item(struct own_proposal *o, struct isr_pr
     return item;
 }
 
+/* Only the first reports of a command get a line above DEBUG, and a repeated one gets none. The
+ * fault tests read this line (jepsen/runner/log_losses.py). */
+static void log_reports(struct isr_proposer *m)
+{
+    int lines = 0;
+
+    list_for_each (n, &m->isr_flying) {
+        struct isr_proposal *p = list_entry(n, struct isr_proposal, node);
+
+        if (!p->has_report || p->is_logged)
+            continue;
+
+        struct image *i = image_slot_acquire(&m->node->images);
+        const struct topic_image *t = image_topic_by_id(i, &p->topic_id);
+
+        p->is_logged = true;
+        if (t != NULL)
+            logger_write(
+                m->node->logger, lines++ < LINE_BUDGET_LINES ? LOG_INFO : LOG_DEBUG, "node",
+                "%.*s-%d may have lost the end of its log, which now ends at %" PRId64
+                ", with the high watermark %" PRId64
+                ". Groups that have read further go back to one of these offsets",
+                STR_ARG(t->name), p->partition, p->report.end_offset, p->report.high_watermark);
+        image_unref(i);
+    }
+}
+
 static void propose_isrs(struct isr_proposer *m)
 {
     struct own_proposal *o;
@@ -133,6 +163,7 @@ static void propose_isrs(struct isr_proposer *m)
         c->items[c->n_items++] = isr_item(o, list_entry(n, struct isr_proposal, node));
         list_push_back(&m->isr_flying, n);
     }
+    log_reports(m);
     o->proposal.command->body_case = META_COMMAND__BODY_PARTITION_CHANGE;
     o->proposal.command->partition_change = c;
     raft_node_propose(m->node->raft, &o->proposal);

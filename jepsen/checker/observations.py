@@ -3,11 +3,9 @@
 README.md lists the kinds of observation and their fields.
 """
 
-from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from math import inf
 from typing import Any
 
 from jepsen.checker.availability import OBSERVATIONS, Availability
@@ -16,42 +14,16 @@ from jepsen.checker.handovers import Handovers
 from jepsen.checker.history import Malformed, integer, read_events
 from jepsen.checker.leveling import Leveling
 from jepsen.checker.monitoring import Monitoring
+from jepsen.checker.offsets import CommittedOffsets
 from jepsen.checker.queues import Queues
 from jepsen.checker.schemas import Schemas
 from jepsen.checker.service import Service
 
 Event = dict[str, Any]
-OffsetRead = tuple[str, int, int, int, int]  # group, key, offset, the floor when it was invoked, time
 
 # The harness has established these by itself, and their :value says what it saw.
 ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost", "acl-bypassed", "committed-offset-regression",
              "wrong-log", "client-error", "member-disturbed", "stalled", "hanging-transaction", "clusters-differ")
-
-
-@dataclass
-class Offsets:
-    """Of one group and key."""
-
-    attempted: dict[int, int] = field(default_factory=dict)  # by offset: when its last commit completed
-    uncertain: set[int] = field(default_factory=set)  # of :info commits, which may take effect at any later time
-    lowest_uncertain: float = inf
-    times: list[int] = field(default_factory=list)  # from each time on, the offset is at least ...
-    floors: list[int] = field(default_factory=list)  # ... this one
-
-    def raise_floor(self, time_ns: int, offset: int) -> None:
-        if not self.floors or offset > self.floors[-1]:
-            self.times.append(time_ns)
-            self.floors.append(offset)
-
-    def floor_at(self, time_ns: int) -> int:
-        count = bisect_right(self.times, time_ns)
-        return self.floors[count - 1] if count else -1
-
-    def may_go_back_to(self, offset: int) -> bool:
-        """Whether a commit that arrived late explains the offset, or a consumer that went on from such a commit."""
-        passed_ns = self.times[bisect_right(self.floors, offset)]
-        return offset in self.uncertain or (self.lowest_uncertain < offset
-                                            and self.attempted.get(offset, -1) > passed_ns)
 
 
 @dataclass
@@ -61,20 +33,20 @@ class Observations:
     incomplete: list[str] = field(default_factory=list)
     availability: Availability = field(default_factory=Availability)
     recovery_s: list[float] = field(default_factory=list)
-    offsets: dict[tuple[str, int], Offsets] = field(default_factory=lambda: defaultdict(Offsets))
-    offset_reads: list[OffsetRead] = field(default_factory=list)
     owners: dict[tuple[str, int, int], str] = field(default_factory=dict)
     last_written: dict[str, int | None] = field(default_factory=dict)
     maybe_written: dict[str, set[int | None]] = field(default_factory=lambda: defaultdict(set))
 
     def __post_init__(self) -> None:
         self.service, self.leveling = Service(self.findings), Leveling(self.findings, self.incomplete)
+        self.offsets = CommittedOffsets(self.findings)
         self.schemas = Schemas(self.findings, self.incomplete)
         self.queues = Queues(self.findings, self.incomplete)
         self.handovers = Handovers(self.findings, self.incomplete)
         self.monitoring = Monitoring(self.findings, self.incomplete)
         self.handlers: dict[str, Callable[[Event], None]] = {
-            "commit": self.commit, "committed": self.committed, "owns": self.owns,
+            "commit": self.offsets.commit, "committed": self.offsets.committed, "log-loss": self.offsets.log_loss,
+            "owns": self.owns,
             "keyed-write": self.keyed_write, "keyed-read": self.keyed_read,
             "recovery": self.recovery, "run": self.run.update, "log-end": self.log_end,
             "wait": self.service.wait, "group": self.service.group, "visits": self.service.visits,
@@ -99,23 +71,6 @@ class Observations:
             self.handlers[f](event)
         else:
             raise ValueError(f"there is no observation :{f}")
-
-    def commit(self, event: Event) -> None:
-        for key, offset in event["offsets"].items() if event["type"] != "fail" else ():
-            known = self.offsets[event["group"], key]
-            known.attempted[offset] = integer(event["time"])
-            if event["type"] == "ok":
-                known.raise_floor(event["time"], integer(offset))
-            else:
-                known.uncertain.add(offset)
-                known.lowest_uncertain = min(known.lowest_uncertain, offset)
-
-    def committed(self, event: Event) -> None:
-        for key, offset in event["offsets"].items():
-            known = self.offsets[event["group"], key]
-            floor = known.floor_at(integer(event["invoked"]))
-            self.offset_reads.append((event["group"], key, integer(offset), floor, integer(event["time"])))
-            known.raise_floor(event["time"], offset)
 
     def owns(self, event: Event) -> None:
         for key in event["keys"]:
@@ -160,17 +115,6 @@ class Observations:
             self.findings.add("slow-recovery", f"After healing, it took more than {event['bound']} s "
                               f"until {event['value']}.")
 
-    def finish(self) -> None:
-        """A commit is written when it completes, which can be after a read that saw it."""
-        for group, key, offset, floor, time_ns in self.offset_reads:
-            known = self.offsets[group, key]
-            if offset < floor and not (offset >= 0 and known.may_go_back_to(offset)):
-                self.findings.add("committed-offset-regression", f"At {time_ns / 1e9:.3f} s, group {group} had "
-                                  f"offset {offset} for key {key}, after it had {floor}.")
-            if offset >= 0 and offset not in known.attempted:
-                self.findings.add("committed-offset-invented", f"Group {group} had offset {offset} for key {key}, "
-                                  "which no consumer has committed.")
-
 
 def check(lines: Iterable[bytes], findings: Findings) -> Observations:
     observations = Observations(findings)
@@ -181,7 +125,7 @@ def check(lines: Iterable[bytes], findings: Findings) -> Observations:
             raise Malformed(line, f":{e.args[0]} is missing") from None
         except (ValueError, TypeError, AttributeError) as e:
             raise Malformed(line, str(e)) from None
-    observations.finish()
+    observations.offsets.finish()
     observations.availability.finish()
     observations.service.finish()
     observations.leveling.finish()

@@ -18,8 +18,8 @@ SEGMENT_S, RETAINED_S = 10, 40  # the seconds of that load in one segment, and i
 # retried record then has two offsets, and a consumer whose offset lies beyond the end of the log starts again.
 LOST_RECORDS = ("unseen", "lost-write", "torn-transaction", "inconsistent-offsets", "poll-skip", "int-poll-skip",
                 "nonmonotonic-poll", "int-nonmonotonic-poll", "nonmonotonic-send", "int-nonmonotonic-send",
-                "lost-last-value", "resurrected-key", "duplicate", "processed-twice", "committed-offset-regression",
-                "lost-acknowledgement", "skipped-record")
+                "lost-last-value", "resurrected-key", "duplicate", "processed-twice", "lost-acknowledgement",
+                "skipped-record")
 
 
 class Loss(enum.Enum):

@@ -16,6 +16,7 @@ from jepsen.faults.catalogue import KINDS
 from jepsen.report.report import write_report
 from jepsen.runner import replicas, sandbox, settings
 from jepsen.runner.interface import Context, Workload
+from jepsen.runner.log_losses import LogLosses
 from jepsen.runner.nemesis import Nemesis
 from jepsen.runner.nodes import NO_ANSWER, Nodes, replace_text, why_no_disks
 from jepsen.runner.plan import LOST_RECORDS, RESULTS, Plan, Step
@@ -59,6 +60,7 @@ class Session:
         self.plan, self.workload, self.folder = plan, workload, folder
         self.began = time.monotonic()
         self.recorder = Recorder(folder)
+        self.log_losses = LogLosses(self.recorder)
         needs = {need for choice in plan.faults for need in KINDS[choice.kind].needs}
         self.nodes = Nodes(plan, workload.node_settings, needs, scratch, folder, self.recorder, net)
         self.nemesis = Nemesis(self.nodes, workload, self.say)
@@ -120,7 +122,9 @@ class Session:
         return seconds
 
     def recovers_from(self, step: Step) -> bool:
+        since_ns = self.recorder.now_ns()
         seconds = self.survive(step)
+        self.log_losses.record((Path(node.log_path) for node in self.nodes.nodes.values()), since_ns)
         if seconds is None:
             self.say(f"Healed, but a node crashed twice, or recovery took more than {self.plan.patience_s:g} s.")
         else:
@@ -196,11 +200,13 @@ class Session:
             self.say(f"Acknowledged records may be lost in this run, because {reason}.")
         # Without the final reads, a record that no poll returned proves nothing.
         unread = () if self.read_everything else ("unseen", "lost-write", "torn-transaction")
+        # Apache Kafka keeps offsets in a topic, which can lose its end like any other.
+        lost = (*LOST_RECORDS, "committed-offset-regression") if plan.kafka else LOST_RECORDS
         self.recorder.observe("run", workload=plan.workload, faults=",".join(map(str, plan.faults)), seed=plan.seed,
                               broker=plan.broker, nodes=plan.nodes, acks=plan.acks,
                               node_settings=settings.for_report(plan.node_settings),
                               topic_settings=settings.for_report(plan.topic_settings),
-                              allowed=list(LOST_RECORDS if reason else unread))
+                              allowed=list(lost if reason else unread))
         self.recorder.close()
 
     def record(self) -> None:

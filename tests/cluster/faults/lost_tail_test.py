@@ -6,6 +6,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from jepsen.runner.log_losses import REPORT
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups, schema
@@ -82,6 +83,7 @@ def test_power_failure_of_a_single_node(fluxmq):
         assert commit(node, "late", 150, epoch) == 100
         assert consume(node) == new
         assert sorted(rewound_groups(node)) == ["ahead", "billing"]
+        assert [found[:3] for found in REPORT.findall(node.log_since_start().encode())] == [(b"t", b"0", b"100")]
 
 
 def test_a_running_member_without_epochs_is_sent_back(fluxmq):
@@ -134,7 +136,8 @@ def test_restores_of_a_backup_from_before_the_loss(fluxmq, tmp_path):
         assert set(rewound_groups(node)) == {"billing"}
         assert consume(node) == new
         with node.connect() as conn:  # A member of a group that the backup lacks is told to join again.
-            answer = schema.call(conn, "ConsumerGroupHeartbeat", 1, {"GroupId": "young", "MemberId": "m", "MemberEpoch": 3})
+            beat = {"GroupId": "young", "MemberId": "m", "MemberEpoch": 3}
+            answer = schema.call(conn, "ConsumerGroupHeartbeat", 1, beat)
             assert wire.error_name(answer["ErrorCode"]) == "UNKNOWN_MEMBER_ID"
         run(node, "metadata", "backup", tmp_path / "newer")
         epochs += [restore(c, tmp_path / "newer"), restore(c, tmp_path / "older")]
