@@ -82,6 +82,9 @@ static void adapt_paced(struct share_pace *p, int32_t count, uint64_t took_ns, u
     uint64_t weight = MIN((uint64_t)count, (uint64_t)WEIGHT_MAX);
     uint64_t most = MIN((uint64_t)GROWTH_MAX * (uint64_t)share_pace_limit(p), (uint64_t)INT32_MAX);
 
+    /* After a restart, the average may be that of much quicker jobs. */
+    if (p->paced == 1 && record_ns > p->record_ns)
+        weight = EIGHTHS;
     p->record_ns = (p->record_ns * (EIGHTHS - weight) + record_ns * weight) / EIGHTHS;
     if (took_ns < target_ns / 2 || record_ns < p->record_ns)
         record_ns = p->record_ns;

@@ -255,6 +255,18 @@ static void a_trial_that_is_acknowledged_in_parts_fails_too(void **state)
     assert_int_equal(m.expiries, 0);
 }
 
+static void a_restart_forgets_quicker_jobs(void **state)
+{
+    struct member m = {.record_ms = 1};
+
+    (void)state;
+    (void)work(&m, 5);
+    m.now_ns += ns_of_ms(LOCK_MS);
+    m.record_ms = LOCK_MS / 12;
+    restart(&m);
+    assert_int_equal(work(&m, 2), 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -264,6 +276,7 @@ int main(void)
         cmocka_unit_test(long_jobs_get_ever_fewer_trials),
         cmocka_unit_test(a_job_that_hung_is_no_fixed_cost),
         cmocka_unit_test(jobs_of_varying_length_rarely_expire),
+        cmocka_unit_test(a_restart_forgets_quicker_jobs),
         cmocka_unit_test(a_fixed_cost_may_vary_and_be_only_a_part),
         cmocka_unit_test(outages_during_trials_do_not_add_up),
         cmocka_unit_test(an_expiry_sets_back_only_idle_or_stuck_members),
