@@ -155,6 +155,19 @@ static void add_partition(struct fsm_step *s, const struct uuid *id, const int32
     step_topic_changed(s, id);
 }
 
+/* Q48. Soon after a recovery, a new partition may replace one that only the lost metadata knew. A
+ * consumer that has outlived the recovery may still commit its position in that log. */
+static void note_lost_log(struct fsm_step *s, const struct uuid *id, int32_t partition)
+{
+    struct partition_image p = *topic_partition(image_topic_by_id(s->after, id), partition);
+    struct log_loss all = {
+        .leader_epoch = p.leader_epoch, .last_epoch = -1, .time_ms = image_time_ms(s->after)};
+
+    p.losses = &all;
+    p.loss_count = 1;
+    image_put_partition(s->after, id, partition, &p);
+}
+
 /* ---- CreateTopics ---- */
 
 /* A checked manual assignment by partition: it may come in any order. Freed by the caller. */
@@ -580,6 +593,8 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
 
         add_partition(s, &id, a->replicas, a->n_replicas, epoch, min_isr,
                       topic_is_durable(s->after, name));
+        if (epoch > 0 && share_table_start_ms(s->after) != INT64_MAX)
+            note_lost_log(s, &id, p);
     }
     proto_set_bytes(&item->topic_id, id.b, sizeof id.b);
     item->partition_count = in->count;

@@ -1,6 +1,7 @@
 /* An election prefers the records (Q43). The topic "t" has its replicas on the nodes 1 to 3. */
 #include "tests/support/c/meta_fixture.h"
 
+#include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/fsm/unclean_hold.h"
 
@@ -93,7 +94,7 @@ static void register_again(struct scene *s, int32_t node, bool is_intact)
     r->features[r->n_features++] = xmalloc(sizeof **r->features);
     meta_feature_range__init(r->features[0]);
     r->features[0]->name = xstrdup("fluxmq.version");
-    r->features[0]->max = COMPARED_LOGS_LEVEL;
+    r->features[0]->max = LOG_LOSS_LEVEL;
     assert_done(s->m, c);
 }
 
@@ -339,6 +340,30 @@ static void a_partition_that_is_added_again_has_new_epochs(void **state)
     }
 }
 
+static int64_t stored_offset(const struct scene *s, int64_t offset, int32_t leader_epoch)
+{
+    struct committed_offset o = {.offset = offset, .leader_epoch = leader_epoch};
+
+    fsm_place_commit(s->m->image, partition_of(s->m, "t", 1), INT64_MAX, &o);
+    return o.offset;
+}
+
+static void a_partition_that_is_added_again_takes_no_old_position(void **state)
+{
+    (void)state;
+    for (int level = LOG_LOSS_LEVEL - 1; level <= LOG_LOSS_LEVEL; level++) {
+        struct scene s = begin(level, NOWHERE);
+
+        recover(&s, false);
+        start(&s, 1, true);
+        assert_done(s.m, create_partitions("t", 2));
+        meta_reload(s.m);
+        assert_int_equal(stored_offset(&s, 26, 0), level == LOG_LOSS_LEVEL ? 0 : 26);
+        assert_int_equal(stored_offset(&s, 26, RECOVERY_EPOCH_JUMP), 26);
+        end(&s);
+    }
+}
+
 /* ---- after a power failure ---- */
 
 static void lose_power_of_1_and_2(struct scene *s)
@@ -458,6 +483,7 @@ int main(void)
         cmocka_unit_test(a_survivor_that_lacks_records_waits_for_lost_voters),
         cmocka_unit_test(epochs_jump_over_a_log_of_another_recovery),
         cmocka_unit_test(a_partition_that_is_added_again_has_new_epochs),
+        cmocka_unit_test(a_partition_that_is_added_again_takes_no_old_position),
         cmocka_unit_test(a_replica_that_stopped_cleanly_is_awaited),
         cmocka_unit_test(all_replicas_that_stopped_cleanly_are_awaited),
         cmocka_unit_test(only_a_strict_topic_waits_for_a_replica_that_was_killed),
