@@ -145,6 +145,8 @@
     X(342, "n=1,w=5,f=100", "recovery rewrites nothing after a failed sync")                       \
     X(375, "n=3,w=1,f=1,s=3000,q=4801", "a log that may differ counts up to its end")              \
     X(376, "n=1,w=1,f=4,s=15000,q=4001", "pending offsets stay beyond the log's end")              \
+    X(378, "d=4,n=3,o=81", "a restore of an older backup lowers a leader epoch")                   \
+    X(379, "d=4,o=431ff", "offsets of a backup ignore a loss in the lost metadata")                \
     X(390, "n=1,w=1,f=4,s=15000,q=4001", "a late commit of lost records is stored as it is")       \
     X(391, "n=3,w=1,f=1,s=3000,q=4801", "a running consumer goes on in a log that differs")        \
     X(392, "n=3,w=1,f=1,s=1000,q=8001", "a delivery ignores the member's pace")                    \

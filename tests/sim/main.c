@@ -188,9 +188,9 @@ static const char *const expected_of_rescues[] = {
     "rescue: records only in salvage",
     "rescue: records only in a stray directory",
 };
-static const char *const checked_of_rescues[] = {"last-copy",  "best-log",     "producer-id",
-                                                 "schema-id",  "leader-epoch", "broker-epoch",
-                                                 "name-server"};
+static const char *const checked_of_rescues[] = {"last-copy",   "best-log",     "producer-id",
+                                                 "schema-id",   "leader-epoch", "broker-epoch",
+                                                 "name-server", "Q49"};
 
 /* The same for the seeds with a share group. */
 static const char *const expected_of_queues[] = {

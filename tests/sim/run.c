@@ -319,9 +319,13 @@ void plan_add_queue(struct plan *p)
 /* A run with disasters has its own topics, operator and faults. */
 bool plan_queue_has(const struct plan *p, enum queue_kind k)
 {
+    /* After an adoption, a share partition without a state is new, and may start at the end. */
+    if (k == QUEUE_LATEST && p->disasters > 0 && p->nodes == 1 &&
+        (p->rescue_kinds & 1u << RESCUE_DAMAGE) != 0)
+        return false;
     return (p->queue_kinds & 1u << k) != 0 &&
            (p->disasters == 0 || k == QUEUE_PLAIN || k == QUEUE_UNRULY || k == QUEUE_BACKOFF ||
-            k == QUEUE_FRAIL_STATE);
+            k == QUEUE_FRAIL_STATE || k == QUEUE_LATEST);
 }
 
 static void draw_queue(struct plan *p)

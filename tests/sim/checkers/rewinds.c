@@ -47,7 +47,8 @@ static void check_offset(const struct topic_image *t, const MetaPartitionChange_
             observed, "Q48",
             "%.*s-%d ends at %" PRId64 " in epoch %d, but a group stays at %" PRId64 " of epoch %d",
             STR_ARG(t->name), in->partition, log->end_offset, log->last_epoch, o->offset, epoch);
-    if ((o->offset != l->end_offset && o->offset != l->shared_offset) ||
+    if ((o->offset != l->end_offset && o->offset != l->shared_offset &&
+         o->offset != log->base_end_offset) ||
         rewinds_have_given(t->name, in->partition, o->offset))
         return;
     CHECK(given_count < GIVEN_MAX);

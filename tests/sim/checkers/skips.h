@@ -4,8 +4,8 @@
  *           group, at that offset. A lost record at the same offset does not count.
  *
  * Two kinds of record are not owed: those that the log's start had passed when a consumer began
- * there, and those below a commit that names no leader epoch and arrives after a loss. The brokers
- * cannot tell that commit from a new one (docs/concepts/durability.md).
+ * there, and those below a commit that names no leader epoch and arrives after a loss. Without
+ * a group's generation, the brokers cannot tell that commit from a new one.
  */
 #ifndef FLUXMQ_TESTS_SIM_SKIPS_H
 #define FLUXMQ_TESTS_SIM_SKIPS_H

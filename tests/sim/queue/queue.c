@@ -163,8 +163,10 @@ static void look(void *arg)
         last_look_ns = sim_now(q->sim);
         EACH_QUEUE_PARTITION (p, q) {
             (void)queue_at_risk_ns(p);
-            if (p->first_owed < 0)
+            if (p->first_owed < 0) {
                 p->first_owed = share_base_offset(p);
+                p->first_owed_record = q->w->record_count;
+            }
         }
     }
 }

@@ -25,12 +25,13 @@ struct queue_partition {
     struct site_topic *topic;
     int32_t index;
     struct share_history *history;
-    int64_t first_owed;    /* the group may skip the offsets below it; -1: it is not known yet */
-    int64_t excused_below; /* by DeleteRecords, or by a reset with an unknown outcome */
-    uint64_t confirmed_ns; /* when the last confirmed acceptance or rejection was sent */
-    struct fiber *waiter;  /* is woken by each such confirmation; may be NULL */
-    int cuts;              /* of its log and its state partition, as last seen */
-    uint64_t at_risk_ns;   /* when P1 last allowed either of them a loss */
+    int64_t first_owed; /* the group may skip the offsets below it; -1: it is not known yet */
+    uint32_t first_owed_record; /* from this one on, a record is owed below `first_owed` too */
+    int64_t excused_below;      /* by DeleteRecords, or by a reset with an unknown outcome */
+    uint64_t confirmed_ns;      /* when the last confirmed acceptance or rejection was sent */
+    struct fiber *waiter;       /* is woken by each such confirmation; may be NULL */
+    int cuts;                   /* of its log and its state partition, as last seen */
+    uint64_t at_risk_ns;        /* when P1 last allowed either of them a loss */
 };
 
 struct queue {

@@ -181,10 +181,15 @@ static void take_state(struct audit *a, const struct record *r)
 
     const struct queue_partition *p = queue_find(q, &key.topic_id, key.partition);
 
+    if (p == NULL && q->run->oracle == NULL) /* a recovery has lost the topic */
+        return;
     CHECK(p != NULL);
 
     struct share_version *last = &a->versions[p - q->partitions];
 
+    /* A recovery takes a share partition back to the state epoch of its base. */
+    if (q->run->oracle == NULL && version.state_epoch < last->state_epoch)
+        *last = version;
     sim_checked(q->sim, "SH2");
     if (is_older(&version, last))
         sim_violation(
@@ -231,8 +236,7 @@ void queue_audit(struct queue *q)
         group_readers_end(q->run->readers);
     free(log.v);
     queue_pause(q);
-    /* A restore can take epochs back, so runs with disasters leave this out. */
-    for (int32_t i = 0; q->run->oracle != NULL && i < site_partition_count(q->w, 0, &q->state); i++)
+    for (int32_t i = 0; i < site_partition_count(q->w, 0, &q->state); i++)
         if (is_served(q, &q->state, i))
             scan(&a, &q->state, i, take_state);
 }

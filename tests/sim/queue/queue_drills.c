@@ -137,7 +137,8 @@ static void reuse_offsets(struct queue_partition *p)
         return;
 
     int32_t nodes[] = {image->replicas[0], image->replicas[1]};
-    int turns = 1 + site_client_below(q->admin, 2);
+    int turns = queue_has(q, QUEUE_SEESAW) ? 3 + site_client_below(q->admin, 5)
+                                           : 1 + site_client_below(q->admin, 2);
 
     keep_two_replicas(p, nodes);
     queue_pause(q);

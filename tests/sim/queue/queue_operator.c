@@ -113,6 +113,7 @@ static int reset_once(struct site_client *a, struct queue_partition *p, int64_t 
     EACH_QUEUE_PARTITION (other, p->queue) {
         if (other == p || (deletes && other->topic == p->topic)) {
             other->first_owed = offset;
+            other->first_owed_record = UINT32_MAX; /* the offset may lie beyond the log's end */
             share_on_reset(other);
         }
     }

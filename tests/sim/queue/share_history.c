@@ -387,7 +387,8 @@ void share_history_check(struct queue_partition *p, const struct log_copy *log,
         const struct share_fate *f = fate_of(p, e->offset, e->known.record);
         bool is_hidden = e->is_aborted && p->queue->reads_committed;
 
-        if (!is_hidden && e->offset >= MAX(p->first_owed, p->excused_below))
+        if (!is_hidden && e->offset >= p->excused_below &&
+            (e->offset >= p->first_owed || e->known.record >= p->first_owed_record))
             check_owed(p, f, has_dead_letters);
         if (may_have_lost)
             continue;

@@ -5,6 +5,7 @@
 
 #include "tests/sim/links/mirror_history.h"
 #include "tests/sim/recovery/disk_scan.h"
+#include "tests/sim/recovery/known_epochs.h"
 #include "tests/sim/tier/tiered_rescue.h"
 
 /* A new leader's high watermark and a node's list of salvage may lag for this long. */
@@ -230,6 +231,7 @@ void last_copy_lose_disks(struct rescue *r, unsigned nodes)
     EACH_NODE (node, nodes) {
         machine_crash(rescue_machine(r, node), CRASH_POWER);
         machine_wipe(rescue_machine(r, node));
+        known_epochs_on_lost_disk(r->epochs, node);
     }
     excuse_destroyed(r, before, find_holders(r, 0), false);
 }

@@ -4,6 +4,7 @@
 #include "tests/sim/queue/queue_audit.h"
 #include "tests/sim/recovery/chores.h"
 #include "tests/sim/recovery/disasters.h"
+#include "tests/sim/recovery/known_epochs.h"
 #include "tests/sim/recovery/last_copy.h"
 #include "tests/sim/recovery/rescue_clients.h"
 #include "tests/sim/recovery/surroundings.h"
@@ -119,6 +120,7 @@ static void take_image(struct rescue *r, int site, struct image *i)
     if (site == HOME) {
         r->needs_image = false;
         unique_ids_check_image(r->ids, i);
+        known_epochs_check(r->epochs, i);
         if (rescue_tiered(r) != NULL)
             bucket_history_on_image(&rescue_tiered(r)->history, i);
     }
@@ -143,6 +145,8 @@ static void look_at(struct rescue *r, int site, int node)
     if (i == NULL)
         return;
     last_copy_on_ready(r, m);
+    if (site == HOME)
+        known_epochs_on_node(r->epochs, m, i);
     if (site != HOME || machine_process(m) != r->obsolete[node])
         take_image(r, site, i);
     image_unref(i);
@@ -288,6 +292,7 @@ void rescue_run(struct run *run)
     for (struct site_topic *t = r->w.topics; t < r->w.topics + SITE_TOPICS; t++)
         t->has_lost[HOME] = t->has_lost[PARTNER] = true;
     r->copies = last_copy_new();
+    r->epochs = known_epochs_new(run->sim);
     r->ids = unique_ids_new(run->sim, !rescue_has(r, RESCUE_LEVEL_13));
     sim_count(run->sim, RESCUE_RUN);
     sites_drive(&r->w, run_phases, r);

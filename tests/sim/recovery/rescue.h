@@ -53,6 +53,7 @@ struct rescue {
 
     struct last_copy *copies;
     struct unique_ids *ids;
+    struct known_epochs *epochs;
 };
 
 /* Runs the plan of `run`, which has disasters, to its end. */

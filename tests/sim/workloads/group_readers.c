@@ -9,6 +9,7 @@
 #define AUDIT_NS      SIM_MS(400)
 #define RETRY_NS      SIM_S(15)
 #define STALL_MS      12000 /* far less than LATE_COMMIT_MS */
+#define FETCHES_MAX   3     /* of one partition in one poll */
 #define PARTITIONS    (3 * SITE_PARTITIONS_MAX)
 #define TRANSACTIONAL (SKIPS_GROUPS - 1)
 
@@ -140,8 +141,7 @@ static void fetch(struct reader *r, struct cursor *c, struct source from)
     trace(r, c, "has read to", code);
 }
 
-/* Takes the next step in one partition. */
-static void poll_partition(struct reader *r, struct cursor *c)
+static void take_step(struct reader *r, struct cursor *c)
 {
     const struct partition_image *p = image_of(r->all->w, &c->at);
 
@@ -158,6 +158,18 @@ static void poll_partition(struct reader *r, struct cursor *c)
         validate(r, c, from);
     else if (c->position.epoch >= 0 || p->leader_recovery != LEADER_RECOVERING)
         fetch(r, c, from);
+}
+
+/* A response has one segment at most, and some runs have a segment for each batch. */
+static void poll_partition(struct reader *r, struct cursor *c)
+{
+    for (int i = 0; i < FETCHES_MAX || r->all->is_draining; i++) {
+        int64_t before = c->position.offset;
+
+        take_step(r, c);
+        if (c->position.offset <= before)
+            return;
+    }
 }
 
 /* ---- waiting ---- */
