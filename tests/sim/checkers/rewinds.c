@@ -32,6 +32,25 @@ bool rewinds_have_given(struct str topic, int32_t partition, int64_t offset)
     return false;
 }
 
+static void give(const struct topic_image *t, int32_t partition, int64_t offset)
+{
+    if (rewinds_have_given(t->name, partition, offset))
+        return;
+    CHECK(given_count < GIVEN_MAX);
+    (void)snprintf(given[given_count].topic, sizeof given->topic, "%.*s", STR_ARG(t->name));
+    given[given_count].partition = partition;
+    given[given_count++].offset = offset;
+}
+
+void rewinds_on_held_commit(const struct image *i, const struct partition_image *p, int64_t offset)
+{
+    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
+         t = image_topic_next(i, t->name))
+        for (int32_t k = 0; k < t->partition_count; k++)
+            if (topic_partition(t, k) == p)
+                give(t, k, offset);
+}
+
 static void check_offset(const struct topic_image *t, const MetaPartitionChange__Item *in,
                          const struct committed_offset *o)
 {
@@ -47,14 +66,9 @@ static void check_offset(const struct topic_image *t, const MetaPartitionChange_
             observed, "Q48",
             "%.*s-%d ends at %" PRId64 " in epoch %d, but a group stays at %" PRId64 " of epoch %d",
             STR_ARG(t->name), in->partition, log->end_offset, log->last_epoch, o->offset, epoch);
-    if ((o->offset != l->end_offset && o->offset != l->shared_offset &&
-         o->offset != log->base_end_offset) ||
-        rewinds_have_given(t->name, in->partition, o->offset))
-        return;
-    CHECK(given_count < GIVEN_MAX);
-    (void)snprintf(given[given_count].topic, sizeof given->topic, "%.*s", STR_ARG(t->name));
-    given[given_count].partition = in->partition;
-    given[given_count++].offset = o->offset;
+    if (o->offset == l->end_offset || o->offset == l->shared_offset ||
+        o->offset == log->base_end_offset)
+        give(t, in->partition, o->offset);
 }
 
 static void check_groups(const struct image *i, const MetaPartitionChange__Item *in)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "raft-meta/image/group_table.h"
+#include "tests/sim/checkers/rewinds.h"
 
 #define LABEL      "place "
 #define LABEL_SIZE ((int32_t)sizeof LABEL - 1)
@@ -155,6 +156,8 @@ void __wrap_fsm_place_commit(const struct image *i, const struct partition_image
 
     excuse_if_blind(p, o);
     __real_fsm_place_commit(i, p, limit, o);
+    if (asked > limit && o->offset == limit)
+        rewinds_on_held_commit(i, p, limit);
     if (o->offset < asked && skips.w != NULL)
         sim_count(skips.w->sim, "groups: late commit moved back");
 }
