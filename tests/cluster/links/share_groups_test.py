@@ -105,7 +105,7 @@ def test_a_group_that_has_not_started_and_a_trial_on_the_mirror(fluxmq):
         check_soon(lambda: share_starts(b, "tried").get(JOBS) == 0, "the group is copied", PATIENCE)
         with share.Consumer(b, "tried", "jobs") as consumer:
             assert consumer.acknowledge(consumer.take(5)) == {0}
-        link.wait(lambda d: [(g["name"], g["count"]) for g in d["groups_ahead"]] == [("tried", 5)], "the trial is named")
+        link.wait(lambda d: [(g["name"], g["count"]) for g in d["groups_ahead"]] == [("tried", 5)], "the trial")
 
 
 @pytest.mark.slow
