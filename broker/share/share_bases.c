@@ -188,7 +188,8 @@ static bool can_create(struct share_entry *e, struct replica *r, int64_t *end_of
     int32_t epoch;
 
     if (!knows_group(e)) {
-        if (++e->group_misses % GROUP_MISSES_MAX == 0)
+        e->group_misses = (uint8_t)((e->group_misses + 1) % GROUP_MISSES_MAX);
+        if (e->group_misses == 0)
             e->refusal = ERR_UNKNOWN_TOPIC_OR_PARTITION;
         return false;
     }

@@ -106,7 +106,7 @@ struct share_entry {
     struct share_base written, durable;
     uint64_t retry_ns, next_report_ns;
     int32_t pins; /* jobs and proposals that will use it */
-    uint32_t group_misses;
+    uint8_t group_misses;
     bool awaits_tiered_age;
     bool is_recording_drops;
     uint64_t next_drops_ns, next_drops_report_ns;
