@@ -119,6 +119,6 @@ LINES = {
         "A node with {partitions:,} partitions is killed, and starts as after a power failure. All offsets of "
         "{groups:,} groups lie beyond the ends of the logs, so they must go back. The time runs from the node's "
         "registration until each partition has acknowledged a record.",
-        measure, {"rounds": 3, "partitions": 10_000, "groups": 10_000}, ["cpu_s"],
+        measure, {"rounds": 3, "partitions": 10_000, "groups": 10_000}, ["delay_s", "cpu_s"],
         [Target("delay_s", None, 1, variant=shape) for shape in SHAPES if shape != NO_GROUPS]),
 }
