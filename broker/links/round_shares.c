@@ -156,6 +156,8 @@ MetaSetConfigs__Resource *round_share_plan_configs(const struct round_share_inpu
     struct change c = {.in = in, .arena = a, .group = in->source->resource_name};
     const enum err e = (enum err)in->source->error_code;
 
+    if (e != ERR_NONE && in->only_adds) /* It may be no share group, or a deleted one. */
+        return NULL;
     if (e != ERR_NONE) {
         round_report_note(
             report, notes, c.group, "The source has not returned its configs (%s).%s", err_name(e),
