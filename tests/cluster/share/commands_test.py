@@ -268,11 +268,9 @@ def test_move_over_a_link(fluxmq):
         fill(there, numbered(0, 9))
         take(there, 4)
         checked = here.run("link", "check", "--source", old.bootstrap, "--topics", "jobs", "--groups", "x", "--json")
-        assert b"neither the state nor the settings" in checked.stdout
+        assert b"--groups does not match these share groups" in checked.stdout
         link = Link(new, old).create("--topics", "jobs", "--groups", ".*")
         patiently(lambda: here.run("consume", "jobs", "-e").stdout == numbered(0, 9), pause=0.5)
         link.json("promote", "--yes")
-        assert here.json("group", "list") == []
-        here.out("group", "reset", "g", "--type", "share", "--topic", "jobs:0", "--to-offset",
-                 str(progress(there)["offset"]), "--yes")
+        assert progress(here)["offset"] == progress(there)["offset"]
         assert take(here, 6) == numbered(4, 9)
