@@ -417,7 +417,7 @@ static void raise_epoch(struct fsm_step *s, const MetaUnfenceBroker__Epoch *e)
 /* Q49. A topic whose epochs have never jumped is newer than every recovery, so it needs nothing. */
 static void jump_over_lost_epoch(struct fsm_step *s, int32_t epoch)
 {
-    if (epoch <= 0 || epoch > LEADER_EPOCH_RAISED_MAX || MUTANT(378))
+    if (epoch <= 0 || epoch > LEADER_EPOCH_RAISED_MAX || MUTANT(378) || MUTANT(227))
         return;
     for (const struct topic_image *t = image_topic_next(s->after, STR_NULL); t != NULL;
          t = image_topic_next(s->after, t->name)) {
