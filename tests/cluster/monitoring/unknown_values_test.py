@@ -108,6 +108,8 @@ def test_a_stale_node_omits_health_gauges(fluxmq):
         fill(cluster, [1, 3])
         commit(cluster, "g", {("t", 0): 10, ("t", 1): 10})
         voter, observer = cluster.nodes[1], cluster.nodes[3]
+        patiently(lambda: all(Scrape(node).series("fluxmq_metadata_age_seconds") for node in (voter, observer)),
+                  PATIENCE, pause=0.3, what="the quorum's first confirmation of both nodes")
         cluster.kill(2)
         for node in (voter, observer):
             s = scrape_when(node, stale=1)
