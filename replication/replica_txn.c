@@ -29,6 +29,16 @@ enum err replica_append_marker(struct replica *r, const struct log_marker *m, in
     return e;
 }
 
+static enum err append_abort(struct replica *r, const struct producer_view *open,
+                             int64_t now_unix_ms) REQUIRES(r->lock)
+{
+    const struct log_marker m = {.producer_id = open->producer_id,
+                                 .producer_epoch = (int16_t)open->producer_epoch,
+                                 .serial = open->coordinator_epoch};
+
+    return replica_append_marker(r, &m, now_unix_ms);
+}
+
 /* KP6: no marker is due for the transactions that a restored log has open. Unless they are aborted
  * first, each would get the result of its producer's next transaction. */
 static enum err abort_inherited(struct replica *r, int32_t first_own_epoch, int64_t now_unix_ms)
@@ -40,11 +50,7 @@ static enum err abort_inherited(struct replica *r, int32_t first_own_epoch, int6
     while (e == ERR_NONE && first_own_epoch > 0 && !replica_has_foreign_txns(r) &&
            log_oldest_open(r->log, &p) && p.current_txn_start_offset >= log_start_offset(r->log) &&
            log_leader_epoch_at(r->log, p.current_txn_start_offset) < first_own_epoch)
-        e = replica_append_marker(r,
-                                  &(struct log_marker){.producer_id = p.producer_id,
-                                                       .producer_epoch = (int16_t)p.producer_epoch,
-                                                       .serial = p.coordinator_epoch},
-                                  now_unix_ms);
+        e = append_abort(r, &p, now_unix_ms);
     return e;
 }
 
@@ -91,10 +97,7 @@ static enum err abort_open(struct replica *r, const struct producer_view *open, 
     REQUIRES(r->lock)
 {
     const struct log_identity *id = log_identity(r->log);
-    const struct log_marker m = {.producer_id = open->producer_id,
-                                 .producer_epoch = (int16_t)open->producer_epoch,
-                                 .serial = open->coordinator_epoch};
-    enum err e = replica_append_marker(r, &m, now_unix_ms);
+    enum err e = append_abort(r, open, now_unix_ms);
 
     if (e != ERR_NONE)
         return e;
