@@ -31,7 +31,7 @@
 #include "tests/sim/workloads/group_readers.h"
 
 #define CHUNK            100 /* seeds of one line in the ledger */
-#define TOTALS_MAX       512
+#define TOTALS_MAX       1024
 #define SHOWN_FAILURES   5
 #define MUTANT_SEEDS     10000
 #define OUTPUT_SHOWN_MAX 60000

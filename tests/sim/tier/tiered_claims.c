@@ -35,7 +35,7 @@ struct drill {
     struct bucket_folder *folder;
     bool disks_keep_all;
     struct fate fates[RECORDS_MAX];
-    uint32_t count;
+    uint32_t count, checked_count;
 };
 
 static void wait_on(const struct drill *d, uint64_t since_ns, const char *what)
@@ -209,13 +209,17 @@ static void claim(struct drill *d)
     struct client *c = d->client;
     const struct partition_image *p = partition_of(d);
     int absent = p->replicas[p->replicas[0] == p->leader ? p->replica_count - 1 : 0];
-    uint64_t since;
+    uint64_t began_ns = sim_now(d->sim), since;
 
     if (absent == p->leader || c->run->node_count < 3 || client_chance(c, 0.6))
         absent = 0;
     if (absent != 0) {
         faults_take_down_by(c->run->faults, absent, FAULT_STOP);
         c->shunned = absent;
+        /* A stop can end in a power failure, which takes the follower's unsynced records. */
+        for (uint32_t i = d->checked_count;
+             i < d->count && faults_may_have_lost(c->run->faults, absent, began_ns - 1); i++)
+            d->fates[i].owners &= ~(1u << absent);
     }
     if (client_chance(c, 0.3))
         (void)tiered_begin_claim(c);
@@ -345,6 +349,7 @@ static void take_turn(struct drill *d)
                       state_of(d).start_offset, start, lags ? "paused" : "running");
     bucket_history_on_claim(h);
     check_records(d);
+    d->checked_count = d->count;
     resume_cleanup(d);
     faults_disturb(c->run->faults, false);
 }

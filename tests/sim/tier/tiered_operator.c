@@ -230,8 +230,9 @@ static bool note_heads(struct tiered *t, const struct bucket_folder *f)
     return has_head;
 }
 
-/* The topic was restored before the claim, and must be an ordinary one after it. */
-static void claim_for(struct client *c, int topic)
+/* The topic was restored before the claim, and must be an ordinary one after it. Returns false if
+ * the run ends first. */
+static bool claim_for(struct client *c, int topic)
 {
     struct tiered *t = c->run->tiered;
     int code;
@@ -239,12 +240,13 @@ static void claim_for(struct client *c, int topic)
     while ((code = tiered_claim(c)) != ERR_NONE && !c->run->stopping)
         client_pause(c, RETRY_NS);
     if (code != ERR_NONE || topic < 0)
-        return;
+        return code == ERR_NONE;
     if (tier_topic_borrows(tier_table_topic(image_tiers(t->history.image),
                                             oracle_topic_id(c->run->oracle, topic))))
         sim_violation(c->run->sim, "restore", "%s only borrows its folder after a claim",
                       oracle_topic_name(c->run->oracle, topic));
     tiered_count(t, "restored before the claim");
+    return true;
 }
 
 static void restore(struct client *c, const struct bucket_folder *f, int deleted, int replicas)
@@ -281,12 +283,13 @@ static void restore(struct client *c, const struct bucket_folder *f, int deleted
         (void)tiered_send_call(c, &call, &result);
         client_pause(c, RETRY_NS);
     }
-    if (is_foreign)
-        claim_for(c, t->restore.topic < 0 ? topic : -1);
+
+    const bool is_writable = !is_foreign || claim_for(c, t->restore.topic < 0 ? topic : -1);
+
     if (f->emptying_ns != 0) {
         t->restore.topic = -1;
         tiered_count(t, "restore too late");
-    } else if (t->restore.topic < 0) {
+    } else if (t->restore.topic < 0 && is_writable) {
         (void)client_write_one(c, topic, 0, sim_now(c->run->sim) + TIMEOUT_NS);
     }
 }

@@ -208,8 +208,12 @@ static bool is_ours(struct str name)
 /* A request without a response may have created a topic that no history knows. */
 static bool find_leftover(const struct run *r, struct undo_topic *out)
 {
-    struct image *i = run_newest_image(r);
-    const struct topic_image *t = i != NULL ? image_topic_next(i, STR_NULL) : NULL;
+    struct image *i;
+
+    while ((i = run_newest_image(r)) == NULL)
+        fiber_sleep(r->sim, LOOK_NS);
+
+    const struct topic_image *t = image_topic_next(i, STR_NULL);
 
     while (t != NULL && !is_ours(t->name))
         t = image_topic_next(i, t->name);
