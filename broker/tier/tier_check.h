@@ -13,14 +13,6 @@
 #include "storage/tier/tier_census.h"
 #include "storage/tier/tier_garbage.h"
 
-/* Offsets, in order, at which `fluxmq tier status --verify` has failed. No listing shows damage, so
- * a check reads their objects. */
-#define TIER_SUSPECTS_MAX 32
-struct tier_suspects {
-    int64_t offsets[TIER_SUSPECTS_MAX];
-    int count;
-};
-
 struct tier_check_result {
     uint64_t generation;                   /* of the manifest; 0: there was nothing to check */
     struct tier_loss losses[TIER_PRESENT]; /* by presence */

@@ -222,8 +222,8 @@ static void on_committed(struct tier_keeper *k, struct run *run)
     end_run(run, r->item.manifest != NULL ? 0 : setting(k, TIER_INTERVAL));
 }
 
-/* TS12. The sweep has not tried to delete, so it ends no failure. */
-static void on_limit_raised(struct run *run)
+/* The sweep may not have tried to delete (TS12), so it ends no failure. */
+static void on_sweep_committed(struct run *run)
 {
     run->duty->partition->raised_limit = run->sweep.item.swept_generation;
     run->duty->due_ns = 0;
@@ -237,7 +237,7 @@ static void on_item_outcome(struct tier_keeper *k, struct run *run, enum err e)
         if (run->duty->kind == DUTY_ROUND)
             on_committed(k, run);
         else
-            on_limit_raised(run);
+            on_sweep_committed(run);
         return;
     }
     if (e == ERR_UNKNOWN_TOPIC_OR_PARTITION || e == ERR_FENCED_LEADER_EPOCH ||
@@ -324,6 +324,8 @@ static void end_sweep(struct tier_keeper *k, struct run *r)
     struct led_partition *p = r->duty->partition;
     int64_t least_ms = MAX(setting(k, TIER_INTERVAL), r->sweep.delay_ms / SWEEPS_PER_DELAY);
 
+    if (!r->sweep.has_item && tier_watch_unstored(p, &r->sweep.check.suspects))
+        tier_sweep_store_suspects(&r->sweep);
     if (r->sweep.has_item) {
         list_push_back(&k->uncommitted, &r->node);
         propose_uncommitted(k);

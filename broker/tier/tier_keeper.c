@@ -60,13 +60,17 @@ static void drop(struct tier_keeper *k, struct led_partition *p)
 }
 
 /* A new leader's round and sweep are due at once. */
-static void add_if_new(struct tier_keeper *k, const struct tier_topic *t, int32_t partition,
-                       int32_t leader_epoch)
+static void add_if_new(struct tier_keeper *k, const struct image *i, const struct tier_topic *t,
+                       int32_t partition, int32_t leader_epoch)
 {
     mutex_lock(&k->lock);
     if (tier_keeper_find(k, &t->topic_id, partition) == NULL) {
         struct led_partition *p = xcalloc(1, sizeof *p);
+        const struct tier_suspects *suspects =
+            tier_table_suspects(image_tiers(i), &t->topic_id, partition);
 
+        if (suspects != NULL)
+            p->watch.suspects = *suspects;
         p->keeper = k;
         p->topic_id = t->topic_id;
         p->place = (struct tier_place){t->folder, partition};
@@ -115,7 +119,7 @@ static void follow_leaderships(struct tier_keeper *k, const struct image *i)
             const struct partition_image *p = topic_partition(topic, index);
 
             if (p->leader == k->node->config->node_id)
-                add_if_new(k, t, index, p->leader_epoch);
+                add_if_new(k, i, t, index, p->leader_epoch);
         }
     }
 }

@@ -5,6 +5,7 @@
 #include "broker/tier/tier_loans.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/fsm/tier_state.h"
 #include "storage/tier/tier_garbage.h"
 
 struct progress {
@@ -85,24 +86,36 @@ static bool keep_loans(struct progress *p)
     return true;
 }
 
-/* TS12. Returns false if the sweep first asks for a higher limit. The sweep after that one does not
- * ask again, because further heads may come of age all the time. */
-static bool accepts_limit(struct tier_sweep *s, const struct tier_heads *heads)
+static void begin_item(struct tier_sweep *s)
 {
     struct tier_task *t = &s->task;
 
-    if (!heads->has_limit || heads->next_limit <= heads->limit)
-        return true;
-    note_due(s, 0);
-    if (s->raised_limit > 0 && s->raised_limit <= heads->limit)
-        return true;
     meta_tier_advance__item__init(&s->item);
     s->item.topic_id = (ProtobufCBinaryData){sizeof t->topic_id.b, t->topic_id.b};
     s->item.folder = (ProtobufCBinaryData){sizeof t->place.folder.b, t->place.folder.b};
     s->item.partition = t->place.partition;
     s->item.leader_epoch = t->leader_epoch;
-    s->item.swept_generation = heads->next_limit;
     s->has_item = true;
+}
+
+void tier_sweep_store_suspects(struct tier_sweep *s)
+{
+    begin_item(s);
+    s->suspects = tier_suspects_message(&s->check.suspects);
+    s->item.suspects = &s->suspects;
+}
+
+/* TS12. Returns false if the sweep first asks for a higher limit. The sweep after that one does not
+ * ask again, because further heads may come of age all the time. */
+static bool accepts_limit(struct tier_sweep *s, const struct tier_heads *heads)
+{
+    if (!heads->has_limit || heads->next_limit <= heads->limit)
+        return true;
+    note_due(s, 0);
+    if (s->raised_limit > 0 && s->raised_limit <= heads->limit)
+        return true;
+    begin_item(s);
+    s->item.swept_generation = heads->next_limit;
     return false;
 }
 

@@ -23,11 +23,15 @@ struct tier_sweep {
     int64_t due_in_ms;   /* when another sweep will find more, if that is below its value before */
     bool wants_manifest; /* old orphans have a generation that no manifest has reached */
     struct tier_check check;
-    /* TS12: it has deleted nothing, and another sweep must follow the commit of this item. */
+    /* Another sweep must follow the commit of this item, which raises the limit (TS12) or stores
+     * the suspects. */
     bool has_item;
     MetaTierAdvance__Item item; /* it points into this struct */
+    MetaTierSuspects suspects;
 };
 
 void tier_sweep_run(struct tier_sweep *s);
+/* After a run without an item, makes one that stores `check.suspects` in the image. */
+void tier_sweep_store_suspects(struct tier_sweep *s);
 
 #endif

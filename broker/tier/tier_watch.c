@@ -5,6 +5,7 @@
 
 #include "broker/tier/tier_keeper_internal.h"
 #include "protocol/base/elapsed.h"
+#include "raft-meta/fsm/feature_levels.h"
 
 #define HOUR_MS   (INT64_C(3600) * 1000)
 #define RECENT_NS UINT64_C(600000000000)
@@ -193,6 +194,32 @@ void tier_watch_end(struct led_partition *p, const struct tier_check *check)
     image_unref(i);
 }
 
+static bool has_unstored(const struct led_partition *p, const struct image *i)
+{
+    const struct tier_suspects *own = &p->watch.suspects;
+    const struct tier_suspects *stored =
+        tier_table_suspects(image_tiers(i), &p->topic_id, p->place.partition);
+
+    if (stored == NULL)
+        return own->count > 0 && image_feature(i, "fluxmq.version") >= TIER_LOANS_LEVEL;
+    return own->count != stored->count ||
+           memcmp(own->offsets, stored->offsets, (size_t)own->count * sizeof *own->offsets) != 0;
+}
+
+bool tier_watch_unstored(struct led_partition *p, struct tier_suspects *out)
+{
+    struct image *i = image_slot_acquire(&p->keeper->node->images);
+
+    mutex_lock(&p->keeper->lock);
+
+    bool is_due = !p->is_dropped && has_unstored(p, i);
+
+    *out = p->watch.suspects;
+    mutex_unlock(&p->keeper->lock);
+    image_unref(i);
+    return is_due;
+}
+
 void tier_watch_look(struct tier_keeper *k, const struct image *i, const struct topic_image *topic,
                      int32_t partition, struct tier_watch_view *out)
 {
@@ -207,7 +234,8 @@ void tier_watch_look(struct tier_keeper *k, const struct image *i, const struct 
         out->result = w->result;
         out->is_suspected = w->is_suspected;
         out->checked_ms = w->checked_ms != 0 ? w->checked_ms : -1;
-        out->is_pending = w->is_asked || (w->result.generation == 0 && w->failure == NULL);
+        out->is_pending =
+            w->is_asked || has_unstored(p, i) || (w->result.generation == 0 && w->failure == NULL);
         if (w->failure != NULL)
             errmsg_set(&out->why, "%s", w->failure);
     }

@@ -13,7 +13,7 @@
 
 struct led_partition;
 
-/* It begins as zeros, so a new leader's check is due at once. */
+/* It begins as zeros, apart from the image's suspects. So a new leader's check is due at once. */
 struct tier_watch {
     struct tier_check_result result; /* of the last check that has succeeded */
     int64_t checked_ms;              /* its wall time; 0: there was none */
@@ -32,6 +32,8 @@ void tier_watch_tick(struct tier_keeper *k, const struct image *i);
 /* Call these around each sweep. The first returns whether the sweep must check. */
 bool tier_watch_begin(struct led_partition *p, struct tier_check *check);
 void tier_watch_end(struct led_partition *p, const struct tier_check *check);
+/* Copies the suspects, and returns whether the image must get them. */
+bool tier_watch_unstored(struct led_partition *p, struct tier_suspects *out);
 
 struct tier_watch_view {
     struct tier_check_result result;

@@ -47,7 +47,8 @@ static int16_t create_shares_level(const MetaCommand *c)
 static int16_t tier_advance_level(const MetaCommand *c)
 {
     for (size_t k = 0; k < c->tier_advance->n_items; k++) {
-        if (c->tier_advance->items[k]->swept_generation != 0)
+        if (c->tier_advance->items[k]->swept_generation != 0 ||
+            c->tier_advance->items[k]->suspects != NULL)
             return TIER_LOANS_LEVEL;
     }
     return 0;

@@ -102,6 +102,17 @@ static bool admits_manifest(const struct fsm_step *s, const struct target *t,
     return true;
 }
 
+static bool store_suspects(struct fsm_step *s, const struct target *t, const MetaTierSuspects *m,
+                           MetaItemOutcome *item)
+{
+    struct tier_suspects suspects;
+
+    if (!tier_suspects_read(m, &suspects))
+        return refuse(item, ERR_INVALID_REQUEST, "The suspect offsets are invalid.");
+    tier_table_put_suspects(image_edit_tiers(s->after), &t->topic_id, t->index, &suspects);
+    return true;
+}
+
 static bool advance_one(struct fsm_step *s, int32_t node, const MetaTierAdvance__Item *in,
                         MetaItemOutcome *item)
 {
@@ -111,6 +122,8 @@ static bool advance_one(struct fsm_step *s, int32_t node, const MetaTierAdvance_
         return false;
     if (!is_from_leader(&t, node, in->leader_epoch) && !MUTANT(322))
         return refuse(item, ERR_FENCED_LEADER_EPOCH, "The node does not lead in that epoch.");
+    if (in->suspects != NULL)
+        return store_suspects(s, &t, in->suspects, item);
     if (t.tenure != TIER_OWNS) /* TS12 */
         return refuse(item, ERR_POLICY_VIOLATION, "The topic only borrows its folder.");
     if (in->start_offset < 0)

@@ -35,6 +35,23 @@ static void put_owner(const struct output *out, struct tier_owner owner)
     out->put(out->ctx, &r);
 }
 
+/* They are rare, so each partition's suspects get a record of their own. */
+static void put_suspects(const struct output *out, const struct tier_topic *t, int32_t partition,
+                         struct tier_suspects suspects)
+{
+    MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
+    MetaSnapshotTierTopic m = META_SNAPSHOT_TIER_TOPIC__INIT;
+    MetaTierSuspects message = tier_suspects_message(&suspects);
+
+    m.topic_id = borrow_id(&t->topic_id);
+    m.folder = borrow_id(&t->folder);
+    m.first = partition;
+    m.suspects = &message;
+    r.body_case = META_SNAPSHOT_RECORD__BODY_TIER_TOPIC;
+    r.tier_topic = &m;
+    out->put(out->ctx, &r);
+}
+
 static void put_topic(const struct output *out, const struct image *i, const struct tier_topic *t)
 {
     const int32_t count = image_topic_by_id(i, &t->topic_id)->partition_count;
@@ -60,6 +77,12 @@ static void put_topic(const struct output *out, const struct image *i, const str
         out->put(out->ctx, &r);
         free(m.loan);
         m.loan = NULL;
+    }
+    for (int32_t p = 0; p < count; p++) {
+        const struct tier_suspects *s = tier_table_suspects(image_tiers(i), &t->topic_id, p);
+
+        if (s != NULL)
+            put_suspects(out, t, p, *s);
     }
 }
 
@@ -114,6 +137,17 @@ static const char *take_owner(struct tier_table *t, const MetaSnapshotTierOwner 
     return proto_uuid(&m->token, &t->owner.token) ? NULL : "the bucket's owner token is invalid";
 }
 
+static const char *take_suspects(struct tier_table *t, const struct topic_image *topic,
+                                 const MetaSnapshotTierTopic *m)
+{
+    struct tier_suspects suspects;
+
+    if (m->first >= topic->partition_count || !tier_suspects_read(m->suspects, &suspects))
+        return "a tiered partition has invalid suspects";
+    tier_table_put_suspects(t, &topic->id, m->first, &suspects);
+    return NULL;
+}
+
 static const char *take_topic(struct image *i, const MetaSnapshotTierTopic *m)
 {
     struct tier_table *t = image_edit_tiers(i);
@@ -146,7 +180,7 @@ static const char *take_topic(struct image *i, const MetaSnapshotTierTopic *m)
         if (state.generation != 0 || state.start_offset != 0)
             tier_table_put_partition(t, &tiered.topic_id, m->first + (int32_t)k, &state);
     }
-    return NULL;
+    return m->suspects != NULL ? take_suspects(t, topic, m) : NULL;
 }
 
 static const char *take_retired(struct tier_table *t, const MetaSnapshotTierRetired *m)

@@ -93,3 +93,23 @@ MetaTierLoan *tier_loan_new(const struct tier_topic *t)
     }
     return m;
 }
+
+bool tier_suspects_read(const MetaTierSuspects *m, struct tier_suspects *out)
+{
+    *out = (struct tier_suspects){.count = 0};
+    for (size_t k = 0; k < m->n_offsets; k++) {
+        if (k == TIER_SUSPECTS_MAX || m->offsets[k] < 0)
+            return false;
+        out->offsets[out->count++] = m->offsets[k];
+    }
+    return true;
+}
+
+MetaTierSuspects tier_suspects_message(struct tier_suspects *s)
+{
+    MetaTierSuspects m = META_TIER_SUSPECTS__INIT;
+
+    m.offsets = s->offsets;
+    m.n_offsets = (size_t)s->count;
+    return m;
+}

@@ -22,4 +22,9 @@ void tier_loan_add_topic(struct tier_table *t, struct tier_topic topic, int32_t 
 /* The loan of a borrower, in one malloc'ed block. */
 MetaTierLoan *tier_loan_new(const struct tier_topic *t);
 
+/* Returns false if there are too many, or an offset is negative. */
+MUST_USE bool tier_suspects_read(const MetaTierSuspects *m, struct tier_suspects *out);
+/* The result borrows the offsets. */
+MetaTierSuspects tier_suspects_message(struct tier_suspects *s);
+
 #endif

@@ -33,6 +33,12 @@ struct chunk_item {
     struct tier_partition states[];
 };
 
+struct suspects_item {
+    struct pmap_item item;
+    uint8_t key[CHUNK_KEY_SIZE];
+    struct tier_suspects suspects;
+};
+
 struct retired_item {
     struct pmap_item item;
     struct tier_retired retired;
@@ -65,12 +71,18 @@ static struct pmap_item *next_item(const struct pmap *m, const struct uuid *afte
     return pmap_next(m, after != NULL ? id_key(after) : BYTES_NULL, false);
 }
 
+static struct bytes numbered_key(const struct uuid *topic_id, int32_t number,
+                                 uint8_t out[CHUNK_KEY_SIZE])
+{
+    memcpy(out, topic_id->b, ID_SIZE);
+    store_be32(out + ID_SIZE, (uint32_t)number);
+    return (struct bytes){out, CHUNK_KEY_SIZE};
+}
+
 static struct bytes chunk_key(const struct uuid *topic_id, int32_t partition,
                               uint8_t out[CHUNK_KEY_SIZE])
 {
-    memcpy(out, topic_id->b, ID_SIZE);
-    store_be32(out + ID_SIZE, (uint32_t)partition / PARTITIONS_PER_CHUNK);
-    return (struct bytes){out, CHUNK_KEY_SIZE};
+    return numbered_key(topic_id, (int32_t)((uint32_t)partition / PARTITIONS_PER_CHUNK), out);
 }
 
 static const struct topic_item *find_topic(const struct tier_table *t, const struct uuid *topic_id)
@@ -134,6 +146,15 @@ bool tier_table_uses_folder(const struct tier_table *t, const struct uuid *folde
 static const struct uuid *ids_of(struct pmap_item *item)
 {
     return CONTAINER_OF(item, struct folder_item, item)->ids;
+}
+
+const struct tier_suspects *tier_table_suspects(const struct tier_table *t,
+                                                const struct uuid *topic_id, int32_t partition)
+{
+    uint8_t key[CHUNK_KEY_SIZE];
+    struct pmap_item *item = pmap_find(&t->suspects, numbered_key(topic_id, partition, key));
+
+    return item != NULL ? &CONTAINER_OF(item, struct suspects_item, item)->suspects : NULL;
 }
 
 const struct tier_topic *tier_table_user(const struct tier_table *t, const struct uuid *folder)
@@ -257,6 +278,7 @@ struct tier_table tier_table_share(const struct tier_table *t)
                                .loans = pmap_share(&t->loans),
                                .chunks = pmap_share(&t->chunks),
                                .retired = pmap_share(&t->retired),
+                               .suspects = pmap_share(&t->suspects),
                                .owner = t->owner,
                                .bytes = t->bytes};
 }
@@ -268,6 +290,7 @@ void tier_table_drop(struct tier_table *t)
     pmap_drop(&t->loans);
     pmap_drop(&t->chunks);
     pmap_drop(&t->retired);
+    pmap_drop(&t->suspects);
 }
 
 static void put_topic(struct tier_table *t, const struct tier_topic *topic, int32_t partition_count)
@@ -349,6 +372,30 @@ void tier_table_grow_topic(struct tier_table *t, const struct uuid *topic_id,
     put_topic(t, &old->topic, partition_count);
 }
 
+static void remove_suspects(struct tier_table *t, const struct uuid *topic_id, int32_t partition)
+{
+    uint8_t key[CHUNK_KEY_SIZE];
+
+    if (pmap_remove(&t->suspects, numbered_key(topic_id, partition, key)))
+        t->bytes -= TIER_SUSPECTS_BYTES;
+}
+
+void tier_table_put_suspects(struct tier_table *t, const struct uuid *topic_id, int32_t partition,
+                             const struct tier_suspects *suspects)
+{
+    remove_suspects(t, topic_id, partition);
+    if (suspects->count == 0)
+        return;
+
+    struct suspects_item *n = xcalloc(1, sizeof *n);
+
+    pmap_item_init(&n->item, &item_type);
+    n->item.key = numbered_key(topic_id, partition, n->key);
+    n->suspects = *suspects;
+    t->bytes += TIER_SUSPECTS_BYTES;
+    pmap_put(&t->suspects, &n->item);
+}
+
 void tier_table_remove_topic(struct tier_table *t, struct uuid topic_id)
 {
     const struct topic_item *old = find_topic(t, &topic_id);
@@ -357,6 +404,8 @@ void tier_table_remove_topic(struct tier_table *t, struct uuid topic_id)
     CHECK(old != NULL);
     for (int32_t p = 0; p < old->partition_count; p += PARTITIONS_PER_CHUNK)
         (void)pmap_remove(&t->chunks, chunk_key(&topic_id, p, key));
+    for (int32_t p = 0; p < old->partition_count && pmap_count(&t->suspects) > 0; p++)
+        remove_suspects(t, &topic_id, p);
     t->bytes -= usage_of(&old->topic, old->partition_count);
     leave_folder(t, &old->topic);
     (void)pmap_remove(&t->topics, id_key(&topic_id));

@@ -69,6 +69,14 @@ static inline int64_t tier_partition_limit(const struct tier_partition *p)
     return MAX(p->start_offset, p->end_offset);
 }
 
+/* Offsets, in order, at which `fluxmq tier status --verify` has failed. No listing shows damage, so
+ * a check reads their objects. */
+#define TIER_SUSPECTS_MAX 32
+struct tier_suspects {
+    int64_t offsets[TIER_SUSPECTS_MAX];
+    int count;
+};
+
 /* The folder of a topic that was deleted, or whose tiering has ended (TS8). */
 struct tier_retired {
     struct uuid folder;
@@ -96,6 +104,9 @@ int32_t tier_table_topic_count(const struct tier_table *t);
 /* If no command has named the partition, all fields are 0, and `end_epoch` is -1. */
 struct tier_partition tier_table_partition(const struct tier_table *t, const struct uuid *topic_id,
                                            int32_t partition);
+/* Returns NULL if the partition has none. A change of them is in no delta. */
+const struct tier_suspects *tier_table_suspects(const struct tier_table *t,
+                                                const struct uuid *topic_id, int32_t partition);
 
 /* The topic that owns the folder, or NULL. */
 const struct tier_topic *tier_table_user(const struct tier_table *t, const struct uuid *folder);

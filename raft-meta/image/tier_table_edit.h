@@ -16,14 +16,16 @@
 #define TIER_FOLDER_BYTES    320
 #define TIER_PARTITION_BYTES 72
 #define TIER_PIN_BYTES       32
-#define TIER_SWEPT_BYTES     8 /* for each partition of a retired folder that has been swept */
+#define TIER_SUSPECTS_BYTES  352 /* for a partition that has any */
+#define TIER_SWEPT_BYTES     8   /* for each partition of a retired folder that has been swept */
 
 struct tier_table {
-    struct pmap topics;  /* by topic id */
-    struct pmap folders; /* the folders that `topics` own */
-    struct pmap loans;   /* the borrowers among `topics`, by folder and topic id */
-    struct pmap chunks;  /* the states of partitions, by topic id and chunk number */
-    struct pmap retired; /* by folder */
+    struct pmap topics;   /* by topic id */
+    struct pmap folders;  /* the folders that `topics` own */
+    struct pmap loans;    /* the borrowers among `topics`, by folder and topic id */
+    struct pmap chunks;   /* the states of partitions, by topic id and chunk number */
+    struct pmap retired;  /* by folder */
+    struct pmap suspects; /* by topic id and partition */
     struct tier_owner owner;
     /* Every partition of a tiered topic counts, also before its first upload. So an upload never
      * needs the budget either. */
@@ -56,6 +58,8 @@ void tier_table_end_loan(struct tier_table *t, struct uuid topic_id);
 void tier_table_remove_topic(struct tier_table *t, struct uuid topic_id);
 void tier_table_put_partition(struct tier_table *t, const struct uuid *topic_id, int32_t partition,
                               const struct tier_partition *state);
+void tier_table_put_suspects(struct tier_table *t, const struct uuid *topic_id, int32_t partition,
+                             const struct tier_suspects *suspects);
 
 void tier_table_put_retired(struct tier_table *t, const struct tier_retired *retired);
 void tier_table_remove_retired(struct tier_table *t, struct uuid folder);

@@ -82,7 +82,7 @@ void tier_admin_suspect(struct tier_call *c)
     struct tier_suspects suspects = {.count = 0};
 
     for (; suspects.count < MIN(c->in.items.n, TIER_SUSPECTS_MAX); suspects.count++)
-        suspects.offsets[suspects.count] = c->in.items.v[suspects.count].offset;
+        suspects.offsets[suspects.count] = MAX(c->in.items.v[suspects.count].offset, INT64_C(0));
 
     const struct topic_image *topic = image_topic_by_id(c->image, &c->in.topic_id);
 

@@ -97,6 +97,10 @@ def test_what_a_verification_has_found_stays_in_the_status(start_tiered, bucket)
     assert len(findings(c, "damage", "--verify")) == 2
     assert c.cli("status").returncode == 1
     assert runs(c, "damaged") == [(0, ends[0])] and "are damaged" in line_of_status(c, "tier_damaged")
+    c.kill(2)
+    c.start([2])
+    assert c.cli("status").returncode == 1
+    patiently(lambda: runs(c, "damaged") == [(0, ends[0])], what="the finding after a restart")
     bucket.objects[keys[0]] = whole[keys[0]]
     patiently(lambda: runs(c, "damaged") == [(ends[1], ends[2])], what="the second object")
     bucket.objects |= whole

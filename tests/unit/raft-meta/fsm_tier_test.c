@@ -826,6 +826,39 @@ static void a_snapshot_keeps_the_table_within_its_usage(void **state)
 }
 
 /* TS8: a folder that is both in use and retired would be emptied. */
+static MetaCommand *suspect(const struct meta *m, size_t count)
+{
+    MetaCommand *c = tier_trim(m, 0, 0);
+    MetaTierSuspects *s = item_of(c)->suspects = tier_message(&meta_tier_suspects__descriptor);
+
+    s->offsets = xcalloc(count + 1, sizeof *s->offsets);
+    while (s->n_offsets < count)
+        s->offsets[s->n_offsets++] = INT64_MAX;
+    assert_int_equal(command_level(c), TIER_LOANS_LEVEL);
+    return c;
+}
+
+static void suspects_stay_until_they_are_replaced_or_the_topic_goes(void **state)
+{
+    struct meta *m = *state;
+    const struct uuid id = tiered(m, "t")->topic_id;
+
+    assert_applies(m, raise_level(TIER_LOANS_LEVEL));
+
+    const int64_t bytes = image_usage(m->image).topic_bytes;
+
+    assert_refused(m, suspect(m, TIER_SUSPECTS_MAX + 1), ERR_INVALID_REQUEST);
+    assert_applies(m, suspect(m, TIER_SUSPECTS_MAX));
+    assert_applies(m, tier_upload(m, 0, 100));
+    meta_reload(m);
+    assert_int_equal(tier_table_suspects(image_tiers(m->image), &id, 0)->count, TIER_SUSPECTS_MAX);
+    assert_applies(m, suspect(m, 0));
+    assert_int_equal(image_usage(m->image).topic_bytes, bytes);
+    assert_applies(m, suspect(m, 1));
+    assert_applies(m, delete_topic("t"));
+    assert_null(tier_table_suspects(image_tiers(m->image), &id, 0));
+}
+
 static void a_snapshot_cannot_name_a_folder_twice(void **state)
 {
     struct meta *m = *state;
@@ -946,6 +979,7 @@ int main(void)
         TEST(below_the_level_the_key_is_only_stored),
         TEST(the_budget_is_charged_when_tiering_begins),
         TEST(a_snapshot_keeps_the_table_within_its_usage),
+        TEST(suspects_stay_until_they_are_replaced_or_the_topic_goes),
         TEST(a_snapshot_cannot_name_a_folder_twice),
         TEST(a_recovery_drops_the_token_and_the_pending_deletions),
         TEST(a_copy_of_all_nodes_drops_them_too),
