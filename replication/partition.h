@@ -36,6 +36,7 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
+#include "protocol/base/purge_floor.h"
 #include "protocol/wire/cleaning_offsets.h"
 
 /* The state machine refuses more. */
@@ -82,7 +83,8 @@ struct partition_state {
     /* A disaster recovery has left fewer replicas than the min ISR, and the ELR is empty. */
     bool lacks_replicas;
     enum partition_link_mode link_mode;
-    int32_t writable_epoch; /* N6; 0: it has not been promoted */
+    int32_t writable_epoch;    /* N6; 0: it has not been promoted */
+    struct purge_floor purged; /* KP4; the core does not look at it */
 };
 
 /* The log's numbers at the moment of the event. */

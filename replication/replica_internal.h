@@ -230,6 +230,8 @@ void replica_fire_watches_of(struct replica *r, int32_t follower) REQUIRES(r->lo
 bool replica_note_unlocked_facts(struct replica *r) REQUIRES(r->lock);
 /* The start offset that clients see has changed, so every waiting request looks again (R9). */
 void replica_wake_for_start(struct replica *r) REQUIRES(r->lock);
+/* Raises the log start offset and has it stored, unless the log is being truncated. */
+void replica_advance_start(struct replica *r, int64_t offset) REQUIRES(r->lock);
 /* Everyone looks again. */
 void replica_wake_all(struct replica *r) REQUIRES(r->lock);
 /* Takes a state in; not while the log is being cut. */

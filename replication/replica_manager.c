@@ -470,6 +470,28 @@ static void add_epochs_of_report(const struct log *log, const struct partition_s
     view->base_end_offset = epoch < 0 ? end : MIN(MAX(base_end, start), end);
 }
 
+void replica_advance_start(struct replica *r, int64_t offset)
+{
+    /* It fails only if the log is offline or closed, which the log's observer reports. */
+    if (r->cutting || r->removed || offset <= log_start_offset(r->log) ||
+        log_advance_start(r->log, offset) != ERR_NONE)
+        return;
+    log_keep_start(r->log); /* a follower reports only the start that it has stored (R12) */
+    replica_wake_for_start(r);
+}
+
+/* KP4: the replica may have missed the deletion, and its leader may be gone. */
+static void drop_purged(struct replica *r, const struct purge_step *purged) REQUIRES(r->lock)
+{
+    int32_t epoch;
+    int64_t end;
+
+    if (purged->offset <= log_start_offset(r->log) || MUTANT(429))
+        return;
+    log_epoch_end_offset(r->log, MIN(purged->leader_epoch, log_latest_epoch(r->log)), &epoch, &end);
+    replica_advance_start(r, MIN(purged->offset, end));
+}
+
 void replica_take_state(struct replica *r, const struct partition_state *s, struct effects *effects)
 {
     CHECK(!r->cutting);
@@ -484,6 +506,8 @@ void replica_take_state(struct replica *r, const struct partition_state *s, stru
     r->partition_epoch = MAX(r->partition_epoch, s->partition_epoch);
     r->recovering_epoch =
         MAX(r->recovering_epoch, s->recovering ? s->leader_epoch : s->recovering_epoch);
+    for (int step = 0; step < PURGE_STEPS; step++)
+        drop_purged(r, &s->purged.steps[step]);
 
     struct log_view view = replica_log_view(r);
     bool led = partition_role(r->partition) == PARTITION_LEADER;

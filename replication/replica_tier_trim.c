@@ -6,22 +6,12 @@
 #include "replication/replica_internal.h"
 #include "storage/log/log_tier.h"
 
-static void advance_start(struct replica *r, int64_t offset) REQUIRES(r->lock)
-{
-    /* It fails only if the log is offline or closed, which the log's observer reports. */
-    if (r->cutting || r->removed || offset <= log_start_offset(r->log) ||
-        log_advance_start(r->log, offset) != ERR_NONE)
-        return;
-    log_keep_start(r->log); /* a follower reports only the start that it has stored (R12) */
-    replica_wake_for_start(r);
-}
-
 void replica_tier_trim(struct replica *r)
 {
     int64_t now_unix_ms = env_unix_ms(r->manager->options.env);
 
-    advance_start(r,
-                  log_tier_due_start(r->log, partition_high_watermark(r->partition), now_unix_ms));
+    replica_advance_start(
+        r, log_tier_due_start(r->log, partition_high_watermark(r->partition), now_unix_ms));
 }
 
 void replica_tier_configure(struct replica *r, const struct log_config *config, int64_t old_start)
@@ -34,7 +24,7 @@ void replica_tier_configure(struct replica *r, const struct log_config *config, 
     if (r->is_tiered)
         replica_tier_trim(r);
     else if (partition_role(r->partition) == PARTITION_LEADER)
-        advance_start(r, MIN(old_start, log_end_offset(r->log)));
+        replica_advance_start(r, MIN(old_start, log_end_offset(r->log)));
     if (has_switched || old_start != config->tier_start_offset)
         replica_wake_for_start(r);
 }

@@ -198,12 +198,11 @@ static void choose_replicas(const struct planning *x, struct int32_array *replic
     keep_order(replicas, former);
 }
 
-static bool awaits_broker(const struct planning *x)
+static bool awaits_broker(const struct planning *x, struct int32_array nodes)
 {
-    for (int32_t k = 0; x->was != NULL && k < x->was->replicas.n; k++) {
-        int32_t node = x->was->replicas.v[k];
-
-        if (has_id(x->survey->results[0].brokers, node) && !kept_survey_has(x->survey, node))
+    for (int32_t k = 0; k < nodes.n; k++) {
+        if (has_id(x->survey->results[0].brokers, nodes.v[k]) &&
+            !kept_survey_has(x->survey, nodes.v[k]))
             return true;
     }
     return false;
@@ -220,10 +219,12 @@ static enum kept_lack lack_of_replica(const struct planning *x, int64_t start_of
 {
     bool is_complete = x->was == NULL;
 
-    for (int32_t k = 0; !is_complete && k < x->holding_count; k++)
-        is_complete =
-            x->holdings[k].entry->end_offset >= 0 && has_id(x->was->complete, x->holdings[k].node);
-    if (!is_complete && awaits_broker(x))
+    /* KP3: after a power failure, another complete replica may have more. */
+    for (const struct kept_holding *h = x->holdings;
+         !is_complete && h < x->holdings + x->holding_count; h++)
+        is_complete = h->entry->end_offset >= 0 && has_id(x->was->complete, h->node) &&
+                      !(h->entry->is_doubtful && awaits_broker(x, x->was->complete));
+    if (!is_complete && awaits_broker(x, x->was->replicas))
         return KEPT_LACKS_BROKER;
     if (x->best == NULL)
         return KEPT_LACKS_ALL;

@@ -223,7 +223,7 @@ static int alter_in_place(struct cli *cli)
 
     topic_say_undo_of_configs(cli, &c);
     if (!cli_confirm_if(cli, loses_records || cli_has(cli, "--purge"), "make this change") ||
-        (c.n > 0 && !configs_apply(cli->admin, &c)) || !topic_purge_records(cli, name) ||
+        (c.n > 0 && !configs_apply(cli->admin, &c)) || !topic_purge_records(cli, name, NULL) ||
         (after > before && !add_partitions(cli->admin, name, after, false)))
         return cli->admin->failure;
     await_partitions(cli->admin, name, after, INT32_MAX);

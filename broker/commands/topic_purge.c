@@ -3,6 +3,7 @@
 #include "broker/commands/topic_restore.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
+#include "broker/text/words.h"
 
 /* ---- what a deletion leaves ---- */
 
@@ -136,8 +137,17 @@ static bool are_all_erased(const struct kept_survey *s)
     return true;
 }
 
-/* KP4: until then, another cluster can restore the records. */
-bool topic_await_bucket(struct cli *cli, struct str topic)
+static bool is_retired(const struct peer_kept_result *r, const struct uuid *folder)
+{
+    for (int32_t k = 0; folder != NULL && k < r->folders.n; k++)
+        if (uuid_eq(&r->folders.v[k], folder))
+            return true;
+    return false;
+}
+
+/* KP4: until then, another cluster can restore the records. `folder` is that of a topic that
+ * exists, or NULL. If it is retired meanwhile, no leader sweeps it any more. */
+static bool await_bucket(struct cli *cli, struct str topic, const struct uuid *folder)
 {
     const struct peer_kept_call call = kept_calls_new("remains", topic);
     struct admin *a = cli->admin;
@@ -147,6 +157,13 @@ bool topic_await_bucket(struct cli *cli, struct str topic)
     do {
         if (!kept_calls_ask_all(a, &call, &s))
             return knows_no_remains(a);
+        if (is_retired(&s.results[0], folder)) {
+            admin_fail(a, EXIT_FINDING,
+                       "topic %.*s was deleted or its tiering has ended before the bucket had "
+                       "erased the records. To empty its whole folder, run `fluxmq topic purge`",
+                       STR_ARG(topic));
+            return false;
+        }
         if (are_all_erased(&s))
             return true;
     } while (s.results[0].obstacle.len <= 0 && admin_retry(&retry));
@@ -160,6 +177,11 @@ bool topic_await_bucket(struct cli *cli, struct str topic)
         STR_ARG(topic), obstacle.len > 0 ? "erase nothing there while " : "go on erasing them",
         STR_ARG(obstacle), obstacle.len > 0 ? "" : ", and `fluxmq tier status` shows if they fail");
     return false;
+}
+
+bool topic_await_bucket(struct cli *cli, struct str topic)
+{
+    return await_bucket(cli, topic, NULL);
 }
 
 /* ---- purging ---- */
@@ -216,34 +238,147 @@ bool topic_await_purge(struct cli *cli, struct str topic, const struct uuid *id)
     return warn_of_copies(cli->admin, topic, id, NULL) && await_disks(cli, topic, id);
 }
 
-static bool purge(struct cli *cli, struct str topic, const struct uuid *id)
+static bool ask_purge(struct admin *a, struct admin_route to, struct str topic,
+                      const struct uuid *id, struct peer_kept_result *out)
 {
     struct peer_kept_call call = kept_calls_new("purge", topic);
-    struct peer_kept_result r;
 
     call.topic_id = *id;
-    if (kept_calls_ask(cli->admin, TO_ANY_NODE, &call, &r))
-        return await_disks(cli, topic, id);
-    if (cli->admin->error_code == ERR_UNSUPPORTED_VERSION) /* it keeps nothing */
+    return kept_calls_ask(a, to, &call, out);
+}
+
+/* Returns true if the failure only means that the cluster keeps nothing. */
+static bool explain_failure(struct admin *a, struct str topic)
+{
+    const struct errmsg why = a->why;
+
+    if (a->error_code == ERR_UNSUPPORTED_VERSION)
         return true;
-
-    const struct errmsg why = cli->admin->why;
-
-    admin_fail(cli->admin, cli->admin->failure,
-               "the deleted records of topic %.*s are not purged: %.300s", STR_ARG(topic),
-               why.text);
+    admin_fail(a, a->failure, "the deleted records of topic %.*s are not purged: %.300s",
+               STR_ARG(topic), why.text);
     return false;
 }
 
-bool topic_purge_records(struct cli *cli, struct str topic)
+static bool purge_deleted(struct cli *cli, struct str topic, const struct uuid *id)
+{
+    struct peer_kept_result r;
+
+    return ask_purge(cli->admin, TO_ANY_NODE, topic, id, &r) ? await_disks(cli, topic, id)
+                                                             : explain_failure(cli->admin, topic);
+}
+
+/* The start offsets that the image has from this purge. Each is -1 until its leader has replied. */
+struct floors {
+    const struct metadata_response_metadata_response_topic *topic;
+    int64_t *offsets;
+    const struct uuid *folder; /* NULL: the topic owns none */
+    bool has_asked;
+};
+
+/* Returns false if another try would fail too. */
+static bool ask_for_floors(struct admin *a, struct admin_route to, struct floors *f)
+{
+    struct peer_kept_result r;
+
+    a->error_code = 0;
+    if (!ask_purge(a, to, f->topic->name, &f->topic->topic_id, &r))
+        return to.kind == ROUTE_NODE &&
+               (a->error_code == 0 || a->error_code == ERR_FENCED_LEADER_EPOCH ||
+                a->error_code == ERR_REQUEST_TIMED_OUT);
+    f->has_asked = true;
+    f->folder = r.folders.n > 0 ? r.folders.v : f->folder;
+    for (int32_t k = 0; k < r.floors.n; k++) {
+        if (r.floors.v[k].partition >= 0 && r.floors.v[k].partition < f->topic->partitions.n)
+            f->offsets[r.floors.v[k].partition] = r.floors.v[k].start_offset;
+    }
+    return true;
+}
+
+static bool owes_floor(const struct metadata_response *m, int32_t node, const struct floors *f)
+{
+    for (int32_t k = 0; m->topics.n == 1 && k < m->topics.v[0].partitions.n; k++) {
+        int32_t p = m->topics.v[0].partitions.v[k].partition_index;
+
+        if (m->topics.v[0].partitions.v[k].leader_id == node && p >= 0 &&
+            p < f->topic->partitions.n && f->offsets[p] < 0)
+            return true;
+    }
+    return false;
+}
+
+/* Without any leader, the purge still erases what the brokers keep. */
+static bool ask_leaders(struct admin *a, struct floors *f)
+{
+    const struct metadata_response *m = admin_metadata(a, &f->topic->name, 1);
+
+    for (int32_t k = 0; m != NULL && k < m->brokers.n; k++) {
+        int32_t node = m->brokers.v[k].node_id;
+
+        if (owes_floor(m, node, f) && !ask_for_floors(a, TO_NODE(node), f))
+            return false;
+    }
+    return m != NULL && (f->has_asked || ask_for_floors(a, TO_ANY_NODE, f));
+}
+
+static int32_t first_without_floor(const struct floors *f)
+{
+    for (int32_t p = 0; p < f->topic->partitions.n; p++)
+        if (f->offsets[p] < 0)
+            return p;
+    return -1;
+}
+
+/* A replica that had missed the deletion may have been elected just before the purge. */
+static int32_t first_undeleted(const struct floors *f, const struct partition_list *deleted)
+{
+    for (int32_t k = 0; deleted != NULL && k < deleted->n; k++) {
+        int32_t p = deleted->v[k].index;
+
+        if (p >= 0 && p < f->topic->partitions.n && f->offsets[p] < deleted->v[k].offset)
+            return p;
+    }
+    return -1;
+}
+
+/* KP4: only its leader knows which records a partition has deleted. */
+static bool purge_live(struct cli *cli, const struct metadata_response_metadata_response_topic *t,
+                       const struct partition_list *deleted)
+{
+    struct admin *a = cli->admin;
+    struct admin_retry retry = admin_retry_begin(a);
+    struct floors f = {.topic = t,
+                       .offsets = admin_alloc(a, (size_t)t->partitions.n + 1, sizeof *f.offsets)};
+
+    for (int32_t p = 0; p < t->partitions.n; p++)
+        f.offsets[p] = -1;
+    do {
+        if (!ask_leaders(a, &f))
+            return explain_failure(a, t->name);
+    } while (first_without_floor(&f) >= 0 && admin_retry(&retry));
+    if (first_without_floor(&f) >= 0)
+        admin_fail(a, EXIT_FINDING,
+                   "no leader of %.*s-%d has confirmed the purge, so a replica that has missed a "
+                   "deletion could still serve its records. When `fluxmq status` shows a leader, "
+                   "run this command again",
+                   STR_ARG(t->name), first_without_floor(&f));
+    else if (first_undeleted(&f, deleted) >= 0)
+        admin_fail(a, EXIT_FINDING,
+                   "the new leader of %.*s-%d has missed the deletion; run this command again",
+                   STR_ARG(t->name), first_undeleted(&f, deleted));
+    else
+        return await_disks(cli, t->name, &t->topic_id) && await_bucket(cli, t->name, f.folder);
+    return false;
+}
+
+bool topic_purge_records(struct cli *cli, struct str topic, const struct partition_list *deleted)
 {
     if (!cli_has(cli, "--purge"))
         return true;
 
     const struct metadata_response_metadata_response_topic *t = admin_topic(cli->admin, topic);
 
-    return t != NULL && purge(cli, topic, &t->topic_id) &&
-           warn_of_copies(cli->admin, topic, &t->topic_id, NULL) && topic_await_bucket(cli, topic);
+    return t != NULL && warn_of_copies(cli->admin, topic, &t->topic_id, NULL) &&
+           purge_live(cli, t, deleted);
 }
 
 static bool is_wanted(const struct cli *cli, const struct uuid *id)
@@ -254,23 +389,63 @@ static bool is_wanted(const struct cli *cli, const struct uuid *id)
            (uuid_parse(str_from(cli_flag(cli, "--topic-id")), &wanted) && uuid_eq(id, &wanted));
 }
 
+/* What `fluxmq topic purge` erases. */
+struct targets {
+    const struct metadata_response_metadata_response_topic *live; /* or NULL */
+    struct uuid *ids; /* of the topics, with that of `live` first */
+    int32_t count;
+    struct uuid_array folders;
+};
+
+/* A folder outlives what the image keeps of its topic, and stays if a topic's tiering ends. */
+static bool find_folders(struct cli *cli, struct str topic, struct uuid_array *out)
+{
+    const struct peer_kept_call call = kept_calls_new("remains", topic);
+    struct peer_kept_result r;
+
+    out->n = 0;
+    if (cli_has(cli, "--topic-id"))
+        return true;
+    if (!kept_calls_ask(cli->admin, TO_ANY_NODE, &call, &r))
+        return false;
+    *out = r.folders;
+    return true;
+}
+
 /* A broker that is down, or the bucket, may keep records of a topic although none is listed. */
-static int32_t find_ids(struct cli *cli, struct str topic, const struct peer_kept_result *list,
-                        struct uuid *ids)
+static bool find_targets(struct cli *cli, struct str topic, const struct peer_kept_result *list,
+                         struct targets *out)
 {
     const struct metadata_response *m = admin_metadata(cli->admin, &topic, 1);
-    int32_t count = 0;
 
+    *out = (struct targets){
+        .ids = admin_alloc(cli->admin, (size_t)list->topics.n + 1, sizeof *out->ids)};
     if (m == NULL)
-        return -1;
+        return false;
     if (m->topics.n == 1 && m->topics.v[0].error_code == 0 &&
-        is_wanted(cli, &m->topics.v[0].topic_id))
-        ids[count++] = m->topics.v[0].topic_id;
+        is_wanted(cli, &m->topics.v[0].topic_id)) {
+        out->live = m->topics.v;
+        out->ids[out->count++] = out->live->topic_id;
+    }
     for (int32_t k = 0; k < list->topics.n; k++) {
         if (is_wanted(cli, &list->topics.v[k].topic_id))
-            ids[count++] = list->topics.v[k].topic_id;
+            out->ids[out->count++] = list->topics.v[k].topic_id;
     }
-    return count;
+    return find_folders(cli, topic, &out->folders);
+}
+
+/* The folders go first, because the purge of a topic may remove one of them. */
+static bool purge_targets(struct cli *cli, struct str topic, const struct targets *t)
+{
+    struct peer_kept_result r;
+    bool ok = true;
+
+    for (int32_t k = 0; ok && k < t->folders.n; k++)
+        ok = ask_purge(cli->admin, TO_ANY_NODE, topic, &t->folders.v[k], &r);
+    for (int32_t k = t->live != NULL ? 1 : 0; ok && k < t->count; k++)
+        ok = purge_deleted(cli, topic, &t->ids[k]);
+    return ok &&
+           (t->live != NULL ? purge_live(cli, t->live, NULL) : topic_await_bucket(cli, topic));
 }
 
 int topic_run_purge(struct cli *cli)
@@ -278,21 +453,17 @@ int topic_run_purge(struct cli *cli)
     struct admin *a = cli->admin;
     struct str topic = cli_operand(cli, 0);
     struct restorables all;
+    struct targets targets;
     int32_t kept_count = 0;
 
     if (topic.len == 0)
         return admin_fail(a, EXIT_USAGE, "the topic's name is empty");
-    if (!restorables_find(cli, topic, &all))
+    if (!restorables_find(cli, topic, &all) ||
+        !find_targets(cli, topic, &all.survey.results[0], &targets))
         return a->failure;
-
-    struct uuid *ids = admin_alloc(a, (size_t)all.survey.results[0].topics.n + 1, sizeof *ids);
-    int32_t count = find_ids(cli, topic, &all.survey.results[0], ids);
-
-    if (count <= 0)
-        return count < 0
-                   ? a->failure
-                   : admin_fail(a, EXIT_FINDING, "topic %.*s neither exists nor is kept%s",
-                                STR_ARG(topic), cli_has(cli, "--topic-id") ? " with this id" : "");
+    if (targets.count == 0 && targets.folders.n <= 0)
+        return admin_fail(a, EXIT_FINDING, "topic %.*s neither exists nor is kept%s",
+                          STR_ARG(topic), cli_has(cli, "--topic-id") ? " with this id" : "");
     for (int32_t k = 0; k < all.count; k++) {
         if (all.v[k].source.kind != KEPT_STRAYS)
             all.v[kept_count++] = all.v[k];
@@ -300,19 +471,16 @@ int topic_run_purge(struct cli *cli)
     all.count = kept_count;
     cli->result = json_pack("{so so s[] sb}", "topic", json_of_text(topic), "kept",
                             restorables_print(cli, &all), "copies", "purged", false);
+    if (targets.folders.n > 0)
+        cli_say(cli, "This empties %d retired folder%s in the bucket (see `fluxmq tier list`).",
+                targets.folders.n, words_plural(targets.folders.n));
     cli_say(cli,
             "Nothing that was deleted of topic %.*s can be restored afterwards. Records that "
             "consumers can read stay.",
             STR_ARG(topic));
-    if (!warn_of_copies(a, topic, cli_has(cli, "--topic-id") ? ids : &(struct uuid){{0}},
+    if (!warn_of_copies(a, topic, cli_has(cli, "--topic-id") ? targets.ids : &(struct uuid){{0}},
                         json_object_get(cli->result, "copies")) ||
-        !cli_confirm(cli, "erase the deleted records"))
-        return a->failure;
-    for (int32_t k = 0; k < count; k++) {
-        if (!purge(cli, topic, &ids[k]))
-            return a->failure;
-    }
-    if (!topic_await_bucket(cli, topic))
+        !cli_confirm(cli, "erase the deleted records") || !purge_targets(cli, topic, &targets))
         return a->failure;
     json_object_set_new(cli->result, "purged", json_true());
     cli_say(cli, "Purged the deleted records of topic %.*s%s.", STR_ARG(topic),

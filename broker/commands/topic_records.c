@@ -224,7 +224,7 @@ int topic_run_delete_records(struct cli *cli)
         if (!cli_has(cli, "--purge"))
             return EXIT_OK;
         return cli_confirm(cli, "erase the records of earlier deletions") &&
-                       topic_purge_records(cli, d.topic)
+                       topic_purge_records(cli, d.topic, &d.list)
                    ? EXIT_OK
                    : cli->admin->failure;
     }
@@ -247,5 +247,5 @@ int topic_run_delete_records(struct cli *cli)
     json_object_set_new(cli->result, "applied", json_true());
     cli_say(cli, "Deleted up to %lld record%s of topic %.*s.", (long long)d.count,
             words_plural(d.count), STR_ARG(d.topic));
-    return topic_purge_records(cli, d.topic) ? EXIT_OK : cli->admin->failure;
+    return topic_purge_records(cli, d.topic, &d.list) ? EXIT_OK : cli->admin->failure;
 }

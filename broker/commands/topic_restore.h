@@ -8,6 +8,7 @@
 #include "broker/cli/command.h"
 #include "broker/client/configs.h"
 #include "broker/client/kept_calls.h"
+#include "broker/client/partitions.h"
 
 #define PURGE_FLAG                                                                                 \
     {                                                                                              \
@@ -22,8 +23,10 @@ int topic_run_purge(struct cli *cli);
 bool topic_say_undo(struct cli *cli, const struct str *topics, int32_t count, bool deletes_topics);
 /* The same after loss_of_configs(), if the change lets the retention take records. */
 void topic_say_undo_of_configs(struct cli *cli, const struct configs_change *c);
-/* With --purge, erases what the brokers keep of the deleted records of a topic that exists. */
-MUST_USE bool topic_purge_records(struct cli *cli, struct str topic);
+/* With --purge, erases what the brokers keep of the deleted records of a topic that exists. Unless
+ * `deleted` is NULL, it has the start offsets that the command has asked for. */
+MUST_USE bool topic_purge_records(struct cli *cli, struct str topic,
+                                  const struct partition_list *deleted);
 /* With --purge, waits until the brokers have erased a deleted topic. */
 MUST_USE bool topic_await_purge(struct cli *cli, struct str topic, const struct uuid *id);
 /* After a purge, waits until the bucket has erased the records. */

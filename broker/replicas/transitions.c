@@ -128,6 +128,7 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         .removal_offset = p->removal_offset,
         .lacks_replicas = partition_lacks_replicas(i, p),
         .link_mode = link_mode(i, &id->topic_id),
+        .purged = kept_table_floor(image_kept(i), &id->topic_id, id->partition),
     };
     if (s->link_mode != PARTITION_LINK_NONE)
         s->writable_epoch =

@@ -7,6 +7,7 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_purge_floor.h"
 #include "raft-meta/fsm/tier_state.h"
 #include "raft-meta/image/link_table.h"
 #include "raft-meta/image/share_table.h"
@@ -174,6 +175,40 @@ MetaKeptState *kept_state_unpack(const struct kept_topic *t)
     return is_valid ? m : NULL;
 }
 
+static uint64_t replica_key(size_t partition, int32_t node)
+{
+    return (uint64_t)partition << 32 | (uint32_t)node;
+}
+
+static int compare_keys(const void *left, const void *right)
+{
+    const uint64_t *a = left, *b = right;
+
+    return (*a > *b) - (*a < *b);
+}
+
+void fsm_kept_put_topic(struct image *i, struct kept_topic t)
+{
+    MetaKeptState *state = kept_state_unpack(&t);
+    uint64_t *keys = xcalloc((size_t)t.state.len + 1, sizeof *keys); /* a node takes a byte */
+
+    CHECK(state != NULL);
+    t.complete = keys;
+    t.complete_count = 0;
+    for (size_t p = 0; p < state->n_partitions; p++) {
+        const MetaKeptState__Partition *was = state->partitions[p];
+
+        if (was->n_replicas == 1)
+            keys[t.complete_count++] = replica_key(p, was->replicas[0]);
+        for (size_t k = 0; was->n_replicas > 1 && k < was->n_complete; k++)
+            keys[t.complete_count++] = replica_key(p, was->complete[k]);
+    }
+    qsort(keys, t.complete_count, sizeof *keys, compare_keys);
+    kept_table_put_topic(image_edit_kept(i), &t);
+    free(keys);
+    meta_kept_state__free_unpacked(state, NULL);
+}
+
 /* ---- forgetting ---- */
 
 /* KP4: a node that is down may have purged records in its replica, which would become a stray. */
@@ -319,12 +354,10 @@ static void purge_folder(struct image *i, const struct topic_image *t, struct uu
 static void purge_records(struct image *i, const struct topic_image *t)
 {
     const struct uuid *folder = own_folder(i, &t->id);
-    int32_t count = kept_table_purge_count(image_kept(i), &t->id);
+    struct topic_purges purges = kept_table_purges(image_kept(i), &t->id);
 
-    kept_table_put_purges(
-        image_edit_kept(i),
-        &(struct topic_purges){.id = t->id,
-                               .count = count < INT32_MAX && !MUTANT(415) ? count + 1 : count});
+    purges.count += purges.count < INT32_MAX && !MUTANT(415);
+    kept_table_put_purges(image_edit_kept(i), &purges);
     if (folder != NULL)
         purge_folder(i, t, *folder);
     purge_source(i, t);
@@ -351,7 +384,7 @@ static struct str borrower_of_kept(const struct image *i, const struct kept_topi
     return is_tiered ? borrower_of(i, &folder) : STR_NULL;
 }
 
-static MetaOutcome *purge(struct image *i, const struct uuid *id)
+static MetaOutcome *purge(struct image *i, const struct uuid *id, const MetaForgetKept *c)
 {
     const struct topic_image *t = image_topic_by_id(i, id);
     const struct kept_topic *kept = kept_table_topic(image_kept(i), id);
@@ -363,12 +396,21 @@ static MetaOutcome *purge(struct image *i, const struct uuid *id)
     if (kept != NULL && is_being_restored(i, kept))
         return outcome_new(ERR_INVALID_REQUEST, "The topic is being restored.");
 
-    struct str borrower = kept != NULL ? borrower_of_kept(i, kept) : STR_NULL;
+    struct str borrower = kept != NULL ? borrower_of_kept(i, kept)
+                          : t == NULL  ? borrower_of(i, id)
+                                       : STR_NULL;
 
     if (!str_is_null(borrower))
         return outcome_new(ERR_POLICY_VIOLATION, BORROWED_TEXT, STR_ARG(borrower));
+
+    MetaOutcome *refusal = t != NULL ? fsm_purge_floor_raise(i, t, c) : NULL;
+
+    if (refusal != NULL)
+        return refusal;
     if (t != NULL)
         purge_records(i, t);
+    else if (tier_table_retired(image_tiers(i), id) != NULL)
+        empty_folder(i, id);
     else if (kept != NULL || image_topic_was_deleted(i, id))
         purge_deleted(i, *id);
     else
@@ -385,17 +427,9 @@ bool fsm_kept_missed_purge(const struct image *i, const struct uuid *id, int32_t
         kept_table_purge_count(image_kept(i), id) == 0 || MUTANT(470))
         return false;
 
-    MetaKeptState *state = kept_state_unpack(kept);
+    const uint64_t key = replica_key((size_t)partition, node);
 
-    CHECK(state != NULL); /* a snapshot is checked when it is read */
-
-    const MetaKeptState__Partition *was = state->partitions[partition];
-    bool is_complete = was->n_replicas == 1 && was->replicas[0] == node;
-
-    for (size_t k = 0; k < was->n_complete; k++)
-        is_complete = is_complete || was->complete[k] == node;
-    meta_kept_state__free_unpacked(state, NULL);
-    return !is_complete;
+    return bsearch(&key, kept->complete, kept->complete_count, sizeof key, compare_keys) == NULL;
 }
 
 MetaOutcome *fsm_forget_kept(struct fsm_step *s, const MetaForgetKept *c)
@@ -403,7 +437,7 @@ MetaOutcome *fsm_forget_kept(struct fsm_step *s, const MetaForgetKept *c)
     struct uuid id;
 
     if (proto_uuid(&c->topic_id, &id))
-        return purge(s->after, &id);
+        return purge(s->after, &id, c);
     if (c->topic_id.len > 0)
         return outcome_new(ERR_INVALID_REQUEST, "The command is malformed.");
     for (const struct kept_topic *t; (t = first_to_go(s->after, image_time_ms(s->after))) != NULL;)
@@ -468,7 +502,7 @@ void fsm_kept_on_topic_deletion(struct fsm_step *s, const struct topic_image *t,
                               .state = {state, to_int32_checked((int64_t)size)}};
 
     if (c->purges || make_room(s->after, &kept))
-        kept_table_put_topic(image_edit_kept(s->after), &kept);
+        fsm_kept_put_topic(s->after, kept);
     free(state);
 }
 

@@ -30,6 +30,8 @@ bool fsm_kept_missed_purge(const struct image *i, const struct uuid *id, int32_t
 /* The command that forgets what has expired at this cluster time, or NULL. The caller frees it. */
 MetaCommand *fsm_kept_expiry(const struct image *i, int64_t now_ms);
 
+/* Its state must be valid. */
+void fsm_kept_put_topic(struct image *i, struct kept_topic t);
 /* Returns NULL if the state is not valid, which only a damaged snapshot can cause. Free it with
  * meta_kept_state__free_unpacked(). */
 MetaKeptState *kept_state_unpack(const struct kept_topic *t);

@@ -5,6 +5,7 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_kept.h"
+#include "raft-meta/fsm/fsm_purge_floor.h"
 #include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/image/share_table.h"
@@ -220,6 +221,7 @@ void fsm_origin_on_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
         partitions[p] =
             begin_partition(s, &origin, m, p, state != NULL ? state->partitions[p] : NULL);
     kept_table_put_origin(image_edit_kept(s->after), &origin);
+    fsm_purge_floor_inherit(s->after, id, &origin.source);
     free(partitions);
     if (state == NULL)
         return;

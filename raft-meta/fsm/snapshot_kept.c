@@ -77,11 +77,21 @@ static void put_purges(const struct output *out, const struct topic_purges *p)
         m.start_offsets[m.n_start_offsets++] = p->partitions[k].start_offset;
         m.generations[m.n_generations++] = p->partitions[k].generation;
     }
+    m.floor_offsets = xcalloc((size_t)p->floor_count * PURGE_STEPS + 1, sizeof *m.floor_offsets);
+    m.floor_epochs = xcalloc((size_t)p->floor_count * PURGE_STEPS + 1, sizeof *m.floor_epochs);
+    for (int32_t k = 0; k < p->floor_count; k++) {
+        for (int step = 0; step < PURGE_STEPS; step++) {
+            m.floor_offsets[m.n_floor_offsets++] = p->floors[k].steps[step].offset;
+            m.floor_epochs[m.n_floor_epochs++] = p->floors[k].steps[step].leader_epoch;
+        }
+    }
     r.body_case = META_SNAPSHOT_RECORD__BODY_PURGES;
     r.purges = &m;
     out->put(out->ctx, &r);
     free(m.start_offsets);
     free(m.generations);
+    free(m.floor_offsets);
+    free(m.floor_epochs);
 }
 
 void snapshot_kept_put(const struct image *i, void (*put)(void *ctx, const MetaSnapshotRecord *r),
@@ -127,7 +137,7 @@ static const char *take_topic(struct image *i, const MetaSnapshotKeptTopic *m)
         image_topic_by_id(i, &t.id) != NULL || topic_name_is_bad(t.name, &why) ||
         t.partition_count <= 0 || t.deleted_ms < 0 || t.expires_ms < 0)
         return "a deleted topic is invalid";
-    kept_table_put_topic(image_edit_kept(i), &t);
+    fsm_kept_put_topic(i, t);
     return NULL;
 }
 
@@ -159,10 +169,19 @@ static const char *take_origin(struct image *i, const MetaOrigin *m)
 static const char *take_purges(struct image *i, const MetaSnapshotPurges *m)
 {
     struct purged_partition *partitions = xcalloc(m->n_start_offsets + 1, sizeof *partitions);
-    struct topic_purges p = {.count = m->count, .partitions = partitions};
+    struct purge_floor *floors = xcalloc(m->n_floor_offsets / PURGE_STEPS + 1, sizeof *floors);
+    struct topic_purges p = {.count = m->count, .partitions = partitions, .floors = floors};
     bool is_valid = proto_uuid(&m->id, &p.id) && m->count >= 0 &&
-                    m->n_generations == m->n_start_offsets && m->n_generations <= INT32_MAX;
+                    m->n_generations == m->n_start_offsets && m->n_generations <= INT32_MAX &&
+                    m->n_floor_epochs == m->n_floor_offsets && m->n_floor_epochs <= INT32_MAX &&
+                    m->n_floor_epochs % PURGE_STEPS == 0;
 
+    for (size_t k = 0; is_valid && k < m->n_floor_offsets; k++) {
+        floors[k / PURGE_STEPS].steps[k % PURGE_STEPS] =
+            (struct purge_step){m->floor_offsets[k], m->floor_epochs[k]};
+        p.floor_count = (int32_t)(k / PURGE_STEPS) + 1;
+        is_valid = m->floor_offsets[k] >= 0;
+    }
     for (size_t k = 0; is_valid && k < m->n_start_offsets; k++) {
         partitions[p.partition_count++] =
             (struct purged_partition){m->start_offsets[k], m->generations[k]};
@@ -170,6 +189,7 @@ static const char *take_purges(struct image *i, const MetaSnapshotPurges *m)
     }
     if (is_valid)
         kept_table_put_purges(image_edit_kept(i), &p);
+    free(floors);
     free(partitions);
     return is_valid ? NULL : "the purges of a topic are invalid";
 }

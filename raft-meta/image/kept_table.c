@@ -72,7 +72,7 @@ static const struct topic_purges *purges_of(struct pmap_item *item)
 
 static int64_t usage_of_purges(const struct topic_purges *p)
 {
-    return 48 + INT64_C(20) * p->partition_count;
+    return 48 + INT64_C(20) * p->partition_count + INT64_C(28) * p->floor_count;
 }
 
 /* ---- reading ---- */
@@ -114,11 +114,25 @@ const struct topic_purges *kept_table_purges_next(const struct kept_table *t,
     return purges_of(pmap_next(&t->purges, id_key(after), false));
 }
 
-int32_t kept_table_purge_count(const struct kept_table *t, const struct uuid *id)
+struct topic_purges kept_table_purges(const struct kept_table *t, const struct uuid *id)
 {
     const struct topic_purges *p = purges_of(pmap_find(&t->purges, id_key(id)));
 
-    return p != NULL ? p->count : 0;
+    return p != NULL ? *p : (struct topic_purges){.id = *id};
+}
+
+struct purge_floor kept_table_floor(const struct kept_table *t, const struct uuid *id,
+                                    int32_t partition)
+{
+    const struct topic_purges p = kept_table_purges(t, id);
+
+    return partition >= 0 && partition < p.floor_count ? p.floors[partition]
+                                                       : (struct purge_floor){{{0, 0}}};
+}
+
+int32_t kept_table_purge_count(const struct kept_table *t, const struct uuid *id)
+{
+    return kept_table_purges(t, id).count;
 }
 
 struct purged_partition kept_table_purged(const struct kept_table *t, const struct uuid *folder,
@@ -177,11 +191,13 @@ void kept_table_drop(struct kept_table *t)
 
 void kept_table_put_topic(struct kept_table *t, const struct kept_topic *topic)
 {
-    struct item *n = item_new((size_t)topic->name.len + (size_t)topic->state.len);
+    size_t size = topic->complete_count * sizeof *topic->complete;
+    struct item *n = item_new(size + (size_t)topic->name.len + (size_t)topic->state.len);
     struct item *index = item_new(0);
     uint8_t *at = (uint8_t *)n->rest;
 
     n->topic = *topic;
+    n->topic.complete = copy_to(&at, topic->complete, size);
     n->topic.name.ptr = copy_to(&at, topic->name.ptr, (size_t)topic->name.len);
     n->topic.state.ptr = copy_to(&at, topic->state.ptr, (size_t)topic->state.len);
     n->item.key = id_key(&n->topic.id);
@@ -235,11 +251,13 @@ void kept_table_remove_origin(struct kept_table *t, struct uuid id)
 void kept_table_put_purges(struct kept_table *t, const struct topic_purges *purges)
 {
     size_t size = (size_t)purges->partition_count * sizeof *purges->partitions;
-    struct item *n = item_new(size);
+    size_t floors_size = (size_t)purges->floor_count * sizeof *purges->floors;
+    struct item *n = item_new(size + floors_size);
     uint8_t *at = (uint8_t *)n->rest;
 
     n->purges = *purges;
     n->purges.partitions = copy_to(&at, purges->partitions, size);
+    n->purges.floors = copy_to(&at, purges->floors, floors_size);
     n->item.key = id_key(&n->purges.id);
     kept_table_remove_purges(t, purges->id);
     t->topic_bytes += usage_of_purges(&n->purges);

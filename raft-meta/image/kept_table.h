@@ -9,6 +9,7 @@
 #ifndef FLUXMQ_RAFT_META_KEPT_TABLE_H
 #define FLUXMQ_RAFT_META_KEPT_TABLE_H
 
+#include "protocol/base/purge_floor.h"
 #include "raft-meta/image/deleted_topics.h"
 #include "raft-meta/image/image.h"
 
@@ -27,6 +28,9 @@ struct kept_topic {
     int64_t deleted_ms, expires_ms; /* cluster time */
     struct uuid restored_as;        /* zero: it has not been restored */
     struct bytes state;             /* a packed MetaKeptState */
+    /* An index of the state's complete replicas, which fsm_kept_put_topic() makes. */
+    size_t complete_count;
+    const uint64_t *complete;
 };
 
 struct origin_partition {
@@ -60,6 +64,8 @@ struct topic_purges {
     int32_t count;           /* of a topic: an entry that was made at a lower count is void */
     int32_t partition_count; /* of a folder */
     const struct purged_partition *partitions;
+    int32_t floor_count; /* of a topic; later partitions have no floor */
+    const struct purge_floor *floors;
 };
 
 struct kept_table {
@@ -92,6 +98,10 @@ const struct topic_origin *kept_table_origin_next(const struct kept_table *t,
                                                   const struct uuid *after);
 const struct topic_purges *kept_table_purges_next(const struct kept_table *t,
                                                   const struct uuid *after);
+/* If there was no purge, the results of these three have only zeros, apart from the id. */
+struct topic_purges kept_table_purges(const struct kept_table *t, const struct uuid *id);
+struct purge_floor kept_table_floor(const struct kept_table *t, const struct uuid *id,
+                                    int32_t partition);
 int32_t kept_table_purge_count(const struct kept_table *t, const struct uuid *id);
 /* All fields are 0 if the folder has had no purge. */
 struct purged_partition kept_table_purged(const struct kept_table *t, const struct uuid *folder,

@@ -54,6 +54,9 @@ static struct salvage_manifest manifest_of_replica(struct log *l, enum salvage_c
         m.segment_bytes = log_size_bytes(l);
     }
     m.high_watermark = MAX(l->checkpointed_high_watermark, INT64_C(0));
+    mutex_lock(&l->dir->lock);
+    m.is_doubtful = l->dir->doubt.text[0] != '\0' && !atomic_load(&l->was_in_sync);
+    mutex_unlock(&l->dir->lock);
     return m;
 }
 
@@ -309,6 +312,8 @@ static void renew(struct log_manager *m, const char *id, enum salvage_cause caus
 
     bool keeps_cause = e.manifest.cause == cause;
 
+    if (e.manifest.cause == SALVAGE_FOUND) /* a power failure has taken its manifest */
+        e.manifest.is_doubtful = true;
     e.manifest.cause = cause;
     e.manifest.renewed_unix_ms = env_unix_ms(m->env);
     entry_path(m, &e, path);

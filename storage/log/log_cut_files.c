@@ -17,6 +17,8 @@ void log_set_in_sync(struct log *l, bool in_sync, bool alone)
     bool due = log_cut_is_due(l);
 
     l->in_sync = in_sync;
+    if (in_sync)
+        atomic_store(&l->was_in_sync, true);
     l->in_sync_synced = l->in_sync_synced && in_sync;
     l->alone = alone;
     due = !due && log_cut_is_due(l);

@@ -205,8 +205,9 @@ struct log {
     bool sync_lacked_space; /* the last one did; see log_sync_again_later() */
     bool cut_kept;          /* LOG_CUT_SUFFIX files lie beside it; see log_set_in_sync() */
     bool in_sync, alone;
-    bool in_sync_synced; /* a sync has succeeded since it is in sync */
-    char **older_cuts;   /* names of those that an earlier recovery left, if this one has cut too */
+    atomic_bool was_in_sync; /* at any time since the node has started */
+    bool in_sync_synced;     /* a sync has succeeded since it is in sync */
+    char **older_cuts; /* names of those that an earlier recovery left, if this one has cut too */
     int older_cut_count;
     bool in_active; /* active_node is linked; its neighbours belong to the directory's lock */
     bool syncing;   /* a sync is under way: what it covers stays open */

@@ -45,6 +45,8 @@ static void format(struct text *t, const struct salvage_manifest *m)
     if (salvage_cause_is_kept(m->cause))
         text_add(t, "high_watermark: %" PRId64 "\nkeep_ms: %" PRId64 "\npurge_count: %d\n",
                  m->high_watermark, m->keep_ms, m->purge_count);
+    if (m->cause == SALVAGE_KEPT_TOPIC && m->is_doubtful)
+        text_add(t, "doubtful: true\n");
     text_add(t, "crc: %08x\n", crc32c(0, (const uint8_t *)t->ptr, t->size));
 }
 
@@ -100,6 +102,7 @@ bool salvage_manifest_parse(const uint8_t *p, size_t size, struct salvage_manife
          !parse_int64(next_value(&rest), &m.keep_ms) ||
          !parse_int32(next_value(&rest), &m.purge_count) || m.high_watermark < 0 || m.keep_ms < 0))
         return false;
+    m.is_doubtful = str_eq_lit(next_value(&rest), "true");
     if (m.start_offset < 0 || (m.end_offset < m.start_offset && m.end_offset != -1) ||
         m.created_unix_ms < 0 || m.renewed_unix_ms < 0 || m.synced_offset < 0 ||
         m.segment_bytes < 0)

@@ -67,6 +67,7 @@ struct salvage_manifest {
     int64_t high_watermark; /* of a kept topic's replica; 0: not known */
     int64_t keep_ms;        /* for so long, kept records stay */
     int32_t purge_count;    /* of the topic, when the records were deleted */
+    bool is_doubtful;       /* a power failure may have taken the end of a kept topic's replica */
 };
 
 struct salvage_entry {

@@ -181,6 +181,19 @@ static bool list_topics(struct kept_call *c)
     return ok;
 }
 
+/* KP4: a restored replica drops what is below the floor, so no plan may promise that. */
+static int64_t unpurged_start(const struct image *i, const struct salvage_manifest *m)
+{
+    const struct purge_floor f = kept_table_floor(image_kept(i), &m->topic_id, m->partition);
+    int64_t start = m->start_offset;
+
+    for (const struct purge_step *s = f.steps; s < f.steps + PURGE_STEPS; s++) {
+        if (m->last_epoch >= 0 && m->last_epoch <= s->leader_epoch)
+            start = MAX(start, MIN(s->offset, m->end_offset));
+    }
+    return start;
+}
+
 static bool add_entry(struct kept_call *c, const struct salvage_entry *e)
 {
     const struct salvage_manifest *m = &e->manifest;
@@ -195,9 +208,10 @@ static bool add_entry(struct kept_call *c, const struct salvage_entry *e)
                                                   .is_range = m->cause == SALVAGE_KEPT_RECORDS,
                                                   .is_kept = salvage_cause_is_kept(m->cause),
                                                   .is_void = is_void,
+                                                  .is_doubtful = m->is_doubtful,
                                                   .purge_count = m->purge_count,
                                                   .last_epoch = m->last_epoch,
-                                                  .start_offset = m->start_offset,
+                                                  .start_offset = unpurged_start(c->image, m),
                                                   .end_offset = m->end_offset,
                                                   .size_bytes = (int64_t)e->size_bytes,
                                                   .created_ms = m->created_unix_ms,
@@ -273,7 +287,7 @@ static void list(struct kept_call *c)
     kept_call_refuse(c, ERR_POLICY_VIOLATION, "The list is too long. Name a topic.");
 }
 
-/* ---- purge ---- */
+/* ---- remains ---- */
 
 static void remains(struct kept_call *c)
 {
@@ -281,32 +295,6 @@ static void remains(struct kept_call *c)
         send_result(c);
     else
         request_overflow(c->request);
-}
-
-/* The name is what is authorized, so the id must be one that the image knows under it. */
-static void purge(struct kept_call *c)
-{
-    const struct topic_image *t = image_topic_by_id(c->image, &c->in.topic_id);
-    const struct kept_topic *kept = kept_table_topic(image_kept(c->image), &c->in.topic_id);
-    struct str name = t != NULL ? t->name : kept != NULL ? kept->name : STR_NULL;
-    enum err denied = authorize(c->request, ACL_DELETE, ACL_TOPIC, c->in.topic);
-    MetaCommand *command = admin_command(c->request);
-    MetaForgetKept *body = arena_alloc(&c->request->arena, sizeof *body);
-
-    if (command == NULL || body == NULL) {
-        request_overflow(c->request);
-    } else if (denied != ERR_NONE) {
-        kept_call_refuse(c, denied, "The principal needs Delete on the topic.");
-    } else if (str_is_null(name) || !str_eq(name, c->in.topic)) {
-        kept_call_refuse(c, ERR_UNKNOWN_TOPIC_ID,
-                         "The cluster has no topic with this name and id.");
-    } else {
-        meta_forget_kept__init(body);
-        body->topic_id = (ProtobufCBinaryData){sizeof c->in.topic_id.b, c->in.topic_id.b};
-        command->body_case = META_COMMAND__BODY_FORGET_KEPT;
-        command->forget_kept = body;
-        kept_call_propose(c, command);
-    }
 }
 
 /* ---- every call ---- */
@@ -330,7 +318,7 @@ static void on_barrier(struct barrier_wait *w)
     else if (is_action(c, "restore"))
         kept_admin_restore(c);
     else if (is_action(c, "purge"))
-        purge(c);
+        kept_admin_purge(c);
     else
         kept_call_refuse(c, ERR_INVALID_REQUEST,
                          "The action must be list, remains, restore or purge.");

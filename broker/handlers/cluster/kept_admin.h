@@ -6,7 +6,7 @@
  * KA2  A restore needs Read on the old name, and the right to create the new one. The ACLs of a
  *      deleted topic may be gone, so allow.everyone.if.no.acl.found does not give that Read. If the
  *      image knows nothing of the topic's id, it also needs Alter on the cluster, as in SA2.
- * KA3  A purge needs Delete on the name.
+ * KA3  A purge needs Delete on the name. For a topic that exists, each leader must be asked.
  * KA4  Each call first passes a barrier, so that it sees every deletion that has been acknowledged.
  *
  * Thread: the request's worker.
@@ -19,7 +19,7 @@
 /* Sends the response, which is complete but for the tag OWN_TAG_KEPT. */
 void kept_admin_and_send(struct request *r);
 
-/* ---- between kept_admin.c and kept_admin_restore.c ---- */
+/* ---- between the files kept_admin*.c ---- */
 
 struct kept_topic;
 
@@ -39,6 +39,7 @@ MetaKeptState *kept_call_state(struct kept_call *c, const struct kept_topic *t);
 /* Whether the deleted topic was tiered, and its folder can be taken again. */
 bool kept_folder_is_free(const struct image *i, const MetaKeptState *state);
 void kept_admin_restore(struct kept_call *c);
+void kept_admin_purge(struct kept_call *c);
 /* Fills in the result of `remains`, for the call's name and, unless it is zero, its id. `topics`
  * has the other topics that serve the deleted records, without a name if the caller may not
  * describe them. `entries` has the bucket's partitions, with the folder as the id and -1 for a

@@ -98,7 +98,7 @@ static void walk_places(struct kept_call *c, const struct topic_image *t,
     const struct tier_table *tiers = image_tiers(c->image);
     const struct tier *tier = c->request->home->tier;
 
-    c->out.entries.n = 0;
+    c->out.entries.n = c->out.folders.n = 0;
     for (int32_t p = 0; owner != NULL && p < t->partition_count; p++) {
         const struct tier_place place = {owner->folder, p};
 
@@ -106,10 +106,16 @@ static void walk_places(struct kept_call *c, const struct topic_image *t,
                   tier != NULL && tier_keeper_has_erased(tier->keeper, c->image, &t->id, &place));
     }
     for (const struct tier_retired *r = tier_table_retired_next(tiers, NULL); r != NULL;
-         r = tier_table_retired_next(tiers, &r->folder))
-        if (r->is_being_emptied && str_eq(r->topic, c->in.topic))
+         r = tier_table_retired_next(tiers, &r->folder)) {
+        if (!str_eq(r->topic, c->in.topic))
+            continue;
+        if (r->is_being_emptied)
             add_place(c, (struct tier_place){r->folder, -1},
                       tier != NULL && tier_keeper_has_emptied(tier->keeper, &r->folder));
+        else if (c->out.folders.v != NULL)
+            c->out.folders.v[c->out.folders.n] = r->folder;
+        c->out.folders.n += !r->is_being_emptied;
+    }
 }
 
 bool kept_admin_remains(struct kept_call *c)
@@ -125,12 +131,15 @@ bool kept_admin_remains(struct kept_call *c)
         owner = NULL;
     c->out.topics.v = NULL;
     c->out.entries.v = NULL;
+    c->out.folders.v = NULL;
     walk_topics(c, t, owner);
     walk_places(c, t, owner);
 
     const int32_t topic_count = c->out.topics.n, place_count = c->out.entries.n;
 
-    if (!CODEC_ARRAY(arena, c->out.topics, topic_count, peer_kept_result_peer_kept_topic) ||
+    c->out.folders.v = arena_array(arena, (size_t)c->out.folders.n + 1, sizeof *c->out.folders.v);
+    if (c->out.folders.v == NULL ||
+        !CODEC_ARRAY(arena, c->out.topics, topic_count, peer_kept_result_peer_kept_topic) ||
         !CODEC_ARRAY(arena, c->out.entries, place_count, peer_kept_result_peer_kept_entry))
         return false;
     walk_topics(c, t, owner);

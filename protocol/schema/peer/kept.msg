@@ -49,6 +49,7 @@ data PeerKeptResult 0 flexible 0+
         IsRange      bool    0+
         IsKept       bool    0+                  # otherwise `fluxmq salvage list` shows it
         IsVoid       bool    0+                  # the node is about to delete it
+        IsDoubtful   bool    0+                  # its broker may have lost its last records
         PurgeCount   int32   0+
         LastEpoch    int32   0+
         StartOffset  int64   0+
@@ -56,6 +57,10 @@ data PeerKeptResult 0 flexible 0+
         SizeBytes    int64   0+
         CreatedMs    int64   0+
         ExpiresMs    int64   0+
+    Floors  []PeerKeptFloor  0+                  # purge: this node leads these, and the image has their start offsets
+        Partition    int32  0+
+        StartOffset  int64  0+
+    Folders  []uuid  0+                          # remains: the name's retired folders that are not being emptied
     GroupCount       int32  0+                   # restore: the groups whose offsets come back
     ShareGroupCount  int32  0+
     ExtensionMs      int64  0+                   # restore: what is added to retention.ms

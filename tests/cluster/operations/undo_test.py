@@ -167,6 +167,28 @@ def test_the_only_complete_replica_is_awaited(site):
     patiently(lambda: [r[2] for r in held(t, "t")] == ["only on 2"], what="the record")
 
 
+def test_a_replica_that_lost_power_does_not_count_as_complete(site):
+    c, t = site
+    c.create("t", replicas=[[2, 3]], configs={"min.insync.replicas": "2"})
+    t.out("produce", "t", given=b"acknowledged\n")
+    c.kill(3)
+    stop(c, 2)
+    patiently(lambda: len(c.metadata([], by=1).brokers) == 1, what="both nodes are fenced")
+    segments(c.nodes[3], "t-0")[0].write_bytes(b"")
+    for name in ("storage-life", "published-offsets", "recovery-point-offset-checkpoint"):
+        Path(c.nodes[3].log_dirs[0], name).unlink(missing_ok=True)
+    delete_topic(c, "t")
+    c.start([3])
+    patiently(lambda: entry_count(c.nodes[3]) == 1, what="node 3 keeps its replica")
+    stop(c, 3)
+    c.start([3])
+    (partition,) = t.json("topic", "restore", "t", "--dry-run")["partitions"]
+    assert "a broker that is down may have more" in str(partition["lacking"])
+    c.start([2])
+    await_kept(t, ("t", "topic", 1))
+    assert t.json("topic", "restore", "t", "--yes")["partitions"][0]["lacking"] is None
+
+
 def test_deleted_records_come_back_after_their_leader_is_lost(site):
     c, t = site
     c.create("t", replicas=[[2, 3, 1]], configs=SMALL_SEGMENTS)
@@ -286,6 +308,46 @@ def test_a_purged_record_never_returns(site):
     assert [r[1:3] for r in held(t, "back")] == [(1, "second")]
     patiently(lambda: entry_count(c.nodes[3]) == 0, what="node 3 erases its copies")
     assert not any(b"secret" in s.read_bytes() for node in c.nodes.values() for s in segments(node, "back-0"))
+
+
+def test_a_leader_that_has_missed_the_purge_serves_no_purged_record(site):
+    c, t = site
+    c.create("t", replicas=[[2, 3], [1, 3]], configs={"min.insync.replicas": "2"})
+    for partition in "01":
+        t.out("produce", "t", "-p", partition, given=b"secret\nsecond\n")
+    stop(c, 3)
+    t.out("topic", "delete-records", "t", "--before-offset", "1", "--purge", "--yes")
+    stop(c, 2)
+    hasty = Tool(t.binary, c.nodes[1].bootstrap)
+    hasty.options[3] = "2s"
+    hasty.refuses(1, "no leader of t-0 has confirmed the purge", "topic", "purge", "t", "--yes")
+    c.start([3])
+    patiently(lambda: c.leader("t", by=1) == 3, what="node 3 leads")
+    c.start([2])
+    c.wait_in_sync()
+    assert [r[:3] for r in held(t, "t")] == [(0, 1, "second"), (1, 1, "second")]
+
+
+def test_new_records_at_purged_offsets_stay(site):
+    c, t = site
+    c.create("t", replicas=[[2, 3]], configs={"min.insync.replicas": "1", "unclean.leader.election.enable": "true"})
+    t.out("produce", "t", given=b"secret\n")
+    stop(c, 3)
+    t.out("produce", "t", given=numbered(1, 5))
+    t.out("topic", "delete-records", "t", "--to-end", "--purge", "--yes")
+    stop(c, 2)
+    c.start([3])
+    t.out("produce", "t", given=b"new\n")
+    t.out("topic", "purge", "t", "--yes")
+    c.start([2])
+    c.wait_in_sync()
+    assert [r[1:3] for r in held(t, "t")] == [(1, "new")]
+    stop(c, 3)
+    assert [r[1:3] for r in held(t, "t")] == [(1, "new")]
+    delete_topic(c, "t")
+    await_kept(t, ("t", "topic", 1))
+    t.out("topic", "restore", "t", "--yes")
+    assert [r[1:3] for r in held(t, "t")] == [(1, "new")]
 
 
 def test_expiry_and_the_key(single):

@@ -1,5 +1,7 @@
 """`fluxmq topic restore` and `--purge` for tiered topics (docs/operate/undo.md)."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 from tests.cluster.tier.commands import await_uploads, out, refuses, result, status
 from tests.support.harness.wait import patiently
 
@@ -116,6 +118,31 @@ def test_a_deletion_after_a_pending_purge_can_be_undone(start_tiered, bucket):
     out(c, "config", "delete", "--cluster", "log.cleanup.paused", "--yes")
     patiently(lambda: not heads & set(bucket.keys()), what="the older heads are deleted")
     assert first_partition(spare, "--at", "earliest", "--yes")["start_offset"] == purged_end
+
+
+def test_a_purge_empties_the_folder_of_a_topic_that_is_not_kept(tiered, bucket):
+    c = tiered
+    out(c, "config", "set", "--cluster", "log.deleted.retention.ms=0", "--yes")
+    fill_with_tail(c, "t")
+    out(c, "topic", "delete", "t", "--yes")
+    c.create("t", replication_factor=1)
+    assert "1 retired folder" in out(c, "topic", "purge", "t", "--yes")
+    assert not bucket.keys(r"\.(data|manifest)$")
+
+
+def test_a_deletion_of_the_topic_does_not_end_a_purge(tiered, bucket):
+    c = tiered
+    tiered_end, _ = fill_with_tail(c, "t")
+    bucket.deny("DELETE")
+    with ThreadPoolExecutor() as pool:
+        purge = pool.submit(refuses, c, "To empty its whole folder",
+                            "topic", "delete-records", "t", "--before-offset", str(tiered_end), "--purge", "--yes")
+        patiently(lambda: "deletions in the bucket have stopped" in c.nodes[1].log_since_start(), what="the sweep fails")
+        out(c, "topic", "delete", "t", "--yes")
+        purge.result()
+    bucket.heal()
+    out(c, "topic", "purge", "t", "--yes")
+    assert not bucket.keys(r"\.(data|manifest)$")
 
 
 def test_a_purge_names_the_topics_that_keep_the_records(tiered, bucket):

@@ -30,7 +30,7 @@ static int call(struct client *c, int node, int16_t api_key, const void *request
                : UNDO_UNANSWERED;
 }
 
-static int leader_of(const struct client *c, const struct undo_topic *t, int32_t partition)
+int undo_leader_of(const struct client *c, const struct undo_topic *t, int32_t partition)
 {
     struct image *i = run_newest_image(c->run);
     const struct topic_image *topic = i != NULL ? image_topic_by_id(i, &t->id) : NULL;
@@ -118,7 +118,7 @@ int undo_delete_records(struct client *c, const struct undo_topic *t, int32_t pa
                                                                 .partitions = {&p, 1}};
     struct delete_records_request q = {.topics = {&topic, 1}, .timeout_ms = TIMEOUT_MS};
     const struct delete_records_response *r;
-    int code = call(c, leader_of(c, t, partition), API_DELETE_RECORDS, &q, (void *)&r);
+    int code = call(c, undo_leader_of(c, t, partition), API_DELETE_RECORDS, &q, (void *)&r);
 
     if (code != ERR_NONE)
         return code;
@@ -166,7 +166,7 @@ int undo_produce(struct client *c, const struct undo_topic *t, struct undo_batch
                                 .timeout_ms = TIMEOUT_MS,
                                 .topic_data = {&topic, 1}};
     const struct produce_response *r;
-    int code = call(c, leader_of(c, t, b->partition), API_PRODUCE, &q, (void *)&r);
+    int code = call(c, undo_leader_of(c, t, b->partition), API_PRODUCE, &q, (void *)&r);
 
     iobuf_unref(bytes);
     if (code != ERR_NONE)
@@ -270,7 +270,7 @@ int undo_list_start(struct client *c, const struct undo_topic *t, int32_t partit
     struct list_offsets_request q = {
         .replica_id = -1, .topics = {&topic, 1}, .timeout_ms = TIMEOUT_MS};
     const struct list_offsets_response *r;
-    int code = call(c, leader_of(c, t, partition), API_LIST_OFFSETS, &q, (void *)&r);
+    int code = call(c, undo_leader_of(c, t, partition), API_LIST_OFFSETS, &q, (void *)&r);
 
     if (code != ERR_NONE)
         return code;
@@ -390,7 +390,7 @@ static int fetch(struct client *c, int node, const struct undo_topic *t, int64_t
 int undo_read(struct client *c, const struct undo_topic *t, int32_t partition,
               struct undo_reading *out)
 {
-    int node = leader_of(c, t, partition);
+    int node = undo_leader_of(c, t, partition);
 
     arena_reset(&c->arena);
     memset(out, 0, sizeof *out);

@@ -54,5 +54,7 @@ int undo_ask(struct client *c, int node, const struct peer_kept_call *call,
              struct peer_kept_result *out);
 /* As kept_calls_survey(). An empty name means all topics. Returns false if no broker responds. */
 bool undo_survey(struct client *c, const char *topic, struct kept_survey *out);
+/* By the newest image. Returns -1 if there is no leader. */
+int undo_leader_of(const struct client *c, const struct undo_topic *t, int32_t partition);
 
 #endif

@@ -98,14 +98,14 @@ void undo_history_deleted(struct undo_history *h, struct undo_topic *t, int32_t 
 }
 
 /* As in Kafka, deleted records are back in their topic if a replica that has missed the deletion
- * becomes the leader. */
+ * becomes the leader. That does not hold for purged records. */
 static void note_return(struct undo_history *h, struct undo_topic *t, int32_t partition,
                         int64_t start_offset)
 {
     for (uint32_t k = 0; k < h->record_count; k++) {
         if (h->records[k].partition != partition || h->records[k].offset < start_offset)
             continue;
-        unmark(t, k, MARK_DELETED | MARK_PURGED);
+        unmark(t, k, MARK_DELETED);
     }
     t->partitions[partition].deleted_below = start_offset;
     undo_count(h->run, "leader has missed a deletion");
@@ -275,6 +275,8 @@ static void check_present(struct undo_history *h, struct undo_topic *t,
 
     if (t->source != NULL)
         sim_checked(h->run->sim, "KP4");
+    if (has(t, k, MARK_PURGED))
+        fail(h, "KP4", t, k, "is back in its own topic after its purge");
     if (t->source != NULL && has(t, k, MARK_BANNED))
         fail(h, "KP4", t, k,
              has(t->source, k, MARK_PURGED) ? "is back after its purge"

@@ -3,7 +3,8 @@
  *
  *  KP3     A restored record was written to that partition, at that offset. A restored topic has
  *          each acknowledged record that its plan has promised. A range ends with its last batch.
- *  KP4     No restore brings back a purged record, or one that was deleted before its topic.
+ *  KP4     No topic serves a purged record. No restore brings back one that was deleted before its
+ *          topic.
  *  outcome An aborted record stays aborted, and a committed one stays committed.
  *  offset  A group's offset comes back, and is not higher than it was.
  *

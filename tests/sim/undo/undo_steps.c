@@ -241,7 +241,8 @@ static void check_kept(struct undo_operator *o, const struct undo_topic *t, int3
     uint64_t until = now_ns(o) + KEEP_NS;
     int node;
 
-    if (t->has_late_purge || !run_was_quiet(run_of(o), k->since_ns))
+    if (t->has_late_purge || !run_was_quiet(run_of(o), k->since_ns) ||
+        until >= k->since_ns + SIM_MS(run_of(o)->undo->keep_ms))
         return;
     while ((node = find_forgetful(o, t, partition, offset, k)) != 0 && now_ns(o) < until)
         pause_for_retry(o);
@@ -376,20 +377,38 @@ void undo_delete(struct undo_operator *o, struct undo_topic *t, bool purges)
     undo_count(run_of(o), purges ? "topic deleted with a purge" : "topic deleted");
 }
 
-bool undo_purge(struct undo_operator *o, struct undo_topic *t)
+/* Sets `has_floor` for the partitions that the node confirms. */
+static bool purge_at(struct undo_operator *o, struct undo_topic *t, int node, bool *has_floor)
 {
     struct peer_kept_call call = {.action = STR_LIT("purge"),
                                   .topic = str_from(t->name),
                                   .topic_id = t->id,
                                   .name = STR_EMPTY};
     struct peer_kept_result result;
-    int code = undo_ask(o->client, 0, &call, &result);
+    int code = undo_ask(o->client, node, &call, &result);
 
     sim_trace(run_of(o)->sim, "undo: purge of %s: %d", t->name, code);
     if (code == ERR_NONE || undo_is_uncertain(code))
         undo_history_purging(&o->history, t, code != ERR_NONE);
-    if (code != ERR_NONE)
+    for (int32_t k = 0; code == ERR_NONE && k < result.floors.n; k++)
+        has_floor[result.floors.v[k].partition] = true;
+    return code == ERR_NONE;
+}
+
+bool undo_purge(struct undo_operator *o, struct undo_topic *t)
+{
+    bool has_floor[UNDO_PARTITIONS_MAX] = {false};
+
+    if (t->deleted_ns != 0 && !purge_at(o, t, 0, has_floor))
         return false;
+    for (int32_t p = 0; t->deleted_ns == 0 && p < t->partition_count; p++) {
+        int leader = undo_leader_of(o->client, t, p);
+
+        if (!has_floor[p])
+            (void)purge_at(o, t, MAX(leader, 0), has_floor);
+        if (!has_floor[p])
+            return false;
+    }
     undo_history_purged(&o->history, t);
     undo_count(run_of(o), t->deleted_ns != 0 ? "deleted topic purged" : "deleted records purged");
     return true;

@@ -492,6 +492,52 @@ static void a_snapshot_keeps_the_table_within_its_usage(void **state)
     meta_kept_state__free_unpacked(was, NULL);
 }
 
+static MetaCommand *purge_below(struct uuid id, int64_t offset, int32_t leader_epoch)
+{
+    MetaCommand *c = purge(id);
+    MetaForgetKept *f = c->forget_kept;
+
+    f->n_partitions = f->n_start_offsets = f->n_leader_epochs = 1;
+    f->partitions = xcalloc(1, sizeof *f->partitions);
+    f->start_offsets = memcpy(xmalloc(sizeof offset), &offset, sizeof offset);
+    f->leader_epochs = memcpy(xmalloc(sizeof leader_epoch), &leader_epoch, sizeof leader_epoch);
+    return c;
+}
+
+static void assert_step(const struct meta *m, const char *name, int step, int64_t offset,
+                        int32_t leader_epoch)
+{
+    const struct uuid id = id_of(m, name);
+    const struct purge_floor f = kept_table_floor(image_kept(m->image), &id, 0);
+
+    assert_int_equal(f.steps[step].offset, offset);
+    assert_int_equal(f.steps[step].leader_epoch, leader_epoch);
+}
+
+static void a_floor_outlives_a_lower_one_a_snapshot_and_a_restore(void **state)
+{
+    struct meta *m = *state;
+    const struct uuid id = id_of(m, "t");
+    const int32_t first = partition_of(m, "t", 0)->leader_epoch;
+
+    assert_refused(m, purge_below(id, -1, first), "malformed");
+    assert_applies(m, purge_below(id, 50, first));
+    assert_applies(m, purge_below(id, 40, first));
+    assert_step(m, "t", 0, 50, first);
+    assert_applies(m, fence(m, 1));
+    assert_int_equal(meta_do(m, purge_below(id, 60, first)), ERR_FENCED_LEADER_EPOCH);
+
+    const int32_t second = partition_of(m, "t", 0)->leader_epoch;
+
+    assert_applies(m, purge_below(id, 20, second));
+    assert_applies(m, purge_below(id, 30, second));
+    (void)delete_kept(m, "t");
+    check_snapshot(m, INT32_MAX);
+    assert_applies(m, restore(id, "r", 1));
+    assert_step(m, "r", 0, 30, second);
+    assert_step(m, "r", 1, 50, first);
+}
+
 static void a_snapshot_with_a_damaged_state_is_refused(void **state)
 {
     struct meta *m = *state;
@@ -530,6 +576,7 @@ int main(void)
         TEST(a_shorter_log_waits_for_a_fenced_broker),
         TEST(only_a_whole_topic_takes_the_offsets_of_its_groups),
         TEST(a_snapshot_keeps_the_table_within_its_usage),
+        TEST(a_floor_outlives_a_lower_one_a_snapshot_and_a_restore),
         TEST(a_snapshot_with_a_damaged_state_is_refused),
     };
 
