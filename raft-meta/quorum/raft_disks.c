@@ -11,6 +11,9 @@
 #define MS UINT64_C(1000000)
 /* The quorum takes no command while it tries a handover. */
 #define HANDOVER_EVERY_NS (5000 * MS)
+/* A healthy disk has an occasional sync of this length. A probe that the leader asks for begins a
+ * heartbeat later anyway. */
+#define OWN_STALL_MS UINT64_C(500)
 
 /* ---- every node ---- */
 
@@ -80,7 +83,7 @@ bool raft_disks_wants_probes(const struct raft_node *n)
 bool raft_disks_may_hand_over(void *ctx, uint64_t age_ms)
 {
     const struct raft_node *n = ctx;
-    uint64_t within_ns = (age_ms - MIN(age_ms, (uint64_t)DIRECTORY_SLOW_MS)) * MS;
+    uint64_t within_ns = (age_ms - MIN(age_ms, OWN_STALL_MS)) * MS;
 
     return n->disks.judge == NULL ||
            disk_judge_has_working_voter(n->disks.judge, n->image, n->o.node_id, within_ns,
