@@ -104,15 +104,24 @@ static int64_t fork_of_log(const struct work *w)
 }
 
 /* Until the first leader after a recovery has reported, the groups have the backup's offsets. The
- * manifest's later epochs may follow a loss that the backup does not know. */
+ * manifest's later epochs may follow a loss that the backup does not know. Or the backup knows a
+ * loss after the manifest's last epoch, and the groups have read the records that followed it. */
 static int64_t fork_of_backup(const struct work *w)
 {
-    const struct leader_epochs *epochs = &w->merge.manifest.epochs;
+    const struct tier_manifest *m = &w->merge.manifest;
+    const struct partition_image *p = w->partition;
+    int64_t fork = INT64_MAX;
 
-    for (int32_t k = 0; k < epochs->count && !MUTANT(428); k++)
-        if (epochs->v[k].epoch >= w->partition->first_lost_epoch)
-            return epochs->v[k].start_offset;
-    return -1;
+    for (int32_t k = 0; k < m->epochs.count && !MUTANT(428); k++)
+        if (m->epochs.v[k].epoch >= p->first_lost_epoch)
+            fork = MIN(fork, m->epochs.v[k].start_offset);
+    for (int16_t k = 0; k < p->loss_count; k++) {
+        int64_t shared = MAX(p->losses[k].shared_offset, w->merge.fork_offset);
+
+        if (p->losses[k].leader_epoch > leader_epochs_latest(&m->epochs) && shared < m->end_offset)
+            fork = MIN(fork, shared);
+    }
+    return fork < INT64_MAX ? fork : -1;
 }
 
 static void find_fork(struct work *w)
