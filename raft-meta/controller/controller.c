@@ -413,19 +413,21 @@ static int32_t leader_after_restore(const struct image *i, const struct partitio
                                     const struct origin_partition *origin, bool waited)
 {
     int32_t longest = last_known_longest(i, p);
-    bool is_whole = false, awaits_live = false;
+    bool is_whole = false, awaits_live = false, awaits_any = false;
 
     for (int16_t k = 0; k < p->last_known_elr_count; k++) {
         const struct last_known_end *e = last_known_told(i, p, k);
 
+        awaits_any = awaits_any || (e == NULL && image_broker(i, p->last_known_elr[k]) != NULL &&
+                                    !contains(p->offline, p->offline_count, p->last_known_elr[k]));
         awaits_live = awaits_live || (e == NULL && replica_is_live(i, p, p->last_known_elr[k]));
         if (e != NULL && p->last_known_elr[k] == longest)
             is_whole = origin->end_offset >= 0 && e->end_offset >= origin->end_offset;
     }
     if (is_whole && !awaits_live)
         return longest;
-    return leader_after_disaster(i, p,
-                                 waited && (is_whole || origin->end_offset < 0 || MUTANT(472)));
+    return leader_after_disaster(
+        i, p, waited && (is_whole || (origin->end_offset < 0 && !awaits_any) || MUTANT(472)));
 }
 
 /* Who is to lead, -1: it is not time yet. */

@@ -414,6 +414,19 @@ static void a_shorter_log_waits_for_a_fenced_broker(void **state)
     assert_int_equal(elect(m, "r", false), 1);
 }
 
+static void an_unknown_end_waits_for_a_fenced_broker(void **state)
+{
+    struct meta *m = *state;
+    MetaCommand *c = restore(delete_kept(m, "t"), "r", 1);
+
+    topic_of(c)->origin->end_offsets[0] = -1;
+    assert_applies(m, c);
+    assert_applies(m, fence(m, 1));
+    report_end(m, "r", 2, 60);
+    report_end(m, "r", 3, 60);
+    assert_int_equal(elect(m, "r", true), -1);
+}
+
 static void only_a_whole_topic_takes_the_offsets_of_its_groups(void **state)
 {
     struct meta *m = *state;
@@ -574,6 +587,7 @@ int main(void)
         TEST(a_pending_restore_holds_off_the_expiry_and_a_purge),
         TEST(a_log_with_all_planned_records_is_elected_without_a_fenced_broker),
         TEST(a_shorter_log_waits_for_a_fenced_broker),
+        TEST(an_unknown_end_waits_for_a_fenced_broker),
         TEST(only_a_whole_topic_takes_the_offsets_of_its_groups),
         TEST(a_snapshot_keeps_the_table_within_its_usage),
         TEST(a_floor_outlives_a_lower_one_a_snapshot_and_a_restore),
