@@ -818,6 +818,10 @@ static bool is_not_compared(const struct followed *p, const struct fetch_part *p
      * restart its followers for each new leader, and a crash in that loses their producers. */
     if (p->log.ends_with_bucket && !may_lose_committed(p))
         return false;
+    /* Committed records are the leader's too. A restart would not keep them for a restore (KP1). */
+    if (p->log.high_watermark >= p->log.log_end_offset && !is_unconfirmed(p) &&
+        !is_ahead_of_metadata(p))
+        return false;
     return !p->compared && !is_empty(p) && part->log_start_offset >= p->log.log_end_offset;
 }
 

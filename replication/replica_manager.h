@@ -198,6 +198,7 @@ int32_t replica_preferred(struct replica *r, int64_t offset,
 struct replica_following {
     int32_t leader, leader_epoch, recovering_epoch;
     bool throttled;
+    bool has_rejoined; /* it is electable after an unclean election, which confirms its log */
 };
 /* Whether this replica follows somebody, and whom. */
 bool replica_following(struct replica *r, struct replica_following *out);

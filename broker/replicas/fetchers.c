@@ -283,7 +283,8 @@ static struct fetch_key key_of(struct replica *r)
 static bool same_following(const struct replica_following *a, const struct replica_following *b)
 {
     return a->leader == b->leader && a->leader_epoch == b->leader_epoch &&
-           a->recovering_epoch == b->recovering_epoch && a->throttled == b->throttled;
+           a->recovering_epoch == b->recovering_epoch && a->throttled == b->throttled &&
+           a->has_rejoined == b->has_rejoined;
 }
 
 static void follow(struct fetchers *f, struct followed *e, struct replica *r,
