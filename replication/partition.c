@@ -816,6 +816,21 @@ int64_t partition_take_due_start(struct partition *p, uint64_t now_ns)
     return offset;
 }
 
+/* No client waits for the local retention, so it can wait longer than DeleteRecords. */
+#define LOCAL_RETENTION_GRACE_NS UINT64_C(60000000000)
+
+bool partition_holds_local_retention(const struct partition *p, uint64_t now_ns)
+{
+    for (int i = 0; p->role == PARTITION_LEADER && i < p->member_count; i++) {
+        const struct member *m = &p->members[i];
+
+        if (m->live && !m->in_isr && m->history != NULL && m->history->spared_until_ns > 0 &&
+            moment(now_ns) < m->history->spared_until_ns + LOCAL_RETENTION_GRACE_NS)
+            return true;
+    }
+    return false;
+}
+
 /* ---- the removal offset ---- */
 
 int64_t partition_removal_offset(const struct partition *p)

@@ -236,6 +236,9 @@ bool partition_isr_has_start(const struct partition *p, int64_t offset);
 void partition_on_overtaken(struct partition *p, int32_t replica, uint64_t now_ns);
 /* DeleteRecords asks the leader for this log start offset, which is at most the high watermark. */
 void partition_want_start(struct partition *p, int64_t offset);
+/* R21: whether a tiered log must keep its uploaded segments for a follower that it has overtaken.
+ */
+bool partition_holds_local_retention(const struct partition *p, uint64_t now_ns);
 /* Returns the wanted log start offset once, when no follower holds it back, and otherwise 0. Call
  * it after partition_want_start(), after each Fetch of a follower and at each tick (R21). */
 int64_t partition_take_due_start(struct partition *p, uint64_t now_ns);

@@ -81,6 +81,7 @@ struct replica {
     bool is_electable GUARDED_BY(lock); /* in the ISR or the ELR */
     int32_t tiered_end_epoch GUARDED_BY(lock);
     int64_t tiered_end_offset GUARDED_BY(lock);
+    bool holds_retention GUARDED_BY(lock); /* R21; it counts only while the log is tiered */
     bool is_tiered GUARDED_BY(lock);
     /* A consumer's read sets it, and each advance of a follower's high watermark lowers it (F15).
      */

@@ -940,8 +940,10 @@ static enum err begin_read(struct replica *r, const struct replica_read *q,
     if (q->consumer != NULL && partition_may_end_early(r->partition))
         out->is_withheld = q->log.offset >= *end ||
                            !partition_has_waited_for_replicas(r->partition, replica_now_ns(r));
-    if (e == ERR_NONE && q->replica_id >= 0 && q->log.offset < out->log_start_offset)
+    if (e == ERR_NONE && q->replica_id >= 0 && q->log.offset < out->log_start_offset) {
         partition_on_overtaken(r->partition, q->replica_id, replica_now_ns(r));
+        replica_make_due(r);
+    }
     heed_throttle(r, q, out);
     note_cleaning(r, q, out);
     mutex_unlock(&r->lock);

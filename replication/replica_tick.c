@@ -146,7 +146,7 @@ static bool may_be_quiet(struct replica *r, const struct log_view *view) REQUIRE
 
     if (partition_role(r->partition) != PARTITION_LEADER)
         return true;
-    return partition_is_quiet(r->partition, view) &&
+    return partition_is_quiet(r->partition, view) && !(r->is_tiered && r->holds_retention) &&
            !(r->compacted && r->ticked.cleaned_offset > partition_removal_offset(r->partition)) &&
            log_last_stable_offset(r->log, high_watermark) == high_watermark &&
            !log_oldest_open(r->log, &open);

@@ -10,6 +10,8 @@ void replica_tier_trim(struct replica *r)
 {
     int64_t now_unix_ms = env_unix_ms(r->manager->options.env);
 
+    r->holds_retention = partition_holds_local_retention(r->partition, replica_now_ns(r));
+    log_tier_hold(r->log, r->holds_retention);
     replica_advance_start(
         r, log_tier_due_start(r->log, partition_high_watermark(r->partition), now_unix_ms));
 }

@@ -139,6 +139,8 @@ static inline bool log_link_is_stored(const struct log_link *k)
  */
 struct log {
     atomic_int refs;
+    atomic_bool is_damaged; /* it is offline for ERR_CORRUPT; see log_damage.h */
+    atomic_bool is_tier_held;
     bool may_pause; /* under `structure`: its holder is upkeep */
     struct env *env;
     struct logger *logger;

@@ -34,6 +34,11 @@ int64_t log_tier_start_offset(struct log *l)
     return offset;
 }
 
+void log_tier_hold(struct log *l, bool is_held)
+{
+    atomic_store(&l->is_tier_held, is_held);
+}
+
 int64_t log_tier_due_start(struct log *l, int64_t high_watermark, int64_t now_unix_ms)
 {
     mutex_lock(&l->lock);

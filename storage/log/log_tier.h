@@ -25,6 +25,8 @@ int64_t log_tier_start_offset(struct log *l);
 /* Where the log should begin, by the image's start offset and by the local retention. The result
  * is above `high_watermark` only if the log's start offset is. */
 int64_t log_tier_due_start(struct log *l, int64_t high_watermark, int64_t now_unix_ms);
+/* While it is held, the local retention deletes nothing. A full disk still evicts segments. */
+void log_tier_hold(struct log *l, bool is_held);
 /* [pool] Finds out from the files' times when the segments that this process has not begun got
  * their first records. Call it before you rely on their age. */
 void log_tier_date_segments(struct log *l);

@@ -309,6 +309,8 @@ int64_t log_retained_start_by(const struct log *l, const struct log_config *c, i
 
 int64_t log_retained_start(const struct log *l, int64_t limit, int64_t now_unix_ms)
 {
+    if (l->config->is_tiered && atomic_load(&l->is_tier_held))
+        return l->start_offset;
     return log_retained_start_by(l, l->config, limit, now_unix_ms);
 }
 

@@ -504,6 +504,10 @@ int64_t log_tier_start_offset(struct log *l)
     return 0;
 }
 
+void log_tier_hold(UNUSED struct log *l, UNUSED bool is_held)
+{
+}
+
 int64_t log_tier_due_start(struct log *l, int64_t high_watermark, int64_t now_unix_ms)
 {
     (void)high_watermark;
