@@ -33,7 +33,9 @@ static void take_object(const struct bucket_history *h, const struct bucket_fold
     struct record_batch b;
     struct bytes all;
 
-    if (e->end_offset <= end_of(p) || !need(h, f, p, TIER_DATA, e->name, &all))
+    /* A restore begins after the oldest objects if they are gone. */
+    if (e->end_offset <= MAX(end_of(p), p->state.start_offset) ||
+        !need(h, f, p, TIER_DATA, e->name, &all))
         return;
     if (e->base_offset > end_of(p))
         p->gap_end_offset = e->base_offset;
