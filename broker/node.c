@@ -47,6 +47,7 @@
 #include "broker/registry/registry.h"
 #include "broker/registry/schema_cache.h"
 #include "broker/replicas/partition_metrics.h"
+#include "broker/replicas/repairer.h"
 #include "broker/replicas/salvage_rules.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/replicas/transitions.h"
@@ -98,7 +99,7 @@ struct node_private {
     uint64_t overrides_again_ns; /* a host had no address; 0: all had */
     struct loop_timer tick;
     /* stop */
-    struct message export_over, links_over, tier_over, registry_over, events_over;
+    struct message export_over, links_over, tier_over, registry_over, events_over, repairer_over;
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
     _Atomic int quiet_workers;
     struct job close_logs;
@@ -656,6 +657,7 @@ static void start_fetchers(struct node *n)
     });
     fetchers_register_metrics(n->fetchers, n->metrics);
     n->scrubber = scrubber_new(n, loops[count - 1]);
+    n->repairer = repairer_new(n, loops[count - 1]);
 }
 
 static void on_left(void *ctx);
@@ -875,12 +877,20 @@ static void on_fetchers_over(struct message *m)
         worker_close_connections(n->workers[i]);
 }
 
+static void on_repairer_over(struct message *m)
+{
+    struct node_private *p = CONTAINER_OF(m, struct node_private, repairer_over);
+
+    p->fetchers_over.run = on_fetchers_over;
+    fetchers_end(p->node->fetchers, p->node->meta_loop, &p->fetchers_over);
+}
+
 static void on_scrubber_over(struct message *m)
 {
     struct node_private *p = CONTAINER_OF(m, struct node_private, scrubber_over);
 
-    p->fetchers_over.run = on_fetchers_over;
-    fetchers_end(p->node->fetchers, p->node->meta_loop, &p->fetchers_over);
+    p->repairer_over.run = on_repairer_over;
+    repairer_end(p->node->repairer, p->node->meta_loop, &p->repairer_over);
 }
 
 static void on_export_over(struct message *m)
@@ -950,6 +960,7 @@ void node_free(struct node *n)
     if (n->fetchers != NULL)
         fetchers_free(n->fetchers);
     scrubber_free(n->scrubber);
+    repairer_free(n->repairer);
     membership_free(p->membership);
     marker_writer_free(p->markers);
     unknown_txns_free(p->unknown_txns);

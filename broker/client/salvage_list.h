@@ -22,8 +22,8 @@ struct salvage_item {
 /* Whether the cluster has given up the entry's replica on purpose. */
 static inline bool salvage_is_obsolete(const struct salvage_entry *e)
 {
-    return e->manifest.cause == SALVAGE_MOVED || e->manifest.cause == SALVAGE_DELETED ||
-           salvage_cause_is_kept(e->manifest.cause);
+    return e->manifest.cause == SALVAGE_MOVED || e->manifest.cause == SALVAGE_DAMAGED ||
+           e->manifest.cause == SALVAGE_DELETED || salvage_cause_is_kept(e->manifest.cause);
 }
 
 /* Begin with zeros. */

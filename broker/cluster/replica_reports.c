@@ -3,6 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/replicas/repair_rules.h"
+#include "broker/replicas/repairer.h"
+
 #define ENDS_MAX    1000 /* in one command */
 #define HOMES_MAX   1000 /* in one command */
 #define OFFLINE_MAX 1000 /* in one command */
@@ -16,6 +19,8 @@ static void on_offline_reported(struct proposal *p)
     struct own_proposal *o = CONTAINER_OF(p, struct own_proposal, proposal);
     struct replica_reports *m = o->owner;
 
+    if (!m->ended)
+        repairer_wake(m->node->repairer);
     if (p->err != ERR_NONE && !m->ended && !loop_timer_is_set(&m->report_again))
         loop_timer_set(&m->report_again, env_now_ns(m->node->env) + RETRY_NS);
     own_free(o);
@@ -47,24 +52,28 @@ static void propose_offline(struct replica_reports *m)
         raft_node_propose(m->node->raft, &o->proposal);
 }
 
+static MetaPartitionRef *ref_of(struct own_proposal *o, const struct log_identity *id)
+{
+    MetaPartitionRef *ref = own_array(o, 1, sizeof *ref);
+    struct uuid *topic_id = own_array(o, 1, sizeof *topic_id);
+
+    meta_partition_ref__init(ref);
+    *topic_id = id->topic_id;
+    ref->topic_id = binary_of(topic_id);
+    ref->partition = id->partition;
+    return ref;
+}
+
 /* Into the command that propose_offline() sends: a disk that dies takes thousands with it. The
  * cause is that of the first; the node's log has them all. */
 static void add_offline(struct replica_reports *m, const struct log_identity *id, const char *why)
 {
     MetaReplicaOffline *r;
-    MetaPartitionRef *ref;
-    struct uuid *topic_id;
 
     if (m->offline == NULL)
         m->offline = offline_new(m, why);
     r = m->offline->proposal.command->replica_offline;
-    ref = own_array(m->offline, 1, sizeof *ref);
-    topic_id = own_array(m->offline, 1, sizeof *topic_id);
-    meta_partition_ref__init(ref);
-    *topic_id = id->topic_id;
-    ref->topic_id = binary_of(topic_id);
-    ref->partition = id->partition;
-    r->replicas[r->n_replicas++] = ref;
+    r->replicas[r->n_replicas++] = ref_of(m->offline, id);
     if (r->n_replicas == OFFLINE_MAX)
         propose_offline(m);
 }
@@ -126,7 +135,6 @@ void replica_reports_offline(struct replica_reports *m, const struct log_identit
 
 /* A registration takes every replica for whole; those that recovery found broken are reported
  * before this broker may lead anything. */
-/* A replica that is offline stays so. */
 static bool is_offline(void *ctx, struct replica *r)
 {
     (void)ctx;
@@ -179,6 +187,61 @@ static void on_report_again(struct loop_timer *t)
     replica_manager_each_if(m->node->replicas, is_offline, add_if_untold, &u);
     propose_offline(m);
     image_unref(image);
+}
+
+/* ---- repaired replicas ---- */
+
+struct repaired {
+    struct untold untold;
+    struct own_proposal *online;
+};
+
+static bool is_wrongly_listed(void *ctx, struct replica *r)
+{
+    const struct untold *u = &((struct repaired *)ctx)->untold;
+
+    return log_offline_reason(replica_log(r)) == NULL &&
+           repair_rules_is_listed(u->reports->node, u->image, log_identity(replica_log(r)));
+}
+
+static void add_online(void *ctx, struct replica *r)
+{
+    struct own_proposal *o = ((struct repaired *)ctx)->online;
+    MetaReplicaOnline *c = o->proposal.command->replica_online;
+
+    if (c->n_replicas < OFFLINE_MAX)
+        c->replicas[c->n_replicas++] = ref_of(o, log_identity(replica_log(r)));
+}
+
+/* A replica may have gone offline again while the command was on its way. */
+static void on_online_reported(struct proposal *p)
+{
+    struct own_proposal *o = CONTAINER_OF(p, struct own_proposal, proposal);
+    struct replica_reports *m = o->owner;
+
+    m->telling_online = false;
+    if (!m->ended && !loop_timer_is_set(&m->report_again))
+        loop_timer_set(&m->report_again, env_now_ns(m->node->env) + RETRY_NS);
+    own_free(o);
+}
+
+static void tell_online(struct replica_reports *m, const struct image *i)
+{
+    struct repaired found = {{m, i}, own_new(m->node, m, NODE_LANE_REPLICAS, on_online_reported)};
+    MetaReplicaOnline *c = own_array(found.online, 1, sizeof *c);
+
+    meta_replica_online__init(c);
+    c->node = m->node->config->node_id;
+    c->broker_epoch = node_broker_epoch(m->node);
+    c->replicas = own_array(found.online, OFFLINE_MAX, sizeof *c->replicas);
+    found.online->proposal.command->body_case = META_COMMAND__BODY_REPLICA_ONLINE;
+    found.online->proposal.command->replica_online = c;
+    replica_manager_each_if(m->node->replicas, is_wrongly_listed, add_online, &found);
+    m->telling_online = c->n_replicas > 0;
+    if (m->telling_online)
+        raft_node_propose(m->node->raft, &found.online->proposal);
+    else
+        own_free(found.online);
 }
 
 /* ---- how far its logs go, when nobody is left who has everything ---- */
@@ -397,6 +460,8 @@ void replica_reports_tick(struct replica_reports *m)
     image = image_slot_acquire(&m->node->images);
     if (image_lost_partition_count(image) > 0)
         tell_ends(m, image);
+    if (!m->telling_online && repairer_take_news(m->node->repairer))
+        tell_online(m, image);
     if (!m->homes_are_told && !m->telling_homes &&
         m->homes_looked_at != replica_manager_added(m->node->replicas))
         tell_homes(m, image);

@@ -13,7 +13,7 @@ struct replica_reports {
     struct node *node;
     struct line_budget offline_lines;
     bool ended; /* the node stops, so nothing more is proposed */
-    bool telling_ends;
+    bool telling_ends, telling_online;
     bool telling_homes, homes_are_told;
     bool home_is_kept;            /* of a single replica: see tell_home() */
     uint64_t homes_looked_at;     /* replica_manager_added() then; 0: look again */

@@ -101,7 +101,7 @@ static int run_drop(struct cli *cli)
     {"--partition", "N", "only the entries of this partition", "-p", .max = INT32_MAX},            \
     {"--node", "N", "only the entries of this broker", .max = INT32_MAX},                          \
     {"--cause", "CAUSE", "only the entries with this cause",                                       \
-     .choices = "election link stray found moved deleted"},                                        \
+     .choices = "election link stray found moved deleted damaged"},                                \
     {"--topic-id", "UUID", .help = "only the entries of the topic that had this id"}
 #define DIR_FLAG                                                                                   \
     {"--dir", "DIR", "ask no broker, and read a stopped node's log directory, or one entry or "    \

@@ -73,9 +73,10 @@ static void leave_out_obsolete(struct cli *cli, struct salvage_list *l)
             salvage_choice_is_named(cli, &l->v[i]))
             l->v[kept++] = l->v[i];
     if (kept < l->count)
-        admin_warn(cli->admin,
-                   "note: left out %zu moved or deleted replica%s; --cause or an id selects them",
-                   l->count - kept, words_plural((int64_t)(l->count - kept)));
+        admin_warn(
+            cli->admin,
+            "note: left out %zu moved, deleted or damaged replica%s; --cause or an id selects them",
+            l->count - kept, words_plural((int64_t)(l->count - kept)));
     l->count = kept;
 }
 

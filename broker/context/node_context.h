@@ -44,6 +44,7 @@ struct node_private;
 struct quota_buckets;
 struct recorder;
 struct registry;
+struct repairer;
 struct sasl_listener;
 struct sasl_login;
 struct schema_cache;
@@ -72,6 +73,7 @@ struct node {
     struct transitions *transitions;
     struct fetchers *fetchers; /* NULL: this node follows nobody */
     struct scrubber *scrubber; /* likewise */
+    struct repairer *repairer; /* likewise */
     struct fetch_session_cache *fetch_sessions;
     struct share_sessions *share_sessions;
     struct image_slot images;

@@ -71,8 +71,7 @@ handler_fn handle_unregister_broker;
 handler_fn handle_update_features;
 handler_fn handle_write_txn_markers;
 
-/* Whether it was a follower's question for a sum (PeerSumQuestion); then it has taken the request.
- */
+/* Whether it was another node's question for a sum or a piece; then it has taken the request. */
 bool log_sum_answer(struct request *r);
 
 #endif

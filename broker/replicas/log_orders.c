@@ -15,7 +15,7 @@
 #define SOLE_STALL_NS (2 * LOG_ORDERS_STALL_NS)
 
 /* ORDER_FORGET precedes a creation if a checkpoint still has the partition's name. */
-enum order_kind { ORDER_CREATE, ORDER_FORGET, ORDER_DELETE, ORDER_RESTORE };
+enum order_kind { ORDER_CREATE, ORDER_FORGET, ORDER_DELETE, ORDER_RESTORE, ORDER_REOPEN };
 
 struct order {
     struct text_node by_name;
@@ -27,6 +27,7 @@ struct order {
     union {
         struct log_config config;
         struct log_origin from;
+        struct log_reopening how;
     };
     struct log *doomed;          /* a reference, or NULL */
     int64_t kept_high_watermark; /* -1: its records are deleted */
@@ -102,12 +103,31 @@ static void restore(struct node *n, struct order *x)
                   r->id.topic, r->id.partition, why.text);
 }
 
+static void reopen(struct node *n, struct order *x)
+{
+    struct log_order_result *r = &x->result;
+    struct errmsg why = {""};
+
+    if (log_manager_reopen(n->logs, x->doomed, &x->how, &why) != ERR_NONE)
+        log_error(n->logger, "repair", "%s-%d cannot be truncated, which will be retried: %s",
+                  r->id.topic, r->id.partition, why.text);
+
+    struct log *l = log_manager_find(n->logs, &r->id.topic_id, r->id.partition);
+
+    r->has_log = l != NULL;
+    r->is_reopened = l != x->doomed;
+    if (l != NULL)
+        log_unref(l);
+}
+
 static void carry_out(struct log_orders *o, struct order *x)
 {
     if (atomic_load(o->is_stopping))
         return;
     if (x->kind == ORDER_RESTORE)
         restore(o->node, x);
+    else if (x->kind == ORDER_REOPEN)
+        reopen(o->node, x);
     else if (x->kind != ORDER_DELETE)
         create(o->node, x);
     else if (x->kept_high_watermark >= 0)
@@ -283,6 +303,16 @@ bool log_orders_restore(struct log_orders *o, struct log_order_origin origin,
     x->from = *from;
     submit(o, &o->dirs[o->dir_count + index], x);
     return true;
+}
+
+void log_orders_reopen(struct log_orders *o, struct log_order_origin origin, struct log *l,
+                       const struct log_reopening *how)
+{
+    struct order *x = order_new(ORDER_REOPEN, origin, log_identity(l));
+
+    x->doomed = log_ref(l);
+    x->how = *how;
+    submit(o, &o->dirs[o->dir_count + log_directory_index(log_directory(l))], x);
 }
 
 void log_orders_delete(struct log_orders *o, struct log_order_origin origin, struct log *l)

@@ -1,8 +1,8 @@
 /* broker/replicas/log_orders.h -- creates and deletes logs on the threads of their directories, so
  * that image deltas wait for no disk.
  *
- * An *order* is one creation, restore or deletion. It is *open* until log_orders_collect() has
- * reported it.
+ * An *order* is one creation, restore, reopening or deletion. It is *open* until
+ * log_orders_collect() has reported it.
  *
  * Invariants
  *  LO1  A partition name has at most one open order, whatever its topic id. The caller changes
@@ -10,8 +10,8 @@
  *  LO2  Each directory carries out its orders one at a time, the oldest first.
  *  LO3  A new log goes to the directory with the fewest partitions (Kafka's rule) among the
  *       healthiest ones. If that directory stalls before the order has begun, it is placed again.
- *  LO4  A restore may read a whole log. So restores have a second queue in each directory, for
- *       which no other order and no response waits.
+ *  LO4  A restore or a reopening may read a whole log. So those have a second queue in each
+ *       directory, for which no other order and no response waits.
  *
  * Thread: the job of transitions.c.
  */
@@ -20,6 +20,7 @@
 
 #include "raft-meta/image/image.h"
 #include "storage/dir/log_dir_kept.h"
+#include "storage/dir/log_dir_reopen.h"
 #include "storage/log/log.h"
 
 /* A directory counts as stalled if its disk or its current order has made no progress for so long.
@@ -50,12 +51,15 @@ void log_orders_keep(struct log_orders *o, struct log_order_origin origin, struc
 /* Returns false, and orders nothing, if this node has no entry of that origin. */
 bool log_orders_restore(struct log_orders *o, struct log_order_origin origin,
                         const struct log_identity *id, const struct log_origin *from);
+void log_orders_reopen(struct log_orders *o, struct log_order_origin origin, struct log *l,
+                       const struct log_reopening *how);
 
 struct log_order_result {
     struct log_order_origin origin;
     struct log_identity id;
-    bool has_log;    /* A creation can end without a log and without a failure. Order it again. */
-    bool has_failed; /* the reason has been logged */
+    bool has_log;     /* A creation can end without a log and without a failure. Order it again. */
+    bool has_failed;  /* the reason has been logged */
+    bool is_reopened; /* the replica still has the former log */
 };
 
 /* Calls `fn` for each order that has ended. It may give new orders. */

@@ -21,6 +21,12 @@ static bool is_continued(const struct partition_image *p, const struct salvage_m
     return p != NULL && p->recovering_epoch <= m->last_epoch && m->last_epoch < p->leader_epoch;
 }
 
+/* RP3: the leader after a later unclean election may lack what a repair has truncated. */
+static bool may_have_more(const struct partition_image *p, const struct salvage_manifest *m)
+{
+    return p == NULL || p->recovering_epoch > MAX(m->last_epoch, 0);
+}
+
 static bool is_kept(const struct image *i, const struct salvage_manifest *m)
 {
     return kept_table_topic(image_kept(i), &m->topic_id) != NULL;
@@ -106,6 +112,8 @@ enum salvage_review salvage_rules_review(const struct image *before, const struc
     if (goes_with_topic(before, after, m))
         return SALVAGE_TOPIC_DELETED;
     if (m->cause == SALVAGE_MOVED && !is_continued(partition_of(after, m), m))
+        return SALVAGE_MAY_BE_LAST_COPY;
+    if (m->cause == SALVAGE_DAMAGED && may_have_more(partition_of(after, m), m))
         return SALVAGE_MAY_BE_LAST_COPY;
     /* A restore has brought the topic back. */
     if (m->cause == SALVAGE_DELETED && partition_of(after, m) != NULL)

@@ -8,8 +8,7 @@
 #include "broker/context/node_context.h"
 #include "broker/replicas/follower_token.h"
 #include "broker/network/peer_link.h"
-#include "protocol/wire/frame.h"
-#include "protocol/wire/own_tags.h"
+#include "broker/replicas/log_question.h"
 #include "replication/scrub.h"
 #include "storage/log/log_cleaning.h"
 
@@ -73,7 +72,8 @@ struct scrubber {
     char topic[250]; /* the cursor: the partition looked at last */
     int32_t partition;
     int64_t visited;
-    bool busy; /* `at` is being compared */
+    bool busy;    /* `at` is being compared */
+    bool has_led; /* so a part of it was only checked */
     struct compared at;
     struct scrub scrub;
     struct sum_task own;
@@ -332,7 +332,8 @@ static bool in_isr(const struct partition_image *p, int32_t node_id)
     return false;
 }
 
-/* Whether this node follows the partition in sync, and whom. */
+/* Whether this node has the partition in sync, and who leads it. A leader checks its own log only
+ * if it can hand over, because damage takes it offline. */
 static bool is_compared(const struct scrubber *s, const struct image *i,
                         const struct topic_image *t, int32_t partition, struct compared *out)
 {
@@ -342,8 +343,8 @@ static bool is_compared(const struct scrubber *s, const struct image *i,
     const struct broker_image *leader = p != NULL ? image_broker(i, p->leader) : NULL;
     const struct endpoint_image *at = leader != NULL ? node_peer_endpoint(s->home, leader) : NULL;
 
-    if (at == NULL || me == NULL || p->leader == node_id || !in_isr(p, node_id) ||
-        p->leader_recovery == LEADER_RECOVERING)
+    if (at == NULL || me == NULL || (p->leader == node_id && p->isr_count < 2) ||
+        !in_isr(p, node_id) || p->leader_recovery == LEADER_RECOVERING)
         return false;
     *out =
         (struct compared){.topic_id = t->id,
@@ -462,39 +463,22 @@ static void no_answer(struct scrubber *s)
 
 static void send_question(struct scrubber *s)
 {
-    const struct api_desc *api = api_find(API_OFFSET_FOR_LEADER_EPOCH);
-    struct offset_for_leader_epoch_request_offset_for_leader_partition partition;
-    struct offset_for_leader_epoch_request_offset_for_leader_topic topic;
-    struct offset_for_leader_epoch_request q;
-    struct peer_sum_question question;
-    struct arena a;
+    const struct peer_sum_question question = {.token = s->at.token,
+                                               .topic_id = s->at.topic_id,
+                                               .from = s->own.sum.from,
+                                               .to = s->own.sum.to,
+                                               .bytes = s->own.sum.bytes};
 
-    codec_init(api->request, &q);
-    codec_init(&offset_for_leader_epoch_request_offset_for_leader_topic_desc, &topic);
-    codec_init(&offset_for_leader_epoch_request_offset_for_leader_partition_desc, &partition);
-    codec_init(&peer_sum_question_desc, &question);
-    question.token = s->at.token;
-    question.topic_id = s->at.topic_id;
-    question.from = s->own.sum.from;
-    question.to = s->own.sum.to;
-    question.bytes = s->own.sum.bytes;
-    partition.partition = s->at.partition;
-    partition.current_leader_epoch = partition.leader_epoch = s->at.leader_epoch;
-    topic.topic = str_from(s->at.topic);
-    topic.partitions.v = &partition;
-    topic.partitions.n = 1;
-    q.replica_id = s->home->config->node_id;
-    q.topics.v = &topic;
-    q.topics.n = 1;
-    arena_init(&a, ANSWER_BYTES_MAX);
-
-    bool whole =
-        own_tag_put(&a, &partition.unknown_tags, OWN_TAG_SUM, &peer_sum_question_desc, &question) &&
-        request_encode(api, api->version_max_stable, ++s->correlation_id, STR_LIT(CLIENT_ID), &q,
-                       &s->link.out) == ERR_NONE;
-
-    CHECK(whole);
-    arena_deinit(&a);
+    log_question_encode(&(struct log_question){.client_id = CLIENT_ID,
+                                               .topic = s->at.topic,
+                                               .correlation_id = ++s->correlation_id,
+                                               .node_id = s->home->config->node_id,
+                                               .partition = s->at.partition,
+                                               .leader_epoch = s->at.leader_epoch,
+                                               .tag = OWN_TAG_SUM,
+                                               .desc = &peer_sum_question_desc,
+                                               .message = &question},
+                        &s->link.out);
     s->state = ASKING;
     s->wait_ns = now_ns(s) + ANSWER_NS;
     peer_link_send(&s->link);
@@ -547,27 +531,25 @@ static void take_answer(struct scrubber *s, struct arena *a,
 
 static enum err on_frame(void *ctx, const uint8_t *frame, size_t size)
 {
-    const struct api_desc *api = api_find(API_OFFSET_FOR_LEADER_EPOCH);
     struct scrubber *s = ctx;
-    struct offset_for_leader_epoch_response r;
+    struct offset_for_leader_epoch_response_epoch_end_offset answer;
     struct arena a;
-    int32_t correlation_id;
-    size_t head, body;
-    enum err e =
-        response_header_read(api, api->version_max_stable, frame, size, &correlation_id, &head);
 
-    if (e != ERR_NONE || s->state != ASKING || correlation_id != s->correlation_id)
+    if (s->state != ASKING)
         return ERR_MALFORMED;
     arena_init(&a, ANSWER_BYTES_MAX);
-    e = codec_decode(api->response, api->version_max_stable, frame + head, size - head, &a, &r,
-                     &body);
-    if (e == ERR_NONE &&
-        (body != size - head || r.topics.n != 1 || r.topics.v[0].partitions.n != 1))
-        e = ERR_MALFORMED;
+
+    enum err e = log_question_decode(frame, size, s->correlation_id, &a, &answer);
+
     if (e == ERR_NONE)
-        take_answer(s, &a, &r.topics.v[0].partitions.v[0]);
+        take_answer(s, &a, &answer);
     arena_deinit(&a);
     return e;
+}
+
+static bool leads(const struct scrubber *s)
+{
+    return s->at.leader == s->home->config->node_id;
 }
 
 static void on_own_sum(struct sum_task *t)
@@ -580,8 +562,8 @@ static void on_own_sum(struct sum_task *t)
     else if (t->err == ERR_AGAIN || t->err == ERR_THROTTLING_QUOTA_EXCEEDED)
         wait_until(s, now_ns(s) + LATER_NS);
     else if (t->err != ERR_NONE || t->sum.batches == 0)
-        leave_partition(s, t->err == ERR_NONE);
-    else if (scrub_skips(&s->scrub, &t->sum, log_touched_offset(log)))
+        leave_partition(s, t->err == ERR_NONE && !s->has_led);
+    else if (scrub_skips(&s->scrub, &t->sum, leads(s) ? t->sum.to : log_touched_offset(log)))
         wait_until(s, now_ns(s));
     else
         ask(s);
@@ -603,6 +585,7 @@ static void begin_piece(struct scrubber *s)
         return;
     }
     replica_look(r, &v);
+    s->has_led = s->has_led || leads(s);
     if (s->scrub.piece_bytes == 0)
         scrub_begin(&s->scrub, v.log_start_offset,
                     MIN(MAX(bytes_per_second(s), PIECE_BYTES_MIN), PIECE_BYTES_MAX));
@@ -627,6 +610,7 @@ static void step(struct scrubber *s)
     if (!s->busy) {
         wait_until(s, now_ns(s));
         s->scrub = (struct scrub){.piece_bytes = 0};
+        s->has_led = false;
         choose(s);
     }
     if (s->busy)

@@ -7,6 +7,8 @@
  * inter-broker listener. What the node reads for itself and for others has one budget,
  * replica.scrub.bytes.per.second; between rounds there is neither a connection nor work.
  *
+ * A leader checks the CRCs of its own log in the same rounds.
+ *
  * A difference is told to the log, by a metric with its labels, and to `fluxmq status`,
  * until a later round finds that partition whole, it has another leader or leader epoch, or the
  * process ends. Nothing is changed: which

@@ -9,6 +9,7 @@
 #include "broker/replicas/follower_token.h"
 #include "broker/replicas/kept_rules.h"
 #include "broker/replicas/log_orders.h"
+#include "broker/replicas/repair_rules.h"
 #include "broker/replicas/salvage_rules.h"
 #include "broker/replicas/tier_order.h"
 #include "broker/replicas/topic_rules.h"
@@ -48,6 +49,8 @@ struct transition {
     int32_t node_id;          /* for that review */
     bool again;               /* of what could not be made; its reason has been told */
     _Atomic bool *incomplete; /* set when a log cannot be made */
+    struct log *reopens;      /* a reference, if it only reopens this log */
+    struct log_reopening how;
     struct topic_settings_cache *settings;
     const _Atomic bool *ended; /* the node stops: do no more of it */
 };
@@ -519,6 +522,8 @@ static void follow_order(void *ctx, const struct log_order_result *r)
 
     if (atomic_load(&t->ended) || (MUTANT(352) && !r->has_log))
         return;
+    if (r->is_reopened)
+        replica_manager_remove(n->replicas, &r->id.topic_id, partition);
     if (r->has_failed) {
         atomic_store(&t->incomplete, true);
     } else if (r->has_log && !is_assigned(by_id, partition, me)) {
@@ -739,6 +744,8 @@ static void transition_free(struct transition *x)
     if (x->before != NULL)
         image_unref(x->before);
     image_unref(x->after);
+    if (x->reopens != NULL)
+        log_unref(x->reopens);
     free(x->topics);
     free(x->config_topics);
     free(x->names);
@@ -797,6 +804,18 @@ static enum salvage_review review_salvage(void *ctx, const struct salvage_manife
                : salvage_rules_review(x->before, x->after, m);
 }
 
+static void reopen_log(struct transitions *t, const struct transition *x)
+{
+    const struct log_identity *id = log_identity(x->reopens);
+    struct replica *r = replica_manager_find(t->owner->replicas, &id->topic_id, id->partition);
+
+    if (r != NULL && replica_log(r) == x->reopens &&
+        repair_rules_is_listed(t->owner, x->after, id) &&
+        !log_orders_is_open(t->log_orders, str_from(id->topic), id->partition))
+        log_orders_reopen(t->log_orders, origin_of(x), x->reopens, &x->how);
+    replica_unref(r);
+}
+
 static void run_transition(struct transitions *t, struct transition *x)
 {
     if (x->truncates) {
@@ -805,7 +824,10 @@ static void run_transition(struct transitions *t, struct transition *x)
         image_unref(x->after);
         x->after = image_slot_acquire(&t->owner->images);
     } else {
-        carry_out(t->owner, x);
+        if (x->reopens != NULL)
+            reopen_log(t, x);
+        else
+            carry_out(t->owner, x);
         if (t->followed != NULL)
             image_unref(t->followed);
         t->followed = image_ref(x->after);
@@ -925,6 +947,20 @@ void transitions_begin(struct transitions *t)
     mutex_lock(&t->lock);
     t->begun = true;
     enqueue(t, x);
+    mutex_unlock(&t->lock);
+}
+
+void transitions_reopen(struct transitions *t, struct log *l, const struct log_reopening *how)
+{
+    mutex_lock(&t->lock);
+    if (t->begun) {
+        struct transition *x = xcalloc(1, sizeof *x);
+
+        x->after = image_slot_acquire(&t->owner->images);
+        x->reopens = log_ref(l);
+        x->how = *how;
+        enqueue(t, x);
+    }
     mutex_unlock(&t->lock);
 }
 

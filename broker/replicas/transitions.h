@@ -16,6 +16,7 @@
 #include "raft-meta/image/image.h"
 #include "storage/dir/log_dir.h"
 
+struct log_reopening;
 struct node;
 struct transitions;
 
@@ -27,6 +28,9 @@ void transitions_push(struct transitions *t, const struct image_delta *delta);
 /* Tries again, every few seconds at most, to make the logs that could not be made (a full disk). On
  * the meta thread. */
 void transitions_retry(struct transitions *t, uint64_t now_ns);
+/* Gives the replica of this offline log a new log. It does nothing unless the image lists the
+ * replica as offline (RP4). Any thread. */
+void transitions_reopen(struct transitions *t, struct log *l, const struct log_reopening *how);
 /* Posts `m` once everything pushed before has been carried out, except for the logs that a
  * stalled directory has yet to create or delete. */
 void transitions_after(struct transitions *t, struct loop *loop, struct message *m);

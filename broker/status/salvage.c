@@ -58,7 +58,8 @@ static bool next_summary(const struct salvage_list *l, bool needs_attention, siz
     for (; *at < l->count; (*at)++) {
         const struct salvage_entry *e = &l->v[*at].entry;
 
-        if (e->manifest.cause == SALVAGE_MOVED || salvage_needs_attention(e) != needs_attention)
+        if (e->manifest.cause == SALVAGE_MOVED || e->manifest.cause == SALVAGE_DAMAGED ||
+            salvage_needs_attention(e) != needs_attention)
             continue;
         if (last != NULL && strcmp(out->topic, e->manifest.topic) != 0)
             break;

@@ -183,5 +183,7 @@
 #define TIER_LOANS_LEVEL 20
 /* Deleted topics and records can be kept for a restore (raft-meta/image/kept_table.h). */
 #define KEPT_TOPICS_LEVEL 20
+/* A damaged replica is repaired while its node runs (docs/internals/repair.md). */
+#define REPAIR_LEVEL 20
 
 #endif

@@ -213,15 +213,34 @@ MetaOutcome *fsm_replica_offline(struct fsm_step *s, const MetaReplicaOffline *c
     return o;
 }
 
+/* RP5: the repaired log may be shorter. A new leader epoch makes the leader forget the replica's
+ * last Fetch, and a last-known election needs a new report. */
+static void forget_log_end(struct partition_image *p, int32_t node, struct last_known_end *ends)
+{
+    for (int16_t k = 0; k < p->last_known_elr_count; k++) {
+        ends[k] = p->last_known_ends[k];
+        if (p->last_known_elr[k] == node && ends[k].broker_epoch >= 0)
+            ends[k] = (struct last_known_end){.broker_epoch = -1};
+    }
+    p->last_known_ends = ends;
+    if (p->leader >= 0)
+        p->leader_epoch++;
+}
+
 /* Takes the node out of the offline list; true when it was in it. */
 static bool forget_offline(struct fsm_step *s, const struct uuid *id, int32_t partition,
                            int32_t node)
 {
     struct partition_image n = *topic_partition(image_topic_by_id(s->after, id), partition);
     int32_t offline[REPLICAS_MAX];
+    struct last_known_end ends[REPLICAS_MAX];
     int16_t kept = 0;
 
     if (!contains(n.offline, n.offline_count, node))
+        return false;
+    /* A recovering leader must keep its epoch until it has reported. The node asks again. */
+    if (n.leader >= 0 && n.leader_recovery == LEADER_RECOVERING &&
+        image_feature(s->after, "fluxmq.version") >= REPAIR_LEVEL)
         return false;
     for (int16_t i = 0; i < n.offline_count; i++) {
         if (n.offline[i] != node)
@@ -229,6 +248,8 @@ static bool forget_offline(struct fsm_step *s, const struct uuid *id, int32_t pa
     }
     n.offline = offline;
     n.offline_count = kept;
+    if (image_feature(s->after, "fluxmq.version") >= REPAIR_LEVEL && !MUTANT(481))
+        forget_log_end(&n, node, ends);
     partition_store(s, id, partition, &n);
     return true;
 }

@@ -825,6 +825,23 @@ enum err log_placement_create(struct log_manager *m, int index, const struct log
     return ERR_NONE;
 }
 
+static void recover_while_running(struct log *l, const struct salvage_manifest *known,
+                                  struct errmsg *why)
+{
+    struct log_dir *d = l->dir;
+
+    l->name_change = atomic_fetch_add(&d->names_changed, 1) + 1;
+    log_recover(l, known->synced_offset, known->start_offset);
+    l->reached = known->end_offset;
+    if (known->high_watermark > 0)
+        l->checkpointed_high_watermark = MIN(known->high_watermark, log_end_offset(l));
+    mutex_lock(&l->lock);
+    l->metadata_dirty = l->directory_dirty = true;
+    mutex_unlock(&l->lock);
+    log_failed(l, log_dir_sync_names(d, l->name_change, why), why); /* D3 */
+    witness(l);
+}
+
 enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
                               const struct salvage_entry *stray, struct errmsg *why)
 {
@@ -843,16 +860,7 @@ enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
     }
     log_path(l, FILE_SALVAGE, path);
     (void)!disk_unlink(d->env, path, why);
-    l->name_change = atomic_fetch_add(&d->names_changed, 1) + 1;
-    log_recover(l, stray->manifest.synced_offset, stray->manifest.start_offset);
-    l->reached = stray->manifest.end_offset;
-    if (stray->manifest.high_watermark > 0)
-        l->checkpointed_high_watermark = MIN(stray->manifest.high_watermark, log_end_offset(l));
-    mutex_lock(&l->lock);
-    l->metadata_dirty = l->directory_dirty = true;
-    mutex_unlock(&l->lock);
-    log_failed(l, log_dir_sync_names(d, l->name_change, why), why); /* D3 */
-    witness(l);
+    recover_while_running(l, &stray->manifest, why);
     log_manager_insert(d->manager, l);
     log_dir_start_moved(d);
     if (!log_descriptors_keep_recovered(l))
@@ -884,7 +892,44 @@ void log_leave_lists(struct log *l)
         log_unref(l);
 }
 
-enum log_fate { FATE_DELETED, FATE_STRAY, FATE_KEPT };
+enum log_fate { FATE_DELETED, FATE_STRAY, FATE_KEPT, FATE_DAMAGED };
+
+/* Returns its file.delete.delay.ms. */
+static int64_t close_log(struct log *l)
+{
+    log_lock_between_writes(l);
+    int64_t delay_ms = l->config->file_delete_delay_ms;
+
+    l->closed = true;
+    /* Its owner may be gone before a sync that is under way ends. */
+    l->observer = (struct log_observer){.ctx = NULL};
+    log_want(l, LOG_WORK_ROOM); /* who waits for room must hear of it */
+    mutex_unlock(&l->lock);
+    give_up_witness(l);
+    return delay_ms;
+}
+
+/* The old log stays in the table meanwhile, so that the checkpoints keep naming the partition. */
+void log_dir_recover_again(struct log *old, const struct salvage_manifest *known)
+{
+    struct log_manager *m = old->dir->manager;
+    struct log *l = log_new(old->dir, &old->id, &m->options.default_config);
+    struct errmsg why = {""};
+
+    (void)close_log(old);
+    log_lock_files(old); /* this waits for whatever still changes them */
+    log_wait_for_openers(old);
+    log_unlock_files(old);
+    recover_while_running(l, known, &why);
+    mutex_lock(&m->lock);
+    log_manager_unlist(m, old);
+    hmap_insert(&m->by_id, &l->by_id, hash_id(m, &l->id.topic_id, l->id.partition));
+    mutex_unlock(&m->lock);
+    log_dir_start_moved(l->dir);
+    if (!log_descriptors_keep_recovered(l))
+        log_close_files(l);
+    let_go(old);
+}
 
 static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
                        int64_t high_watermark)
@@ -902,15 +947,8 @@ static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
     if (!there)
         return;
 
-    log_lock_between_writes(l);
-    int64_t delay_ms = l->config->file_delete_delay_ms;
+    int64_t delay_ms = close_log(l);
 
-    l->closed = true;
-    /* Its owner may be gone before a sync that is under way ends. */
-    l->observer = (struct log_observer){.ctx = NULL};
-    log_want(l, LOG_WORK_ROOM); /* who waits for room must hear of it */
-    mutex_unlock(&l->lock);
-    give_up_witness(l);
     log_name(l, folder);
     log_lock_files(l); /* nobody makes files in it any more */
     log_wait_for_openers(l);
@@ -918,6 +956,8 @@ static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
         log_note_stray(l);
     else if (fate == FATE_KEPT)
         log_note_kept(l, high_watermark);
+    else if (fate == FATE_DAMAGED)
+        log_note_damaged(l);
     if (fate == FATE_DELETED)
         log_dir_set_folder_aside(l->dir, folder, "-delete", delay_ms);
     else
@@ -936,6 +976,11 @@ void log_manager_delete(struct log_manager *m, struct log *l)
 void log_manager_keep_as_stray(struct log_manager *m, struct log *l)
 {
     remove_log(m, l, FATE_STRAY, 0);
+}
+
+void log_manager_keep_damaged(struct log_manager *m, struct log *l)
+{
+    remove_log(m, l, FATE_DAMAGED, 0);
 }
 
 void log_manager_keep_deleted(struct log_manager *m, struct log *l, int64_t high_watermark)

@@ -22,8 +22,8 @@ uint64_t log_dir_kept_bytes(const struct log_dir *d);
 /* Whether a log can be made of the entry. */
 static inline bool salvage_can_be_restored(const struct salvage_manifest *m)
 {
-    return m->cause != SALVAGE_ELECTION && m->cause != SALVAGE_LINK && m->partition >= 0 &&
-           !uuid_is_zero(&m->topic_id);
+    return m->cause != SALVAGE_ELECTION && m->cause != SALVAGE_LINK &&
+           m->cause != SALVAGE_DAMAGED && m->partition >= 0 && !uuid_is_zero(&m->topic_id);
 }
 
 /* As log_manager_salvage_list(), for all entries that can be restored and are in a directory that

@@ -79,6 +79,15 @@ void log_note_kept(struct log *l, int64_t high_watermark)
     write_replica_manifest(l, &m);
 }
 
+void log_note_damaged(struct log *l)
+{
+    struct salvage_manifest m = log_salvage_manifest(l, SALVAGE_DAMAGED);
+
+    if (l->found_offline)
+        m.end_offset = -1;
+    write_replica_manifest(l, &m);
+}
+
 /* The manifest is not synced, because a start may set thousands of replicas aside. Without it, the
  * entry is only kept longer (SV4). */
 void log_note_stray(struct log *l)

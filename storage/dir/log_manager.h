@@ -246,4 +246,12 @@ bool log_dir_read_aside(struct log_dir *d, const char *folder, struct log_identi
                         char topic[LOG_TOPIC_SIZE]);
 bool topic_is_internal(const struct log_identity *id); /* one of Kafka's own coordinators */
 
+/* ---- for log_dir_reopen.c ---- */
+
+/* Recovers the directory of an offline log, and puts the result in its place. */
+void log_dir_recover_again(struct log *old, const struct salvage_manifest *known);
+/* As log_manager_keep_as_stray() and log_note_stray(), with the cause SALVAGE_DAMAGED. */
+void log_manager_keep_damaged(struct log_manager *m, struct log *l);
+void log_note_damaged(struct log *l);
+
 #endif

@@ -1122,6 +1122,8 @@ enum err log_read(struct log *l, const struct log_read_options *o, struct log_re
         return e;
 
     /* What was published cannot be found or read: corrupt, or the disk fails. */
+    if ((e == ERR_CORRUPT || e == ERR_NOT_FOUND) && log_offline_reason(l) == NULL)
+        atomic_store(&l->is_damaged, true);
     log_set_offline(l, "%020lld.log: %s at offset %lld", (long long)base_offset,
                     e == ERR_CORRUPT || e == ERR_NOT_FOUND ? "no valid batch" : "cannot be read",
                     (long long)o->offset);

@@ -59,6 +59,8 @@ void log_failed(struct log *l, enum err e, const struct errmsg *why)
         log_dir_crowded(l->dir);
         return;
     }
+    if (e == ERR_CORRUPT && log_offline_reason(l) == NULL)
+        atomic_store(&l->is_damaged, true);
     log_set_offline(l, "%s", why->text);
     mutex_lock(&l->lock);
     log_want(l, LOG_WORK_REPORT_OFFLINE);

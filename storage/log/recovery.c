@@ -1189,6 +1189,8 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
     if (e != ERR_NONE) {
         if (r.why.text[0] == '\0')
             errmsg_set(&r.why, "%s: cannot be read", path);
+        atomic_store(&l->is_damaged, e == ERR_CORRUPT);
+        l->found_offline = true;
         if (e == ERR_CORRUPT)
             log_set_offline(
                 l,

@@ -16,13 +16,10 @@
 const char *salvage_cause_name(enum salvage_cause cause)
 {
     static const char *const names[SALVAGE_CAUSE_COUNT] = {
-        [SALVAGE_ELECTION] = "election",
-        [SALVAGE_LINK] = "link",
-        [SALVAGE_STRAY] = "stray",
-        [SALVAGE_MOVED] = "moved",
-        [SALVAGE_DELETED] = "deleted",
-        [SALVAGE_KEPT_TOPIC] = "kept-topic",
-        [SALVAGE_KEPT_RECORDS] = "kept-records",
+        [SALVAGE_ELECTION] = "election",     [SALVAGE_LINK] = "link",
+        [SALVAGE_STRAY] = "stray",           [SALVAGE_MOVED] = "moved",
+        [SALVAGE_DELETED] = "deleted",       [SALVAGE_DAMAGED] = "damaged",
+        [SALVAGE_KEPT_TOPIC] = "kept-topic", [SALVAGE_KEPT_RECORDS] = "kept-records",
         [SALVAGE_FOUND] = "found",
     };
 

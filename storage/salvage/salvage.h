@@ -36,12 +36,14 @@ enum salvage_cause {
     SALVAGE_STRAY,    /* a replica that the metadata lacks, or that may have more than the leader */
     SALVAGE_MOVED,    /* a replica that a reassignment replaced while this node was down */
     SALVAGE_DELETED,  /* a replica of a topic that was deleted while this node was down */
+    SALVAGE_DAMAGED,  /* a replica as it was before a repair truncated it */
     SALVAGE_KEPT_TOPIC,   /* a replica of a deleted topic that can be restored */
     SALVAGE_KEPT_RECORDS, /* what DeleteRecords or a shortened retention has taken (log_keep.h) */
     SALVAGE_FOUND, /* a directory without a manifest, such as a stray of an earlier release */
 };
 #define SALVAGE_CAUSE_COUNT (SALVAGE_FOUND + 1)
-/* "election", "link", "stray", "moved", "deleted", "kept-topic", "kept-records" or "found". */
+/* "election", "link", "stray", "moved", "deleted", "damaged", "kept-topic", "kept-records" or
+ * "found". */
 const char *salvage_cause_name(enum salvage_cause cause);
 
 /* Such an entry serves only to undo a deletion, so `fluxmq salvage` does not list it. */

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "storage/format/batch_search.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/partition_files.h"
 
@@ -67,15 +68,11 @@ static bool belongs(const struct salvage_manifest *m, const struct open_segment 
            (m->cause_epoch < 0 || b->partition_leader_epoch < m->cause_epoch);
 }
 
-/* If the damaged batch still has its length, only that batch is skipped. */
 static void skip_damage(struct open_segment *s, const char *what, struct errmsg *out)
 {
     uint64_t position = s->reader.position;
-    struct record_batch b;
-    struct errmsg ignored;
 
-    if (batch_reader_next(&s->reader, false, &b, &ignored) != ERR_NONE)
-        s->reader.position = s->reader.end;
+    batch_search_next(&s->reader, s->base_offset);
     errmsg_set(out, "%s: %s; %" PRIu64 " bytes were skipped", s->name, what,
                s->reader.position - position);
 }

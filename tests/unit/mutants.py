@@ -71,6 +71,8 @@ MUTANTS = {
     470: ("a stale replica outlives a purge", "fsm_kept", "a_replica_that_missed_a_purge_is_void"),
     471: ("a purge misses a topic's earlier ids", "fsm_kept", "a_purge_reaches_every_earlier_id"),
     472: ("a restore elects a log that lacks planned records", "fsm_kept", "a_shorter_log_waits_for_a_fenced_broker"),
+    480: ("a patch needs no proof", "batch_patch", "erased_batches_need_a_later_batch_of_the_same_history"),
+    481: ("a leader remembers a repaired replica's end", "fsm", "a_repaired_replica_returns_in_a_new_leader_epoch"),
 }
 
 

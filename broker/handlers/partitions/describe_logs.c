@@ -9,6 +9,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/cleaning_findings.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/replicas/repair_rules.h"
 #include "broker/replicas/scrubber.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/feature_levels.h"
@@ -88,6 +89,21 @@ static void take_finding(struct request *r, struct dir_survey *d, const struct l
     f->text = request_text(r, "%s", text);
 }
 
+/* Recovery's reason ends with the steps for a repair by hand. */
+static void take_repair(struct request *r, struct dir_survey *d, const struct log_identity *id,
+                        const char *reason)
+{
+    const char *steps = strstr(reason, ". Stop the node");
+    struct text t = {.ptr = NULL};
+
+    text_add(&t,
+             "%.*s. The node is repairing it from the other replicas. If that fails, stop the node "
+             "and run `fluxmq repair`",
+             (int)(steps != NULL ? (size_t)(steps - reason) : strlen(reason)), reason);
+    take_finding(r, d, id, t.ptr);
+    text_deinit(&t);
+}
+
 static void look_for_findings(struct request *r, struct dir_survey *d, struct log *l)
 {
     const struct node *n = r->home;
@@ -95,7 +111,9 @@ static void look_for_findings(struct request *r, struct dir_survey *d, struct lo
     const char *reason = log_offline_reason(l);
     char differs[SCRUB_FINDING_SIZE], stopped[FETCH_FINDING_SIZE];
 
-    if (reason != NULL)
+    if (reason != NULL && repair_rules_cover(r->home, l))
+        take_repair(r, d, id, reason);
+    else if (reason != NULL)
         take_finding(r, d, id, reason);
     else if (n->fetchers != NULL && fetchers_finding(n->fetchers, id, stopped))
         take_finding(r, d, id, stopped);

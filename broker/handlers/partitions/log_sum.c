@@ -6,6 +6,7 @@
  */
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/partitions/log_piece.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/replicas/scrubber.h"
 #include "protocol/wire/own_tags.h"
@@ -127,10 +128,16 @@ bool log_sum_answer(struct request *r)
     const struct offset_for_leader_epoch_request *in = r->body;
     struct offset_for_leader_epoch_response *out = r->response;
     struct peer_sum_question q;
+    struct peer_piece_question piece;
 
-    if (in->topics.n != 1 || in->topics.v[0].partitions.n != 1 ||
-        !own_tag_get(&r->arena, in->topics.v[0].partitions.v[0].unknown_tags, OWN_TAG_SUM,
-                     &peer_sum_question_desc, &q))
+    if (in->topics.n != 1 || in->topics.v[0].partitions.n != 1)
+        return false;
+
+    const struct unknown_tags *tags = in->topics.v[0].partitions.v[0].unknown_tags;
+    bool wants_piece =
+        own_tag_get(&r->arena, tags, OWN_TAG_PIECE, &peer_piece_question_desc, &piece);
+
+    if (!wants_piece && !own_tag_get(&r->arena, tags, OWN_TAG_SUM, &peer_sum_question_desc, &q))
         return false;
     if (!CODEC_ARRAY(&r->arena, out->topics, 1,
                      offset_for_leader_epoch_response_offset_for_leader_topic_result) ||
@@ -141,7 +148,10 @@ bool log_sum_answer(struct request *r)
     }
     out->topics.v[0].topic = in->topics.v[0].topic;
     out->topics.v[0].partitions.v[0].partition = in->topics.v[0].partitions.v[0].partition;
-    answer(r, &q, in->topics.v[0].partitions.v[0].current_leader_epoch,
-           &out->topics.v[0].partitions.v[0]);
+    if (wants_piece)
+        log_piece_answer(r, &piece, &out->topics.v[0].partitions.v[0]);
+    else
+        answer(r, &q, in->topics.v[0].partitions.v[0].current_leader_epoch,
+               &out->topics.v[0].partitions.v[0]);
     return true;
 }

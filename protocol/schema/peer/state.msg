@@ -75,6 +75,17 @@ data PeerSum 0 flexible 0+
     Sum             uint32  0+
     FirstCrc        uint32  0+
 
+# In OffsetForLeaderEpoch, from a node that repairs its replica.
+data PeerPieceQuestion 0 flexible 0+
+    Token       uuid   0+
+    TopicId     uuid   0+
+    Offset      int64  0+
+    OnlyChecks  bool   0+    # the batches are checked and not sent, and an offline replica refuses
+
+data PeerPiece 0 flexible 0+
+    Batches     bytes  0+
+    NextOffset  int64  0+  = -1    # where the check goes on; -1: it has reached the log's end
+
 # In OffsetFetch: not the offsets of now, but those that this node remembers of that time or the last
 # before it; in the answer, of when they are, and -1 where it remembers none.
 data PeerAsOf 0 flexible 0+

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/image.h"
 #include "raft-meta/fsm/snapshot.h"
 #include "replication/replica_manager.h"
@@ -61,6 +62,7 @@ struct view {
 };
 
 struct watch {
+    bool repairs; /* the feature level has them */
     struct run *run;
     struct watched *partitions;
     int partition_count;
@@ -658,18 +660,21 @@ static bool is_gone_with_disk(const struct image *image, const struct partition_
     return true;
 }
 
-/* Whose log is damaged may be offline, and stays so. */
+/* A damaged replica stays offline only below the level of repairs. */
+static unsigned unrepaired_nodes(const struct watch *w, int topic, int32_t partition)
+{
+    return topic >= 0 && !w->repairs ? oracle_damaged_nodes(w->run->oracle, topic, partition) : 0;
+}
+
 static bool lacks_nobody(const struct watch *w, int topic, int32_t partition,
                          const struct partition_image *p)
 {
     unsigned lacking = bits_of(p->replicas, p->replica_count) & ~bits_of(p->isr, p->isr_count);
 
-    return (topic < 0 ? lacking
-                      : lacking & ~oracle_damaged_nodes(w->run->oracle, topic, partition)) == 0;
+    return (lacking & ~unrepaired_nodes(w, topic, partition)) == 0;
 }
 
-/* A last-known election always waits for the replica that left last. If that replica is offline
- * because the simulator has damaged its log, only an operator can give the partition a leader. */
+/* A last-known election always waits for the replica that left last. */
 static bool awaits_damaged_replica(const struct watch *w, int topic, int32_t partition,
                                    const struct partition_image *p)
 {
@@ -679,12 +684,23 @@ static bool awaits_damaged_replica(const struct watch *w, int topic, int32_t par
     unsigned left_last = 1u << p->last_known_elr[p->last_known_elr_count - 1];
 
     return (left_last & bits_of(p->offline, p->offline_count) &
-            oracle_damaged_nodes(w->run->oracle, topic, partition)) != 0;
+            unrepaired_nodes(w, topic, partition)) != 0;
+}
+
+/* Even if records may be lost, one intact replica is enough for the others to come back. */
+static bool awaits_repair(const struct watch *w, int topic, int32_t partition,
+                          const struct partition_image *p)
+{
+    unsigned damaged = oracle_damaged_nodes(w->run->oracle, topic, partition);
+
+    return w->repairs && (bits_of(p->replicas, p->replica_count) & ~damaged) != 0 &&
+           (bits_of(p->offline, p->offline_count) & damaged) != 0;
 }
 
 static bool topic_is_whole(struct watch *w, int node, const struct image *image,
                            const struct topic_image *t)
 {
+    w->repairs = image_feature(image, "fluxmq.version") >= REPAIR_LEVEL;
     for (int32_t i = 0; i < t->partition_count; i++) {
         const struct partition_image *p = topic_partition(t, i);
         int topic = topic_of(w, &t->id);
@@ -693,7 +709,8 @@ static bool topic_is_whole(struct watch *w, int node, const struct image *image,
             oracle_gone_with_disk(w->run->oracle, topic, i, p->replicas[0]);
             continue;
         }
-        if (topic >= 0 && oracle_is_damaged(w->run->oracle, topic, i))
+        if (topic >= 0 && oracle_is_damaged(w->run->oracle, topic, i) &&
+            !awaits_repair(w, topic, i, p))
             continue;
         if (awaits_damaged_replica(w, topic, i, p))
             continue;

@@ -14,6 +14,7 @@
 #include "broker/handlers/cluster/dead_letter_configs.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/kept_rules.h"
+#include "broker/replicas/repair_rules.h"
 #include "broker/replicas/transitions.h"
 #include "broker/config/config_spellings.h"
 #include "broker/tls/tls_listeners.h"
@@ -150,6 +151,11 @@ void log_manager_dir_view(const struct log_manager *m, int i, struct log_dir_vie
 
     (void)m;
     *out = (struct log_dir_view){.path = paths[i]};
+}
+
+bool repair_rules_cover(UNUSED struct node *n, UNUSED const struct log *l)
+{
+    return false;
 }
 
 bool scrubber_finding(struct scrubber *s, const struct log_identity *id,

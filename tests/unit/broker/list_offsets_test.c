@@ -9,6 +9,7 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "broker/handlers/partitions/log_piece.h"
 #include "broker/replicas/kept_rules.h"
 #include "raft-meta/fsm/fsm_log_loss.h"
 #include "tests/support/c/handler_fixture.h"
@@ -23,6 +24,12 @@ int64_t log_loss_fork_offset(UNUSED const struct image *i, UNUSED const struct p
                              UNUSED int32_t epoch)
 {
     return INT64_MAX;
+}
+
+void log_piece_answer(UNUSED struct request *r, UNUSED const struct peer_piece_question *q,
+                      UNUSED struct offset_for_leader_epoch_response_epoch_end_offset *out)
+{
+    fail();
 }
 
 /* ---- ListOffsets ---- */

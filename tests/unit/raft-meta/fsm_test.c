@@ -3,6 +3,9 @@
 
 #include <stdio.h>
 
+#include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/image/image_edit.h"
+
 static int one_node(void **state)
 {
     *state = meta_new(1);
@@ -793,6 +796,29 @@ static void offline_replica_leaves(void **state)
     assert_ids(p, isr, 2, 3); /* with an empty claim */
 }
 
+/* RP5: the leader must not admit a truncated replica for its last Fetch. */
+static void a_repaired_replica_returns_in_a_new_leader_epoch(void **state)
+{
+    struct meta *m = *state;
+
+    create_on_three(m);
+
+    struct image *raised = image_edit(m->image);
+
+    image_unref(m->image);
+    m->image = raised;
+    image_put_feature(raised, STR_LIT("fluxmq.version"), REPAIR_LEVEL);
+    assert_int_equal(meta_do(m, replica_offline(m, 3, true)), ERR_NONE);
+
+    const int32_t epoch = partition_of(m, "t", 0)->leader_epoch;
+
+    for (int k = 0; k < 2; k++) {
+        assert_int_equal(meta_do(m, replica_offline(m, 3, false)), ERR_NONE);
+        assert_int_equal(partition_of(m, "t", 0)->leader_epoch, epoch + 1);
+    }
+    assert_ids(partition_of(m, "t", 0), isr, 1, 2);
+}
+
 /* ---- registrations ---- */
 
 static void other_directory_needs_the_session_to_be_over(void **state)
@@ -1269,6 +1295,7 @@ int main(void)
         THREE(who_left_in_time_may_have_the_longest_log),
         THREE(isr_proposals_are_fenced),
         THREE(offline_replica_leaves),
+        THREE(a_repaired_replica_returns_in_a_new_leader_epoch),
         ONE(other_directory_needs_the_session_to_be_over),
         ONE(registration_is_checked),
         THREE(a_missing_directory_may_be_the_replicas),

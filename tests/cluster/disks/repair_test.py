@@ -1,0 +1,149 @@
+"""A running cluster repairs its damaged replicas (docs/internals/repair.md)."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.operations.tool import Tool
+from tests.cluster.operations.undo_test import await_well, held, segments, stop
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
+
+PATCHES = "fluxmq_replica_repair_patches_total"
+TRUNCATIONS = "fluxmq_replica_repair_truncations_total"
+SETTINGS = {"replica.scrub.interval.ms": 1000, "replica.scrub.bytes.per.second": 100_000_000}
+
+
+@pytest.fixture
+def site(fluxmq):
+    """Node 1 is the only voter, and has no replica."""
+    with Cluster(1, SETTINGS, fluxmq=fluxmq) as c:
+        for i in (2, 3, 4):
+            c.add(i)
+        c.start()
+        yield c, Tool(fluxmq, c.nodes[1].bootstrap)
+
+
+def write(t, count):
+    for n in range(count):
+        t.out("produce", "t", given=b"%d %s\n" % (n, b"x" * 200_000))
+
+
+def fill(c, t, replicas=(2, 3, 4), min_isr=2):
+    """Three segments, of which the first two have five batches. Returns the records."""
+    c.create("t", replicas=[list(replicas)],
+             configs={"segment.bytes": str(1 << 20), "min.insync.replicas": str(min_isr)})
+    write(t, 12)
+    c.wait_in_sync()
+    return held(t, "t")
+
+
+def damage(node, segment, batch, at, size=1):
+    """Inverts bytes, counted from the beginning of a batch."""
+    path = segments(node, "t-0")[segment]
+    data, position = path.read_bytes(), 0
+    for _ in range(batch):
+        position += 12 + int.from_bytes(data[position + 8:position + 12])
+    with path.open("r+b") as f:
+        f.seek(position + at)
+        f.write(bytes(b ^ 0x7F for b in data[position + at:position + at + size]))
+
+
+def content(node):
+    return b"".join(s.read_bytes().rstrip(b"\0") for s in segments(node, "t-0"))
+
+
+def await_repair(c, t, node, metric, count=1):
+    patiently(lambda: c.nodes[node].metric(metric) == count, pause=0.1, what=f"{metric} of node {node}")
+    c.wait_in_sync()
+    await_well(t)
+
+
+@pytest.mark.parametrize("node", [2, 3], ids=["leader", "follower"])
+def test_a_replica_is_patched_while_its_node_runs(site, node):
+    c, t = site
+    before, whole = fill(c, t), content(c.nodes[4])
+    for count, place in enumerate([(0, 2, 5000), (2, 1, 9), (1, 1, -2000, 4096)], 1):
+        damage(c.nodes[node], *place)
+        await_repair(c, t, node, PATCHES, count + (count == 3))
+        assert content(c.nodes[node]) == whole
+    assert c.nodes[node].metric(TRUNCATIONS) == 0 and not t.json("salvage", "list")["entries"]
+    t.out("produce", "t", given=b"next\n")
+    t.out("partition", "move", "t", "-p", "0", "--replicas", f"{node},1", "--yes")
+    assert held(t, "t")[:-1] == before
+
+
+@pytest.mark.parametrize("at", [5000, 7, 9, 15, 16, 18], ids=["value", "offset", "length", "epoch", "magic", "crc"])
+def test_all_copies_are_damaged_in_different_places(site, at):
+    c, t = site
+    before, whole = fill(c, t), content(c.nodes[4])
+    for node in (2, 3, 4):
+        stop(c, node)
+    for node in (2, 3, 4):
+        damage(c.nodes[node], 0, node - 2, at)
+        damage(c.nodes[node], 1, node, 5000)
+    c.start([2, 3, 4])
+    patiently(lambda: all(content(c.nodes[n]) == whole for n in (2, 3, 4)), pause=0.2, what="three whole copies")
+    await_well(t)
+    assert held(t, "t") == before and not t.json("salvage", "list")["entries"]
+
+
+def test_a_missing_segment_is_fetched_again(site):
+    c, t = site
+    fill(c, t)
+    stop(c, 3)
+    first, second, _ = segments(c.nodes[3], "t-0")
+    inode = first.stat().st_ino
+    second.unlink()
+    c.start([3])
+    await_repair(c, t, 3, TRUNCATIONS)
+    assert content(c.nodes[3]) == content(c.nodes[2])
+    (entry,) = t.json("salvage", "list", "--cause", "damaged")["entries"]
+    assert len(t.out("salvage", "export", entry["id"]).splitlines()) == 7
+    assert inode in [s.stat().st_ino for s in Path(c.nodes[3].log_dirs[0]).glob("t-0.*/*.log")]
+
+
+def test_a_damaged_replica_that_left_last_does_not_keep_the_partition_offline(site):
+    c, t = site
+    fill(c, t, replicas=(2, 3), min_isr=1)
+    stop(c, 3)
+    write(t, 3)
+    before = held(t, "t")
+    stop(c, 2)
+    damage(c.nodes[2], 2, 3, 9)
+    Path(c.nodes[2].log_dirs[0], "fluxmq-clean-state").unlink()
+    c.start([3])
+    c.start([2])
+    patiently(lambda: c.nodes[2].metric(TRUNCATIONS) == 1, pause=0.1, what="the truncation")
+    c.wait_in_sync()
+    assert held(t, "t") == before[:13]
+    patiently(lambda: t.json("salvage", "list", "--cause", "stray")["entries"], what="an entry that needs attention")
+    assert t.run("status").returncode == 1
+    assert b'"offset":14' in t.run("salvage", "export", "t").stdout.replace(b" ", b"")
+
+
+def test_copies_with_the_same_damage_are_left_alone(site):
+    c, t = site
+    fill(c, t, replicas=(2, 3))
+    for node in (2, 3):
+        stop(c, node)
+        damage(c.nodes[node], 0, 1, 5000)
+    damaged = content(c.nodes[2])
+    c.start([2, 3])
+    for node in (2, 3):
+        patiently(lambda n=node: "cannot be repaired yet" in c.nodes[n].log_since_start(), what="the warning")
+    assert content(c.nodes[2]) == content(c.nodes[3]) == damaged
+    status = t.run("status")
+    assert status.returncode == 1 and b"If that fails, stop the node" in status.stdout
+
+
+def test_the_key_holds_a_repair_back(site):
+    c, t = site
+    t.out("config", "set", "--cluster", "replica.repair.enable=false", "--yes")
+    fill(c, t)
+    damage(c.nodes[3], 0, 1, 5000)
+    patiently(lambda: t.run("status").returncode == 1, what="the replica is offline")
+    write(t, 12)
+    assert c.nodes[3].metric(PATCHES) == 0
+    t.out("config", "delete", "--cluster", "replica.repair.enable", "--yes")
+    await_repair(c, t, 3, PATCHES)
