@@ -5,16 +5,19 @@ import pytest
 from tests.cluster.tier.commands import await_finding, await_uploads, inherit, out, status
 from tests.cluster.tier.findings_test import await_well, create, line_of_status, restart, runs, upload_objects
 from tests.cluster.tier.tiered_cluster import S3
+from tests.runner import namespaces
 from tests.support.harness.minio import KMS_KEY, Minio
 from tests.support.harness.object_store import BUCKET
 from tests.support.harness.wait import patiently
 
-pytestmark = [pytest.mark.slow, pytest.mark.namespaces("net")]
+pytestmark = pytest.mark.slow
 
 
-@pytest.fixture
+@pytest.fixture(autouse=True)  # so that no other fixture opens a socket outside the namespace
 def minio(tmp_path):
-    with Minio(tmp_path / "minio") as store:
+    store = Minio(tmp_path / "minio")  # This may install it, which needs the machine's network.
+    namespaces.enter(["net"])
+    with store:
         yield store
 
 
