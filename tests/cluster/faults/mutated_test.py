@@ -152,6 +152,8 @@ def files_by_kind(data):
         for name in sorted(names):
             path = os.path.join(folder, name)
             kind = kind_of(os.path.relpath(path, data))
+            if folder.endswith("-salvage") and os.stat(path).st_nlink > 1:
+                continue  # It is a segment of the partition, and is damaged under that name.
             if kind and not name.endswith((".deleted", ".cut", ".lock")):
                 out.setdefault(kind, []).append(path)
     return out
