@@ -501,6 +501,16 @@ static void add_batch(struct log_sum *sum, const struct record_batch *b)
     sum->sum = crc32c(sum->sum, p, sizeof p);
 }
 
+/* No CRC covers the base offset and the leader epoch. `before` is the batch before it. */
+static bool is_out_of_order(const struct record_batch *before, const struct record_batch *b,
+                            const struct segment_view *v, int32_t latest_epoch)
+{
+    return b->base_offset <= record_batch_last_offset(before) ||
+           record_batch_last_offset(b) >= v->next_offset ||
+           b->partition_leader_epoch < before->partition_leader_epoch ||
+           (latest_epoch >= 0 && b->partition_leader_epoch > latest_epoch);
+}
+
 /* Goes on in one segment; ERR_NOT_FOUND when the limit or its end is reached. */
 static enum err sum_batches(struct log *l, const struct segment_view *v, int64_t from,
                             int64_t limit, int64_t bytes, struct log_sum *sum, struct errmsg *why)
@@ -508,7 +518,8 @@ static enum err sum_batches(struct log *l, const struct segment_view *v, int64_t
     uint8_t *buffer = xmalloc(BATCH_READER_LARGE);
     struct batch_position at;
     struct batch_reader reader;
-    struct record_batch b;
+    struct record_batch b, before = {.base_offset = -1, .partition_leader_epoch = INT32_MIN};
+    int32_t latest_epoch = log_latest_epoch(l);
     int slot = log_dir_io_begin(l->dir);
     enum err e = segment_locate(v, from, 0, &at);
 
@@ -516,10 +527,15 @@ static enum err sum_batches(struct log *l, const struct segment_view *v, int64_t
         batch_reader_init(&reader, v->file, at.position, v->size_bytes, buffer, BATCH_READER_LARGE);
     while (e == ERR_NONE && sum->bytes < bytes) {
         e = batch_reader_next(&reader, true, &b, why);
-        if (e == ERR_NONE && record_batch_last_offset(&b) >= limit)
+        if (e != ERR_NONE)
+            break;
+        if (is_out_of_order(&before, &b, v, latest_epoch))
+            e = ERR_CORRUPT;
+        else if (record_batch_last_offset(&b) >= limit)
             e = ERR_NOT_FOUND;
-        else if (e == ERR_NONE && b.base_offset >= from) /* else the log begins inside it */
+        else if (b.base_offset >= from) /* else the log begins inside it */
             add_batch(sum, &b);
+        before = b;
     }
     log_dir_io_end(l->dir, slot);
     free(buffer);

@@ -63,9 +63,10 @@ def await_repair(c, t, node, metric, count=1):
 def test_a_replica_is_patched_while_its_node_runs(site, node):
     c, t = site
     before, whole = fill(c, t), content(c.nodes[4])
-    for count, place in enumerate([(0, 2, 5000), (2, 1, 9), (1, 1, -2000, 4096)], 1):
+    # A value, a length, a leader epoch, a base offset, and a block that has parts of two batches.
+    for count, place in {1: (0, 2, 5000), 2: (2, 1, 9), 3: (0, 1, 15), 4: (1, 2, 7), 6: (1, 1, -2000, 4096)}.items():
         damage(c.nodes[node], *place)
-        await_repair(c, t, node, PATCHES, count + (count == 3))
+        await_repair(c, t, node, PATCHES, count)
         assert content(c.nodes[node]) == whole
     assert c.nodes[node].metric(TRUNCATIONS) == 0 and not t.json("salvage", "list")["entries"]
     t.out("produce", "t", given=b"next\n")
