@@ -137,7 +137,7 @@ def test_a_deletion_of_the_topic_does_not_end_a_purge(tiered, bucket):
     with ThreadPoolExecutor() as pool:
         purge = pool.submit(refuses, c, "To empty its whole folder",
                             "topic", "delete-records", "t", "--before-offset", str(tiered_end), "--purge", "--yes")
-        patiently(lambda: "deletions in the bucket have stopped" in c.nodes[1].log_since_start(), what="the sweep fails")
+        patiently(lambda: "deletions in the bucket have stopped" in c.nodes[1].log_since_start(), what="a failed sweep")
         out(c, "topic", "delete", "t", "--yes")
         purge.result()
     bucket.heal()
