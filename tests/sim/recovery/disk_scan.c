@@ -10,6 +10,8 @@
 #include "tests/sim/world/disk_sim.h"
 #include "tests/sim/world/volume.h"
 
+#define MAGIC_AT 16
+
 static bool ends_with(const char *name, const char *suffix)
 {
     size_t size = strlen(name);
@@ -24,14 +26,31 @@ static enum copy_place place_of(const char *directory)
                                                 : IN_REPLICA;
 }
 
+/* Recovery ends a replica at its first damage, but the reader of salvage goes on after it. */
+static bool next_batch(const uint8_t *bytes, size_t size, enum copy_place place, size_t *position,
+                       struct record_batch *out)
+{
+    for (; size - *position >= RECORD_BATCH_HEADER_SIZE; ++*position) {
+        if (bytes[*position + MAGIC_AT] == RECORD_BATCH_MAGIC &&
+            record_batch_parse(bytes + *position, size - *position, out) == ERR_NONE &&
+            record_batch_crc_ok(out)) {
+            *position += (size_t)out->size_bytes;
+            return true;
+        }
+        if (place == IN_REPLICA)
+            break;
+    }
+    return false;
+}
+
 /* `first` has the place, the directory, and the lowest offset that counts. */
 static void add_batches(struct disk_scan *s, const uint8_t *bytes, size_t size,
                         struct record_copy first)
 {
-    struct record_batch_iterator batches = {bytes, size};
+    size_t position = 0;
     struct record_batch b;
 
-    while (record_batch_next(&batches, &b) == ERR_NONE && record_batch_crc_ok(&b)) {
+    while (next_batch(bytes, size, first.place, &position, &b)) {
         struct record_iterator it;
         struct record record;
 

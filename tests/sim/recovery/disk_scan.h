@@ -20,8 +20,8 @@ struct disk_scan {
     size_t count, capacity;
 };
 
-/* Adds what the segments hold at this instant, each up to its first damage. It takes no virtual
- * time, and uses none of the product's storage code. */
+/* Adds what the segments hold at this instant. A replica's segment counts up to its first damage.
+ * It takes no virtual time, and uses none of the product's storage code. */
 void disk_scan_files(struct disk_scan *s, const struct machine *m);
 /* Adds what an operator can get from the running node: the salvage entries that it lists, as the
  * product's reader returns them. */
