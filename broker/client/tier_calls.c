@@ -30,7 +30,7 @@ bool tier_calls_request(struct arena *arena, const struct peer_tier_call *call,
 
 static int64_t response_ms_of(const struct admin *a, struct str action)
 {
-    if (a->is_timeout_chosen || words_have("status retired compare", action))
+    if (a->is_timeout_chosen || words_have("status retired compare barrier", action))
         return a->response_ms;
     return str_eq_lit(action, "probe")            ? PROBE_MS
            : words_have("restore borrow", action) ? RESTORE_MS

@@ -18,7 +18,7 @@ int tier_run_restore(struct cli *cli);
 int tier_restore_earliest(struct cli *cli, struct str topic, struct str as,
                           int16_t replication_factor);
 /* For the plan of a claim: names the restored topics that it makes writable. */
-MUST_USE bool tier_say_claimed_topics(struct cli *cli);
+MUST_USE bool tier_say_claimed_topics(struct cli *cli, bool *has_topics);
 
 /* A new JSON string, as the bucket spells the folder. */
 json_t *tier_json_of_folder(const struct uuid *folder);

@@ -301,7 +301,7 @@ static void say_plan(struct cli *cli, const struct tier_rows *plan, const struct
 }
 
 static bool plan_claim(struct cli *cli, struct tier_rows *plan,
-                       const struct metadata_response **out)
+                       const struct metadata_response **out, bool *opens_topics)
 {
     struct admin *a = cli->admin;
     struct tier_rows retired = {0};
@@ -324,7 +324,7 @@ static bool plan_claim(struct cli *cli, struct tier_rows *plan,
                   adopted_rows(a, plan), "pauses_cleanup", pauses_cleanup(plan), "claimed", false);
     say_owner(cli, owner, &probe);
     say_plan(cli, plan, &retired);
-    if (!tier_say_claimed_topics(cli))
+    if (!tier_say_claimed_topics(cli, opens_topics))
         return false;
     if (count_lost(plan) == 0 || cli_has(cli, "--accept-loss"))
         return true;
@@ -365,6 +365,21 @@ static bool adopt(struct cli *cli, const struct tier_rows *plan, const struct me
             !adopt_at(cli, m->brokers.v[n].node_id, token, done))
             return false;
     return adopt_at(cli, -1, token, done);
+}
+
+/* A producer that starts after the command must find the restored topics writable. */
+static void await_brokers(struct admin *a, const struct metadata_response *m)
+{
+    for (int32_t n = 0; n < m->brokers.n; n++) {
+        const struct peer_tier_call call = call_for_node("barrier", m->brokers.v[n].node_id);
+        struct peer_tier_result result;
+
+        if (!tier_calls_ask(a, &call, &result))
+            admin_warn(a,
+                       "node %d has not confirmed the claim, and may refuse writes to the restored "
+                       "topics until it has caught up: %.400s",
+                       call.node_id, a->why.text);
+    }
 }
 
 static void say_result(struct cli *cli, const struct tier_rows *done)
@@ -417,8 +432,10 @@ int tier_run_claim(struct cli *cli)
     struct tier_rows plan = {0}, done = {0};
     const struct metadata_response *m;
     struct peer_tier_result result;
+    bool opens_topics = false;
 
-    if (!plan_claim(cli, &plan, &m) || !cli_confirm(cli, "make this cluster the owner"))
+    if (!plan_claim(cli, &plan, &m, &opens_topics) ||
+        !cli_confirm(cli, "make this cluster the owner"))
         return a->failure;
 
     bool is_fenced = tier_calls_ask(a, &fence, &result);
@@ -433,6 +450,8 @@ int tier_run_claim(struct cli *cli)
                           "it again: %.400s",
                           why.text);
     }
+    if (opens_topics)
+        await_brokers(a, m);
     say_result(cli, &done);
     say_unknown_folders(cli);
     return EXIT_OK;

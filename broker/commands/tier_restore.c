@@ -389,18 +389,22 @@ int tier_restore_earliest(struct cli *cli, struct str topic, struct str as,
     return restore_all(cli, &call, 1);
 }
 
-bool tier_say_claimed_topics(struct cli *cli)
+bool tier_say_claimed_topics(struct cli *cli, bool *has_topics)
 {
     struct tier_rows rows = {0};
 
+    *has_topics = false;
     if (!tier_calls_status(cli->admin, (struct str_array){NULL, 0}, &rows))
         return false;
-    for (int32_t n = 0; n < rows.partition_count; n++)
-        if (rows.partitions[n].partition == 0 &&
-            str_eq_lit(rows.partitions[n].tenure, "borrows-until-claim"))
-            cli_say(cli,
-                    "The restored topic %.*s takes over its folder and becomes writable. Its own "
-                    "retention then decides what the bucket keeps.",
-                    STR_ARG(rows.partitions[n].topic));
+    for (int32_t n = 0; n < rows.partition_count; n++) {
+        if (rows.partitions[n].partition != 0 ||
+            !str_eq_lit(rows.partitions[n].tenure, "borrows-until-claim"))
+            continue;
+        *has_topics = true;
+        cli_say(cli,
+                "The restored topic %.*s takes over its folder and becomes writable. Its own "
+                "retention then decides what the bucket keeps.",
+                STR_ARG(rows.partitions[n].topic));
+    }
     return true;
 }

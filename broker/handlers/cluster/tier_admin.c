@@ -36,6 +36,7 @@ static const struct action ACTIONS[] = {
     {"fence", tier_admin_fence, RIGHT_ALTER, .needs_store = true, .changes = true},
     {"adopt", tier_admin_adopt, RIGHT_ALTER, .needs_store = true, .changes = true},
     {"commit", tier_admin_commit, RIGHT_ALTER, .needs_store = true, .changes = true},
+    {"barrier", tier_admin_barrier, .right = RIGHT_ALTER},
     {"restore", tier_admin_restore, RIGHT_ALTER, .needs_store = true, .changes = true},
     {"borrow", tier_admin_restore, RIGHT_ALTER, .needs_store = true, .changes = true},
 };

@@ -19,6 +19,7 @@
  *   compare  TS5's verdict on a log, for the command of 0.3.0   Alter on the cluster
  *   plan     says what a claim would do to each partition       the same
  *   fence, adopt, commit: the steps of a claim                  the same
+ *   barrier  waits until the node's image is current            the same
  *   restore  creates a topic from a folder                      the same, Create on the topic, and
  *   borrow   the same, read-only and as of an earlier time      Read on the folder's known topic
  *

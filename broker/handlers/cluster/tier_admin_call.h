@@ -156,7 +156,8 @@ tier_step_fn tier_admin_status, tier_admin_retired, tier_admin_compare;
 tier_step_fn tier_admin_probe, tier_admin_folders, tier_admin_survey, tier_admin_unknown,
     tier_admin_heads;
 tier_step_fn tier_admin_verify, tier_admin_recheck, tier_admin_suspect, tier_admin_checked;
-tier_step_fn tier_admin_plan, tier_admin_fence, tier_admin_adopt, tier_admin_commit;
+tier_step_fn tier_admin_plan, tier_admin_fence, tier_admin_adopt, tier_admin_commit,
+    tier_admin_barrier;
 tier_step_fn tier_admin_restore;
 
 #endif

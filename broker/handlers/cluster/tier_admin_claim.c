@@ -4,6 +4,8 @@
  *   adopt   gives one page of partitions the manifests with which they go on. Only a leader can
  *           compare its log, so the command first has each broker adopt its own partitions.
  *   commit  puts the token into the image, so that this cluster's leaders go on.
+ *   barrier makes one broker apply the commit. Until then, that broker refuses writes to a topic
+ *           that was restored before the claim, with an error that clients do not retry.
  *
  * If a claim is interrupted, no cluster is the owner and nothing is lost. The next claim begins
  * with a new token. `plan` is `adopt` without any change.
@@ -568,4 +570,9 @@ static void propose_token(struct tier_call *c)
 void tier_admin_commit(struct tier_call *c)
 {
     tier_call_read_owner(c, propose_token);
+}
+
+void tier_admin_barrier(struct tier_call *c)
+{
+    tier_call_barrier(c, tier_call_send);
 }

@@ -115,6 +115,19 @@ def test_a_claim_after_the_restore(start_tiered: Start) -> None:
     check_read_only(new, "twin")
 
 
+def test_a_claim_names_a_broker_that_does_not_confirm_it(start_tiered: Start) -> None:
+    old, new = start_tiered(), start_tiered(3, {"broker.session.timeout.ms": 60000})
+    old.create_tiered("t")
+    upload(old)
+    old.remove()
+    out(new, "tier", "restore", "t", "--yes")
+    silent = max({1, 2, 3} - {new.raft_leader()})
+    new.pause(silent)
+    done = new.cli("tier", "claim", "--yes", "--timeout", "10s")
+    assert done.returncode == 0 and "now owns the prefix" in done.stdout, (done.stdout, done.stderr)
+    assert [i for i in (1, 2, 3) if f"node {i} has not confirmed" in done.stderr] == [silent], done.stderr
+
+
 def test_deleted_records_come_back_and_stay(tiered: TieredCluster, bucket: FaultyStore) -> None:
     c = tiered
     c.create_tiered("t")

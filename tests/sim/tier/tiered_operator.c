@@ -230,8 +230,24 @@ static bool note_heads(struct tiered *t, const struct bucket_folder *f)
     return has_head;
 }
 
+/* Returns false if a broker that runs has not confirmed the claim. */
+static bool await_brokers(struct client *c)
+{
+    struct peer_tier_result result;
+    struct peer_tier_call call;
+
+    codec_init(&peer_tier_call_desc, &call);
+    call.action = STR_LIT("barrier");
+    for (call.node_id = 1; call.node_id <= c->run->node_count; call.node_id++)
+        if (image_broker(c->run->tiered->history.image, call.node_id) != NULL &&
+            machine_node(run_machine(c->run, call.node_id)) != NULL &&
+            tiered_send_call(c, &call, &result) != ERR_NONE)
+            return false;
+    return true;
+}
+
 /* The topic was restored before the claim, and must be an ordinary one after it. Returns false if
- * the run ends first. */
+ * the run ends before each broker has confirmed that. */
 static bool claim_for(struct client *c, int topic)
 {
     struct tiered *t = c->run->tiered;
@@ -245,6 +261,11 @@ static bool claim_for(struct client *c, int topic)
                                             oracle_topic_id(c->run->oracle, topic))))
         sim_violation(c->run->sim, "restore", "%s only borrows its folder after a claim",
                       oracle_topic_name(c->run->oracle, topic));
+    while (!await_brokers(c)) {
+        if (c->run->stopping)
+            return false;
+        client_pause(c, RETRY_NS);
+    }
     tiered_count(t, "restored before the claim");
     return true;
 }
