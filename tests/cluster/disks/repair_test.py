@@ -1,14 +1,19 @@
 """A running cluster repairs its damaged replicas (docs/internals/repair.md)."""
 
+import struct
 from pathlib import Path
 
 import pytest
 
 from tests.cluster.operations.tool import Tool
 from tests.cluster.operations.undo_test import await_well, held, segments, stop
+from tests.cluster.share.store_test import secure
+from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import schema
 
+PIECE_TAG, CLUSTER_AUTHORIZATION_FAILED = 28130, 31
 PATCHES = "fluxmq_replica_repair_patches_total"
 TRUNCATIONS = "fluxmq_replica_repair_truncations_total"
 SETTINGS = {"replica.scrub.interval.ms": 1000, "replica.scrub.bytes.per.second": 100_000_000}
@@ -148,3 +153,30 @@ def test_the_key_holds_a_repair_back(site):
     assert c.nodes[3].metric(PATCHES) == 0
     t.out("config", "delete", "--cluster", "replica.repair.enable", "--yes")
     await_repair(c, t, 3, PATCHES)
+
+
+def test_a_secured_cluster_repairs(fluxmq, tmp_path):
+    authority = Authority(tmp_path)
+    identity = authority.issue("/CN=node", ["127.0.0.1"])
+    with Cluster(3, SETTINGS, fluxmq=fluxmq) as c:
+        for node in c.nodes.values():
+            secure(node, authority, identity)
+        c.start()
+        t = Tool(fluxmq, c.nodes[1].bootstrap)
+        fill(c, t, replicas=(1, 2, 3))
+        whole = content(c.nodes[3])
+        damage(c.nodes[3], 0, 2, 5000)
+        await_repair(c, t, 3, PATCHES)
+        assert content(c.nodes[3]) == whole
+
+
+def test_a_client_gets_no_piece_of_a_log(site):
+    c, t = site
+    fill(c, t)
+    with c.nodes[2].connect() as conn:
+        (topic,) = schema.call(conn, "Metadata", 12, {"Topics": [{"Name": "t"}]})["Topics"]
+        question = {"Partition": 0, schema.TAGS: {PIECE_TAG: struct.pack(">16s16sqBB", b"", topic["TopicId"], 0, 0, 0)}}
+        response = schema.call(conn, "OffsetForLeaderEpoch", 4,
+                               {"ReplicaId": 3, "Topics": [{"Topic": "t", "Partitions": [question]}]})
+    (answer,) = response["Topics"][0]["Partitions"]
+    assert answer["ErrorCode"] == CLUSTER_AUTHORIZATION_FAILED and not answer.get(schema.TAGS)
