@@ -221,19 +221,69 @@ void last_copy_cut_power(struct rescue *r, unsigned nodes)
     excuse_destroyed(r, before, find_holders(r, 0), true);
 }
 
+/* The site's image may be some milliseconds old. Returns a reference, or NULL. */
+static struct image *newest_image(struct rescue *r)
+{
+    struct image *newest = NULL;
+
+    EACH_NODE (node, r->nodes) {
+        struct image *i = machine_image(rescue_machine(r, node));
+        bool is_newer = i != NULL && (newest == NULL || image_index(i) > image_index(newest));
+
+        image_unref(is_newer ? newest : i);
+        newest = is_newer ? i : newest;
+    }
+    return newest;
+}
+
+static bool is_moved_away(struct rescue *r, const struct image *i, int node, uint32_t record)
+{
+    if (record == 0)
+        return false;
+
+    const struct site_record *x = &r->w.records[record];
+    const struct topic_image *t = image_topic_by_id(i, &r->w.topics[x->topic].id[HOME]);
+    const struct partition_image *p = t != NULL ? topic_partition(t, x->partition) : NULL;
+
+    return p != NULL && replica_directory(p, node) == NULL;
+}
+
+/* If a move has finished, a node that serves is already deleting its old replica. */
+static unsigned *find_lasting_holders(struct rescue *r, const struct image *image)
+{
+    unsigned *holders = find_holders(r, 0);
+    struct disk_scan s = {0};
+
+    EACH_NODE (node, r->nodes) {
+        s.count = 0;
+        if (image != NULL && machine_is_ready(rescue_machine(r, node)))
+            disk_scan_files(&s, rescue_machine(r, node));
+        for (size_t i = 0; i < s.count; i++)
+            if (is_moved_away(r, image, node, s.v[i].record))
+                holders[s.v[i].record] &= ~(1u << node);
+        for (size_t i = 0; i < s.count; i++)
+            if (s.v[i].place != IN_REPLICA)
+                holders[s.v[i].record] |= 1u << node;
+    }
+    free(s.v);
+    return holders;
+}
+
 void last_copy_lose_disks(struct rescue *r, unsigned nodes)
 {
     if (nodes == 0)
         return;
 
     unsigned *before = find_holders(r, 0);
+    struct image *image = newest_image(r);
 
     EACH_NODE (node, nodes) {
         machine_crash(rescue_machine(r, node), CRASH_POWER);
         machine_wipe(rescue_machine(r, node));
         known_epochs_on_lost_disk(r->epochs, node);
     }
-    excuse_destroyed(r, before, find_holders(r, 0), false);
+    excuse_destroyed(r, before, find_lasting_holders(r, image), false);
+    image_unref(image);
 }
 
 void last_copy_excuse_salvage(struct rescue *r, int node)

@@ -1,7 +1,8 @@
 /* tests/sim/recovery/last_copy.h -- checks that only a disaster destroys the last copy of a record.
  *
  *  last-copy  An acknowledged record is served, or a node lists it for salvage. It is excused only
- *             if the disks held it just before a fault, and none held it just after.
+ *             if the disks held it just before a fault, and none held it just after. After the
+ *             loss of a disk, a replica that a finished move is deleting does not count.
  *  best-log   If the nodes return in time, a record that an assigned replica held is served.
  *
  * A transaction's records count once its commit is acknowledged. In the compacted topic, a later
