@@ -299,7 +299,9 @@ def run_parts(c, binary):
 
 
 def test_three_nodes(fluxmq):
-    properties = {"replica.scrub.interval.ms": 1000, "replica.scrub.bytes.per.second": 50 << 20}
+    # The damaged replica must stay offline until part_mended() repairs it by hand.
+    properties = {"replica.scrub.interval.ms": 1000, "replica.scrub.bytes.per.second": 50 << 20,
+                  "replica.repair.enable": "false"}
     with Cluster(fluxmq=fluxmq, properties=properties) as c:
         try:
             run_parts(c, fluxmq)
