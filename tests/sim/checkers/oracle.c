@@ -590,6 +590,15 @@ static bool may_be_back(const struct oracle *o, const struct sent *v, int from, 
     return false;
 }
 
+/* Two leaders may each store an attempt of a record at the same offset. If a cut then takes the
+ * later attempt, a replica with the earlier one can lead. */
+static bool is_earlier_attempt(struct oracle *o, const struct sent *v, const struct entry *e,
+                               int64_t offset, int cuts, int32_t epoch)
+{
+    return v->attempts > 1 && topic_at(o, v->topic)->replicas > 1 && e->cuts < cuts && epoch >= 0 &&
+           epoch + 1 < e->epoch && taken(o, v->topic, v->partition, e->cuts, offset);
+}
+
 /* `value` was at `offset` at a time when there had been `cuts` cuts, in a batch of this epoch (-1:
  * not known). */
 static void learn(struct oracle *o, uint64_t value, int64_t offset, int cuts, int32_t epoch)
@@ -603,7 +612,8 @@ static void learn(struct oracle *o, uint64_t value, int64_t offset, int cuts, in
     if (e->value != 0 && e->value != value)
         check_replaced(o, v, value, e, offset, cuts);
     /* Unless it was sent again since: then it may have been lost, and stored anew in its place. */
-    if (e->value == value && v->last_cuts <= MIN(e->cuts, cuts)) {
+    if (e->value == value && v->last_cuts <= MIN(e->cuts, cuts) &&
+        !is_earlier_attempt(o, v, e, offset, cuts, epoch)) {
         int from = MIN(e->cuts, cuts), until = MAX(e->cuts, cuts);
 
         if (!may_be_back(o, v, from, until, offset))
