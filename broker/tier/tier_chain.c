@@ -24,6 +24,7 @@ struct join {
     void *ctx;
     int64_t start_offset, size_bytes, gap_offset, gap_end_offset;
     int64_t shown_offset; /* where the last object that was shown ends */
+    int64_t limit;        /* where the objects of the later manifests begin */
     struct leader_epochs epochs;
 };
 
@@ -41,7 +42,8 @@ static void skip_to(struct join *j, int64_t offset)
 
 static void show(struct join *j, const struct tier_manifest *m, const struct tier_entry *e)
 {
-    if (e->end_offset <= m->start_offset || e->base_offset < j->shown_offset)
+    if (e->end_offset <= m->start_offset || e->base_offset < j->shown_offset ||
+        e->end_offset > j->limit)
         return;
     skip_to(j, e->base_offset);
     j->shown_offset = e->end_offset;
@@ -62,7 +64,9 @@ static enum s3_status show_page(struct join *j, const struct tier_manifest *m, s
     if (status != S3_NO_SUCH_KEY)
         return status;
     e.base_offset = MAX(e.base_offset, j->shown_offset);
-    show(j, m, &e);
+    e.end_offset = MIN(e.end_offset, j->limit);
+    if (e.base_offset < e.end_offset)
+        show(j, m, &e);
     return S3_OK;
 }
 
@@ -71,14 +75,64 @@ static enum s3_status add_manifest(struct join *j, const struct tier_manifest *m
 {
     enum s3_status status = S3_OK;
 
+    if (m->epochs.count > 0)
+        leader_epochs_truncate_end(&j->epochs, m->epochs.v[0].start_offset);
     for (int32_t k = 0; k < m->epochs.count; k++)
         if (m->epochs.v[k].epoch > leader_epochs_latest(&j->epochs))
             leader_epochs_assign(&j->epochs, m->epochs.v[k].epoch, m->epochs.v[k].start_offset);
     for (int32_t k = tier_entries_find(&m->pages, MAX(j->shown_offset, m->start_offset));
-         k < m->pages.count && status == S3_OK; k++)
+         k < m->pages.count && m->pages.v[k].base_offset < j->limit && status == S3_OK; k++)
         status = show_page(j, m, m->pages.v[k], f);
     for (int32_t k = 0; k < m->objects.count && status == S3_OK; k++)
         show(j, m, &m->objects.v[k]);
+    return status;
+}
+
+static int64_t first_base(const struct tier_entries *objects, int64_t start_offset,
+                          int64_t otherwise)
+{
+    const int32_t k = tier_entries_find(objects, start_offset);
+
+    return k < objects->count ? objects->v[k].base_offset : otherwise;
+}
+
+/* Lowers `*limit` to the first object that the manifest shows. If that object's page is missing,
+ * an earlier manifest may list the page's objects instead. */
+static enum s3_status lower_limit(struct tier_bucket *b, const struct tier_manifest *m,
+                                  int64_t *limit, struct s3_failure *f)
+{
+    const int32_t k = tier_entries_find(&m->pages, m->start_offset);
+    struct tier_page page;
+
+    *limit = MIN(*limit, first_base(&m->objects, m->start_offset, m->end_offset));
+    if (k == m->pages.count)
+        return S3_OK;
+
+    enum s3_status status = tier_bucket_page(b, &m->place, &m->pages.v[k], &page, f);
+
+    *limit = MIN(*limit, first_base(&page.objects, m->start_offset, m->pages.v[k].end_offset));
+    tier_page_deinit(&page);
+    return status == S3_NO_SUCH_KEY ? S3_OK : status;
+}
+
+/* A claim can replace objects with others that have different bounds or records. So a manifest adds
+ * only objects that end before those of all later manifests begin (TS12). */
+static enum s3_status find_limits(struct tier_bucket *b, const struct tier_chain *chain,
+                                  int64_t *limits, struct s3_failure *f)
+{
+    enum s3_status status = S3_OK;
+    int64_t limit = INT64_MAX;
+
+    for (int k = chain->count - 1; k > 0 && status == S3_OK; k--) {
+        struct tier_manifest m = {.topic = NULL};
+
+        limits[k] = limit;
+        status = tier_bucket_manifest(b, &chain->place, chain->names[k], &m, f);
+        if (status == S3_OK)
+            status = lower_limit(b, &m, &limit, f);
+        tier_manifest_deinit(&m);
+    }
+    limits[0] = limit;
     return status;
 }
 
@@ -87,12 +141,14 @@ enum s3_status tier_chain_walk(struct tier_bucket *b, const struct tier_chain *c
                                struct s3_failure *f)
 {
     struct join j = {.bucket = b, .visit = visit, .ctx = ctx};
-    enum s3_status status = S3_OK;
+    int64_t limits[ARRAY_COUNT(chain->names)] = {0};
+    enum s3_status status = find_limits(b, chain, limits, f);
 
     *out = (struct tier_manifest){.topic = NULL};
     for (int k = 0; k < chain->count && status == S3_OK; k++) {
         tier_manifest_deinit(out);
         status = tier_bucket_manifest(b, &chain->place, chain->names[k], out, f);
+        j.limit = limits[k];
         if (k == 0)
             j.start_offset = out->start_offset;
         if (status == S3_OK)

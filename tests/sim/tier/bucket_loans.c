@@ -50,15 +50,19 @@ static void take_object(const struct bucket_history *h, const struct bucket_fold
     }
 }
 
-static void take_objects(const struct bucket_history *h, const struct bucket_folder *f,
-                         struct bucket_partition *p, const struct tier_entries *e, int64_t start)
+/* If objects overlap, that of the later manifest counts. */
+static void list_objects(struct tier_entries *all, const struct tier_entries *e, int64_t start)
 {
-    for (int32_t k = tier_entries_find(e, start); k < e->count; k++)
-        take_object(h, f, p, &e->v[k]);
+    for (int32_t k = tier_entries_find(e, start); k < e->count; k++) {
+        while (all->count > 0 && all->v[all->count - 1].end_offset > e->v[k].base_offset)
+            all->count--;
+        tier_entries_add(all, &e->v[k]);
+    }
 }
 
 static void take_manifest(const struct bucket_history *h, const struct bucket_folder *f,
-                          struct bucket_partition *p, struct tier_name name)
+                          struct bucket_partition *p, struct tier_name name,
+                          struct tier_entries *objects)
 {
     struct tier_manifest m;
     struct tier_page page;
@@ -71,10 +75,10 @@ static void take_manifest(const struct bucket_history *h, const struct bucket_fo
         if (!need(h, f, p, TIER_PAGE, m.pages.v[k].name, &bytes))
             continue;
         CHECK(tier_page_decode(bytes, &page));
-        take_objects(h, f, p, &page.objects, m.start_offset);
+        list_objects(objects, &page.objects, m.start_offset);
         tier_page_deinit(&page);
     }
-    take_objects(h, f, p, &m.objects, m.start_offset);
+    list_objects(objects, &m.objects, m.start_offset);
     bucket_partition_add_version(p, &m);
     tier_manifest_deinit(&m);
 }
@@ -84,10 +88,15 @@ static void take_chain(const struct bucket_history *h, const struct tier_topic *
 {
     const struct tier_pin *pins;
     const int32_t count = tier_topic_pins(t, p->place.partition, &pins);
+    struct tier_entries objects = {NULL, 0};
 
     for (int32_t k = 0; k < count; k++)
-        take_manifest(h, f, p, (struct tier_name){pins[k].generation, pins[k].manifest_id});
-    take_manifest(h, f, p, (struct tier_name){p->state.generation, p->state.manifest_id});
+        take_manifest(h, f, p, (struct tier_name){pins[k].generation, pins[k].manifest_id},
+                      &objects);
+    take_manifest(h, f, p, (struct tier_name){p->state.generation, p->state.manifest_id}, &objects);
+    for (int32_t k = 0; k < objects.count; k++)
+        take_object(h, f, p, &objects.v[k]);
+    free(objects.v);
     if (end_of(p) < p->state.end_offset)
         p->gap_end_offset = p->state.end_offset;
     if (count > 0)
