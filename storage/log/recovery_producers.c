@@ -81,12 +81,13 @@ static int64_t first_record(const struct log *l, int64_t end)
 }
 
 /* Loads the youngest sound snapshot that the records up to `end` continue; *offset is where the
- * replay begins. False: there is none. */
-static bool load_snapshot(struct log *l, struct producer_state *into, const struct folder *f,
-                          int64_t end, int64_t *offset)
+ * replay begins. It returns ERR_NOT_FOUND if there is none. If only a snapshot that cannot be read
+ * has the producers of deleted segments, it returns ERR_IO, so that they are not forgotten (P5). */
+static enum err load_snapshot(struct log *l, struct producer_state *into, const struct folder *f,
+                              int64_t end, int64_t *offset, struct errmsg *failure)
 {
     char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
-    bool has_damage = false;
+    bool has_damage = false, has_read_error = false;
 
     *offset = first_record(l, end);
     for (int i = f->snapshot_count - 1; i >= 0 && f->snapshots[i] >= first_record(l, end); i--) {
@@ -102,6 +103,10 @@ static bool load_snapshot(struct log *l, struct producer_state *into, const stru
         do { /* without this snapshot, producers of deleted segments might be forgotten (P5) */
             e = file_slurp(l->env, path, SMALL_FILE_BYTES_MAX, &p, &size, &why);
         } while (descriptors_awaited(l->env, e));
+        if (e == ERR_IO) {
+            has_read_error = true;
+            *failure = why;
+        }
         if (e != ERR_NONE)
             continue;
 
@@ -110,7 +115,7 @@ static bool load_snapshot(struct log *l, struct producer_state *into, const stru
         free(p);
         if (sound) {
             *offset = f->snapshots[i];
-            return true;
+            return ERR_NONE;
         }
         log_warn(l->logger, "storage",
                  "%s: %s; the producer state is rebuilt without this snapshot", path, why.text);
@@ -120,7 +125,7 @@ static bool load_snapshot(struct log *l, struct producer_state *into, const stru
     if (has_damage && *offset > 0)
         atomic_store(&l->has_lost_snapshot, true);
     producer_state_clear(into);
-    return false;
+    return has_read_error && *offset > 0 ? ERR_IO : ERR_NOT_FOUND;
 }
 
 /* Whether the log has nothing that tells of who wrote before it began. */
@@ -172,9 +177,10 @@ static enum err recover_aborted(struct log *l, const struct folder *f,
     if (e != ERR_NONE || files->rebuild_from >= files->rebuild_until)
         return e;
     producer_state_init(&state, env_random_u64(l->env));
-    (void)load_snapshot(l, &state, f, files->rebuild_from, &p.from);
+    e = load_snapshot(l, &state, f, files->rebuild_from, &p.from, why);
     p.until = files->rebuild_until;
-    e = log_replay(&p, why);
+    if (e != ERR_IO)
+        e = log_replay(&p, why);
     producer_state_deinit(&state);
     return e;
 }
@@ -207,9 +213,12 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
     }
     producer_state_init(&state, env_random_u64(l->env));
 
-    bool told = load_snapshot(l, &state, &f, end, &p.from);
+    const enum err loading = load_snapshot(l, &state, &f, end, &p.from, why);
+    bool told = loading == ERR_NONE;
 
-    if (files != NULL)
+    if (loading == ERR_IO)
+        e = loading;
+    else if (files != NULL)
         e = recover_aborted(l, &f, &state, p.from, files, why);
     mutex_lock(&l->lock);
     if (files != NULL && told && l->segment_count > 0 && p.from > log_active(l)->base_offset)
@@ -327,9 +336,9 @@ enum err log_replay_producers(struct log *l, int64_t offset, struct producer_sta
 
     if (e != ERR_NONE)
         return e;
-    (void)load_snapshot(l, into, &f, offset, &p.from);
+    e = load_snapshot(l, into, &f, offset, &p.from, why);
     folder_deinit(&f);
-    return log_replay(&p, why);
+    return e == ERR_IO ? e : log_replay(&p, why);
 }
 
 /* The snapshot at `offset` as the log says: from the one before it, and the segments up to there.

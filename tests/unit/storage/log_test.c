@@ -1195,6 +1195,40 @@ static void a_log_that_lost_its_snapshot_takes_the_leaders_producers(void **stat
     assert_true(log_lacks_producers(f->log)); /* the state was rebuilt from the files */
 }
 
+static enum err open_no_snapshot(struct env *env, const char *path, unsigned flags,
+                                 struct file **out, struct errmsg *why)
+{
+    if (strstr(path, ".snapshot") == NULL || (flags & FILE_READ_ONLY) == 0)
+        return disk_posix_ops.open(env, path, flags, out, why);
+    errmsg_set(why, "%s: Input/output error", path);
+    return ERR_IO;
+}
+
+/* P5: only snapshots have the first producer. Reads fail during a deletion, and then at a start. */
+static void a_read_error_forgets_no_producer(void **state)
+{
+    struct log_fixture *f = *state;
+    const struct batch_spec deleted = {.records = 2, .producer_id = 7};
+    struct log_append_result r;
+
+    assert_int_equal(log_fixture_append_spec(f, deleted, &r), ERR_NONE);
+    assert_int_equal(log_advance_start(f->log, 2), ERR_NONE);
+    log_settle_start(f->log);
+    assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 8), ERR_NONE);
+    f->t.disk.open = open_no_snapshot;
+    assert_int_equal(log_advance_start(f->log, 4), ERR_NONE);
+    log_settle_start(f->log);
+    for (int i = 0; i < 2; i++) {
+        assert_non_null(log_offline_reason(f->log));
+        assert_non_null(strstr(log_offline_reason(f->log), ".snapshot"));
+        log_fixture_crash(f);
+        f->t.disk.open = i == 0 ? open_no_snapshot : disk_posix_ops.open;
+        log_fixture_open(f);
+    }
+    assert_int_equal(log_fixture_append_spec(f, deleted, &r), ERR_NONE);
+    assert_true(r.duplicate);
+}
+
 /* P5: a log that is cut to its start may lead next, and has nobody to ask who wrote before it. */
 static void a_log_cut_to_its_start_knows_the_producers(void **state)
 {
@@ -1355,6 +1389,7 @@ int main(void)
         TEST(a_log_begins_anew),
         TEST(a_log_that_begins_anew_knows_the_producers),
         TEST(a_log_that_lost_its_snapshot_takes_the_leaders_producers),
+        TEST(a_read_error_forgets_no_producer),
         TEST(a_log_cut_to_its_start_knows_the_producers),
         TEST(a_log_that_begins_anew_forgets_its_own_snapshots),
         TEST(timestamps_are_found_by_record),
