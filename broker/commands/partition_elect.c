@@ -2,7 +2,7 @@
 
 #include "broker/cli/output.h"
 #include "broker/commands/partition_choice.h"
-#include "broker/moves/layout.h"
+#include "broker/planner/layout.h"
 #include "broker/os/clock.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"

@@ -3,7 +3,7 @@
 #include "broker/cli/output.h"
 #include "broker/client/configs.h"
 #include "broker/commands/partition_choice.h"
-#include "broker/moves/factor.h"
+#include "broker/planner/factor.h"
 #include "broker/moves/report.h"
 #include "broker/moves/runner.h"
 #include "broker/text/rows.h"

@@ -3,7 +3,7 @@
 #include "broker/client/quorum.h"
 #include "broker/client/salvage_calls.h"
 #include "broker/commands/files.h"
-#include "broker/moves/layout.h"
+#include "broker/planner/layout.h"
 #include "broker/os/env_uv.h"
 #include "broker/text/rows.h"
 #include "storage/format/partition_files.h"

@@ -6,7 +6,7 @@
 #define FLUXMQ_BROKER_MOVES_SURVEY_H
 
 #include "broker/client/admin.h"
-#include "broker/moves/layout.h"
+#include "broker/planner/layout.h"
 
 struct survey {
     struct layout layout; /* topics are sorted by name, and partitions by topic and index */

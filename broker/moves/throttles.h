@@ -11,7 +11,7 @@
 #define FLUXMQ_BROKER_MOVES_THROTTLES_H
 
 #include "broker/cli/command.h"
-#include "broker/moves/plan.h"
+#include "broker/planner/plan.h"
 #include "broker/moves/survey.h"
 
 enum { THROTTLE_LEADER, THROTTLE_FOLLOWER, THROTTLE_SIDES };

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "broker/moves/factor.h"
+#include "broker/planner/factor.h"
 
 #define NODES_MAX      64
 #define PARTITIONS_MAX 10000

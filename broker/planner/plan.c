@@ -1,8 +1,8 @@
-#include "broker/moves/plan.h"
+#include "broker/planner/plan.h"
 
 #include <stdlib.h>
 
-#include "broker/moves/balance.h"
+#include "broker/planner/balance.h"
 
 #define VOTERS_ADVISED 3
 

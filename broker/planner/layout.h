@@ -1,10 +1,10 @@
-/* broker/moves/layout.h -- a cluster's nodes and replicas, as the planner sees them.
+/* broker/planner/layout.h -- a cluster's nodes and replicas, as the planner sees them.
  *
  * Ownership: borrows everything. The nodes are sorted by id, and every replica's node is among
  * them.
  */
-#ifndef FLUXMQ_BROKER_MOVES_LAYOUT_H
-#define FLUXMQ_BROKER_MOVES_LAYOUT_H
+#ifndef FLUXMQ_BROKER_PLANNER_LAYOUT_H
+#define FLUXMQ_BROKER_PLANNER_LAYOUT_H
 
 #include "protocol/wire/api.h"
 

@@ -1,4 +1,4 @@
-/* broker/moves/balance.h -- a working copy of all replica lists, and the steps that even it out.
+/* broker/planner/balance.h -- a working copy of all replica lists, and the steps that even it out.
  *
  * A slot is one position in one partition's replica list. Nodes are indexes into the layout's
  * nodes. These rules hold after every step:
@@ -10,10 +10,10 @@
  *
  * Pure. Ownership: borrows the layout.
  */
-#ifndef FLUXMQ_BROKER_MOVES_BALANCE_H
-#define FLUXMQ_BROKER_MOVES_BALANCE_H
+#ifndef FLUXMQ_BROKER_PLANNER_BALANCE_H
+#define FLUXMQ_BROKER_PLANNER_BALANCE_H
 
-#include "broker/moves/layout.h"
+#include "broker/planner/layout.h"
 
 struct balance_slot {
     int32_t partition, node;

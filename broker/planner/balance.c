@@ -1,4 +1,4 @@
-#include "broker/moves/balance.h"
+#include "broker/planner/balance.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* broker/moves/factor.h -- chooses the replicas of a topic whose replication factor changes.
+/* broker/planner/factor.h -- chooses the replicas of a topic whose replication factor changes.
  *
  * New replicas go to the racks that have the fewest replicas of the partition, and there to the
  * brokers with the fewest replicas. No replica that exists is moved. If replicas must go, those
@@ -7,10 +7,10 @@
  *
  * Pure.
  */
-#ifndef FLUXMQ_BROKER_MOVES_FACTOR_H
-#define FLUXMQ_BROKER_MOVES_FACTOR_H
+#ifndef FLUXMQ_BROKER_PLANNER_FACTOR_H
+#define FLUXMQ_BROKER_PLANNER_FACTOR_H
 
-#include "broker/moves/plan.h"
+#include "broker/planner/plan.h"
 
 /* `topic` is an index into the layout's topics. Returns false, and an empty plan, if too few
  * brokers can take a replica. */

@@ -1,8 +1,8 @@
-#include "broker/moves/factor.h"
+#include "broker/planner/factor.h"
 
 #include <stdlib.h>
 
-#include "broker/moves/balance.h"
+#include "broker/planner/balance.h"
 
 /* A later pass chooses again with the result of the others in view, which evens out the rest. */
 #define DROP_PASSES 3

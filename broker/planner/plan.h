@@ -1,4 +1,4 @@
-/* broker/moves/plan.h -- what `node decommission`, `node maintenance` and `cluster rebalance`
+/* broker/planner/plan.h -- what `node decommission`, `node maintenance` and `cluster rebalance`
  * will do, and what stands in their way.
  *
  * Only plan_assign() changes a replication factor. The cluster drops a replica only after its
@@ -9,10 +9,10 @@
  *
  * Pure. Ownership: a plan borrows its layout.
  */
-#ifndef FLUXMQ_BROKER_MOVES_PLAN_H
-#define FLUXMQ_BROKER_MOVES_PLAN_H
+#ifndef FLUXMQ_BROKER_PLANNER_PLAN_H
+#define FLUXMQ_BROKER_PLANNER_PLAN_H
 
-#include "broker/moves/layout.h"
+#include "broker/planner/layout.h"
 
 enum plan_action {
     PLAN_MOVE,    /* a reassignment that copies data */
