@@ -471,6 +471,7 @@ static void fill_raft_options(struct node *n, struct raft_node_options *o)
         .joins_voters =
             str_eq_lit(config_value(c, NULL, "controller.quorum.auto.join.enable"), "true"),
         .secret = c->cluster_secret,
+        .previous_secret = c->previous_secret,
         .allow_insecure_peers = c->allow_insecure_peers || config_tls_authenticates_peers(c),
         .layer = n->controller_layer,
         .cluster_id = cluster_id_to_form_with(n),

@@ -32,11 +32,12 @@ static int32_t founding_wait_ms(const struct config *c)
         return WAIT_WITHOUT_SECRET_MS;
 
     const char *host = config_controller_listener(c)->host;
+    int32_t calls = c->previous_secret != NULL ? 2 : 1; /* a call tests one secret */
 
     return strncmp(host, "127.", 4) == 0 || strcmp(host, "localhost") == 0 ||
                    strcmp(host, "::1") == 0
-               ? WAIT_ON_LOOPBACK_MS
-               : WAIT_ON_NETWORK_MS;
+               ? calls * WAIT_ON_LOOPBACK_MS
+               : calls * WAIT_ON_NETWORK_MS;
 }
 
 static enum err read_initial_voters(const struct config *c, const struct raft_node_options *o,

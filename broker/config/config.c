@@ -441,6 +441,9 @@ static void resolve_words(struct config *c)
     c->cluster_secret = config_static(c, "cluster.secret")->text;
     if (c->cluster_secret != NULL && c->cluster_secret[0] == '\0')
         c->cluster_secret = NULL;
+    c->previous_secret = config_static(c, "cluster.previous.secret")->text;
+    if (c->previous_secret != NULL && c->previous_secret[0] == '\0')
+        c->previous_secret = NULL;
     c->allow_insecure_peers = config_static_bool(c, "allow.insecure.peers");
     if (!log_level_parse(config_static(c, "log.level")->text, &c->log_level))
         c->log_level = LOG_INFO; /* the table's rule lets nothing else through */
@@ -543,6 +546,11 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
     if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||
         config_resolve_voters(c, why) != ERR_NONE)
         return ERR_CONFIG;
+    if (c->previous_secret != NULL && c->cluster_secret == NULL) {
+        errmsg_set(why, "cluster.previous.secret is set, but cluster.secret is not; set "
+                        "cluster.secret to the new secret");
+        return ERR_CONFIG;
+    }
     if (config_resolve_sasl_listeners(c, a, why) != ERR_NONE)
         return ERR_CONFIG;
     return config_check_unused(c, a, why);

@@ -60,6 +60,9 @@ const struct config_key config_broker_keys[] = {
           "is 9000. A node whose process has died is fenced at once."),
     REFUSED("client.quota.callback.class", CLASS, NULL, "", NULL, 0,
             "A Java class that computes quotas; fluxmq cannot load Java classes."),
+    WORKS("cluster.previous.secret", PASSWORD, NULL, "", NULL, OURS,
+          "The former value of cluster.secret while that is changed in a rolling restart. The node "
+          "uses it with nodes that lack the new one. Remove it afterwards."),
     WORKS("cluster.secret", PASSWORD, NULL, "", NULL, OURS,
           "The secret with which nodes authenticate each other. It must be the same on all nodes. "
           "Without it, only nodes on this machine are accepted."),

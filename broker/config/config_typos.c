@@ -512,7 +512,7 @@ enum err config_check_typing(const struct config *c, const struct config_key *k,
         return ERR_NONE;
     if (strcmp(k->name, "sasl.jaas.config") == 0) /* quotes and comments are part of its syntax */
         return ERR_NONE;
-    /* Any text can be a secret, and a running cluster cannot change its secret node by node. */
+    /* Any text can be a secret, and a node that alone corrects its secret is refused. */
     if (k->sensitive) {
         config_warn(c->store, LOG_WARN, "%s: %s (on all nodes at once, unless it is intended)",
                     place, mistake);

@@ -449,7 +449,7 @@ enum err raft_node_new(const struct raft_node_options *o, struct loop *ready_loo
         node_free(n);
         return e;
     }
-    n->o.secret = n->o.listen_host = NULL; /* borrowed only until here */
+    n->o.secret = n->o.previous_secret = n->o.listen_host = NULL; /* borrowed only until here */
     if (n->transport != NULL)
         loop_timer_set(&n->sweep, node_now_ns(n) + SWEEP_NS);
     *out = n;

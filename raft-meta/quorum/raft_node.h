@@ -50,6 +50,7 @@ struct raft_node_options {
     const char *advertised_host;
     int advertised_port;
     const char *secret; /* cluster.secret; NULL or "": peers must come from loopback [H25] */
+    const char *previous_secret; /* cluster.previous.secret, or NULL */
     bool allow_insecure_peers;
     struct stream_layer *layer; /* of the connections between nodes; NULL: plaintext */
     const char *cluster_id;     /* to form with: from a formatted dir, or "" for a random one */

@@ -837,6 +837,7 @@ enum err quorum_init(struct raft_node *n, struct errmsg *why)
                                     .voters = voters,
                                     .voter_count = count,
                                     .secret = n->o.secret,
+                                    .previous_secret = n->o.previous_secret,
                                     .allow_insecure = n->o.allow_insecure_peers,
                                     .layer = n->o.layer,
                                     .on_frame = on_frame,

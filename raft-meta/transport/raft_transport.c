@@ -66,6 +66,8 @@ static void conn_close(struct peer_conn *c)
         ioqueue_deinit(&f->bytes);
         free(f);
     }
+    if (was_open && hello_uses_previous_secret(c))
+        counter_add(&t->previous_secret_connections, (uint64_t)-1);
     handshake_deinit(&c->handshake);
     if (p != NULL) {
         p->conn = NULL;
@@ -179,7 +181,10 @@ void peer_conn_refuse(struct peer_conn *c, enum refusal why)
 
     if (c->dead)
         return;
-    note_refusal(c->t, c->stream, why);
+    if (why == REFUSED_PROOF && c->peer == NULL && hello_has_second_try(c))
+        counter_add(&c->t->refused[why], 1);
+    else
+        note_refusal(c->t, c->stream, why);
     if (why == REFUSED_USED_ID && uuid_eq(&c->who.directory_id, &c->t->o.self.directory_id))
         c->t->dials_itself = true;
     if (why != REFUSED_LATE && why != REFUSED_SLOW)
@@ -324,7 +329,15 @@ static void on_refusal(struct peer_conn *c, struct bytes payload)
     struct peer_refusal r;
     struct arena a;
     size_t used;
+    bool tries_again = c->peer != NULL && hello_has_second_try(c);
 
+    if (c->peer != NULL && c->phase == PHASE_PROOF)
+        c->peer->refused_proofs++;
+    if (tries_again) {
+        c->peer->failures = 1; /* soon, and at the same address */
+        peer_conn_kill(c);
+        return;
+    }
     arena_init(&a, PEER_HELLO_BYTES_MAX);
     if (codec_decode(&peer_refusal_desc, 0, payload.ptr, (size_t)payload.len, &a, &r, &used) ==
         ERR_NONE) {
@@ -557,7 +570,7 @@ static struct peer_conn *conn_new(struct transport *t, struct stream *s, struct 
     c->began_ns = c->heard_ns = c->pinged_ns = c->progress_ns = now_ns(t);
     ioqueue_init(&c->out);
     list_init(&c->bulk);
-    handshake_init(&c->handshake, t->secret, t->o.env, p != NULL);
+    handshake_init(&c->handshake, hello_first_secret(t, p), t->o.env, p != NULL);
     stream_attach(s, t->o.loop, on_event, c);
     stream_want(s, STREAM_READABLE);
     return c;
@@ -788,6 +801,13 @@ enum err transport_new(const struct transport_options *o, const struct peer_stat
         return e;
     }
     t->secret = handshake_secret_new(o->secret);
+    if (t->secret != NULL && o->previous_secret != NULL &&
+        strcmp(o->secret, o->previous_secret) != 0)
+        t->previous_secret = handshake_secret_new(o->previous_secret);
+    if (t->previous_secret != NULL)
+        log_warn(o->logger, "peer",
+                 "cluster.previous.secret is still accepted. Remove it when all nodes have the new "
+                 "cluster.secret (see docs/security/between-nodes.md)");
     if (t->secret != NULL && strlen(o->secret) < SECRET_BYTES_MIN)
         log_warn(
             o->logger, "peer",
@@ -795,7 +815,7 @@ enum err transport_new(const struct transport_options *o, const struct peer_stat
             "Use a random one, such as the output of `openssl rand -hex 24`",
             SECRET_BYTES_MIN);
     t->o.voters = NULL;
-    t->o.secret = t->o.host = NULL;
+    t->o.secret = t->o.previous_secret = t->o.host = NULL;
     loop_timer_init(&t->sweep, o->loop, on_sweep);
     loop_timer_init(&t->reap, o->loop, on_reap);
     loop_timer_set(&t->sweep, now_ns(t) + SWEEP_NS);
@@ -824,6 +844,7 @@ void transport_free(struct transport *t)
     loop_timer_stop(&t->reap);
     hello_drop_tickets(t, UINT64_MAX);
     handshake_secret_free(t->secret);
+    handshake_secret_free(t->previous_secret);
     free(t);
 }
 
@@ -1047,6 +1068,9 @@ void transport_register_metrics(struct transport *t, struct metrics *m)
                 "Attempts to connect to a peer", &t->connects);
     metrics_add(m, METRIC_COUNTER, "fluxmq_peer_connections_total", "",
                 "Peer connections that completed the handshake", &t->connections);
+    metrics_add(m, METRIC_GAUGE, "fluxmq_peer_previous_secret_connections", "",
+                "Open peer connections that were authenticated with cluster.previous.secret",
+                &t->previous_secret_connections);
     for (int i = 0; i < REFUSAL_COUNT; i++) {
         char label[64];
 

@@ -101,7 +101,8 @@ struct transport_options {
     struct peer_identity self;
     const struct voter *voters; /* as for transport_set_voters(). Borrowed likewise. */
     int voter_count;
-    const char *secret; /* "" or NULL: none. Borrowed likewise. */
+    const char *secret;          /* "" or NULL: none. Borrowed likewise. */
+    const char *previous_secret; /* used with peers that lack `secret`; otherwise like it */
     bool allow_insecure;
     struct stream_layer *layer; /* of every connection; NULL: plaintext */
     /* A frame of a peer that has proved who it is. `answer`: it came on a connection that we

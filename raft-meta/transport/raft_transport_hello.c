@@ -6,8 +6,71 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
 #include "protocol/wire/api.h"
+
+/* ---- two secrets ----
+ *
+ * A handshake tests one secret, and neither side says which. So a node with two secrets tries them
+ * on successive connections. An acceptor alternates for each caller, and a dialer takes the
+ * previous secret in one attempt of three. Six attempts therefore try every pair. */
+
+const struct handshake_secret *hello_first_secret(const struct transport *t, const struct peer *p)
+{
+    return t->previous_secret != NULL && p != NULL && p->refused_proofs % 3 == 1
+               ? t->previous_secret
+               : t->secret;
+}
+
+bool hello_uses_previous_secret(const struct peer_conn *c)
+{
+    return c->handshake.secret != c->t->secret;
+}
+
+bool hello_has_second_try(const struct peer_conn *c)
+{
+    return c->t->previous_secret != NULL && c->phase == PHASE_PROOF && !c->handshake.is_legacy &&
+           (c->peer != NULL ? c->peer->refused_proofs == 0 : !hello_uses_previous_secret(c));
+}
+
+static uint64_t caller_hash(const struct peer_conn *c, int32_t node_id)
+{
+    const char *host = stream_peer_host(c->stream);
+
+    return hash_bytes((uint64_t)node_id, host, strlen(host));
+}
+
+/* If another caller takes the slot, this one needs more attempts. */
+static void note_proof(struct peer_conn *c, bool is_valid)
+{
+    if (c->peer != NULL && is_valid) {
+        c->peer->refused_proofs = 0;
+    } else if (c->peer == NULL && !is_valid && hello_has_second_try(c)) {
+        uint64_t hash = caller_hash(c, c->who.node_id);
+
+        c->t->missed[hash % MISSED_MAX] = hash;
+    }
+}
+
+/* The hello names the caller, so it is read again if that caller is due for the previous secret. */
+static enum err read_hello(struct peer_conn *c, struct bytes payload, struct arena *a,
+                           struct peer_hello *out)
+{
+    struct transport *t = c->t;
+    enum err e = handshake_read_hello(&c->handshake, payload, a, out);
+
+    if (e != ERR_NONE || c->peer != NULL || t->previous_secret == NULL || c->handshake.is_legacy)
+        return e;
+
+    uint64_t hash = caller_hash(c, out->node_id);
+
+    if (t->missed[hash % MISSED_MAX] != hash)
+        return ERR_NONE;
+    t->missed[hash % MISSED_MAX] = 0;
+    handshake_init(&c->handshake, t->previous_secret, t->o.env, false);
+    return handshake_read_hello(&c->handshake, payload, a, out);
+}
 
 /* ---- introducing each other ---- */
 
@@ -239,7 +302,7 @@ void hello_on_hello(struct peer_conn *c, struct bytes payload)
     enum err e;
 
     arena_init(&a, PEER_HELLO_BYTES_MAX * 4);
-    e = handshake_read_hello(&c->handshake, payload, &a, &h);
+    e = read_hello(c, payload, &a, &h);
     if (e != ERR_NONE || h.cluster_id.len >= CLUSTER_ID_TEXT_MAX) {
         peer_conn_refuse(c, e == ERR_UNSUPPORTED_VERSION                 ? REFUSED_VERSION
                             : e != ERR_INVALID_REQUEST                   ? REFUSED_MESSAGE
@@ -316,6 +379,11 @@ static void conn_opened(struct peer_conn *c)
         review_accepted(t, &c->who);
     }
     counter_add(&t->connections, 1);
+    if (hello_uses_previous_secret(c)) {
+        counter_add(&t->previous_secret_connections, 1);
+        log_info(t->o.logger, "peer", "%s: node %d still uses cluster.previous.secret",
+                 stream_peer(c->stream), c->who.node_id);
+    }
     log_debug(t->o.logger, "peer", "%s: node %d, %s", stream_peer(c->stream), c->who.node_id,
               c->peer != NULL ? "dialed" : "accepted");
     hello_send_state(c);
@@ -341,8 +409,10 @@ static void on_in_use(struct peer_conn *c)
 void hello_on_proof(struct peer_conn *c, struct bytes payload)
 {
     bool in_use;
+    bool is_valid = handshake_read_proof(&c->handshake, payload, &c->who.incarnation, &in_use);
 
-    if (!handshake_read_proof(&c->handshake, payload, &c->who.incarnation, &in_use)) {
+    note_proof(c, is_valid);
+    if (!is_valid) {
         peer_conn_refuse(c, c->foreign ? REFUSED_CLUSTER : REFUSED_PROOF);
     } else if (c->foreign) {
         meet_foreigner(c);

@@ -17,6 +17,7 @@
 #define CONNECTIONS_MAX  1088 /* accepted ones */
 #define STRANGERS_MAX    64   /* of them, who have not yet said who they are */
 #define TOLD_MAX         256
+#define MISSED_MAX       256
 #define MS               1000000ull
 #define SWEEP_NS         (100 * MS)
 #define HANDSHAKE_NS     (3000 * MS)
@@ -115,18 +116,21 @@ struct peer {
     bool has_last;
     bool is_closed_port; /* the last attempt was refused by the machine */
     int failures;
-    uint64_t lost_ns;    /* when that connection was lost; 0: no evidence is being gathered */
-    uint64_t refused_ns; /* the first refusal since */
-    bool proved_legacy;  /* the last connection did; the next hello carries our incarnation */
-    int in_use_count;    /* attempts in a row that found this node's identity in use there */
-    uint64_t in_use_ns;  /* the first of them */
+    unsigned refused_proofs; /* since the last valid proof of that node */
+    uint64_t lost_ns;        /* when that connection was lost; 0: no evidence is being gathered */
+    uint64_t refused_ns;     /* the first refusal since */
+    bool proved_legacy;      /* the last connection did; the next hello carries our incarnation */
+    int in_use_count;        /* attempts in a row that found this node's identity in use there */
+    uint64_t in_use_ns;      /* the first of them */
 };
 
 struct transport {
     struct transport_options o;
     struct listener *listener;
-    struct handshake_secret *secret; /* NULL: none */
-    struct list tickets;             /* oldest first; each lasts HANDSHAKE_NS */
+    struct handshake_secret *secret;          /* NULL: none */
+    struct handshake_secret *previous_secret; /* NULL: none */
+    uint64_t missed[MISSED_MAX]; /* hashes of the callers that have just failed to prove `secret` */
+    struct list tickets;         /* oldest first; each lasts HANDSHAKE_NS */
     struct peer peers[PEERS_MAX];
     struct list accepted;
     int accepted_count;
@@ -140,6 +144,7 @@ struct transport {
     bool closing;
     struct counter refused[REFUSAL_COUNT];
     struct counter frames_in, frames_out, bytes_in, bytes_out, connects, connections;
+    struct counter previous_secret_connections; /* a gauge */
 };
 
 static inline uint64_t now_ns(const struct transport *t)
@@ -162,6 +167,11 @@ struct peer_conn *transport_accepted_of(const struct transport *t, int32_t node_
 
 /* ---- raft_transport_hello.c ---- */
 
+/* The secret for a new connection. `p` is NULL if it was accepted. */
+const struct handshake_secret *hello_first_secret(const struct transport *t, const struct peer *p);
+bool hello_uses_previous_secret(const struct peer_conn *c);
+/* Whether the previous secret is still to be tried if this proof fails. */
+bool hello_has_second_try(const struct peer_conn *c);
 /* Without a secret every peer that is heard is a member, and there is nothing to hide from it. */
 void hello_send(struct peer_conn *c, bool has_proved_before);
 void hello_send_state(struct peer_conn *c);

@@ -77,7 +77,7 @@ static const struct subject working_subjects[] = {
     {"OAuth", "These keys apply to the SASL mechanism OAUTHBEARER.",
      "sasl.oauthbearer.*,sasl.login.*"},
     {"Security between nodes", "See [the guide](../security/between-nodes.md).",
-     "cluster.secret,allow.insecure.peers,controller.plaintext.mode,"
+     "cluster.secret,cluster.previous.secret,allow.insecure.peers,controller.plaintext.mode,"
      "sasl.mechanism.controller.protocol"},
     {"ACLs, quotas and the audit log",
      "See [Authorization](../security/authorization.md), [Quotas](../security/quotas.md) and\n"

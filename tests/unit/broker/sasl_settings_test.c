@@ -193,6 +193,12 @@ static void a_sasl_controller_listener_always_has_a_secret(void **state)
     c = accepts(file, LIST(CONTROLLER, "cluster.secret=own"));
     assert_string_equal(c->cluster_secret, "own");
     config_free(c);
+    c = accepts(file, LIST(CONTROLLER, "sasl.mechanism.controller.protocol=PLAIN",
+                           "cluster.previous.secret=old"));
+    assert_string_equal(c->cluster_secret, SECRET);
+    assert_string_equal(c->previous_secret, "old");
+    config_free(c);
+    refuses(file, LIST("cluster.previous.secret=old"), "but cluster.secret is not");
     refuses(file, LIST(CONTROLLER), "or set cluster.secret");
     refuses(file, LIST(CONTROLLER, "cluster.secret=x", "sasl.mechanism.controller.protocol=GSSAPI"),
             "no Kerberos");
