@@ -46,6 +46,7 @@
 #include "broker/cluster/quorum_setup.h"
 #include "broker/registry/registry.h"
 #include "broker/registry/schema_cache.h"
+#include "broker/replicas/load_report.h"
 #include "broker/replicas/partition_metrics.h"
 #include "broker/replicas/repairer.h"
 #include "broker/replicas/salvage_rules.h"
@@ -101,6 +102,7 @@ struct node_private {
     /* stop */
     struct message export_over, links_over, tier_over, registry_over, events_over, repairer_over;
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
+    struct message samples_over;
     _Atomic int quiet_workers;
     struct job close_logs;
     struct file *metadata_lock; /* raft writes there until it is closed */
@@ -263,6 +265,7 @@ static void on_tick(struct loop_timer *t)
     image_unref(i);
     transitions_retry(p->node->transitions, env_now_ns(p->node->env));
     membership_tick(p->membership);
+    load_report_tick(p->node->load_report);
     marker_writer_tick(p->markers);
     unknown_txns_tick(p->unknown_txns);
     offset_export_tick(p->offset_export);
@@ -729,6 +732,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     });
     n->fetch_sessions = fetch_session_cache_new(n->env, n->config->fetch_session_slots);
     n->transitions = transitions_new(n);
+    n->load_report = load_report_new(n);
     p->markers = marker_writer_new(n);
     p->unknown_txns = unknown_txns_new(n);
     p->offset_export = offset_export_new(n);
@@ -894,9 +898,9 @@ static void on_scrubber_over(struct message *m)
     repairer_end(p->node->repairer, p->node->meta_loop, &p->repairer_over);
 }
 
-static void on_export_over(struct message *m)
+static void on_samples_over(struct message *m)
 {
-    struct node_private *p = CONTAINER_OF(m, struct node_private, export_over);
+    struct node_private *p = CONTAINER_OF(m, struct node_private, samples_over);
     struct node *n = p->node;
 
     p->scrubber_over.run = on_scrubber_over;
@@ -904,6 +908,14 @@ static void on_export_over(struct message *m)
         scrubber_end(n->scrubber, n->meta_loop, &p->scrubber_over);
     else
         on_fetchers_over(&p->fetchers_over);
+}
+
+static void on_export_over(struct message *m)
+{
+    struct node_private *p = CONTAINER_OF(m, struct node_private, export_over);
+
+    p->samples_over.run = on_samples_over;
+    load_report_end(p->node->load_report, &p->samples_over);
 }
 
 /* Nothing here leads any more, as far as others could take over [H30]. */
@@ -954,6 +966,7 @@ void node_free(struct node *n)
     links_free(n->links);
     tier_free(n->tier);
     transitions_free(n->transitions);
+    load_report_free(n->load_report);
     share_sessions_free(n->share_sessions);
     fetch_session_cache_free(n->fetch_sessions);
     share_leader_free(n);

@@ -50,6 +50,13 @@ void replica_traffic_on_fetch(struct replica *r, size_t consumer_bytes, bool fai
     add(r, TRAFFIC_FAILED_FETCHES, failed);
 }
 
+uint64_t replica_traffic_total(struct replica *r, enum traffic_kind kind)
+{
+    struct replica_counts *c = atomic_load_explicit(&r->traffic, memory_order_acquire);
+
+    return c != NULL ? atomic_load_explicit(&c->counts[kind], memory_order_relaxed) : 0;
+}
+
 struct traffic replica_traffic_collect(struct replica *r, struct traffic *sum)
 {
     struct replica_counts *c = atomic_load_explicit(&r->traffic, memory_order_acquire);

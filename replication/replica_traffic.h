@@ -33,6 +33,9 @@ void replica_traffic_on_append(struct replica *r, size_t bytes, int32_t records)
 void replica_traffic_on_produce(struct replica *r, bool failed);
 void replica_traffic_on_fetch(struct replica *r, size_t consumer_bytes, bool failed);
 
+/* What was counted since the replica was opened. Any thread. */
+uint64_t replica_traffic_total(struct replica *r, enum traffic_kind kind);
+
 /* Returns what was counted since the replica was opened, and adds to *sum what was counted since
  * the last call. So a sum over a topic's replicas does not fall when one of them is removed. */
 struct traffic replica_traffic_collect(struct replica *r, struct traffic *sum);

@@ -40,6 +40,7 @@ struct audit;
 struct fetchers;
 struct journal;
 struct links;
+struct load_report;
 struct node_private;
 struct quota_buckets;
 struct recorder;
@@ -82,6 +83,7 @@ struct node {
     struct registry *registry;
     struct schema_cache *schemas;
     struct links *links;
+    struct load_report *load_report;
     struct tier *tier;                           /* NULL without tiered storage */
     _Atomic(struct share_stores *) share_stores; /* NULL until its first use */
     _Atomic int64_t share_sequence;              /* the last one of share_client_send() */

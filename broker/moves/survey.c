@@ -1,6 +1,7 @@
 #include "broker/moves/survey.h"
 
 #include <stdlib.h>
+#include <strings.h>
 
 #include "broker/client/quorum.h"
 #include "broker/client/router.h"
@@ -8,6 +9,7 @@
 #include "broker/config/config.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
+#include "broker/planner/loads.h"
 #include "broker/text/words.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/maintenance.h"
@@ -190,7 +192,8 @@ static void take_partitions(struct admin *a, struct survey *s, const struct meta
                                           .replicas = p->replica_nodes,
                                           .isr = p->isr_nodes};
         }
-        l->topics[l->topic_count++] = (struct layout_topic){r->topics.v[t].name, 1};
+        l->topics[l->topic_count++] = (struct layout_topic){
+            .name = r->topics.v[t].name, .min_isr = 1, .id = r->topics.v[t].topic_id};
         s->first_partition[t + 1] = l->partition_count;
     }
 }
@@ -242,13 +245,16 @@ static bool add_replica_nodes(struct admin *a, struct layout *l)
     return true;
 }
 
-static void take_min_isr(void *ctx, int32_t topic,
-                         const struct describe_configs_response_describe_configs_resource_result *c)
+static void take_topic_key(
+    void *ctx, int32_t topic,
+    const struct describe_configs_response_describe_configs_resource_result *c)
 {
     struct layout *l = ctx;
     int32_t value;
 
-    if (parse_int32(c->value, &value))
+    if (str_eq(c->name, STR_LIT("healing.pinned")))
+        l->topics[topic].pinned = c->value.len == 4 && strncasecmp(c->value.ptr, "true", 4) == 0;
+    else if (parse_int32(c->value, &value))
         l->topics[topic].min_isr = value;
 }
 
@@ -271,7 +277,8 @@ bool survey_cluster(struct admin *a, struct survey *out)
     take_partitions(a, out, metadata);
     take_reassignments(a, out, moving);
     return add_replica_nodes(a, &out->layout) &&
-           survey_topic_configs(a, out, "min.insync.replicas", take_min_isr, &out->layout);
+           survey_topic_configs(a, out, "min.insync.replicas healing.pinned", take_topic_key,
+                                &out->layout);
 }
 
 /* ---- sizes ---- */
@@ -328,7 +335,7 @@ static bool check_not_hidden(struct admin *a, struct str topic)
     return false;
 }
 
-static bool take_sizes(struct admin *a, struct survey *s,
+static bool take_sizes(struct admin *a, struct survey *s, bool has_load,
                        const struct describe_log_dirs_response_describe_log_dirs_result *dir)
 {
     for (int32_t t = 0; t < dir->topics.n; t++) {
@@ -340,32 +347,83 @@ static bool take_sizes(struct admin *a, struct survey *s,
         for (int32_t i = 0; i < in->partitions.n; i++) {
             int32_t at = survey_find_partition(s, topic, in->partitions.v[i].partition_index);
 
-            if (at >= 0)
-                s->layout.partitions[at].bytes =
-                    MAX(s->layout.partitions[at].bytes, in->partitions.v[i].partition_size);
+            if (at < 0 || has_load)
+                continue;
+
+            struct layout_partition *p = &s->layout.partitions[at];
+
+            p->copy_bytes = p->bytes =
+                MAX(p->bytes, MIN(in->partitions.v[i].partition_size, LOADS_BYTES_MAX));
         }
     }
     return true;
 }
 
+/* DescribeLogDirs does not say which directories share a file system. Those that show the same size
+ * and the same free space count once. */
+static void take_space(struct layout_node *n, const struct describe_log_dirs_response *r)
+{
+    for (int32_t d = 0; d < MIN(r->results.n, LOADS_DIRS_MAX); d++) {
+        int64_t total = r->results.v[d].total_bytes, usable = r->results.v[d].usable_bytes;
+        int32_t first = 0;
+
+        while (r->results.v[first].total_bytes != total ||
+               r->results.v[first].usable_bytes != usable)
+            first++;
+        if (usable < 0 || first < d)
+            continue;
+        n->free_bytes = MAX(n->free_bytes, (int64_t)0) + MIN(usable, LOADS_BYTES_MAX);
+        n->capacity_bytes += total > 0 ? MIN(total, LOADS_BYTES_MAX) : 0;
+    }
+}
+
+/* Apache Kafka and older nodes ignore the tag. */
+static bool ask_load(struct admin *a, struct loads *loads, int32_t node, bool *has_load)
+{
+    struct describe_cluster_request q;
+    struct peer_load load;
+
+    codec_init(&describe_cluster_request_desc, &q);
+    CHECK(own_tag_add(a->arena, &q.unknown_tags, OWN_TAG_LOAD, "", 0));
+
+    const struct describe_cluster_response *r =
+        admin_ask(a, TO_NODE(node), API_DESCRIBE_CLUSTER, &q);
+
+    *has_load = r != NULL &&
+                own_tag_get(a->arena, r->unknown_tags, OWN_TAG_LOAD, &peer_load_desc, &load) &&
+                loads_fold(loads, node, &load);
+    return r != NULL;
+}
+
+/* Only DescribeLogDirs has the names of hidden topics, so every broker gets that request too. */
+static bool ask_broker(struct admin *a, struct survey *s, struct loads *loads,
+                       struct layout_node *n)
+{
+    const struct describe_log_dirs_response *r = survey_log_dirs(a, n->id);
+    bool has_load = false;
+
+    if (r == NULL || !ask_load(a, loads, n->id, &has_load))
+        return false;
+    if (n->free_bytes < 0)
+        take_space(n, r);
+    for (int32_t d = 0; d < r->results.n; d++)
+        if (!take_sizes(a, s, has_load, &r->results.v[d]))
+            return false;
+    return true;
+}
+
 static bool ask_sizes(struct admin *a, struct survey *s)
 {
-    for (struct layout_node *n = s->layout.nodes; n < s->layout.nodes + s->layout.node_count; n++) {
-        if (!n->broker || !n->up)
-            continue;
+    struct layout *l = &s->layout;
+    struct loads loads;
+    bool ok = true;
 
-        const struct describe_log_dirs_response *r = survey_log_dirs(a, n->id);
-
-        if (r == NULL)
-            return false;
-        for (int32_t d = 0; d < r->results.n; d++) {
-            if (r->results.v[d].usable_bytes >= 0)
-                n->free_bytes = MAX(n->free_bytes, (int64_t)0) + r->results.v[d].usable_bytes;
-            if (!take_sizes(a, s, &r->results.v[d]))
-                return false;
-        }
-    }
-    return true;
+    loads_init(&loads, l);
+    for (int32_t n = 0; n < l->node_count && ok; n++)
+        if (l->nodes[n].broker && l->nodes[n].up)
+            ok = ask_broker(a, s, &loads, &l->nodes[n]);
+    loads_deinit(&loads);
+    return ok;
 }
 
 bool survey_for_plan(struct admin *a, struct survey *out, int32_t starting)

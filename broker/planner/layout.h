@@ -18,7 +18,14 @@ struct layout_node {
     bool demoted;         /* one of its log directories is demoted */
     bool voter;           /* of the metadata quorum */
     struct uuid voter_id; /* the directory id under which it votes */
-    int64_t free_bytes;   /* -1: unknown */
+    bool cordoned;        /* none of its log directories takes new replicas */
+    bool gone;            /* it has been down for so long that plan_heal() replaces its replicas */
+
+    int64_t capacity_bytes;    /* of its working disks; 0: unknown */
+    int64_t free_bytes;        /* for new replicas; -1: unknown, as are the sizes of its replicas */
+    int64_t spare_bytes;       /* further space, which only the replicas that it has can count on */
+    int64_t replica_bytes_max; /* the most that is free on one disk; 0: unknown */
+    int64_t write_rate;        /* the bytes per second that all its replicas append */
     /* The throttles that apply while replicas move, in bytes per second; 0: none. */
     int64_t send_rate, fetch_rate;
 };
@@ -26,6 +33,8 @@ struct layout_node {
 struct layout_topic {
     struct str name;
     int32_t min_isr;
+    struct uuid id;
+    bool pinned; /* plan_heal() and plan_rebalance() do not change its replicas */
 };
 
 struct layout_partition {
@@ -34,7 +43,13 @@ struct layout_partition {
     int32_t leader;              /* -1: none */
     struct int32_array replicas; /* during a reassignment, its target; never empty */
     struct int32_array isr, adding, removing;
-    int64_t bytes; /* of the largest replica */
+    struct int32_array lost; /* replicas that are offline for good, on a node that runs */
+    bool frozen;             /* plan_heal() does not touch it */
+
+    int64_t bytes;       /* of the largest replica, without what only the bucket has */
+    int64_t copy_bytes;  /* what a new replica fetches */
+    int64_t swing_bytes; /* how far `bytes` rises and falls under retention or compaction */
+    int64_t write_rate, read_rate; /* of producers and consumers, in bytes per second */
 };
 
 struct layout {
@@ -42,7 +57,14 @@ struct layout {
     struct layout_topic *topics;
     struct layout_partition *partitions;
     int32_t node_count, topic_count, partition_count;
+    /* For each of these, 0 stands for the default below. Two brokers count as even if they differ
+     * by less than the floors. A disk needs space for the writes of `horizon_seconds`. */
+    int64_t floor_bytes, floor_rate, horizon_seconds;
 };
+
+#define LAYOUT_FLOOR_BYTES     ((int64_t)4 << 20)
+#define LAYOUT_FLOOR_RATE      ((int64_t)1 << 20)
+#define LAYOUT_HORIZON_SECONDS 1800
 
 static inline bool layout_holds(struct int32_array ids, int32_t id)
 {

@@ -76,6 +76,7 @@ enum own_tag {
     OWN_TAG_KEPT = 28120,  /* DescribeCluster: broker/handlers/cluster/kept_admin.h */
     OWN_TAG_PURGE = 28121, /* DeleteTopics, without a value: nothing of the topics is kept */
     OWN_TAG_PIECE = 28130, /* OffsetForLeaderEpoch: broker/handlers/partitions/log_piece.c */
+    OWN_TAG_LOAD = 28150,  /* DescribeCluster: broker/handlers/cluster/load_admin.h */
 };
 #define OWN_TAG_NODE_BYTES 28
 

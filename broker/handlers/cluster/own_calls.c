@@ -4,6 +4,7 @@
 #include "broker/handlers/cluster/events_admin.h"
 #include "broker/handlers/cluster/kept_admin.h"
 #include "broker/handlers/cluster/link_admin.h"
+#include "broker/handlers/cluster/load_admin.h"
 #include "broker/handlers/cluster/plan_admin.h"
 #include "broker/handlers/cluster/registry_relay.h"
 #include "broker/handlers/cluster/salvage_admin.h"
@@ -50,6 +51,7 @@ static const struct own_call CALLS[] = {
     {OWN_TAG_BACKUP, explicit_cluster_action, backup_and_send, backup_refuse},
     {OWN_TAG_METRICS, describe_with_configs, scrape_and_send, NULL},
     {OWN_TAG_SALVAGE, describe, salvage_admin_and_send, salvage_admin_refuse},
+    {OWN_TAG_LOAD, describe, load_admin_and_send, NULL},
     {OWN_TAG_EVENTS, by_action, events_admin_and_send, NULL},
     {OWN_TAG_TIER, by_action, tier_admin_and_send, NULL},
     {OWN_TAG_PLAN, by_action, plan_admin_and_send, NULL},

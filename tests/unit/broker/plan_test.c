@@ -60,8 +60,12 @@ static void make_nodes(struct fixture *f, int32_t count, int32_t racks)
 
     plan_deinit(&f->plan);
     f->racks = racks;
-    f->l = (struct layout){f->nodes, f->topics, f->partitions, count, 1, 0};
-    f->topics[0] = (struct layout_topic){STR_LIT("t"), 2};
+    f->l = (struct layout){.nodes = f->nodes,
+                           .topics = f->topics,
+                           .partitions = f->partitions,
+                           .node_count = count,
+                           .topic_count = 1};
+    f->topics[0] = (struct layout_topic){.name = STR_LIT("t"), .min_isr = 2};
     for (int32_t id = 1; id <= count; id++)
         f->nodes[id - 1] = (struct layout_node){
             .id = id,
@@ -83,7 +87,8 @@ static struct layout_partition *add(struct fixture *f, struct int32_array replic
                                                  .leader = own.v[0],
                                                  .replicas = own,
                                                  .isr = own,
-                                                 .bytes = 1000};
+                                                 .bytes = 1000,
+                                                 .copy_bytes = 1000};
     return &f->partitions[p];
 }
 
