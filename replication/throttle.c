@@ -19,7 +19,7 @@ struct throttle {
     struct env *env;
     uint64_t sample_ns;
     int32_t capacity;
-    _Atomic int64_t limit;
+    _Atomic int64_t limit, fallback;
     struct mutex lock;
     struct sample *samples GUARDED_BY(lock); /* a ring: `count` from `first` on */
     int32_t first GUARDED_BY(lock), count GUARDED_BY(lock);
@@ -37,6 +37,7 @@ struct throttle *throttle_new(struct env *env, int64_t samples, uint64_t sample_
     t->sample_ns = MIN(sample_ns, UINT64_MAX / 2 / (uint64_t)t->capacity);
     t->samples = xcalloc((size_t)t->capacity, sizeof *t->samples);
     atomic_init(&t->limit, INT64_MAX);
+    atomic_init(&t->fallback, INT64_MAX);
     atomic_init(&t->oldest_began_ns, NO_SAMPLE);
     mutex_init(&t->lock, env);
     return t;
@@ -54,6 +55,11 @@ void throttle_free(struct throttle *t) NO_LOCK_CHECK
 void throttle_set_limit(struct throttle *t, int64_t bytes_per_second)
 {
     atomic_store(&t->limit, bytes_per_second);
+}
+
+void throttle_set_fallback(struct throttle *t, int64_t bytes_per_second)
+{
+    atomic_store(&t->fallback, bytes_per_second);
 }
 
 static struct sample *sample_at(struct throttle *t, int32_t i) REQUIRES(t->lock)
@@ -144,6 +150,8 @@ uint64_t throttle_until_ns(struct throttle *t, uint64_t now_ns)
     int64_t limit = atomic_load(&t->limit);
     struct sample oldest;
 
+    if (limit == INT64_MAX)
+        limit = atomic_load(&t->fallback);
     if (limit == INT64_MAX || !find_oldest(t, now_ns, &oldest))
         return 0;
 

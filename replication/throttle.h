@@ -29,6 +29,8 @@ struct throttle *throttle_new(struct env *env, int64_t samples, uint64_t sample_
 void throttle_free(struct throttle *t);
 /* INT64_MAX: none. */
 void throttle_set_limit(struct throttle *t, int64_t bytes_per_second);
+/* This limit applies while the other one is INT64_MAX. */
+void throttle_set_fallback(struct throttle *t, int64_t bytes_per_second);
 void throttle_count(struct throttle *t, size_t bytes, uint64_t now_ns);
 /* 0: more may move now. Else when to ask again; another limit may make it earlier. */
 uint64_t throttle_until_ns(struct throttle *t, uint64_t now_ns);

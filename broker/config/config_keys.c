@@ -60,6 +60,16 @@ const struct config_key config_broker_keys[] = {
           "is 9000. A node whose process has died is fenced at once."),
     REFUSED("client.quota.callback.class", CLASS, NULL, "", NULL, 0,
             "A Java class that computes quotas; fluxmq cannot load Java classes."),
+    WORKS("cluster.healing", STRING, "report", "in:off|report|on", NULL,
+          OURS | DYNAMIC | CLUSTER_ONLY,
+          "With on, the controller replaces lost replicas and balances the brokers. With report, "
+          "`fluxmq status` says what it would do."),
+    WORKS("cluster.healing.broker.timeout.ms", LONG, "900000", "[1000,]", NULL,
+          OURS | DYNAMIC | CLUSTER_ONLY,
+          "How long a broker or a replica must be down before healing replaces it."),
+    WORKS("cluster.healing.interval.ms", INT, "30000", "[100,]", NULL,
+          OURS | DYNAMIC | CLUSTER_ONLY,
+          "How often the controller measures the brokers and plans, while healing moves nothing."),
     WORKS("cluster.previous.secret", PASSWORD, NULL, "", NULL, OURS,
           "The former value of cluster.secret while that is changed in a rolling restart. The node "
           "uses it with nodes that lack the new one. Remove it afterwards."),

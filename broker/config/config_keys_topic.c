@@ -53,6 +53,9 @@ const struct config_key config_topic_keys[] = {
           "The time after which the log is synced to the disk."),
     WORKS("follower.replication.throttled.replicas", LIST, "", "throttled", NULL, DYNAMIC,
           "The replicas that are throttled as followers, each as partition:broker, or * for all."),
+    WORKS("healing.pinned", BOOLEAN, "false", "", NULL, DYNAMIC | OURS | UNLISTED,
+          "Whether healing and `fluxmq cluster rebalance` leave the topic's replicas where they "
+          "are."),
     WORKS("index.interval.bytes", INT, "4096", "[0,]", NULL, DYNAMIC,
           "The number of bytes of records between two index entries."),
     WORKS(

@@ -7,6 +7,8 @@
 #include "broker/config/config_policy.h"
 #include "broker/config/config_schemas.h"
 #include "broker/config/config_tls.h"
+#include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/fsm/healing.h"
 
 #include <stdio.h>
 
@@ -66,6 +68,15 @@ enum err config_check_topic(const struct image *i, const struct config_entry *en
                    "conflict topic config setting min.compaction.lag.ms (%lld) > "
                    "max.compaction.lag.ms (%lld)",
                    (long long)lag_min, (long long)lag_max);
+        return ERR_INVALID_CONFIG;
+    }
+    /* An older node would refuse each later change of a topic that has this key. */
+    if (find_entry(entries, count, HEALING_PINNED_KEY) != NULL &&
+        image_feature(i, "fluxmq.version") < HEALING_LEVEL) {
+        errmsg_set(why,
+                   HEALING_PINNED_KEY
+                   " needs fluxmq.version %d. Upgrade all nodes, and then raise the feature level.",
+                   HEALING_LEVEL);
         return ERR_INVALID_CONFIG;
     }
     return config_check_schema_validation(i, entries, count, why);

@@ -24,6 +24,7 @@ enum node_lane {
     NODE_LANE_REPLICAS = 2,       /* ISR proposals, replicas gone offline; unfencing, behind them */
     NODE_LANE_MARKERS = 4,        /* markers that are written or can be retired */
     NODE_LANE_TIER = 5,           /* uploads, retention and folders of tiered storage */
+    NODE_LANE_HEALING = 7,        /* the moves that this node starts as the controller */
     NODE_LANE_REMOVAL = 8,        /* removal offsets of compacted partitions */
     NODE_LANE_EXPORT = 9,         /* creation of offsets.export.topic */
     NODE_LANE_SCHEMAS = 10,       /* changes of the schema registry */
@@ -38,6 +39,7 @@ enum node_lane {
 
 struct audit;
 struct fetchers;
+struct healing_agent;
 struct journal;
 struct links;
 struct load_report;
@@ -84,6 +86,7 @@ struct node {
     struct schema_cache *schemas;
     struct links *links;
     struct load_report *load_report;
+    struct healing_agent *healing;
     struct tier *tier;                           /* NULL without tiered storage */
     _Atomic(struct share_stores *) share_stores; /* NULL until its first use */
     _Atomic int64_t share_sequence;              /* the last one of share_client_send() */

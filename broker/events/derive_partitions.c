@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "raft-meta/fsm/demotion.h"
+#include "raft-meta/fsm/healing.h"
 
 #define DETAILED_PARTITIONS_MAX 8 /* with more, an event lists only their numbers */
 #define KIND_BIT(kind)          (UINT64_C(1) << (kind))
@@ -67,6 +68,8 @@ static bool is_rolled_back(const struct partition_image *was, const struct parti
 static uint64_t move_kinds(const struct derivation *d, const struct partition_image *was,
                            const struct partition_image *p)
 {
+    if (was->move_reason != MOVE_BY_OPERATOR && is_rolled_back(was, p))
+        return KIND_BIT(EVENT_MOVE_CANCELLED);
     if (d->command->body_case != META_COMMAND__BODY_ALTER_REASSIGNMENTS)
         return is_moving(was) && !is_moving(p) ? KIND_BIT(EVENT_MOVE_FINISHED) : 0;
     if (!lists_differ(was->replicas, was->replica_count, p->replicas, p->replica_count) &&
@@ -194,6 +197,14 @@ static bool is_hit(const struct derivation *d, const struct topic_change *t, int
            (partition_kinds(d, t, index) & KIND_BIT(kind)) != 0;
 }
 
+static void add_healing_reason(const struct derivation *d, struct sentence *s)
+{
+    const MetaHealing *healing = d->command->alter_reassignments->healing;
+
+    if (healing != NULL)
+        sentence_add(s, " by healing, %s", move_reason_text((int)healing->reason));
+}
+
 static void describe_partitions(const struct derivation *d, const struct topic_change *t,
                                 const struct event *e, struct sentence *s)
 {
@@ -202,6 +213,8 @@ static void describe_partitions(const struct derivation *d, const struct topic_c
     sentence_add(s, "%d partition%s of topic %.*s %s", e->partition_count,
                  words_plural(e->partition_count), STR_ARG(e->name),
                  derive_partition_verb(e->kind));
+    if (e->kind == EVENT_MOVE_STARTED)
+        add_healing_reason(d, s);
     if (e->node >= 0)
         sentence_add(s, " (node %d)", e->node);
     for (int32_t i = 0; i < t->after->partition_count && !s->is_full; i++) {

@@ -36,6 +36,8 @@ static const struct {
     [EVENT_MOVE_STARTED] = {"move_started", false},
     [EVENT_MOVE_FINISHED] = {"move_finished", false},
     [EVENT_MOVE_CANCELLED] = {"move_cancelled", false},
+    [EVENT_MOVE_PROGRESS] = {"move_progress", false},
+    [EVENT_HEALING_WAITS] = {"healing_waits", true},
     [EVENT_NODE_FENCED] = {"node_fenced", true},
     [EVENT_NODE_UNFENCED] = {"node_unfenced", false},
     [EVENT_NODE_SHUTTING_DOWN] = {"node_shutting_down", false},

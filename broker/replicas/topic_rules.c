@@ -46,6 +46,7 @@ void topic_rules_read(const struct node *n, struct topic_settings_cache *cache,
     if (mirror_is_read_only(link_table_mirror(image_links(i), &t->id)))
         out->settings.log.retention_ms = out->settings.log.retention_bytes = -1; /* N5 */
     out->topic = t;
+    out->node_id = n->config->node_id;
     out->tiers = NULL;
     if (tier_table_topic(image_tiers(i), &t->id) != NULL)
         read_tier_rules(n, i, out);
@@ -59,6 +60,17 @@ void topic_rules_deinit(struct topic_rules *rules)
     free(rules->followers);
 }
 
+/* Healing throttles only the new replica, so that no other follower waits for it. */
+static bool is_added_by_healing(const struct topic_rules *rules, int32_t partition)
+{
+    const struct partition_image *p = topic_partition(rules->topic, partition);
+
+    for (int16_t k = 0; p->move_reason != 0 && k < p->adding_count; k++)
+        if (p->adding[k] == rules->node_id)
+            return true;
+    return false;
+}
+
 void topic_rules_apply(const struct topic_rules *rules, struct replica *r, int32_t partition)
 {
     struct log_config log = log_config_of(rules, partition);
@@ -67,5 +79,6 @@ void topic_rules_apply(const struct topic_rules *rules, struct replica *r, int32
     replica_set_throttled(
         r, &(struct replica_throttled){
                .as_leader = rules->leaders != NULL && rules->leaders[partition],
-               .as_follower = rules->followers != NULL && rules->followers[partition]});
+               .as_follower = (rules->followers != NULL && rules->followers[partition]) ||
+                              is_added_by_healing(rules, partition)});
 }

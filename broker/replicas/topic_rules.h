@@ -13,6 +13,7 @@ struct topic_rules {
     struct topic_settings settings;
     bool *leaders, *followers; /* that are throttled, by partition; NULL: none */
     const struct topic_image *topic;
+    int32_t node_id;
     /* If the topic is tiered, the table whose offsets its logs may act on. Otherwise NULL. */
     const struct tier_table *tiers;
 };

@@ -447,6 +447,16 @@ enum log_claim transitions_claim(const struct image *i, int32_t node_id,
 
 /* ---- one topic ---- */
 
+static void configure_partition(struct node *n, const struct topic_rules *rules, int32_t partition)
+{
+    struct replica *r = replica_manager_find(n->replicas, &rules->topic->id, partition);
+
+    if (r != NULL) {
+        topic_rules_apply(rules, r, partition);
+        replica_unref(r);
+    }
+}
+
 /* If `all_told` is set, every replica that x->after assigns here exists and has its state. */
 static void change_topic(struct node *n, const struct transition *x, const struct uuid *topic_id,
                          bool all_told)
@@ -472,6 +482,8 @@ static void change_topic(struct node *n, const struct transition *x, const struc
 
         bool is_here = new != NULL &&replica_index(new, me) >= 0;
 
+        if (is_here && was_here && old->move_reason != new->move_reason)
+            configure_partition(n, &rules, p);
         if (is_here && (!all_told || is_new_mode))
             follow_partition(n, x, after, p, x->before != NULL && !was_here, &rules);
         else if (!is_here && was_here &&
@@ -487,14 +499,8 @@ static void configure_topic(struct node *n, const struct transition *x, const st
 
     kept_rules_follow_retention(n, x->before, x->after, t);
     topic_rules_read(n, x->settings, x->after, t, &rules);
-    for (int32_t p = 0; p < t->partition_count; p++) {
-        struct replica *r = replica_manager_find(n->replicas, &t->id, p);
-
-        if (r != NULL) {
-            topic_rules_apply(&rules, r, p);
-            replica_unref(r);
-        }
-    }
+    for (int32_t p = 0; p < t->partition_count; p++)
+        configure_partition(n, &rules, p);
     topic_rules_deinit(&rules);
 }
 

@@ -56,8 +56,9 @@ enum own_tag {
     OWN_TAG_FAILED_OVER_FROM = 28038,
     /* A partition of the response to that ListOffsets: replica_link_proof_encode(). */
     OWN_TAG_LINK_PROOF = 28040,
-    OWN_TAG_VIEW = 28060,  /* DescribeCluster: broker/handlers/cluster/node_view.h */
-    OWN_TAG_SHARE = 28070, /* DescribeCluster: broker/share/share_server.h */
+    OWN_TAG_VIEW = 28060,    /* DescribeCluster: broker/handlers/cluster/node_view.h */
+    OWN_TAG_HEALING = 28160, /* DescribeCluster: broker/handlers/cluster/healing_view.h */
+    OWN_TAG_SHARE = 28070,   /* DescribeCluster: broker/share/share_server.h */
     /* DescribeShareGroupOffsets, without a value. Each partition of the response that has a start
      * offset then has a PeerShareProgress. */
     OWN_TAG_SHARE_PROGRESS = 28065,

@@ -3,6 +3,7 @@
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
 #include "raft-meta/fsm/group_change.h"
+#include "raft-meta/fsm/healing.h"
 #include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/image.h"
 #include "raft-meta/fsm/schema_space.h"
@@ -87,6 +88,11 @@ static int16_t delete_topics_level(const MetaCommand *c)
     return c->delete_topics->keep_ms != 0 || c->delete_topics->purges ? KEPT_TOPICS_LEVEL : 0;
 }
 
+static int16_t alter_reassignments_level(const MetaCommand *c)
+{
+    return c->alter_reassignments->healing != NULL ? HEALING_LEVEL : 0;
+}
+
 static int16_t set_configs_level(const MetaCommand *c)
 {
     int16_t level = 0;
@@ -112,6 +118,10 @@ static int16_t set_configs_level(const MetaCommand *c)
             if (r->entries[e]->op != META_SET_CONFIGS__OP__DELETE &&
                 schema_space_has_key(proto_view(r->entries[e]->key)))
                 need(&level, SCHEMA_SHARES_LEVEL);
+            if (r->entries[e]->op != META_SET_CONFIGS__OP__DELETE &&
+                str_eq_lit(proto_view(r->entries[e]->key), HEALING_KEY) &&
+                str_eq_lit(proto_view(r->entries[e]->value), "on"))
+                need(&level, HEALING_LEVEL);
         }
     }
     return level;
@@ -282,7 +292,8 @@ static const struct command_kind kinds[] = {
     ROW(REPLICA_ENDS, "ReplicaEnds", REPLICA_ENDS_LEVEL, COMMAND_CONTROL, NULL),
     ROW(RAISE_REMOVAL_OFFSETS, "RaiseRemovalOffsets", COMPACTION_LEVEL, 0, NULL),
     ROW(RESERVE_IDS, "ReserveIds", RESERVED_IDS_LEVEL, COMMAND_MAKES_ROOM, NULL),
-    ROW(ALTER_REASSIGNMENTS, "AlterReassignments", REASSIGNMENT_LEVEL, 0, NULL),
+    ROW(ALTER_REASSIGNMENTS, "AlterReassignments", REASSIGNMENT_LEVEL, 0,
+        alter_reassignments_level),
     ROW(ALTER_USERS, "AlterUsers", SECURITY_LEVEL, 0, NULL),
     ROW(CREATE_ACLS, "CreateAcls", SECURITY_LEVEL, COMMAND_LINK_MAY_SEND | COMMAND_GROWS_IMAGE,
         NULL),

@@ -166,6 +166,8 @@
 /* The image holds the demoted directories (raft-meta/fsm/demotion.h). Below this level, a stalled
  * disk fences its whole node, and a slow disk keeps its leaderships. */
 #define DEMOTION_LEVEL 20
+/* The controller moves replicas by itself (raft-meta/fsm/healing.h). */
+#define HEALING_LEVEL 20
 /* published-offsets has the leader epoch of each log's last batch (storage/log/log_stamp.h). */
 #define STAMPS_LEVEL 20
 /* If a log may have lost its end, the groups' offsets go back (raft-meta/fsm/fsm_log_loss.h). A

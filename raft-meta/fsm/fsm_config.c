@@ -6,6 +6,7 @@
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
+#include "raft-meta/fsm/healing.h"
 #include "raft-meta/fsm/mirror_configs.h"
 #include "raft-meta/fsm/topic_policy.h"
 #include "raft-meta/image/kept_table.h"
@@ -237,7 +238,7 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
     struct str name = proto_view(r->name);
     const struct config_entry *before, *entries;
     struct image *scratch;
-    bool min_isr = r->replace_all, maintenance, changes_tiering = false;
+    bool min_isr = r->replace_all, maintenance, stops_healing, changes_tiering = false;
     struct errmsg why;
     int32_t count;
 
@@ -277,6 +278,7 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
         !fsm_tier_follow_configs(s, scratch, name, &changes_tiering, item))
         goto fail;
     maintenance = !str_eq(maintenance_nodes(s->after), maintenance_nodes(scratch));
+    stops_healing = healing_is_stopped(s->after, scratch);
     (void)image_config_entries(scratch, (enum config_resource)r->type, name, &entries, &count);
     if (count > CONFIG_ENTRIES_MAX) {
         item_set(item, ERR_INVALID_CONFIG, "The resource has too many configs.");
@@ -292,6 +294,10 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
     s->after = scratch;
     if (changes_tiering)
         step_topic_changed(s, &image_topic(s->after, name)->id);
+    if (stops_healing || maintenance)
+        reassign_stop_healing(s, STR_NULL, stops_healing);
+    if (r->type == CONFIG_TOPIC && healing_is_pinned(s->after, name))
+        reassign_stop_healing(s, name, true);
     if (maintenance)
         partitions_follow_ranks(s);
     if (!min_isr)

@@ -76,6 +76,7 @@ struct replica_change {
     int8_t recovery;             /* enum leader_recovery to set; -1: as it is */
     int8_t durable;              /* 0, 1; -1: as it is */
     bool by_leader;              /* who proposes it leads, and lives */
+    uint8_t move_reason;         /* of `to` */
     const struct assignment *to; /* who replicates it from now on; NULL: as it is */
 };
 #define REPLICA_CHANGE_NONE                                                                        \
@@ -125,6 +126,11 @@ void assignment_add_replica(struct assignment *a, int32_t node, const struct uui
 void assignment_without(const struct partition_image *p, const int32_t *less, int16_t less_count,
                         struct assignment *a);
 void sort_ids(int32_t *ids, size_t count);
+
+/* ---- fsm_reassign.c ---- */
+
+/* HL5. Cancels all healing moves, or those that may not go on. A null `topic` means all topics. */
+void reassign_stop_healing(struct fsm_step *s, struct str topic, bool all);
 
 /* ---- fsm_topic.c ---- */
 

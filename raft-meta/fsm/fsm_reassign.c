@@ -14,6 +14,7 @@
  * is refused because replicas move.
  */
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/healing.h"
 #include "raft-meta/fsm/topic_policy.h"
 
 /* Whether a replica that a new target leaves out stays until the new ones are in sync: all but
@@ -133,7 +134,7 @@ static bool check_target(const struct fsm_step *s, const struct partition_image 
 }
 
 static void alter_reassignment(struct fsm_step *s, const MetaAlterReassignments__Item *in,
-                               bool keep_factor, MetaItemOutcome *item)
+                               const MetaAlterReassignments *c, MetaItemOutcome *item)
 {
     const struct topic_image *t = NULL;
     const struct partition_image *p;
@@ -156,13 +157,23 @@ static void alter_reassignment(struct fsm_step *s, const MetaAlterReassignments_
                  STR_ARG(t->name), in->partition);
         return;
     }
+    if (c->healing != NULL) {
+        const char *refusal = healing_refuses_item(s->after, t, in, c->healing);
+
+        if (refusal != NULL) {
+            item_set(item, ERR_POLICY_VIOLATION, "%s", refusal);
+            return;
+        }
+        change.move_reason = (uint8_t)c->healing->reason;
+        change.prefer_first = !in->cancel && in->replicas[0] != p->replicas[0];
+    }
     if (in->cancel && p->adding_count == 0 && p->removing_count == 0) {
         item_set(item, ERR_NO_REASSIGNMENT_IN_PROGRESS, NULL);
         return;
     }
     if (in->cancel)
         assignment_without(p, p->adding, p->adding_count, &to);
-    else if (check_target(s, p, in, keep_factor, item))
+    else if (check_target(s, p, in, c->keep_replication_factor, item))
         plan(s->after, p, in->replicas, (int16_t)in->n_replicas, &to);
     else
         return;
@@ -189,13 +200,39 @@ static void alter_reassignment(struct fsm_step *s, const MetaAlterReassignments_
 MetaOutcome *fsm_alter_reassignments(struct fsm_step *s, const MetaAlterReassignments *c)
 {
     MetaOutcome *o;
+    struct errmsg why;
 
+    if (c->healing != NULL && !healing_admits_command(s->after, c->healing, &why))
+        return outcome_new(ERR_POLICY_VIOLATION, "Healing waits, because %s.", why.text);
     if (c->n_items > COMMAND_PARTITIONS_MAX)
         return outcome_new(ERR_POLICY_VIOLATION,
                            "Unable to perform excessively large batch operation.");
     o = outcome_new(ERR_NONE, NULL);
     outcome_set_items(o, c->n_items);
     for (size_t i = 0; i < c->n_items; i++)
-        alter_reassignment(s, c->items[i], c->keep_replication_factor, o->items[i]);
+        alter_reassignment(s, c->items[i], c, o->items[i]);
     return o;
+}
+
+void reassign_stop_healing(struct fsm_step *s, struct str topic, bool all)
+{
+    const struct topic_image *t =
+        str_is_null(topic) ? image_topic_next(s->after, STR_NULL) : image_topic(s->after, topic);
+
+    for (; t != NULL; t = str_is_null(topic) ? image_topic_next(s->after, t->name) : NULL) {
+        struct uuid id = t->id;
+
+        for (int32_t index = 0; index < t->partition_count; index++) {
+            const struct partition_image *p = topic_partition(t, index);
+            struct replica_change change = REPLICA_CHANGE_NONE;
+            struct assignment back;
+
+            if (!healing_may_cancel(p) || (!all && healing_may_go_on(s->after, t, p)))
+                continue;
+            assignment_without(p, p->adding, p->adding_count, &back);
+            change.to = &back;
+            (void)partition_apply(s, t, index, &change);
+            t = image_topic_by_id(s->after, &id);
+        }
+    }
 }

@@ -468,6 +468,10 @@ bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t pa
     target_isr(p, c, &e);
     if (c->to != NULL || p->adding_count + p->removing_count > 0)
         partition_reassign(s->after, t->name, c->to, e.lists, &n, e.isr, &e.isr_count);
+    if (n.adding_count + n.removing_count == 0)
+        n.move_reason = 0;
+    else if (c->to != NULL)
+        n.move_reason = c->move_reason;
     isr_drop_ill_replicas(s->after, &n, e.isr, &e.isr_count);
     target_elr(&n, c, &e);
     target_last_known(p, c, &e);
@@ -511,7 +515,7 @@ bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t pa
     n.last_known_ends = e.ends;
     n.last_known_elr_count = e.last_known_count;
     if (n.leader == p->leader && !unclean && n.leader_recovery == p->leader_recovery &&
-        n.durable == p->durable && same_replicas(&n, p) &&
+        n.durable == p->durable && n.move_reason == p->move_reason && same_replicas(&n, p) &&
         same(n.isr, n.isr_count, p->isr, p->isr_count) &&
         same(n.elr, n.elr_count, p->elr, p->elr_count) &&
         same(n.last_known_elr, n.last_known_elr_count, p->last_known_elr, p->last_known_elr_count))

@@ -1,4 +1,5 @@
 /* raft-meta/fsm/snapshot.c -- the image as records, and back; see snapshot_records.h. */
+#include "raft-meta/fsm/healing.h"
 #include "raft-meta/fsm/snapshot_records.h"
 
 #include <stdlib.h>
@@ -234,6 +235,7 @@ static void fill_partition(MetaSnapshotPartition *m, const struct partition_imag
     m->recovering_epoch = p->recovering_epoch;
     m->jumped_epoch = p->jumped_epoch;
     m->first_lost_epoch = p->first_lost_epoch;
+    m->move_reason = p->move_reason;
     m->durable = p->durable;
     m->removal_offset = p->removal_offset;
     m->n_losses = (size_t)p->loss_count * LOG_LOSS_NUMBERS;
@@ -747,6 +749,7 @@ static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
         .recovering_epoch = m->recovering_epoch,
         .jumped_epoch = m->jumped_epoch,
         .first_lost_epoch = m->first_lost_epoch,
+        .move_reason = (uint8_t)m->move_reason,
         .durable = m->durable,
         .removal_offset = m->removal_offset,
         .last_known_ends = (struct last_known_end *)(void *)m->last_known_ends,
@@ -771,6 +774,8 @@ static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
         return bad(d, "a partition's epochs or leader are invalid");
     if (m->removal_offset < 0)
         return bad(d, "a partition's removal offset is negative");
+    if (m->move_reason >= (m->n_adding + m->n_removing > 0 ? MOVE_REASONS : 1))
+        return bad(d, "the reason of a partition's move is invalid");
     if (!has_valid_losses(m))
         return bad(d, "a partition's losses of records are invalid");
     memcpy(directories, m->directories.data, m->directories.len);

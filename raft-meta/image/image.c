@@ -438,7 +438,8 @@ static bool same_partition(const struct partition_image *a, const struct partiti
            a->leader_recovery == b->leader_recovery && a->durable == b->durable &&
            a->recovering_epoch == b->recovering_epoch && a->removal_offset == b->removal_offset &&
            a->jumped_epoch == b->jumped_epoch && a->first_lost_epoch == b->first_lost_epoch &&
-           SAME(replicas, replica_count) && SAME(isr, isr_count) && SAME(elr, elr_count) &&
+           a->move_reason == b->move_reason && SAME(replicas, replica_count) &&
+           SAME(isr, isr_count) && SAME(elr, elr_count) &&
            SAME(last_known_elr, last_known_elr_count) && SAME(adding, adding_count) &&
            SAME(removing, removing_count) && SAME(offline, offline_count) &&
            SAME(directories, replica_count) && SAME(last_known_ends, last_known_elr_count) &&

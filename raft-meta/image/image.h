@@ -164,6 +164,7 @@ struct partition_image {
      * lost metadata may have used the epochs below it. The second is one above the leader epoch of
      * a recovery's base, until a leader has reported its log (Q48). */
     int32_t jumped_epoch, first_lost_epoch;
+    uint8_t move_reason; /* enum move_reason; 0 unless healing has started the running move */
     /* Every assigned replica has cleaned its log up to here, so tombstones and markers below it may
      * be removed. */
     int64_t removal_offset;

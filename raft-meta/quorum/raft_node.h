@@ -24,6 +24,7 @@
 struct raft_node;
 struct raft_io;
 struct apply_watcher;
+struct peer_healing_frame;
 
 /* What a heartbeat says of the node beside its image [H9]. */
 struct node_vitals {
@@ -109,6 +110,9 @@ struct raft_node_options {
     /* The established connection to a voter was lost, or there is a new one. It may be NULL. Meta
      * thread. */
     void (*on_voter_link)(void *ctx, int32_t node_id, bool up);
+    /* A frame of raft_healing_send(), which is valid during the call. It may be NULL. Meta thread.
+     */
+    void (*on_healing)(void *ctx, int32_t from, const struct peer_healing_frame *frame);
     /* False: the cluster has finalized features that this software does not know, which may mean
      * other rules for all that comes behind that image. NULL: it knows all. Meta thread. */
     bool (*knows_features)(void *ctx, const struct image *i, struct errmsg *why);

@@ -8,6 +8,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/quorum/broker_probe.h"
+#include "raft-meta/quorum/raft_healing.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 
 #define ENTRIES_BACKLOG_MAX (4 << 20) /* to one follower; the rest it is sent as it answers */
@@ -598,6 +599,8 @@ static bool on_frame(void *ctx, const struct peer_identity *from, bool answer,
     case PEER_FEED_REQUEST:
     case PEER_FEED:
         return feed_on_frame(n, from, type, payload);
+    case PEER_HEALING:
+        return raft_healing_on_frame(n, from->node_id, payload);
     default:
         return proposals_on_frame(n, from, type, payload);
     }

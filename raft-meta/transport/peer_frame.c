@@ -34,6 +34,7 @@ static size_t length_max(uint16_t type, bool introduced)
     case PEER_FORWARD:
     case PEER_FORWARD_RESULT:
     case PEER_FEED:
+    case PEER_HEALING:
         return introduced ? PEER_FRAME_BYTES_MAX : 0;
     default:
         return 0;

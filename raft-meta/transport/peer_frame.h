@@ -50,6 +50,8 @@ enum peer_frame_type {
     /* from a voter to an observer (raft_feed.c) */
     PEER_FEED_REQUEST = 39,
     PEER_FEED = 40,
+    /* between the controller and a broker, from HEALING_LEVEL on (raft_healing.c) */
+    PEER_HEALING = 41,
 };
 
 struct peer_frame {

@@ -47,7 +47,7 @@ struct subject {
 static const struct subject working_subjects[] = {
     {"Node and cluster", "[The guide to a cluster](../deploy/cluster.md) shows these keys in use.",
      "node.id,broker.*,process.roles,controller.quorum.*,raft.*,workers,maintenance.nodes,"
-     "config.providers"},
+     "config.providers,cluster.healing*"},
     {"Listeners and connections", "[Limits](limits.md#connections-and-requests) has the errors.",
      "listener*,advertised.listeners,host,port,controller.listener.names,inter.broker.*,"
      "security.inter.broker.*,connection*,max.connection*,socket.*,queued.*,io.uring.*,fetch.*,"

@@ -1665,14 +1665,15 @@ static void keys_for_schemas_need_their_level_and_must_agree(void **state)
     struct image *i = image_new();
 
     (void)state;
-    for (int16_t level = SCHEMAS_LEVEL - 1; level <= SCHEMAS_LEVEL; level++) {
+    for (int16_t level = SCHEMAS_LEVEL - 1; level <= HEALING_LEVEL; level++) {
         image_put_feature(i, STR_LIT("fluxmq.version"), level);
         for (const struct config_key *k = config_topic_keys;
              k < config_topic_keys + config_topic_key_count; k++) {
             const char *value = k->default_value != NULL ? k->default_value : "full";
+            int needed = strcmp(k->name, "healing.pinned") == 0 ? HEALING_LEVEL : SCHEMAS_LEVEL;
 
             assert_int_equal(check_schema_keys(i, k->name, value, NULL, NULL),
-                             k->ours && level < SCHEMAS_LEVEL ? ERR_INVALID_CONFIG : ERR_NONE);
+                             k->ours && level < needed ? ERR_INVALID_CONFIG : ERR_NONE);
         }
     }
     assert_int_equal(check_schema_keys(i, mode, "full", is_on, "true"), ERR_NONE);
