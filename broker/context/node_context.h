@@ -38,6 +38,8 @@ enum node_lane {
 #define NODE_LANE_WORKER(i) ((uint32_t)(NODE_LANE_WORKER_0 + (i)))
 
 struct audit;
+struct dir_mover;
+struct dir_refill;
 struct fetchers;
 struct healing_agent;
 struct journal;
@@ -74,9 +76,11 @@ struct node {
     struct log_manager *logs;
     struct replica_manager *replicas;
     struct transitions *transitions;
-    struct fetchers *fetchers; /* NULL: this node follows nobody */
-    struct scrubber *scrubber; /* likewise */
-    struct repairer *repairer; /* likewise */
+    struct dir_mover *dir_mover;   /* NULL in unit tests */
+    struct dir_refill *dir_refill; /* likewise */
+    struct fetchers *fetchers;     /* NULL: this node follows nobody */
+    struct scrubber *scrubber;     /* likewise */
+    struct repairer *repairer;     /* likewise */
     struct fetch_session_cache *fetch_sessions;
     struct share_sessions *share_sessions;
     struct image_slot images;

@@ -10,6 +10,7 @@ handler_fn handle_add_raft_voter;
 handler_fn handle_alter_client_quotas;
 handler_fn handle_alter_configs;
 handler_fn handle_alter_partition_reassignments;
+handler_fn handle_alter_replica_log_dirs;
 handler_fn handle_alter_share_group_offsets;
 handler_fn handle_alter_user_scram_credentials;
 handler_fn handle_api_versions;

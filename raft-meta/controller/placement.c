@@ -69,7 +69,8 @@ static bool can_avoid(const struct image *i)
 {
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id))
-        if (!b->controller_only && !b->fenced && !b->in_controlled_shutdown && !is_avoided(i, b))
+        if (!b->controller_only && !b->is_cordoned && !b->fenced && !b->in_controlled_shutdown &&
+            !is_avoided(i, b))
             return true;
     return false;
 }
@@ -84,7 +85,7 @@ static void gather(struct placement *p, const struct image *i, uint64_t seed)
          b = image_broker_next(i, b->id)) {
         bool fenced = b->fenced || b->in_controlled_shutdown || (avoids && is_avoided(i, b));
 
-        if (b->controller_only)
+        if (b->controller_only || b->is_cordoned)
             continue;
         p->brokers[p->broker_count++] = (struct candidate){b->id, b->rack, fenced};
         p->unfenced_count += fenced ? 0 : 1;

@@ -19,7 +19,14 @@ static void need(int16_t *level, int16_t needed)
 
 static int16_t register_broker_level(const MetaCommand *c)
 {
+    if (c->register_broker->is_cordoned)
+        return DIRECTORY_MOVES_LEVEL;
     return c->register_broker->controller_only ? DEDICATED_CONTROLLER_LEVEL : 0;
+}
+
+static int16_t assign_directories_level(const MetaCommand *c)
+{
+    return c->assign_directories->sets_cordon ? DIRECTORY_MOVES_LEVEL : 0;
 }
 
 static int16_t unfence_broker_level(const MetaCommand *c)
@@ -286,7 +293,7 @@ static const struct command_kind kinds[] = {
     ROW(PARTITION_CHANGE, "PartitionChange", FIRST_LEVEL, COMMAND_CONTROL, partition_change_level),
     ROW(REPLICA_OFFLINE, "ReplicaOffline", FIRST_LEVEL, COMMAND_CONTROL, NULL),
     ROW(REPLICA_ONLINE, "ReplicaOnline", FIRST_LEVEL, COMMAND_CONTROL, NULL),
-    ROW(ASSIGN_DIRECTORIES, "AssignDirectories", FIRST_LEVEL, 0, NULL),
+    ROW(ASSIGN_DIRECTORIES, "AssignDirectories", FIRST_LEVEL, 0, assign_directories_level),
     ROW(ELECT_LEADERS, "ElectLeaders", FIRST_LEVEL, COMMAND_CONTROL, elect_leaders_level),
     ROW(NO_OP, "NoOp", FIRST_LEVEL, COMMAND_MAKES_ROOM, NULL),
     ROW(REPLICA_ENDS, "ReplicaEnds", REPLICA_ENDS_LEVEL, COMMAND_CONTROL, NULL),

@@ -185,6 +185,8 @@
 #define TIER_LOANS_LEVEL 20
 /* Deleted topics and records can be kept for a restore (raft-meta/image/kept_table.h). */
 #define KEPT_TOPICS_LEVEL 20
+/* Replicas move between log directories, and directories can be cordoned. */
+#define DIRECTORY_MOVES_LEVEL 20
 /* A damaged replica is repaired while its node runs (docs/internals/repair.md). */
 #define REPAIR_LEVEL 20
 

@@ -308,6 +308,7 @@ static void store_registration(struct fsm_step *s, const MetaRegisterBroker *c,
                                               .max = (int16_t)c->features[i]->max};
     b->id = c->node;
     b->controller_only = c->controller_only;
+    b->is_cordoned = c->is_cordoned;
     b->epoch = same_incarnation ? old->epoch : (int64_t)s->index;
     b->fenced = same_incarnation ? old->fenced : true;
     b->in_controlled_shutdown = same_incarnation && old->in_controlled_shutdown;

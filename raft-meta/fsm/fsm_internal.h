@@ -120,6 +120,9 @@ void partition_reassign(const struct image *i, struct str topic, const struct as
                         int16_t *isr_count);
 /* Where a new replica on that node lives; zero: the node says so later. */
 struct uuid replica_home(const struct image *i, int32_t node);
+/* KIP-1066. The replicas are registered. `p` is NULL for a new partition. */
+bool assignment_adds_cordoned(const struct fsm_step *s, const struct partition_image *p,
+                              const int32_t *replicas, size_t count, struct errmsg *why);
 bool reassign_keeps_holders(const struct image *i);
 void assignment_add_replica(struct assignment *a, int32_t node, const struct uuid *directory);
 /* The replicas of `p` but for those in `less`, and nobody on the way. */

@@ -285,6 +285,13 @@ MetaOutcome *fsm_assign_directories(struct fsm_step *s, const MetaAssignDirector
 
     if (o != NULL)
         return o;
+    if (c->sets_cordon) {
+        struct broker_image b = *image_broker(s->after, c->node);
+
+        b.is_cordoned = c->is_cordoned;
+        image_put_broker(s->after, &b);
+        s->brokers_changed = true;
+    }
     o = outcome_new(ERR_NONE, NULL);
     outcome_set_items(o, c->n_items);
     for (size_t i = 0; i < c->n_items; i++) {

@@ -95,6 +95,22 @@ bool assignment_is_bad(const struct fsm_step *s, const int32_t *replicas, size_t
     return count > 0;
 }
 
+bool assignment_adds_cordoned(const struct fsm_step *s, const struct partition_image *p,
+                              const int32_t *replicas, size_t count, struct errmsg *why)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (!image_broker(s->after, replicas[i])->is_cordoned ||
+            (p != NULL && replica_directory(p, replicas[i]) != NULL))
+            continue;
+        errmsg_set(why,
+                   "The manual partition assignment includes broker %d, but all its log "
+                   "directories are cordoned.",
+                   replicas[i]);
+        return true;
+    }
+    return false;
+}
+
 /* Whether a placement by the controller still holds: brokers may have left since. */
 static bool placement_is_stale(const struct fsm_step *s, const MetaAssignment *a, size_t factor)
 {
@@ -212,7 +228,8 @@ static bool check_manual(struct fsm_step *s, const MetaCreateTopics__Topic *t,
                      "Found multiple manual partition assignments for partition %d", m->partition);
             goto fail;
         }
-        if (assignment_is_bad(s, m->replicas, m->n_replicas, factor, &why)) {
+        if (assignment_is_bad(s, m->replicas, m->n_replicas, factor, &why) ||
+            assignment_adds_cordoned(s, NULL, m->replicas, m->n_replicas, &why)) {
             item_set(item, ERR_INVALID_REPLICA_ASSIGNMENT, "%s", why.text);
             goto fail;
         }
@@ -528,7 +545,9 @@ static bool check_growth_replicas(struct fsm_step *s, const struct topic_image *
     for (int32_t p = t->partition_count; p < in->count; p++) {
         const MetaAssignment *a = growth_of(in, t->partition_count, p);
 
-        if (in->has_manual && assignment_is_bad(s, a->replicas, a->n_replicas, factor, &why)) {
+        if (in->has_manual &&
+            (assignment_is_bad(s, a->replicas, a->n_replicas, factor, &why) ||
+             assignment_adds_cordoned(s, NULL, a->replicas, a->n_replicas, &why))) {
             item_set(item, ERR_INVALID_REPLICA_ASSIGNMENT, "%s", why.text);
             return false;
         }

@@ -170,6 +170,7 @@ static void put_broker(struct encoder *e, const struct broker_image *b)
     m.n_features = f;
     m.features = feature_list;
     m.controller_only = b->controller_only;
+    m.is_cordoned = b->is_cordoned;
     m.fenced = b->fenced;
     m.in_controlled_shutdown = b->in_controlled_shutdown;
     m.state_ms = b->state_ms;
@@ -627,6 +628,7 @@ static bool take_broker(struct snapshot_records *d, const MetaSnapshotBroker *m)
                              .epoch = m->epoch,
                              .rack = m->has_rack ? str_from(m->rack) : STR_NULL,
                              .controller_only = m->controller_only,
+                             .is_cordoned = m->is_cordoned,
                              .fenced = m->fenced,
                              .in_controlled_shutdown = m->in_controlled_shutdown,
                              .state_ms = m->state_ms,

@@ -56,6 +56,7 @@ struct broker_image {
     /* A dedicated controller. It registers for its session and its feature levels, but it has no
      * endpoints, is in no replica list and coordinates no groups. */
     bool controller_only;
+    bool is_cordoned; /* all its working log directories are, so it gets no new replicas */
     bool fenced, in_controlled_shutdown;
     int64_t state_ms;       /* when these two last changed, by the time of the commands */
     struct str fence_cause; /* in words; null: it has registered and was not unfenced since */

@@ -89,7 +89,7 @@ static enum err write_end(struct cleaned_segment *c, struct file *f, const uint8
 
     e = file_write(f, at, p, size, why);
     log_dir_io_end(c->log->dir, slot);
-    log_space_end_claim(c->log, &claim);
+    log_space_end_claim(&claim);
     c->unsynced_bytes += size;
     if (e != ERR_NONE || c->unsynced_bytes < SYNC_STEP_BYTES)
         return e;

@@ -51,6 +51,18 @@ static void end_job(struct sync_job *s)
 
 /* ---- the queues; a log whose sync is running is in neither ---- */
 
+/* Takes the lock that guards the log's place in the queues. The log was last seen in `d`. */
+static struct log_dir *lock_queues(struct log_dir *d, const struct log *l) NO_LOCK_CHECK
+{
+    mutex_lock(&d->lock);
+    while (l->dir != d) {
+        mutex_unlock(&d->lock);
+        d = l->dir;
+        mutex_lock(&d->lock);
+    }
+    return d;
+}
+
 static void enqueue(struct log_dir *d, struct log *l, enum sync_need need) REQUIRES(d->lock)
 {
     if (l->sync_need == SYNC_NONE)
@@ -80,6 +92,17 @@ static enum sync_need end_sync(struct log *l)
     l->sync_running = false;
     l->sync_again = SYNC_NONE;
     return again;
+}
+
+static void end_and_repeat(struct log_dir *d, struct log *l) NO_LOCK_CHECK
+{
+    d = lock_queues(d, l);
+
+    enum sync_need again = end_sync(l);
+
+    mutex_unlock(&d->lock);
+    if (again != SYNC_NONE)
+        log_dir_request_sync(d, l, again);
 }
 
 /* ---- flushers ---- */
@@ -167,13 +190,16 @@ static void flush(struct log_dir *d, struct log *l)
     log_sync(l);
 
     mutex_lock(&d->lock);
-    enum sync_need again = end_sync(l);
+    bool has_moved = l->dir != d;
+    enum sync_need again = has_moved ? SYNC_NONE : end_sync(l);
 
     d->flushing_bytes -= bytes;
     if (again == SYNC_AWAITED)
         enqueue(d, l, again); /* This flusher goes on, so none is started. */
     mutex_unlock(&d->lock);
-    if (again == SYNC_BEHIND)
+    if (has_moved)
+        end_and_repeat(d, l);
+    else if (again == SYNC_BEHIND)
         log_dir_request_sync(d, l, again);
 }
 
@@ -215,9 +241,10 @@ static int take_round(struct log_dir *d, struct log *round[SYNC_ROUND_MAX])
 }
 
 /* If another job has taken the log since the round began, or a flusher will, that is enough. */
-static void sync_behind(struct log_dir *d, struct log *l)
+static void sync_behind(struct log_dir *d, struct log *l) NO_LOCK_CHECK
 {
-    mutex_lock(&d->lock);
+    d = lock_queues(d, l);
+
     bool is_taken = l->sync_running || l->sync_need == SYNC_AWAITED;
     bool was_queued_again = l->sync_need == SYNC_BEHIND;
 
@@ -234,13 +261,7 @@ static void sync_behind(struct log_dir *d, struct log *l)
         return;
 
     log_sync(l);
-
-    mutex_lock(&d->lock);
-    enum sync_need again = end_sync(l);
-
-    mutex_unlock(&d->lock);
-    if (again != SYNC_NONE)
-        log_dir_request_sync(d, l, again);
+    end_and_repeat(d, l);
 }
 
 static void run_syncer(struct job *j)
@@ -265,11 +286,11 @@ static void run_syncer(struct job *j)
     log_dir_submit(d, JOB_SYNC, j);
 }
 
-void log_dir_request_sync(struct log_dir *d, struct log *l, enum sync_need need)
+void log_dir_request_sync(struct log_dir *d, struct log *l, enum sync_need need) NO_LOCK_CHECK
 {
     bool starts_flusher = false, starts_syncer = false;
 
-    mutex_lock(&d->lock);
+    d = lock_queues(d, l);
     if (l->sync_running) {
         l->sync_again = MAX(l->sync_again, need);
     } else if (need > l->sync_need) {

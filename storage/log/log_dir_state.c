@@ -92,15 +92,15 @@ int log_dir_io_begin(struct log_dir *d)
         uint64_t none = 0;
 
         if (atomic_compare_exchange_strong(&d->io_began_ns[i], &none, MAX(now, (uint64_t)1)))
-            return i;
+            return (d->index + 1) * IO_SLOTS + i;
     }
     return -1; /* more at once than slots: the oldest are in */
 }
 
 void log_dir_io_end(struct log_dir *d, int slot)
 {
-    if (slot >= 0)
-        atomic_store(&d->io_began_ns[slot], 0);
+    if (slot >= 0) /* the caller's log may have moved to `d` meanwhile */
+        atomic_store(&log_dir_sibling(d, slot / IO_SLOTS - 1)->io_began_ns[slot % IO_SLOTS], 0);
 }
 
 void log_dir_note_progress(struct log_dir *d)

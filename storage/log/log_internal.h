@@ -144,7 +144,9 @@ struct log {
     bool may_pause; /* under `structure`: its holder is upkeep */
     struct env *env;
     struct logger *logger;
-    struct log_dir *dir;
+    /* A move changes it, with every lock of the log but `writing`, the lock of the former
+     * directory, and the checkpoint locks of both (storage/dir/log_move.h). */
+    _Atomic(struct log_dir *) dir;
     struct log_identity id;
 
     _Atomic int64_t start_offset, end_offset, recovery_point;
@@ -371,6 +373,7 @@ struct log_dir {
     struct mutex checkpoint_lock;  /* one writer of the checkpoints; held across disk waits */
     bool stopped;                  /* under it: the last checkpoints are written */
     bool lacks_cleaner_checkpoint; /* under it: that file is known not to exist */
+    struct log *arriving; /* under it: the checkpoints also name this log of another directory */
     struct mutex lock;
     struct list sync_awaited, sync_behind; /* by sync_need; each log holds a reference */
     int syncers;                           /* the jobs that serve sync_behind */
@@ -617,6 +620,11 @@ MUST_USE enum err log_reload_producers(struct log *l, struct errmsg *why);
 /* ---- log_dir_state.c ---- */
 
 bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_MAX]);
+/* The log directory of the same node that has this index in log.dirs. */
+static inline struct log_dir *log_dir_sibling(struct log_dir *d, int index)
+{
+    return d + (index - d->index);
+}
 /* The logs with open files or unsynced records, each with a reference; malloc'ed. */
 struct log **log_dir_active_logs(struct log_dir *d, size_t *count);
 /* A new folder beside the log's own, for files that are to be removed: it is named like that of a

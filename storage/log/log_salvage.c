@@ -34,7 +34,7 @@ static enum err copy_segment(struct log *l, const struct segment_view *v, uint64
     if (e != ERR_NONE)
         return e;
     e = log_write_copy(l, v->file, position, v->size_bytes - position, path, &copy, why);
-    log_space_end_claim(l, &space);
+    log_space_end_claim(&space);
     if (copy != NULL)
         file_unref(copy);
     if (e != ERR_NONE)

@@ -38,7 +38,7 @@ enum err salvage_copy_begin(struct log *l, const uint64_t id[2], struct salvage_
     c->log = l;
     c->entry = entry;
     log_dir_name_aside(l->dir, folder, "-delete", name);
-    (void)log_dir_path(l->dir, name, c->path);
+    (void)log_dir_path(log_dir_sibling(l->dir, entry.dir_index), name, c->path);
 
     enum err e = disk_mkdir(l->env, c->path, why);
 
@@ -82,7 +82,7 @@ enum err salvage_copy_add(struct salvage_copy *c, int64_t offset, int64_t end_of
     if (e != ERR_NONE)
         return e;
     e = write_segment(c, offset, batches, why);
-    log_space_end_claim(c->log, &space);
+    log_space_end_claim(&space);
     if (c->entry.size_bytes == 0)
         m->start_offset = offset;
     m->end_offset = m->synced_offset = end_offset;
@@ -93,7 +93,7 @@ enum err salvage_copy_add(struct salvage_copy *c, int64_t offset, int64_t end_of
 
 static enum err publish(struct salvage_copy *c, struct errmsg *why)
 {
-    struct log_dir *d = c->log->dir;
+    struct log_dir *d = log_dir_sibling(c->log->dir, c->entry.dir_index); /* the log may move */
     char path[LOG_PATH_MAX];
 
     (void)log_dir_path(d, c->entry.name, path);

@@ -31,7 +31,7 @@ static enum err copy_batch(const struct copying *c, struct file *from, uint64_t 
     if (e != ERR_NONE)
         return e;
     e = log_copy_bytes(from, position, c->to, size, why);
-    log_space_end_claim(c->log, &space);
+    log_space_end_claim(&space);
     return e;
 }
 

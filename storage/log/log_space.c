@@ -117,6 +117,9 @@ static bool read_space(const struct log_dir *d, struct space_reading *out)
     out->total_bytes = space.total_bytes;
     out->free_bytes = space.free_bytes;
     out->usable_bytes = space.free_bytes - MIN(space.free_bytes, out->reserve_bytes);
+    atomic_store(&d->budget->usable_bytes, out->usable_bytes);
+    atomic_store(&d->budget->capacity_bytes,
+                 space.total_bytes - MIN(space.total_bytes - 1, out->reserve_bytes));
     return true;
 }
 
@@ -219,15 +222,15 @@ void log_space_lower_preallocation(struct log *l, uint64_t bytes)
 /* Registers a claim of `bytes`, and returns how much was usable before it. The claim is registered
  * before the free space is read. So of two concurrent claims the later one counts the earlier one,
  * either as a claim or as allocated space (B1). */
-static uint64_t register_claim(struct log *l, uint64_t bytes)
+static uint64_t register_claim(struct log_dir *d, uint64_t bytes)
 {
-    uint64_t others = atomic_fetch_add(&l->dir->budget->claimed_bytes, bytes);
+    uint64_t others = atomic_fetch_add(&d->budget->claimed_bytes, bytes);
     struct space_reading space;
 
-    (void)read_space(l->dir, &space);
-    if (log_quota_needs_check(&l->dir->quota, space.usable_bytes))
-        check_quota(l->dir, &space, false);
-    if (atomic_load(&l->dir->quota.is_used_up))
+    (void)read_space(d, &space);
+    if (log_quota_needs_check(&d->quota, space.usable_bytes))
+        check_quota(d, &space, false);
+    if (atomic_load(&d->quota.is_used_up))
         return 0; /* B7 */
     return space.usable_bytes - MIN(space.usable_bytes, others);
 }
@@ -235,14 +238,15 @@ static uint64_t register_claim(struct log *l, uint64_t bytes)
 enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
                          uint64_t wanted_end, struct space_claim *out, struct errmsg *why)
 {
+    struct log_dir *d = l->dir;
     /* The rest of a block costs no space, and saves small appends a claim each. */
     uint64_t end = block_ceiling(MAX(allocated_end, needed_end));
     uint64_t needed = end - block_ceiling(allocated_end);
-    uint64_t usable = register_claim(l, needed);
+    uint64_t usable = register_claim(d, needed);
 
-    *out = (struct space_claim){.end = end, .claimed_bytes = needed};
+    *out = (struct space_claim){.budget = d->budget, .end = end, .claimed_bytes = needed};
     if (needed > usable) {
-        log_space_end_claim(l, out);
+        log_space_end_claim(out);
         errmsg_set(
             why,
             "%s: writing %llu more bytes would leave less free space than log.dir.reserve.bytes",
@@ -255,8 +259,8 @@ enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_
         grant_preallocation(l, MAX(block_ceiling(wanted_end), end) - end, usable - needed);
 
     /* The needed bytes are registered already, so they count among the other claims here. */
-    if (extra > 0 && register_claim(l, extra) < extra) {
-        atomic_fetch_sub(&l->dir->budget->claimed_bytes, extra);
+    if (extra > 0 && register_claim(d, extra) < extra) {
+        atomic_fetch_sub(&d->budget->claimed_bytes, extra);
         log_space_lower_preallocation(l, before);
         extra = 0;
     }
@@ -269,24 +273,26 @@ enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end, uint
                                      struct space_claim *out, struct errmsg *why)
 {
     uint64_t needed = block_ceiling(needed_end) - block_ceiling(allocated_end);
+    struct space_budget *budget = l->dir->budget;
     /* As in register_claim(), the claim is registered before the free space is read. */
-    uint64_t others = atomic_fetch_add(&l->dir->budget->claimed_bytes, needed);
+    uint64_t others = atomic_fetch_add(&budget->claimed_bytes, needed);
 
-    *out = (struct space_claim){.end = needed_end, .claimed_bytes = needed};
+    *out = (struct space_claim){.budget = budget, .end = needed_end, .claimed_bytes = needed};
     if (atomic_load(&l->dir->quota.is_used_up))
         others += allocated_end; /* the free space does not show what the copy has taken */
     if (needed == 0 || others + needed <= log_space_cleaner_room_bytes(l))
         return ERR_NONE;
-    log_space_end_claim(l, out);
+    log_space_end_claim(out);
     errmsg_set(why,
                "the cleaned copy of a segment does not fit on the disk, even with what the cleaner "
                "may borrow of log.dir.reserve.bytes; enlarge the volume, or free space on it");
     return ERR_NO_SPACE;
 }
 
-void log_space_end_claim(struct log *l, const struct space_claim *c)
+void log_space_end_claim(const struct space_claim *c)
 {
-    atomic_fetch_sub(&l->dir->budget->claimed_bytes, c->claimed_bytes);
+    if (c->budget != NULL)
+        atomic_fetch_sub(&c->budget->claimed_bytes, c->claimed_bytes);
 }
 
 /* ---- a full disk ---- */

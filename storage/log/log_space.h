@@ -46,6 +46,8 @@ struct space_budget {
     _Atomic uint64_t warn_after_ns;      /* limits the warnings about batches that do not fit */
     _Atomic uint64_t compacted_segment_bytes; /* the limit of B5; 0: it is not known */
     _Atomic uint64_t tiered_segment_bytes;    /* a log's share for TS14; 0: it is not known */
+    /* From the last reading, and without the reserve. The first is 0 if there has been none. */
+    _Atomic uint64_t capacity_bytes, usable_bytes;
 };
 
 static inline uint64_t log_space_compacted_segment_bytes(const struct space_budget *b)
@@ -56,8 +58,9 @@ static inline uint64_t log_space_compacted_segment_bytes(const struct space_budg
 }
 
 struct space_claim {
-    uint64_t end;           /* the file may be allocated up to here */
-    uint64_t claimed_bytes; /* this claim's part of space_budget.claimed_bytes */
+    struct space_budget *budget; /* or NULL if nothing is claimed */
+    uint64_t end;                /* the file may be allocated up to here */
+    uint64_t claimed_bytes;      /* this claim's part of space_budget.claimed_bytes */
 };
 
 /* The bound of B2, given how many bytes records may still take, preallocated ones included. */
@@ -80,7 +83,7 @@ MUST_USE enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_
 MUST_USE enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end,
                                               uint64_t needed_end, struct space_claim *out,
                                               struct errmsg *why);
-void log_space_end_claim(struct log *l, const struct space_claim *c);
+void log_space_end_claim(const struct space_claim *c);
 /* The free bytes that the cleaner may use on the log's file system. */
 uint64_t log_space_cleaner_room_bytes(const struct log *l);
 /* Whether less than a quarter of the file system is left for records, and how many bytes. */

@@ -383,7 +383,7 @@ static enum err new_segment_file(struct log *l, int64_t base, uint64_t want, str
     if (e != ERR_NONE)
         return e;
     e = create_segment_file(l, base, &claim, want, out, why);
-    log_space_end_claim(l, &claim);
+    log_space_end_claim(&claim);
     return e;
 }
 
@@ -590,7 +590,7 @@ static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t 
     else
         e = ready(f, &claim, needed, why);
     set_allocating(l, false);
-    log_space_end_claim(l, &claim);
+    log_space_end_claim(&claim);
     if (claim.end < wanted) { /* the next step is asked for when half of this smaller one is left */
         mutex_lock(&l->lock);
         l->step_bytes = claim.end - MIN(claim.end, MAX(there, needed));

@@ -462,7 +462,7 @@ static enum err copy_prefix(struct log *l, struct cut *c, struct errmsg *why)
     if (e != ERR_NONE)
         return e;
     e = log_write_copy(l, c->view.file, 0, c->position, path, &c->copy, why);
-    log_space_end_claim(l, &space);
+    log_space_end_claim(&space);
     if (e != ERR_NONE)
         discard_copy(l, c); /* a full disk needs the room */
     return e;

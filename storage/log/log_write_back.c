@@ -249,6 +249,26 @@ void log_write_back_recount(struct log *l) REQUIRES(l->lock)
     count(l, 0);
 }
 
+void log_write_back_leave(struct log *l) REQUIRES(l->lock)
+{
+    struct log_dir *d = l->dir;
+    struct dir_write_back *w = &d->write_back;
+
+    for (int i = 0; i < l->segment_count; i++)
+        l->segments[i]->unwritten_bytes = 0;
+    count(l, 0);
+    mutex_lock(&d->lock);
+    bool was_held = l->write_back.is_held;
+
+    for (size_t i = 0; i < w->held_count; i++)
+        if (w->held[i] == l)
+            w->held[i] = w->held[--w->held_count];
+    l->write_back.is_held = false;
+    mutex_unlock(&d->lock);
+    if (was_held)
+        log_unref(l);
+}
+
 void log_write_back_appended(struct log *l, uint64_t size, bool replicated) REQUIRES(l->lock)
 {
     struct segment *s = log_active(l);
@@ -429,7 +449,7 @@ static struct log *take_turn(struct write_back_job *j)
     return n != NULL ? list_entry(n, struct log, write_back.node) : NULL;
 }
 
-static void serve(struct log *l)
+static void serve(const struct log_dir *d, struct log *l)
 {
     /* A running sync writes the backlog itself, and queues the log again when it ends. */
     mutex_lock(&l->lock);
@@ -447,7 +467,7 @@ static void serve(struct log *l)
         l->write_back.unsynced_bytes = 0;
     l->write_back.scheduled = false;
     count(l, 0);
-    l->write_back.wants_job = false; /* this job goes on */
+    l->write_back.wants_job = l->dir != d; /* else this job goes on */
     mutex_unlock(&l->lock);
     log_kick(l);
     if (sync)
@@ -464,7 +484,7 @@ static void run_job(struct job *job)
         d->calls->unref_manager(d->manager);
         return;
     }
-    serve(l);
+    serve(d, l);
     wake_held(d);
     log_unref(l);
     log_dir_submit(d, JOB_SYNC, job); /* behind the syncs that wait for a thread */

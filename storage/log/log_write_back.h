@@ -124,4 +124,7 @@ MUST_USE enum err log_write_back_sync(struct log *l, struct file *f, uint64_t si
 /* Writes back the backlog that the logs have now, before a sync of the whole file system. [pool] */
 void log_dir_write_back_all(struct log_dir *d);
 
+/* The log moves to another directory, where all its bytes are on the disk. Under log.lock. */
+void log_write_back_leave(struct log *l);
+
 #endif
