@@ -204,7 +204,7 @@ set(outer_sources ${node_sources})
 set(outer_folders "^broker/(cli|commands|console|http|moves|status)/")
 list(FILTER node_sources EXCLUDE REGEX ${outer_folders})
 list(FILTER outer_sources INCLUDE REGEX ${outer_folders})
-library(fluxmq_node "${node_sources}" fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl
+library(fluxmq_node "${node_sources}" fluxmq_replication fluxmq_raft_meta m dep_uv dep_event dep_ssl
     dep_jansson dep_cjose dep_uring dep_pcre2 dep_expat)
 library(fluxmq_broker "${outer_sources}" fluxmq_node)
 

@@ -9,6 +9,9 @@ foreach(load commit_load fetch_load group_load keyed_load produce_load txn_load)
     target_link_libraries(${load} PRIVATE bench_client)
 endforeach()
 
+add_executable(plan_load load/plan_load.c)
+target_link_libraries(plan_load PRIVATE bench_client fluxmq_broker)
+
 add_executable(floor floor/floor.c floor/floor_log.c floor/floor_requests.c)
 target_link_libraries(floor PRIVATE bench_client)
 

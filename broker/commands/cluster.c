@@ -40,9 +40,10 @@ static const struct cli_action actions[] = {
     {.name = "rebalance",
      .summary = "even out replicas and leaders over the brokers",
      .description =
-         "Spreads each partition over the racks, and then moves as few replicas as it can until "
-         "the brokers hold equally many. It also evens out the leaders. Use it after adding a "
-         "broker.\n\n"
+         "Spreads each partition over the racks, and then moves few bytes until the brokers' disks "
+         "are about equally full. It also evens out the leaders' traffic, and then the numbers of "
+         "replicas and leaders. Topics with healing.pinned=true stay where they are. Use it after "
+         "adding a broker, or if one disk fills.\n\n"
          "It prints its plan first. Ctrl-C cancels the running moves and removes the throttles. "
          "Run the command again to continue.",
      .examples = "fluxmq cluster rebalance --dry-run\n"

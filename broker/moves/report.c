@@ -129,6 +129,18 @@ static bool report_problems(struct cli *cli, const struct plan *plan)
         json_array_append_new(warnings, json_of_text(text));
         admin_warn(cli->admin, "warning: %s", text.ptr);
     }
+    for (int32_t n = 0; n < plan->layout->node_count; n++) {
+        if (!plan->layout->nodes[n].cordoned)
+            continue;
+
+        struct str text = admin_printf(cli->admin,
+                                       "all log directories of node %d are cordoned or have "
+                                       "failed, so it takes no new replicas",
+                                       plan->layout->nodes[n].id);
+
+        json_array_append_new(warnings, json_of_text(text));
+        admin_warn(cli->admin, "warning: %s", text.ptr);
+    }
     for (enum plan_problem problem = 0; problem < PLAN_PROBLEMS; problem++) {
         if (plan->findings[problem].count == 0)
             continue;
@@ -197,7 +209,7 @@ static json_t *step_rows(const struct plan *plan)
             if (!layout_holds(p->adding, p->replicas.v[i]))
                 json_array_append_new(from, json_integer(p->replicas.v[i]));
         for (int32_t i = 0; i < s->replicas.n; i++)
-            bytes += plan_step_copies_to(s, s->replicas.v[i]) ? p->bytes : 0;
+            bytes += plan_step_copies_to(s, s->replicas.v[i]) ? p->copy_bytes : 0;
         for (int32_t i = 0; i < p->removing.n; i++)
             json_array_append_new(from, json_integer(p->removing.v[i]));
         rows_add(rows, "{s:o,s:i,s:s,s:o,s:o,s:I}", "topic",
@@ -208,6 +220,25 @@ static json_t *step_rows(const struct plan *plan)
     return rows;
 }
 
+static json_t *percent_of(int64_t bytes, int64_t capacity)
+{
+    return json_of_count(
+        capacity > 0 ? (int64_t)MIN(100.0 * (double)bytes / (double)capacity + 0.5, 1e9) : -1);
+}
+
+static void add_load(json_t *row, const struct layout_node *n, const struct plan_node *sum)
+{
+    json_object_set_new(row, "capacity_bytes",
+                        json_of_count(n->capacity_bytes > 0 ? n->capacity_bytes : -1));
+    json_object_set_new(row, "free_bytes", json_of_count(n->free_bytes));
+    json_object_set_new(row, "size_bytes", json_of_count(sum->bytes_before));
+    json_object_set_new(row, "size_after_bytes", json_of_count(sum->bytes_after));
+    json_object_set_new(row, "disk_percent", percent_of(sum->bytes_before, n->capacity_bytes));
+    json_object_set_new(row, "disk_percent_after", percent_of(sum->bytes_after, n->capacity_bytes));
+    json_object_set_new(row, "traffic_bytes", json_of_count(sum->traffic_before));
+    json_object_set_new(row, "traffic_after_bytes", json_of_count(sum->traffic_after));
+}
+
 static json_t *node_rows(const struct plan *plan)
 {
     json_t *rows = json_array();
@@ -216,12 +247,17 @@ static json_t *node_rows(const struct plan *plan)
         const struct layout_node *n = &plan->layout->nodes[i];
         const struct plan_node *sum = &plan->nodes[i];
 
-        if (n->broker || sum->replicas_before > 0)
+        if (!n->broker && sum->replicas_before == 0)
+            continue;
+
+        json_t *row =
             rows_add(rows, "{s:i,s:o,s:b,s:i,s:i,s:i,s:i,s:I,s:I}", "node", n->id, "rack",
                      json_of_text(n->rack), "up", n->up, "replicas", sum->replicas_before,
                      "replicas_after", sum->replicas_after, "leaders", sum->leaders_before,
                      "leaders_after", sum->leaders_after, "fetch_bytes", (json_int_t)sum->bytes_in,
                      "send_bytes", (json_int_t)sum->bytes_out);
+
+        add_load(row, n, sum);
     }
     return rows;
 }
@@ -278,6 +314,13 @@ static void print_plan(const struct cli *cli, const struct plan *plan,
                     plan->moves > 0 ? "node rack up replicas AFTER=replicas_after leaders "
                                       "AFTER=leaders_after FETCHES=fetch_bytes SENDS=send_bytes"
                                     : "node rack up replicas leaders AFTER=leaders_after");
+    cli_say(cli, "%s", "");
+    cli_print_table(cli, json_object_get(cli->result, "nodes"),
+                    plan->moves > 0
+                        ? "node DISKS=capacity_bytes SIZE=size_bytes AFTER=size_after_bytes "
+                          "%=disk_percent AFTER=disk_percent_after TRAFFIC/S=traffic_bytes "
+                          "AFTER=traffic_after_bytes"
+                        : "node TRAFFIC/S=traffic_bytes AFTER=traffic_after_bytes");
     cli_say(cli, "%s", "");
     if (plan->moves > 0 && throttles != NULL)
         print_cost(cli, plan, throttles);

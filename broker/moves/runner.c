@@ -281,7 +281,7 @@ static bool collect_ended(struct runner *r)
             continue;
         }
         r->done++;
-        r->done_bytes += s->partition->bytes * count_copies(s);
+        r->done_bytes += s->partition->copy_bytes * count_copies(s);
         if (s->action == PLAN_MOVE)
             ended.v[ended.n++] = s;
     }
@@ -333,7 +333,7 @@ static int64_t arrived_bytes(struct runner *r, int32_t node)
             continue;
         if (sizes == NULL && (sizes = survey_replica_sizes(r->cli->admin, survey, node)) == NULL)
             break;
-        bytes += MIN(sizes[s->partition - survey->layout.partitions], s->partition->bytes);
+        bytes += MIN(sizes[s->partition - survey->layout.partitions], s->partition->copy_bytes);
     }
     return bytes;
 }

@@ -2,33 +2,112 @@
 
 #include <stdlib.h>
 
-/* A move is the best of this many candidates, which keeps its cost independent of the cluster. */
-#define CANDIDATES_MAX 32
-/* It is prime and above any slot count, so multiples of it visit each slot once. */
-#define SCATTER 2147483647
+/* A partition is heavy from this part of the mean weight, and light up to half of that. So all
+ * light partitions together weigh less than any band, and noise does not turn one kind into the
+ * other. */
+#define HEAVY_PART 32
+/* A topic has a row of counts only if it has a partition for every so many nodes. That bounds the
+ * rows' memory by the number of partitions. Smaller topics are counted on demand. */
+#define NODES_PER_PARTITION 32
+/* A rate is taken to vary by 30 % in each direction. */
+#define RATE_SWING 0.6
 
-/* ---- the working copy ---- */
+/* ---- tallies ---- */
 
-static size_t topic_cell(const struct balance *b, int32_t partition, int32_t node)
+/* Returns the number of rows. */
+static int32_t index_topics(struct balance *b)
 {
     const struct layout *l = b->layout;
+    struct {
+        int32_t size, first, row;
+    } *topics = xcalloc((size_t)l->topic_count + 1, sizeof *topics);
+    int32_t rows = 0;
 
-    return (size_t)l->partitions[partition].topic * (size_t)l->node_count + (size_t)node;
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        int32_t t = l->partitions[p].topic;
+
+        if (topics[t].size++ == 0)
+            topics[t].first = p;
+        b->kin[p].next = b->kin[topics[t].first].next;
+        b->kin[topics[t].first].next = p;
+    }
+    for (int32_t t = 0; t < l->topic_count; t++)
+        topics[t].row = topics[t].size > l->node_count / NODES_PER_PARTITION ? rows++ : -1;
+    for (int32_t p = 0; p < l->partition_count; p++)
+        b->kin[p].row = topics[l->partitions[p].topic].row;
+    free(topics);
+    return rows;
 }
 
-static void tally_init(struct balance_tally *t, const struct layout *l)
+int32_t balance_topic_count(const struct balance *b, const struct balance_tally *t,
+                            int32_t partition, int32_t node)
+{
+    int32_t count = 0, p = partition;
+
+    if (b->kin[p].row >= 0)
+        return t->of_topic[balance_topic_cell(b, b->kin[p].row, node)];
+    do {
+        count += t == &b->leaders ? b->slots[b->first[p]].node == node
+                                  : balance_slot_on(b, p, node) >= 0;
+        p = b->kin[p].next;
+    } while (p != partition);
+    return count;
+}
+
+int64_t balance_weight(const struct balance *b, const struct balance_tally *t, int32_t partition)
+{
+    const struct layout_partition *p = &b->layout->partitions[partition];
+
+    return t == &b->leaders ? p->write_rate + p->read_rate : p->bytes;
+}
+
+static void tally_init(struct balance_tally *t, const struct layout *l, int32_t rows)
 {
     t->of_node = xcalloc((size_t)l->node_count + 1, sizeof *t->of_node);
-    t->of_topic = xcalloc((size_t)l->topic_count * (size_t)l->node_count + 1, sizeof *t->of_topic);
+    t->of_topic = xcalloc((size_t)rows * (size_t)l->node_count + 1, sizeof *t->of_topic);
+    t->weight = xcalloc((size_t)l->node_count + 1, sizeof *t->weight);
+    t->swing_squares = xcalloc((size_t)l->node_count + 1, sizeof *t->swing_squares);
+}
+
+static void tally_deinit(struct balance_tally *t)
+{
+    free(t->swing_squares);
+    free(t->weight);
+    free(t->of_topic);
+    free(t->of_node);
 }
 
 static void tally_add(struct balance *b, struct balance_tally *t, int32_t slot, int32_t change)
 {
-    const struct balance_slot *s = &b->slots[slot];
+    int32_t p = b->slots[slot].partition, node = b->slots[slot].node;
+    int64_t weight = balance_weight(b, t, p);
+    double swing = t == &b->leaders ? RATE_SWING * (double)weight
+                                    : (double)b->layout->partitions[p].swing_bytes;
 
-    t->of_node[s->node] += change;
-    t->of_topic[topic_cell(b, s->partition, s->node)] += change;
+    t->of_node[node] += change;
+    t->weight[node] += change * weight;
+    t->swing_squares[node] += change * swing * swing;
+    if (b->kin[p].row >= 0)
+        t->of_topic[balance_topic_cell(b, b->kin[p].row, node)] += change;
 }
+
+/* No move changes these limits. If the brokers weigh very little, only the counts matter. */
+static void tally_set_limits(struct balance_tally *t, const struct layout *l, int64_t floor)
+{
+    double total = 0, count = 0, floors = 0;
+
+    for (int32_t n = 0; n < l->node_count; n++) {
+        total += (double)t->weight[n];
+        count += t->of_node[n];
+        floors += l->nodes[n].broker ? (double)floor : 0;
+    }
+    t->floor = floor;
+    t->is_weighed = total >= floors;
+    t->heavy_min = (int64_t)(total / MAX(count, 1.0) / HEAVY_PART) + 1;
+    t->light_max = total < floors / 2 ? INT64_MAX : t->heavy_min / 2;
+}
+
+/* ---- the working copy ---- */
 
 static void count_slot(struct balance *b, int32_t slot, int32_t change)
 {
@@ -46,6 +125,43 @@ static int32_t rack_number(const struct layout *l, int32_t node)
     return node;
 }
 
+/* A node whose capacity is unknown counts as one of the mean size. */
+static void init_space(struct balance *b)
+{
+    const struct layout *l = b->layout;
+    double sum = 0, known = 0;
+
+    for (int32_t n = 0; n < l->node_count; n++) {
+        b->headroom[n].node = &l->nodes[n];
+        b->headroom[n].horizon_seconds =
+            l->horizon_seconds > 0 ? l->horizon_seconds : LAYOUT_HORIZON_SECONDS;
+        b->capacity[n] = (double)l->nodes[n].capacity_bytes;
+        sum += b->capacity[n];
+        known += b->capacity[n] > 0;
+    }
+    for (int32_t n = 0; n < l->node_count; n++)
+        if (b->capacity[n] <= 0)
+            b->capacity[n] = known > 0 ? sum / known : 1;
+}
+
+static void count_running_move(struct balance *b, const struct layout_partition *p)
+{
+    for (int32_t i = 0; i < p->adding.n; i++) {
+        int32_t node = layout_find(b->layout, p->adding.v[i]);
+
+        if (node >= 0) {
+            b->headroom[node].arriving_bytes += p->bytes;
+            b->headroom[node].arriving_rate += p->write_rate;
+        }
+    }
+    for (int32_t i = 0; i < p->removing.n; i++) {
+        int32_t node = layout_find(b->layout, p->removing.v[i]);
+
+        if (node >= 0)
+            b->headroom[node].leaving_bytes += p->bytes;
+    }
+}
+
 void balance_init(struct balance *b, const struct layout *l)
 {
     size_t nodes = (size_t)l->node_count + 1, partitions = (size_t)l->partition_count + 1;
@@ -54,9 +170,15 @@ void balance_init(struct balance *b, const struct layout *l)
                           .first = xcalloc(partitions, sizeof *b->first),
                           .open_leader = xcalloc(partitions, sizeof *b->open_leader),
                           .receives = xcalloc(nodes, sizeof *b->receives),
-                          .rack = xcalloc(nodes, sizeof *b->rack)};
-    tally_init(&b->replicas, l);
-    tally_init(&b->leaders, l);
+                          .rack = xcalloc(nodes, sizeof *b->rack),
+                          .kin = xcalloc(partitions, sizeof *b->kin),
+                          .changes = xcalloc(partitions, sizeof *b->changes),
+                          .capacity = xcalloc(nodes, sizeof *b->capacity),
+                          .headroom = xcalloc(nodes, sizeof *b->headroom)};
+    b->topic_rows = index_topics(b);
+    tally_init(&b->replicas, l, b->topic_rows);
+    tally_init(&b->leaders, l, b->topic_rows);
+    init_space(b);
     for (int32_t n = 0; n < l->node_count; n++) {
         b->receives[n] = l->nodes[n].broker && l->nodes[n].up && !l->nodes[n].maintenance;
         b->rack[n] = rack_number(l, n);
@@ -72,15 +194,20 @@ void balance_init(struct balance *b, const struct layout *l)
             b->slots[s] = (struct balance_slot){.partition = p, .node = node, .may_lead = true};
             count_slot(b, s, 1);
         }
+        count_running_move(b, &l->partitions[p]);
     }
+    tally_set_limits(&b->replicas, l, l->floor_bytes > 0 ? l->floor_bytes : LAYOUT_FLOOR_BYTES);
+    tally_set_limits(&b->leaders, l, l->floor_rate > 0 ? l->floor_rate : LAYOUT_FLOOR_RATE);
 }
 
 void balance_deinit(struct balance *b)
 {
-    free(b->leaders.of_topic);
-    free(b->leaders.of_node);
-    free(b->replicas.of_topic);
-    free(b->replicas.of_node);
+    tally_deinit(&b->leaders);
+    tally_deinit(&b->replicas);
+    free(b->headroom);
+    free(b->capacity);
+    free(b->changes);
+    free(b->kin);
     free(b->rack);
     free(b->receives);
     free(b->open_leader);
@@ -88,11 +215,39 @@ void balance_deinit(struct balance *b)
     free(b->slots);
 }
 
+static void note_change(struct balance *b, int32_t p)
+{
+    b->change_count++;
+    if (b->changes[p].number == 0)
+        b->changes[p] = (struct balance_change){b->change_count, b->reason};
+    if (!b->is_unattended)
+        return;
+    b->open_leader[p] = false;
+    for (int32_t s = b->first[p]; s < b->first[p + 1]; s++)
+        b->slots[s].open = false;
+}
+
+static void count_space(struct balance *b, int32_t slot, int32_t change)
+{
+    const struct layout_partition *p = &b->layout->partitions[b->slots[slot].partition];
+    struct headroom *h = &b->headroom[b->slots[slot].node];
+
+    if (!layout_holds(p->replicas, h->node->id)) {
+        h->arriving_bytes += change * p->bytes;
+        h->arriving_rate += change * p->write_rate;
+    } else if (!layout_holds(p->lost, h->node->id)) {
+        h->leaving_bytes -= change * p->bytes;
+    }
+}
+
 void balance_assign(struct balance *b, int32_t slot, int32_t node)
 {
     count_slot(b, slot, -1);
+    count_space(b, slot, -1);
     b->slots[slot].node = node;
     count_slot(b, slot, 1);
+    count_space(b, slot, 1);
+    note_change(b, b->slots[slot].partition);
 }
 
 void balance_reorder(struct balance *b, int32_t from_slot, int32_t to_slot)
@@ -105,11 +260,12 @@ void balance_reorder(struct balance *b, int32_t from_slot, int32_t to_slot)
         b->slots[s] = b->slots[s + step];
     b->slots[to_slot] = moved;
     tally_add(b, &b->leaders, b->first[moved.partition], 1);
+    note_change(b, moved.partition);
 }
 
 /* ---- racks ---- */
 
-static int32_t slot_on(const struct balance *b, int32_t partition, int32_t node)
+int32_t balance_slot_on(const struct balance *b, int32_t partition, int32_t node)
 {
     for (int32_t s = b->first[partition]; s < b->first[partition + 1]; s++)
         if (b->slots[s].node == node)
@@ -117,8 +273,7 @@ static int32_t slot_on(const struct balance *b, int32_t partition, int32_t node)
     return -1;
 }
 
-/* How many other replicas of the slot's partition are in the rack of `node`. */
-static int32_t neighbours(const struct balance *b, int32_t slot, int32_t node)
+int32_t balance_neighbours(const struct balance *b, int32_t slot, int32_t node)
 {
     int32_t p = b->slots[slot].partition, count = 0;
 
@@ -127,28 +282,70 @@ static int32_t neighbours(const struct balance *b, int32_t slot, int32_t node)
     return count;
 }
 
-static bool has_fewer_replicas(const struct balance *b, int32_t partition, int32_t x, int32_t y)
+bool balance_fits(const struct balance *b, int32_t partition, int32_t node)
+{
+    const struct layout_partition *p = &b->layout->partitions[partition];
+
+    return p->bytes <= headroom_safely(&b->headroom[node], p->write_rate);
+}
+
+static bool is_emptier(const struct balance *b, int32_t partition, int32_t x, int32_t y)
 {
     const struct balance_tally *t = &b->replicas;
+    int64_t bytes = balance_weight(b, t, partition);
 
-    if (t->of_node[x] != t->of_node[y])
-        return t->of_node[x] < t->of_node[y];
-    return t->of_topic[topic_cell(b, partition, x)] < t->of_topic[topic_cell(b, partition, y)];
+    if (bytes > t->light_max) {
+        double gap = (double)(t->weight[y] + bytes) / b->capacity[y] -
+                     (double)(t->weight[x] + bytes) / b->capacity[x];
+
+        if (gap != 0)
+            return gap > 0;
+    }
+
+    int32_t of_all = t->of_node[y] - t->of_node[x];
+
+    /* If the bytes have made the counts uneven, it matters more to spread each topic. */
+    if (of_all != 0 && !t->is_weighed)
+        return of_all > 0;
+
+    int32_t of_topic =
+        balance_topic_count(b, t, partition, y) - balance_topic_count(b, t, partition, x);
+
+    return of_topic != 0 ? of_topic > 0 : of_all > 0;
+}
+
+enum squeeze { SQUEEZE_NONE, SQUEEZE_TIGHT, SQUEEZE_UNSAFE, SQUEEZE_OVERFULL, SQUEEZES };
+
+static enum squeeze squeeze_on(const struct balance *b, int32_t partition, int32_t node)
+{
+    int64_t bytes = b->layout->partitions[partition].bytes;
+
+    if (bytes <= headroom_amply(&b->headroom[node]))
+        return SQUEEZE_NONE;
+    if (balance_fits(b, partition, node))
+        return SQUEEZE_TIGHT;
+    return bytes <= headroom_at_most(&b->headroom[node]) ? SQUEEZE_UNSAFE : SQUEEZE_OVERFULL;
 }
 
 int32_t balance_best_node(const struct balance *b, int32_t slot)
 {
-    int32_t p = b->slots[slot].partition, best = -1, fewest = INT32_MAX;
+    int32_t p = b->slots[slot].partition, best = -1, lowest = INT32_MAX;
 
     for (int32_t n = 0; n < b->layout->node_count; n++) {
-        if (!b->receives[n] || slot_on(b, p, n) >= 0)
+        int32_t cost = SQUEEZES * balance_neighbours(b, slot, n);
+
+        if (cost > lowest || !balance_takes_replicas(b, n) || balance_slot_on(b, p, n) >= 0 ||
+            layout_holds(b->layout->partitions[p].lost, b->layout->nodes[n].id))
             continue;
 
-        int32_t count = neighbours(b, slot, n);
+        enum squeeze squeeze = squeeze_on(b, p, n);
 
-        if (count < fewest || (count == fewest && has_fewer_replicas(b, p, n, best))) {
+        if (b->is_unattended && squeeze >= SQUEEZE_UNSAFE)
+            continue;
+        cost += (int32_t)squeeze;
+        if (cost < lowest || (cost == lowest && is_emptier(b, p, n, best))) {
             best = n;
-            fewest = count;
+            lowest = cost;
         }
     }
     return best;
@@ -160,10 +357,10 @@ static bool spread_once(struct balance *b, int32_t p)
     int32_t worst = -1, most = 0;
 
     for (int32_t s = b->first[p]; s < b->first[p + 1]; s++) {
-        int32_t count = b->slots[s].open ? neighbours(b, s, b->slots[s].node) : 0;
+        int32_t count = b->slots[s].open ? balance_neighbours(b, s, b->slots[s].node) : 0;
 
         if (count > most || (count == most && worst >= 0 &&
-                             has_fewer_replicas(b, p, b->slots[worst].node, b->slots[s].node))) {
+                             is_emptier(b, p, b->slots[worst].node, b->slots[s].node))) {
             worst = s;
             most = count;
         }
@@ -171,7 +368,7 @@ static bool spread_once(struct balance *b, int32_t p)
 
     int32_t node = worst >= 0 ? balance_best_node(b, worst) : -1;
 
-    if (node < 0 || neighbours(b, worst, node) >= most)
+    if (node < 0 || balance_neighbours(b, worst, node) >= most)
         return false;
     balance_assign(b, worst, node);
     return true;
@@ -179,258 +376,8 @@ static bool spread_once(struct balance *b, int32_t p)
 
 void balance_racks(struct balance *b)
 {
+    b->reason = PLAN_FOR_RACKS;
     for (int32_t p = 0; p < b->layout->partition_count; p++)
         while (spread_once(b, p))
             continue;
-}
-
-/* ---- evening out ---- */
-
-struct pile {
-    int32_t *slots;
-    int32_t count, capacity, cursor;
-};
-
-/* One run over replicas or over preferred leaders. Each move takes from a node that has at least
- * two more than the node it gives to, so the sum of the squares falls and the run ends. */
-struct evening {
-    struct balance *b;
-    bool leaders;
-    const struct balance_tally *tally;
-    struct pile *piles; /* by node: what it may give away. For leaders, these are first slots. */
-    int32_t *order;     /* the nodes, by rising load */
-    bool *blocked;      /* [from * node_count + to]: nothing could move that way */
-};
-
-static void pile_push(struct pile *p, int32_t slot)
-{
-    if (p->count == p->capacity) {
-        p->capacity = MAX(2 * p->capacity, 16);
-        p->slots = xrealloc(p->slots, (size_t)p->capacity * sizeof *p->slots);
-    }
-    p->slots[p->count++] = slot;
-}
-
-static void evening_init(struct evening *e, struct balance *b, bool leaders)
-{
-    size_t nodes = (size_t)b->layout->node_count;
-    int64_t slots = b->first[b->layout->partition_count];
-
-    *e = (struct evening){.b = b,
-                          .leaders = leaders,
-                          .tally = leaders ? &b->leaders : &b->replicas,
-                          .piles = xcalloc(nodes + 1, sizeof *e->piles),
-                          .order = xcalloc(nodes + 1, sizeof *e->order),
-                          .blocked = xcalloc(nodes * nodes + 1, sizeof *e->blocked)};
-    for (size_t n = 0; n < nodes; n++)
-        e->order[n] = (int32_t)n;
-    /* In a scattered order, so that the candidates of one move come from several topics. */
-    for (int64_t i = 0; i < slots; i++) {
-        int32_t s = (int32_t)(i * SCATTER % slots), p = b->slots[s].partition;
-
-        if (leaders ? b->open_leader[p] && s == b->first[p] : b->slots[s].open)
-            pile_push(&e->piles[b->slots[s].node], s);
-    }
-}
-
-static void evening_deinit(struct evening *e)
-{
-    for (int32_t n = 0; n < e->b->layout->node_count; n++)
-        free(e->piles[n].slots);
-    free(e->blocked);
-    free(e->order);
-    free(e->piles);
-}
-
-static bool can_move(const struct evening *e, int32_t slot, int32_t to)
-{
-    const struct balance *b = e->b;
-    int32_t there = slot_on(b, b->slots[slot].partition, to);
-
-    if (e->leaders)
-        return there >= 0 && b->slots[there].may_lead;
-    return there < 0 && neighbours(b, slot, to) <= neighbours(b, slot, b->slots[slot].node);
-}
-
-/* The best move evens out its topic the most. A replica that moves anyway costs no further copy. */
-static int64_t merit(const struct evening *e, int32_t slot, int32_t to)
-{
-    const struct balance *b = e->b;
-    const struct layout *l = b->layout;
-    int32_t p = b->slots[slot].partition, from = b->slots[slot].node;
-    int64_t gap =
-        e->tally->of_topic[topic_cell(b, p, from)] - e->tally->of_topic[topic_cell(b, p, to)];
-
-    /* Maintenance puts its node last, so this undoes it where possible. */
-    if (e->leaders)
-        return 2 * gap + (b->slots[b->first[p + 1] - 1].node == to);
-    return layout_holds(l->partitions[p].replicas, l->nodes[from].id) ? gap : gap + INT32_MAX;
-}
-
-/* A position in the pile of `from`, or -1. */
-static int32_t choose(struct evening *e, int32_t from, int32_t to)
-{
-    struct pile *pile = &e->piles[from];
-    int32_t best = -1, candidates = 0;
-    int64_t highest = INT64_MIN;
-
-    for (int32_t seen = 0; seen < pile->count && candidates < CANDIDATES_MAX; seen++) {
-        pile->cursor = (pile->cursor + 1) % pile->count;
-        if (!can_move(e, pile->slots[pile->cursor], to))
-            continue;
-
-        int64_t value = merit(e, pile->slots[pile->cursor], to);
-
-        candidates++;
-        if (value > highest) {
-            highest = value;
-            best = pile->cursor;
-        }
-    }
-    return best;
-}
-
-static void hand_over(struct evening *e, int32_t from, int32_t position, int32_t to)
-{
-    struct pile *pile = &e->piles[from];
-    int32_t slot = pile->slots[position];
-
-    pile->slots[position] = pile->slots[--pile->count];
-    pile_push(&e->piles[to], slot);
-    if (e->leaders)
-        balance_reorder(e->b, slot_on(e->b, e->b->slots[slot].partition, to), slot);
-    else
-        balance_assign(e->b, slot, to);
-}
-
-/* An insertion sort, because one move leaves the order almost intact. */
-static void sort_nodes(struct evening *e)
-{
-    const int32_t *load = e->tally->of_node;
-
-    for (int32_t i = 1; i < e->b->layout->node_count; i++) {
-        int32_t node = e->order[i], at = i;
-
-        for (; at > 0 && load[e->order[at - 1]] > load[node]; at--)
-            e->order[at] = e->order[at - 1];
-        e->order[at] = node;
-    }
-}
-
-/* One move, from the fullest node that can give to the emptiest node that can take from it. */
-static bool move_directly(struct evening *e)
-{
-    const int32_t *load = e->tally->of_node;
-    int32_t nodes = e->b->layout->node_count;
-
-    sort_nodes(e);
-    for (int32_t high = nodes - 1; high > 0; high--) {
-        int32_t from = e->order[high];
-        bool *blocked = &e->blocked[(size_t)from * (size_t)nodes];
-
-        for (const int32_t *to = e->order; load[*to] + 2 <= load[from]; to++) {
-            int32_t position = e->b->receives[*to] && !blocked[*to] ? choose(e, from, *to) : -1;
-
-            if (position >= 0) {
-                hand_over(e, from, position, *to);
-                return true;
-            }
-            blocked[*to] = true;
-        }
-    }
-    return false;
-}
-
-/* A move may open a way that was blocked, so this repeats until a whole pass moves nothing. */
-static void move_all_directly(struct evening *e)
-{
-    size_t nodes = (size_t)e->b->layout->node_count;
-
-    for (bool moved = true; moved;) {
-        memset(e->blocked, 0, nodes * nodes * sizeof *e->blocked);
-        for (moved = false; move_directly(e);)
-            moved = true;
-    }
-}
-
-void balance_replicas(struct balance *b)
-{
-    struct evening e;
-
-    evening_init(&e, b, false);
-    move_all_directly(&e);
-    evening_deinit(&e);
-}
-
-/* ---- leaders: chains ---- */
-
-struct link {
-    bool seen;
-    int32_t from, position; /* the node is reached by this entry of that node's pile */
-};
-
-/* Searches breadth first for a node that leads two fewer than `start`. Returns it, or -1. */
-static int32_t find_chain(const struct evening *e, int32_t start, struct link *links,
-                          int32_t *queue)
-{
-    const struct balance *b = e->b;
-    int32_t length = 0;
-
-    links[start].seen = true;
-    queue[length++] = start;
-    for (int32_t head = 0; head < length; head++) {
-        const struct pile *pile = &e->piles[queue[head]];
-
-        for (int32_t i = 0; i < pile->count; i++) {
-            int32_t p = b->slots[pile->slots[i]].partition;
-
-            for (int32_t s = b->first[p] + 1; s < b->first[p + 1]; s++) {
-                int32_t node = b->slots[s].node;
-
-                if (links[node].seen || !b->slots[s].may_lead || !b->receives[node])
-                    continue;
-                links[node] = (struct link){true, queue[head], i};
-                if (b->leaders.of_node[node] + 2 <= b->leaders.of_node[start])
-                    return node;
-                queue[length++] = node;
-            }
-        }
-    }
-    return -1;
-}
-
-/* Two nodes that share no partition can still even out, if the nodes between them each pass one
- * leader on. Nodes that a fuller node has searched in vain are of no use to an emptier one. */
-static bool move_along_chain(struct evening *e, struct link *links, int32_t *queue)
-{
-    int32_t nodes = e->b->layout->node_count;
-
-    memset(links, 0, (size_t)nodes * sizeof *links);
-    sort_nodes(e);
-    for (int32_t high = nodes - 1; high > 0; high--) {
-        int32_t start = e->order[high];
-        int32_t node = links[start].seen ? -1 : find_chain(e, start, links, queue);
-
-        if (node < 0)
-            continue;
-        for (; node != start; node = links[node].from)
-            hand_over(e, links[node].from, links[node].position, node);
-        return true;
-    }
-    return false;
-}
-
-void balance_leaders(struct balance *b)
-{
-    struct link *links = xcalloc((size_t)b->layout->node_count + 1, sizeof *links);
-    int32_t *queue = xcalloc((size_t)b->layout->node_count + 1, sizeof *queue);
-    struct evening e;
-
-    evening_init(&e, b, true);
-    move_all_directly(&e);
-    while (move_along_chain(&e, links, queue))
-        continue;
-    evening_deinit(&e);
-    free(queue);
-    free(links);
 }

@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "broker/planner/balance.h"
+#include "broker/planner/evening.h"
 
 /* A later pass chooses again with the result of the others in view, which evens out the rest. */
 #define DROP_PASSES 3
@@ -10,14 +10,28 @@
 /* ---- fewer replicas ---- */
 
 struct dropping {
-    struct balance b; /* for its racks */
+    struct balance b; /* for its racks and sums */
     int32_t *load;    /* by node: its replicas after the choices so far */
+    int64_t *bytes;   /* likewise */
 };
 
-static void count_load(struct dropping *d, struct int32_array ids, int32_t change)
+static void count_load(struct dropping *d, const struct layout_partition *p, struct int32_array ids,
+                       int32_t change)
 {
-    for (int32_t i = 0; i < ids.n; i++)
-        d->load[layout_find(d->b.layout, ids.v[i])] += change;
+    for (int32_t i = 0; i < ids.n; i++) {
+        int32_t node = layout_find(d->b.layout, ids.v[i]);
+
+        d->load[node] += change;
+        d->bytes[node] += change * p->bytes;
+    }
+}
+
+static bool is_fuller(const struct dropping *d, const struct layout_partition *p, int32_t x,
+                      int32_t y)
+{
+    if (p->bytes <= d->b.replicas.light_max)
+        return d->load[x] > d->load[y];
+    return (double)d->bytes[x] / d->b.capacity[x] > (double)d->bytes[y] / d->b.capacity[y];
 }
 
 /* The replica with the highest rank is dropped. */
@@ -26,7 +40,7 @@ static int64_t rank(const struct dropping *d, const struct layout_partition *p,
 {
     const struct layout *l = d->b.layout;
     int32_t node = layout_find(l, id);
-    int64_t in_rack = 0;
+    int64_t in_rack = 0, emptier = 0;
 
     if (!l->nodes[node].up)
         return INT64_MAX;
@@ -36,9 +50,13 @@ static int64_t rank(const struct dropping *d, const struct layout_partition *p,
         return INT64_MAX - 2;
     if (id == p->replicas.v[0])
         return -1;
-    for (int32_t i = 0; i < kept.n; i++)
-        in_rack += d->b.rack[layout_find(l, kept.v[i])] == d->b.rack[node];
-    return in_rack * INT32_MAX + d->load[node];
+    for (int32_t i = 0; i < kept.n; i++) {
+        int32_t other = layout_find(l, kept.v[i]);
+
+        in_rack += d->b.rack[other] == d->b.rack[node];
+        emptier += is_fuller(d, p, node, other);
+    }
+    return in_rack * INT32_MAX + emptier;
 }
 
 /* If the preferred leader is dropped, a node in maintenance must not take its place. */
@@ -58,7 +76,7 @@ static void choose_first(const struct layout *l, struct int32_array ids)
 static void drop_from(struct dropping *d, const struct layout_partition *p, int32_t factor,
                       struct int32_array *kept)
 {
-    count_load(d, *kept, -1);
+    count_load(d, p, *kept, -1);
     kept->n = p->replicas.n;
     memcpy(kept->v, p->replicas.v, (size_t)kept->n * sizeof *kept->v);
     for (; kept->n > factor; kept->n--) {
@@ -71,21 +89,21 @@ static void drop_from(struct dropping *d, const struct layout_partition *p, int3
                 (size_t)(kept->n - worst - 1) * sizeof *kept->v);
     }
     choose_first(d->b.layout, *kept);
-    count_load(d, *kept, 1);
+    count_load(d, p, *kept, 1);
 }
 
 static void drop_replicas(const struct layout *l, int32_t factor, struct int32_array *targets)
 {
-    struct dropping d = {.load = xcalloc((size_t)l->node_count + 1, sizeof *d.load)};
+    struct dropping d;
 
     balance_init(&d.b, l);
-    memcpy(d.load, d.b.replicas.of_node, (size_t)l->node_count * sizeof *d.load);
+    d.load = d.b.replicas.of_node;
+    d.bytes = d.b.replicas.weight;
     for (int pass = 0; pass < DROP_PASSES; pass++)
         for (int32_t p = 0; p < l->partition_count; p++)
             if (targets[p].n > 0 && l->partitions[p].replicas.n > factor)
                 drop_from(&d, &l->partitions[p], factor, &targets[p]);
     balance_deinit(&d.b);
-    free(d.load);
 }
 
 /* ---- more replicas ---- */
@@ -119,7 +137,7 @@ static bool add_replicas(const struct layout *l, int32_t factor, struct int32_ar
     }
     if (fits) {
         balance_racks(&b);
-        balance_replicas(&b);
+        evening_replicas(&b);
     }
     for (int32_t p = 0; p < l->partition_count; p++)
         for (int32_t i = 0; i < targets[p].n; i++)

@@ -1,7 +1,7 @@
 /* broker/planner/factor.h -- chooses the replicas of a topic whose replication factor changes.
  *
  * New replicas go to the racks that have the fewest replicas of the partition, and there to the
- * brokers with the fewest replicas. No replica that exists is moved. If replicas must go, those
+ * emptiest brokers. No replica that exists is moved. If replicas must go, those
  * that are down, in maintenance or out of sync go first, then those that share a rack, and then
  * those on the fullest brokers. Otherwise the preferred leader stays.
  *

@@ -2,17 +2,23 @@
 
 #include <stdlib.h>
 
-#include "broker/planner/balance.h"
+#include "broker/planner/evening.h"
 
 #define VOTERS_ADVISED 3
+
+struct urgency {
+    int32_t partition;
+    int64_t rank; /* the lowest is first */
+};
 
 struct planning {
     struct plan *plan;
     bool elects_demoted; /* the leaders must move, even to a node with a demoted directory */
     const struct layout *layout;
     struct balance b;
-    bool *awaited; /* by partition: the plan waits for its running reassignment */
-    bool *elects;  /* by partition */
+    bool *awaited;         /* by partition: the plan waits for its running reassignment */
+    bool *elects;          /* by partition */
+    struct urgency *order; /* of the steps; NULL: that of the layout */
 };
 
 static void begin(struct planning *g, struct plan *out, const struct layout *l)
@@ -30,6 +36,8 @@ static void begin(struct planning *g, struct plan *out, const struct layout *l)
     for (int32_t n = 0; n < l->node_count; n++) {
         out->nodes[n].replicas_before = g->b.replicas.of_node[n];
         out->nodes[n].leaders_before = g->b.leaders.of_node[n];
+        out->nodes[n].bytes_before = g->b.replicas.weight[n];
+        out->nodes[n].traffic_before = g->b.leaders.weight[n];
     }
 }
 
@@ -96,10 +104,10 @@ static void account_move(struct planning *g, const struct plan_step *s)
         if (!plan_step_copies_to(s, id))
             continue;
         plan->copies++;
-        plan->bytes += p->bytes;
-        plan->nodes[node].bytes_in += p->bytes;
+        plan->bytes += p->copy_bytes;
+        plan->nodes[node].bytes_in += p->copy_bytes;
         if (leader >= 0)
-            plan->nodes[leader].bytes_out += p->bytes;
+            plan->nodes[leader].bytes_out += p->copy_bytes;
     }
 }
 
@@ -115,6 +123,9 @@ static void add_step(struct planning *g, int32_t partition)
     }
 
     struct plan_step s = {.partition = p,
+                          .reason = g->b.changes[partition].number > 0
+                                        ? g->b.changes[partition].reason
+                                        : PLAN_FOR_COUNTS,
                           .elects = g->elects[partition] && !node_of(g, first)->maintenance &&
                                     (g->elects_demoted || !node_of(g, first)->demoted)};
 
@@ -147,7 +158,7 @@ static void finish(struct planning *g)
     struct plan *plan = g->plan;
 
     for (int32_t p = 0; p < g->layout->partition_count; p++)
-        add_step(g, p);
+        add_step(g, g->order != NULL ? g->order[p].partition : p);
     plan->seconds = -1;
     for (int32_t n = 0; n < g->layout->node_count; n++) {
         const struct layout_node *node = &g->layout->nodes[n];
@@ -155,12 +166,15 @@ static void finish(struct planning *g)
 
         sum->replicas_after = g->b.replicas.of_node[n];
         sum->leaders_after = g->b.leaders.of_node[n];
+        sum->bytes_after = g->b.replicas.weight[n];
+        sum->traffic_after = g->b.leaders.weight[n];
         plan->seconds = MAX(plan->seconds, MAX(seconds_for(sum->bytes_in, node->fetch_rate),
                                                seconds_for(sum->bytes_out, node->send_rate)));
         if (node->free_bytes >= 0 && sum->bytes_in > node->free_bytes)
             find(g, PLAN_NO_SPACE, node->id, NULL);
     }
     balance_deinit(&g->b);
+    free(g->order);
     free(g->elects);
     free(g->awaited);
 }
@@ -310,8 +324,8 @@ static void try_to_empty(struct plan *out, const struct layout *l, struct int32_
     for (int32_t p = 0; p < l->partition_count; p++)
         evacuate(&g, p, nodes);
     balance_racks(&g.b);
-    balance_replicas(&g.b);
-    balance_leaders(&g.b);
+    evening_replicas(&g.b);
+    evening_leaders(&g.b);
     finish(&g);
 }
 
@@ -355,13 +369,187 @@ void plan_rebalance(struct plan *out, const struct layout *l, bool leaders_only)
 
         g.awaited[p] = layout_is_moving(at) && !leaders_only;
         g.elects[p] = open || g.awaited[p];
+        open = open && !l->topics[at->topic].pinned;
         g.b.open_leader[p] = open;
         for (int32_t s = g.b.first[p]; s < g.b.first[p + 1]; s++)
             g.b.slots[s].open = open && !leaders_only;
     }
     balance_racks(&g.b);
-    balance_replicas(&g.b);
-    balance_leaders(&g.b);
+    evening_relieve(&g.b);
+    evening_replicas(&g.b);
+    evening_leaders(&g.b);
+    finish(&g);
+}
+
+/* ---- healing ---- */
+
+static int by_urgency(const void *left, const void *right)
+{
+    const struct urgency *x = left, *y = right;
+
+    if (x->rank != y->rank)
+        return x->rank < y->rank ? -1 : 1;
+    return x->partition - y->partition;
+}
+
+/* HL1 */
+static bool is_left_alone(const struct layout *l, const struct layout_partition *p)
+{
+    return p->frozen || l->topics[p->topic].pinned || layout_is_moving(p);
+}
+
+static bool needs_replacing(const struct layout_partition *p, const struct layout_node *n)
+{
+    return !n->maintenance && (n->gone || layout_holds(p->lost, n->id));
+}
+
+static bool is_in_sync(const struct layout_partition *p, const struct layout_node *n)
+{
+    return n->up && !n->gone && layout_holds(p->isr, n->id) && !layout_holds(p->lost, n->id);
+}
+
+/* Returns NULL if there is none to copy from. */
+static const struct layout_node *working_leader(const struct layout *l,
+                                                const struct layout_partition *p)
+{
+    int32_t node = layout_find(l, p->leader);
+
+    return node >= 0 && is_in_sync(p, &l->nodes[node]) ? &l->nodes[node] : NULL;
+}
+
+/* Whether there are nodes for `needed` new replicas. Otherwise it records why not. */
+static bool check_targets(struct planning *g, int32_t partition, int32_t needed, int32_t replaced)
+{
+    int32_t nodes = 0, with_space = 0;
+
+    for (int32_t n = 0; n < g->layout->node_count && with_space < needed; n++) {
+        if (!balance_takes_replicas(&g->b, n) || balance_slot_on(&g->b, partition, n) >= 0)
+            continue;
+        nodes++;
+        with_space += balance_fits(&g->b, partition, n);
+    }
+    if (with_space < needed)
+        find(g, nodes < needed ? PLAN_TOO_FEW_NODES : PLAN_NO_SPACE, replaced,
+             &g->layout->partitions[partition]);
+    return with_space >= needed;
+}
+
+/* A move ends only when all its targets are in sync, so it replaces all such replicas or none. */
+static void replace_replicas(struct planning *g, int32_t partition)
+{
+    const struct layout_partition *p = &g->layout->partitions[partition];
+    const struct layout_node *leader = working_leader(g->layout, p), *replaced = NULL,
+                             *behind = NULL;
+    int32_t first = g->b.first[partition], end = g->b.first[partition + 1], needed = 0;
+
+    for (int32_t s = first; s < end; s++) {
+        const struct layout_node *n = node_of(g, s);
+
+        if (needs_replacing(p, n)) {
+            needed++;
+            replaced = replaced == NULL || n->gone ? n : replaced;
+        } else if (!is_in_sync(p, n) || (n == leader && n->free_bytes < 0)) {
+            behind = n;
+        }
+    }
+    if (replaced == NULL || is_left_alone(g->layout, p))
+        return;
+    if (leader == NULL) {
+        find(g, PLAN_NO_LEADER, replaced->id, p);
+    } else if (behind != NULL) {
+        find(g, PLAN_REPLICA_DOWN, behind->id, p); /* HL3 */
+    } else if (check_targets(g, partition, needed, replaced->id)) {
+        g->b.reason = replaced->gone ? PLAN_FOR_GONE_BROKER : PLAN_FOR_LOST_REPLICA;
+        for (int32_t s = first; s < end; s++)
+            if (needs_replacing(p, node_of(g, s)))
+                balance_assign(&g->b, s, balance_best_node(&g->b, s));
+    }
+}
+
+/* HL3. A replica on a full disk may have fallen behind, and can then move if all others stay. */
+static void open_for_healing(struct planning *g, int32_t partition)
+{
+    const struct layout_partition *p = &g->layout->partitions[partition];
+    const struct layout_node *leader = working_leader(g->layout, p);
+    int32_t first = g->b.first[partition], end = g->b.first[partition + 1], behind = 0;
+
+    if (is_left_alone(g->layout, p) || leader == NULL || leader->free_bytes < 0 || p->lost.n > 0)
+        return;
+    for (int32_t s = first; s < end; s++)
+        behind += !is_in_sync(p, node_of(g, s));
+    g->b.open_leader[partition] = behind == 0;
+    for (int32_t s = first; s < end; s++) {
+        const struct layout_node *n = node_of(g, s);
+        bool is_stuck = behind == 1 && !is_in_sync(p, n) &&
+                        headroom_shortfall_bytes(&g->b.headroom[g->b.slots[s].node]) > 0;
+
+        g->b.slots[s].open = n->up && !n->maintenance && (behind == 0 || is_stuck);
+    }
+}
+
+/* Otherwise a balance would be undone when the node returns or reports. */
+static bool is_complete(const struct planning *g)
+{
+    for (int32_t i = 0; i < g->layout->node_count; i++) {
+        const struct layout_node *n = &g->layout->nodes[i];
+
+        if (n->maintenance ||
+            (g->plan->nodes[i].replicas_before > 0 && (!n->up || n->gone || n->free_bytes < 0)))
+            return false;
+    }
+    return true;
+}
+
+/* An operator may be draining a node that a running move takes a replica from. */
+static void spare_sources(struct planning *g)
+{
+    const struct layout *l = g->layout;
+
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        for (int32_t i = 0; i < l->partitions[p].removing.n; i++) {
+            int32_t node = layout_find(l, l->partitions[p].removing.v[i]);
+
+            if (node >= 0)
+                g->b.receives[node] = false;
+        }
+    }
+}
+
+void plan_heal(struct plan *out, const struct layout *l)
+{
+    size_t count = (size_t)l->partition_count;
+    struct planning g;
+
+    begin(&g, out, l);
+    g.b.is_unattended = true;
+    g.order = xcalloc(count + 1, sizeof *g.order);
+    for (int32_t n = 0; n < l->node_count; n++) /* HL2 */
+        g.b.receives[n] = balance_takes_replicas(&g.b, n) && !l->nodes[n].demoted &&
+                          !l->nodes[n].gone && l->nodes[n].free_bytes >= 0;
+    /* The partitions with the fewest copies get the space and the first steps. */
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        open_for_healing(&g, p);
+        g.order[p] = (struct urgency){.partition = p, .rank = l->partitions[p].isr.n};
+    }
+    qsort(g.order, count, sizeof *g.order, by_urgency);
+    for (size_t i = 0; i < count; i++)
+        replace_replicas(&g, g.order[i].partition);
+    evening_relieve(&g.b);
+    for (int32_t n = 0; n < l->node_count; n++)
+        if (headroom_shortfall_bytes(&g.b.headroom[n]) > 0)
+            find(&g, PLAN_DISK_FILLS, l->nodes[n].id, NULL);
+    if (is_complete(&g)) {
+        spare_sources(&g);
+        balance_racks(&g.b);
+        evening_replicas(&g.b);
+        if (g.b.change_count == 0)
+            evening_leaders(&g.b);
+    }
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        g.elects[p] = node_of(&g, g.b.first[p])->id != l->partitions[p].replicas.v[0];
+        g.order[p] = (struct urgency){.partition = p, .rank = g.b.changes[p].number};
+    }
+    qsort(g.order, count, sizeof *g.order, by_urgency);
     finish(&g);
 }
 
@@ -437,7 +625,7 @@ void plan_maintenance(struct plan *out, const struct layout *l, int32_t node)
         if (at->leader == node || at->replicas.v[0] == node)
             demote(&g, p, node);
     }
-    balance_leaders(&g.b);
+    evening_leaders(&g.b);
     finish(&g);
 }
 
@@ -452,7 +640,7 @@ void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node
         g.b.receives[n] = g.b.receives[n] && l->nodes[n].id == node;
     for (int32_t p = 0; p < l->partition_count; p++)
         g.b.open_leader[p] = !layout_is_moving(&l->partitions[p]);
-    balance_leaders(&g.b);
+    evening_leaders(&g.b);
     for (int32_t p = 0; p < l->partition_count; p++)
         g.elects[p] = g.b.open_leader[p] && node_of(&g, g.b.first[p])->id == node;
     finish(&g);

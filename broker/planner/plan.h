@@ -21,7 +21,6 @@ enum plan_action {
     PLAN_ELECT,   /* the replicas stay, and the preferred one becomes the leader */
 };
 
-/* The most urgent is first. */
 enum plan_reason {
     PLAN_FOR_GONE_BROKER,
     PLAN_FOR_LOST_REPLICA,
@@ -55,6 +54,7 @@ enum plan_problem {
     /* These are warnings. */
     PLAN_FEWER_RACKS,    /* the partition ends up in fewer racks */
     PLAN_FRAGILE_QUORUM, /* fewer than three voters are left */
+    PLAN_DISK_FILLS,     /* the disks of `node` are about to fill, and plan_heal() cannot help */
     PLAN_PROBLEMS,
 };
 
@@ -68,6 +68,8 @@ struct plan_finding {
 struct plan_node {
     int32_t replicas_before, replicas_after, leaders_before, leaders_after;
     int64_t bytes_in, bytes_out;
+    int64_t bytes_before, bytes_after;     /* of its replicas */
+    int64_t traffic_before, traffic_after; /* of its leaders, in bytes per second */
 };
 
 struct plan {
@@ -89,12 +91,29 @@ void plan_decommission(struct plan *out, const struct layout *l, struct int32_ar
 /* Gives each partition the replicas that `targets` has at its index, unless that list is empty.
  * Their nodes must be in the layout. */
 void plan_assign(struct plan *out, const struct layout *l, const struct int32_array *targets);
-/* Spreads partitions over racks, and evens out the replicas and the preferred leaders. */
+/* Spreads partitions over racks, and evens out the disks, the traffic and the counts. */
 void plan_rebalance(struct plan *out, const struct layout *l, bool leaders_only);
 /* Takes the leaders off the node, and checks that the cluster can do without it. */
 void plan_maintenance(struct plan *out, const struct layout *l, int32_t node);
 /* Gives the node its share of the preferred leaders again. */
 void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node);
+/* The controller's plan. Its steps are PLAN_MOVE or PLAN_REORDER, with the most urgent first:
+ * replacements, those with the fewest copies leading, then relief, racks and the rest. Any
+ * subset of them is safe. Run the first few and plan again, which ends in a plan without steps.
+ *
+ * It replaces gone and lost replicas, and relieves disks. If every broker with replicas is up and
+ * has reported its load, and no node is in maintenance, it also spreads over the racks and evens
+ * out. It reorders leaders only if it has no replica to move.
+ *
+ * HL1  It leaves alone pinned topics, frozen and moving partitions, and nodes in maintenance.
+ * HL2  It gives nothing to a node that is demoted or cordoned, or whose space is unknown.
+ * HL3  It keeps the replication factor, and every replica that stays is in sync.
+ * HL4  It leaves a margin on every target (HR1).
+ *
+ * The findings refuse nothing. PLAN_TOO_FEW_NODES, PLAN_NO_SPACE and PLAN_NO_LEADER name a
+ * partition whose replica on `node` cannot be replaced. With PLAN_REPLICA_DOWN, the replacement
+ * waits because `node` is not in sync, or leads and has not reported its load. */
+void plan_heal(struct plan *out, const struct layout *l);
 void plan_deinit(struct plan *p);
 
 static inline bool plan_problem_refuses(enum plan_problem problem)

@@ -354,7 +354,7 @@ static void decommission_refuses_what_cannot_finish(void **state)
     assert_int_equal(problems_of_removing(f, IDS(2, 3)), 0);
     f->nodes[3].free_bytes = f->nodes[4].free_bytes = 999;
     assert_int_equal(problems_of_removing(f, IDS(2)), 1u << PLAN_NO_SPACE);
-    p->bytes = 0;
+    p->bytes = p->copy_bytes = 0;
     p->leader = -1;
     assert_int_equal(problems_of_removing(f, IDS(2)), 1u << PLAN_NO_LEADER);
 }
