@@ -57,6 +57,7 @@ struct repairer {
     size_t piece_size;
     enum err result;
     struct errmsg why;
+    uint64_t scanned_ns, scanned_bytes; /* of the last scan's job */
     /* The question. */
     struct peer_link link;
     struct peer_piece_question question;
@@ -186,6 +187,8 @@ static void on_damage(struct repair *x)
 
 static void on_scanned(struct repairer *r, struct repair *x)
 {
+    r->scanned_ns = now_ns(r);
+    r->scanned_bytes = x->scan.read_bytes;
     if (r->result == ERR_CORRUPT)
         on_damage(x);
     else if (r->result == ERR_NONE && !x->has_found && x->is_unexplained)
@@ -382,6 +385,18 @@ static int32_t witness_of(struct repairer *r, struct repair *x, const struct ima
     return repair_rules_witness(r->home, i, p, &x->search);
 }
 
+/* A long pause is taken in parts, because the rate or the ISR may change. */
+static void scan(struct repairer *r, struct repair *x, const struct image *i, const struct partition_image *p)
+{
+    uint64_t due_ns = r->scanned_ns + repair_rules_pause_ns(r->home, i, p, r->scanned_bytes);
+    uint64_t now = now_ns(r);
+
+    if (due_ns <= now)
+        submit(r, x);
+    else
+        x->due_ns = MIN(due_ns, after_ms(now, RETRY_MS));
+}
+
 static void search(struct repairer *r, struct repair *x, const struct image *i,
                    const struct partition_image *p)
 {
@@ -466,7 +481,7 @@ static void step(struct repairer *r, struct repair *x, const struct image *i)
     else if (!is_listed || !repair_rules_apply(r->home, i, p))
         put_off(r, x, RETRY_MS);
     else if (x->stage == SCANNING)
-        submit(r, x);
+        scan(r, x, i, p);
     else if (x->stage == SEARCHING)
         search(r, x, i, p);
     else if (x->stage == CHECKING)

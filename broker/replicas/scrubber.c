@@ -9,8 +9,10 @@
 #include "broker/replicas/follower_token.h"
 #include "broker/network/peer_link.h"
 #include "broker/replicas/log_question.h"
+#include "protocol/base/mutant.h"
 #include "replication/scrub.h"
 #include "storage/log/log_cleaning.h"
+#include "storage/log/log_damage.h"
 
 #define SECOND_NS        1000000000ull
 #define PIECE_BYTES_MIN  ((int64_t)64 << 10) /* also what a look costs at least */
@@ -30,6 +32,7 @@
 /* A replica that differed. */
 struct difference {
     bool present;
+    bool is_damage; /* of the only replica in sync, which has stayed online */
     struct uuid topic_id;
     int32_t partition, leader; /* from whose replica, */
     int32_t leader_epoch;      /* when it was compared last */
@@ -52,6 +55,7 @@ struct compared {
     struct uuid token; /* of this node's registration */
     char host[256];    /* of the leader's inter-broker listener */
     int port;
+    bool is_alone; /* in the ISR, so damage must not take it offline */
 };
 
 struct scrubber {
@@ -74,6 +78,7 @@ struct scrubber {
     int64_t visited;
     bool busy;    /* `at` is being compared */
     bool has_led; /* so a part of it was only checked */
+    bool differs; /* so the rest of it is only checked */
     struct compared at;
     struct scrub scrub;
     struct sum_task own;
@@ -117,7 +122,7 @@ static void work_sum(struct job *j)
 {
     struct sum_task *t = CONTAINER_OF(j, struct sum_task, job);
 
-    t->err = log_sum(t->log, t->from, t->limit, t->bytes, &t->sum);
+    t->err = (t->only_inspects ? log_inspect : log_sum)(t->log, t->from, t->limit, t->bytes, &t->sum);
 }
 
 static void on_summed(struct job *j)
@@ -232,28 +237,42 @@ static struct difference *find_place(struct scrubber *s, const struct image *ima
     return NULL;
 }
 
-static void write_differences(void *ctx, struct metric_lines *out)
+static void write_findings(struct scrubber *s, bool is_damage, struct metric_lines *out)
 {
-    struct scrubber *s = ctx;
     struct image *image = image_slot_acquire(&s->home->images);
 
     mutex_lock(&s->lock);
     for (int i = 0; i < DIFFERENCES_MAX; i++) {
-        if (still_holds(&s->differences[i], image))
+        if (still_holds(&s->differences[i], image) && s->differences[i].is_damage == is_damage)
             metric_line(out, 1, "%s", s->differences[i].labels);
     }
     mutex_unlock(&s->lock);
     image_unref(image);
 }
 
-static void describe(const struct compared *at, const struct log_sum *own,
-                     const struct log_sum *theirs, struct difference *out)
+static void write_differences(void *ctx, struct metric_lines *out)
 {
-    *out = (struct difference){.present = true,
+    write_findings(ctx, false, out);
+}
+
+static void write_damage(void *ctx, struct metric_lines *out)
+{
+    write_findings(ctx, true, out);
+}
+
+static struct difference finding_at(const struct compared *at)
+{
+    return (struct difference){.present = true,
                                .topic_id = at->topic_id,
                                .partition = at->partition,
                                .leader = at->leader,
                                .leader_epoch = at->leader_epoch};
+}
+
+static void describe(const struct compared *at, const struct log_sum *own,
+                     const struct log_sum *theirs, struct difference *out)
+{
+    *out = finding_at(at);
     (void)snprintf(out->text, sizeof out->text,
                    "differs from the leader's replica on node %d in offsets %" PRId64 " to %" PRId64
                    ": CRC %u here, %u on the leader%s",
@@ -269,29 +288,51 @@ static void describe(const struct compared *at, const struct log_sum *own,
 }
 
 /* Told once while it lasts. */
-static void report_difference(struct scrubber *s, const struct log_sum *own,
-                              const struct log_sum *theirs)
+static void report(struct scrubber *s, const struct difference *found)
 {
     struct image *image = image_slot_acquire(&s->home->images);
-    struct difference found;
 
-    describe(&s->at, own, theirs, &found);
     mutex_lock(&s->lock);
 
-    struct difference *d = find_difference(s, &found.topic_id, found.partition);
-    bool known = d != NULL && strcmp(d->text, found.text) == 0;
+    struct difference *d = find_difference(s, &found->topic_id, found->partition);
+    bool known = d != NULL && strcmp(d->text, found->text) == 0;
 
     if (d == NULL)
         d = find_place(s, image);
     if (d != NULL)
-        *d = found;
+        *d = *found;
     mutex_unlock(&s->lock);
     image_unref(image);
     if (known)
         return;
-    counter_add(&s->found, 1);
+    counter_add(&s->found, !found->is_damage);
     log_error(s->home->logger, "scrub", "%s-%d: %s (see docs/operate/troubleshooting.md)",
-              s->at.topic, s->at.partition, found.text);
+              s->at.topic, s->at.partition, found->text);
+}
+
+static void report_difference(struct scrubber *s, const struct log_sum *own,
+                              const struct log_sum *theirs)
+{
+    struct difference found;
+
+    describe(&s->at, own, theirs, &found);
+    report(s, &found);
+}
+
+/* If the leader has changed meanwhile, a truncation may have disturbed the read. */
+static void report_damage(struct scrubber *s, const struct sum_task *t)
+{
+    struct image *image = image_slot_acquire(&s->home->images);
+    struct difference found = finding_at(&s->at);
+
+    found.is_damage = true;
+    (void)snprintf(found.text, sizeof found.text,
+                   "%s near offset %" PRId64 ", and no other replica is in sync. It stays online until a reader reaches that place. Check the disk",
+                   t->err == ERR_IO ? "cannot be read" : "is damaged", MAX(t->from, t->sum.to));
+    (void)snprintf(found.labels, sizeof found.labels, "topic=\"%s\",partition=\"%d\"", s->at.topic, s->at.partition);
+    if (still_holds(&found, image))
+        report(s, &found);
+    image_unref(image);
 }
 
 bool scrubber_finding(struct scrubber *s, const struct log_identity *id,
@@ -332,8 +373,7 @@ static bool in_isr(const struct partition_image *p, int32_t node_id)
     return false;
 }
 
-/* Whether this node has the partition in sync, and who leads it. A leader checks its own log only
- * if it can hand over, because damage takes it offline. */
+/* Whether this node has the partition in sync, and who leads it. */
 static bool is_compared(const struct scrubber *s, const struct image *i,
                         const struct topic_image *t, int32_t partition, struct compared *out)
 {
@@ -343,7 +383,7 @@ static bool is_compared(const struct scrubber *s, const struct image *i,
     const struct broker_image *leader = p != NULL ? image_broker(i, p->leader) : NULL;
     const struct endpoint_image *at = leader != NULL ? node_peer_endpoint(s->home, leader) : NULL;
 
-    if (at == NULL || me == NULL || (p->leader == node_id && p->isr_count < 2) ||
+    if (at == NULL || me == NULL ||
         !in_isr(p, node_id) || p->leader_recovery == LEADER_RECOVERING)
         return false;
     *out =
@@ -352,7 +392,7 @@ static bool is_compared(const struct scrubber *s, const struct image *i,
                           .leader = p->leader,
                           .leader_epoch = p->leader_epoch,
                           .token = follower_token(image_feature(i, "fluxmq.version"), me, leader),
-                          .port = at->port};
+                          .port = at->port, .is_alone = p->isr_count < 2};
     (void)snprintf(out->topic, sizeof out->topic, "%.*s", STR_ARG(t->name));
     (void)snprintf(out->host, sizeof out->host, "%.*s", STR_ARG(at->host));
     return true;
@@ -451,7 +491,8 @@ static void judge(struct scrubber *s, const struct scrub_answer *theirs)
         break;
     case SCRUB_DIFFERS:
         report_difference(s, &s->own.sum, &theirs->sum);
-        leave_partition(s, false);
+        s->differs = true;
+        wait_until(s, now_ns(s));
         break;
     }
 }
@@ -552,6 +593,16 @@ static bool leads(const struct scrubber *s)
     return s->at.leader == s->home->config->node_id;
 }
 
+/* The sum has failed, or has reached the end of the log. */
+static void on_last_sum(struct scrubber *s, const struct sum_task *t)
+{
+    if (t->err == ERR_CORRUPT || t->err == ERR_IO)
+        report_damage(s, t);
+    else if (t->err == ERR_NONE && leads(s))
+        forget_difference(s);
+    leave_partition(s, t->err == ERR_NONE && !s->has_led && !s->differs);
+}
+
 static void on_own_sum(struct sum_task *t)
 {
     struct scrubber *s = t->scrubber;
@@ -562,8 +613,8 @@ static void on_own_sum(struct sum_task *t)
     else if (t->err == ERR_AGAIN || t->err == ERR_THROTTLING_QUOTA_EXCEEDED)
         wait_until(s, now_ns(s) + LATER_NS);
     else if (t->err != ERR_NONE || t->sum.batches == 0)
-        leave_partition(s, t->err == ERR_NONE && !s->has_led);
-    else if (scrub_skips(&s->scrub, &t->sum, leads(s) ? t->sum.to : log_touched_offset(log)))
+        on_last_sum(s, t);
+    else if (scrub_skips(&s->scrub, &t->sum, leads(s) || s->differs ? t->sum.to : log_touched_offset(log)))
         wait_until(s, now_ns(s));
     else
         ask(s);
@@ -594,6 +645,7 @@ static void begin_piece(struct scrubber *s)
     s->own.from = s->scrub.offset;
     s->own.limit = v.high_watermark;
     s->own.bytes = s->scrub.look_bytes;
+    s->own.only_inspects = s->at.is_alone && !MUTANT(483);
     s->own.done = on_own_sum;
     s->state = SUMMING;
     replica_unref(r);
@@ -610,7 +662,7 @@ static void step(struct scrubber *s)
     if (!s->busy) {
         wait_until(s, now_ns(s));
         s->scrub = (struct scrub){.piece_bytes = 0};
-        s->has_led = false;
+        s->has_led = s->differs = false;
         choose(s);
     }
     if (s->busy)
@@ -722,6 +774,7 @@ struct scrubber *scrubber_new(struct node *n, struct loop *loop)
                        "1 for each replica on this node that differs from its leader; the labels "
                        "give the offsets and checksums",
                        write_differences, s);
+    metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_replica_damaged", "1 for each replica on this node that is damaged and stays online, because no other replica is in sync", write_damage, s);
     return s;
 }
 

@@ -7,7 +7,8 @@
  * inter-broker listener. What the node reads for itself and for others has one budget,
  * replica.scrub.bytes.per.second; between rounds there is neither a connection nor work.
  *
- * A leader checks the CRCs of its own log in the same rounds.
+ * A leader checks the CRCs of its own log in the same rounds. If it is alone in the ISR, it stays
+ * online, and its damage is reported as a difference is.
  *
  * A difference is told to the log, by a metric with its labels, and to `fluxmq status`,
  * until a later round finds that partition whole, it has another leader or leader epoch, or the
@@ -37,6 +38,7 @@ void scrubber_free(struct scrubber *s);
 struct sum_task {
     struct log *log; /* borrowed until done() */
     int64_t from, limit, bytes;
+    bool only_inspects; /* with log_inspect() */
     enum err
         err; /* as log_sum(); ERR_THROTTLING_QUOTA_EXCEEDED: too much waits, or none is wanted */
     struct log_sum sum;

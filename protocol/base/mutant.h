@@ -178,7 +178,9 @@
     X(440, "n=1,w=5,f=20000001,b=3", "a full disk evicts a segment that is not uploaded")          \
     X(441, "n=1,w=5,f=20000001,b=1", "a full disk keeps its uploaded segments")                    \
     X(450, "n=1,w=5,f=1,b=3", "a check overlooks the newest objects of its listing")               \
-    X(451, "n=3,w=5,f=180010,b=3", "a manifest that a sweep has deleted proves another store")
+    X(451, "n=3,w=5,f=180010,b=3", "a manifest that a sweep has deleted proves another store") \
+    X(482, "n=3,w=1,f=1,s=1000,e=20000", "a damaged replica supplies no batch for a repair") \
+    X(483, "n=3,w=1,f=1,s=1000,e=20000", "the scrubber takes a sole replica offline")
 
 #ifdef FLUXMQ_MUTANTS
 /* 0: none. Set once, before the first thread; the one mutable datum that all nodes of a process

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
 #include "storage/format/batch_patch.h"
 #include "storage/format/batch_search.h"
 #include "storage/log/log_internal.h"
@@ -142,6 +143,7 @@ static enum err scan_batch(struct raw_segment *s, struct log_scan *scan, struct 
         return if_invalid;
     if (has_wrong_epoch(s->log, &b))
         return ERR_CORRUPT;
+    scan->read_bytes += (uint64_t)b.size_bytes;
     scan->previous = at;
     scan->at = (struct log_place){s->base, s->reader.position, record_batch_last_offset(&b) + 1,
                                   b.partition_leader_epoch};
@@ -170,6 +172,7 @@ enum err log_scan_some(struct log *l, struct log_scan *scan, struct errmsg *why)
     struct raw_segment s;
     enum err e = raw_open(l, scan->at.segment, FILE_READ_ONLY, &s, why);
 
+    scan->read_bytes = 0;
     if (e != ERR_NONE)
         return e == ERR_NOT_FOUND ? ERR_NONE : e;
     if (scan->at.segment != s.base)
@@ -194,6 +197,8 @@ static size_t find_piece(struct raw_segment *s, int64_t offset, uint64_t *positi
     struct record_batch b;
     size_t size = 0;
 
+    if (MUTANT(482) && log_is_damaged(s->log))
+ return 0;
     for (int count = 0; (count < 2 || size < LOG_PIECE_BYTES) && !s->log->stopping;) {
         if (count == 0)
             *position = s->reader.position;

@@ -1,7 +1,7 @@
 /* storage/log/log_damage.h -- finds the damage in an offline log, and patches it with another
  * replica's batches. docs/internals/repair.md has the invariants RP1 to RP5.
  *
- * An offline log's segments and indexes cannot be trusted, so all of this works on the files.
+ * An offline log's segments and indexes cannot be trusted, so scans and patches use the files.
  *
  * Thread: pool threads, except for log_is_damaged().
  */
@@ -17,6 +17,10 @@
 /* Whether the log is offline because its files hold wrong bytes, and its directory works. */
 bool log_is_damaged(const struct log *l);
 
+/* As log_sum(), but the log stays online whatever it finds. ERR_CORRUPT and ERR_IO: the batch after
+ * those in `out` is damaged or cannot be read. */
+MUST_USE enum err log_inspect(struct log *l, int64_t from, int64_t limit, int64_t bytes, struct log_sum *out);
+
 /* A place between two batches. */
 struct log_place {
     int64_t segment; /* its base offset; -1: before the first segment */
@@ -28,6 +32,7 @@ struct log_place {
 
 struct log_scan {
     struct log_place at, previous; /* of the next batch, and of the one before it */
+    uint64_t read_bytes; /* in the last call */
     /* The rest is about the damage at `at`. If the two batches contradict each other, the previous
      * one may be the wrong one. */
     bool doubts_previous;

@@ -565,24 +565,56 @@ static enum err sum_segment(struct log *l, struct segment *s, int64_t from, int6
     return e;
 }
 
-enum err log_sum(struct log *l, int64_t from, int64_t limit, int64_t bytes, struct log_sum *out)
+/* It needs no check of the indexes, because segment_locate() takes them only as hints. */
+static enum err inspect_segment(struct log *l, struct segment *s, int64_t from, int64_t limit,
+                            int64_t bytes, struct log_sum *sum, struct errmsg *why)
 {
-    struct errmsg why = {""};
+    struct segment_view v;
+    enum err e = log_view_segment(l, s, &v, why);
+
+    if (e == ERR_NONE) {
+        e = sum_batches(l, &v, from, limit, bytes, sum, why);
+        segment_view_drop(&v);
+    } else if (e == ERR_NOT_FOUND) {
+        e = ERR_IO; /* the file is missing */
+    }
+    return is_gone(l, s, ERR_AGAIN) ? ERR_AGAIN : e;
+}
+
+static enum err sum_segments(struct log *l, bool only_inspects, int64_t from, int64_t limit, int64_t bytes, struct log_sum *out, struct errmsg *why)
+{
     enum err e = ERR_NOT_FOUND;
 
-    *out = (struct log_sum){.batches = 0};
-    if (log_offline_reason(l) != NULL)
-        return ERR_KAFKA_STORAGE_ERROR;
     while (e == ERR_NOT_FOUND && from < limit) {
         struct segment *s = segment_at(l, from);
 
         if (s == NULL)
             break;
-        e = sum_segment(l, s, from, limit, bytes, out, &why);
+        e = (only_inspects ? inspect_segment : sum_segment)(l, s, from, limit, bytes, out, why);
         mutex_lock(&l->lock);
         from = MAX(s->next_offset, from + 1);
         mutex_unlock(&l->lock);
         segment_unref(s);
     }
-    return refuse(l, e == ERR_NOT_FOUND ? ERR_NONE : e, &why);
+    return e == ERR_NOT_FOUND ? ERR_NONE : e;
+}
+
+enum err log_sum(struct log *l, int64_t from, int64_t limit, int64_t bytes, struct log_sum *out)
+{
+    struct errmsg why = {""};
+
+    *out = (struct log_sum){.batches = 0};
+    if (log_offline_reason(l) != NULL)
+        return ERR_KAFKA_STORAGE_ERROR;
+    return refuse(l, sum_segments(l, false, from, limit, bytes, out, &why), &why);
+}
+
+enum err log_inspect(struct log *l, int64_t from, int64_t limit, int64_t bytes, struct log_sum *out)
+{
+    struct errmsg why = {""};
+
+    *out = (struct log_sum){.batches = 0};
+    if (log_offline_reason(l) != NULL)
+        return ERR_KAFKA_STORAGE_ERROR;
+    return sum_segments(l, true, from, limit, bytes, out, &why);
 }

@@ -1132,6 +1132,13 @@ void faults_take_down_by(struct faults *f, int node, enum fault_kind kind)
     take_down(f, node, kind);
 }
 
+void faults_take_down_cleanly(struct faults *f, int node)
+{
+    faults_disturb(f, true);
+    f->patients[node].changing = true;
+    (void)stop_node(f, node);
+}
+
 void faults_take_down(struct faults *f, int node)
 {
     faults_take_down_by(f, node, next_stop(f));

@@ -34,6 +34,8 @@ void faults_heal(struct faults *f);
 void faults_take_down(struct faults *f, int node);
 void faults_take_down_by(struct faults *f, int node,
                          enum fault_kind kind); /* KILL, STOP or POWER */
+/* Unlike FAULT_STOP, this stop is never interrupted. */
+void faults_take_down_cleanly(struct faults *f, int node);
 void faults_bring_back(struct faults *f, int node);
 /* The same while another node is still down, so it does not wait until all are ready. */
 void faults_bring_back_alone(struct faults *f, int node);

@@ -15,6 +15,7 @@
 #include "tests/sim/queue/queue_run.h"
 #include "tests/sim/recovery/rescue.h"
 #include "tests/sim/retirement.h"
+#include "tests/sim/rot.h"
 #include "tests/sim/sick_disks.h"
 #include "tests/sim/streams/streams.h"
 #include "tests/sim/tier/tiered.h"
@@ -272,6 +273,8 @@ static void draw_extras(struct plan *p)
         p->extras |= 1u << EXTRA_BANDWIDTH;
     if (draw_chance(&x, 20) && p->seed > 100 && (p->extras & 1u << EXTRA_DRILLS) == 0)
         p->extras |= 1u << EXTRA_SICK_DISKS;
+    if (draw_chance(&x, 15) && p->seed > 100)
+        p->extras |= 1u << EXTRA_ROT;
 }
 
 /* The gate counts on the rare events of seeds 1 to 100, so these keep their single cluster. */
@@ -563,6 +566,8 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
         override_cluster(o, p, node);
     if (run_has(r, EXTRA_TIMERS))
         override_timers(o);
+    else if (run_has(r, EXTRA_ROT))
+        override_number(o, "replica.scrub.interval.ms", 1000);
     if ((p->workloads & (1u << WORKLOAD_KEYED)) != 0 || p->queue_kinds != 0)
         override_cleaner(o, p);
     CHECK(o->count + QUEUE_SETTINGS_MAX + STREAMS_SETTINGS_MAX + TIERED_BROKER_SETTINGS_MAX <=
@@ -778,6 +783,8 @@ static void start_work(struct run *r, struct client *c)
     bool has_sick_disks = plan_has_outages(&r->plan, EXTRA_SICK_DISKS);
     uint32_t later = has_sick_disks || has_drills || has_strikes ? operators : 0;
 
+    if (plan_has_outages(&r->plan, EXTRA_ROT) && r->tiered == NULL)
+        rot_run(c);
     if ((r->plan.extras & 1u << EXTRA_UNDO) != 0)
         undo_begin(c);
     if (plan_has_outages(&r->plan, EXTRA_TOMBSTONE) && r->keyed != NULL)

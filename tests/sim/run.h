@@ -115,7 +115,8 @@ const char *fault_name(enum fault_kind f);
     X(TOMBSTONE, "outages of a replica around a tombstone's removal")                              \
     X(BANDWIDTH, "slow disks that lack bandwidth")                                                 \
     X(SICK_DISKS, "stalled, relapsing and slow directories")                                       \
-    X(UNDO, "deletions, purges and restores") /* with any number of nodes */
+    X(UNDO, "deletions, purges and restores") /* with any number of nodes */                       \
+    X(ROT, "damage in all copies of a partition")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,

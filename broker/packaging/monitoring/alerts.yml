@@ -240,6 +240,15 @@ groups:
           summary: '{{ or $value "Some" }} replicas on {{ $labels.instance }} differ from their leaders.'
           description: Run fluxmq status, and see docs/operate/troubleshooting.md.
 
+      - alert: FluxmqReplicaDamaged
+        expr: >-
+          count by (job, instance) (fluxmq_replica_damaged) > 0
+          or on (job, instance) fluxmq:held_for_node{alertname="FluxmqReplicaDamaged"}
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ or $value "Some" }} replicas on {{ $labels.instance }} are damaged, and no other is in sync.'
+          description: Run fluxmq status, and see docs/operate/troubleshooting.md.
+
       - alert: FluxmqReplicaOffline
         expr: >-
           kafka_server_replicamanager_offlinereplicacount > 0

@@ -11,11 +11,13 @@ from tests.cluster.share.store_test import secure
 from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import schema
 
 PIECE_TAG, CLUSTER_AUTHORIZATION_FAILED = 28130, 31
 PATCHES = "fluxmq_replica_repair_patches_total"
 TRUNCATIONS = "fluxmq_replica_repair_truncations_total"
+ROUNDS = "fluxmq_replica_scrub_partitions_total"
 SETTINGS = {"replica.scrub.interval.ms": 1000, "replica.scrub.bytes.per.second": 100_000_000}
 
 
@@ -153,6 +155,37 @@ def test_the_key_holds_a_repair_back(site):
     assert c.nodes[3].metric(PATCHES) == 0
     t.out("config", "delete", "--cluster", "replica.repair.enable", "--yes")
     await_repair(c, t, 3, PATCHES)
+
+
+def test_the_scan_is_throttled_until_producers_wait_for_it(site):
+    c, t = site
+    t.out("config", "set", "--cluster", "replica.repair.bytes.per.second=1", "--yes")
+    fill(c, t)
+    damage(c.nodes[3], 1, 1, 5000)
+    patiently(lambda: t.run("status").returncode == 1, what="the replica is offline")
+    rounds = c.nodes[4].metric(ROUNDS)
+    patiently(lambda: c.nodes[4].metric(ROUNDS) >= rounds + 4, pause=0.2, what="four more rounds of the scrubber")
+    assert c.nodes[3].metric(PATCHES) == 0
+    stop(c, 4)
+    patiently(lambda: sorted(c.partitions(["t"])["t", 0].isr) == [2, 3], pause=0.1, what="the repair")
+
+
+@pytest.mark.parametrize("at", [5000, 9], ids=["value", "length"])
+def test_a_sole_replica_reports_its_damage_and_serves(site, at):
+    c, t = site
+    fill(c, t, replicas=(2,), min_isr=1)
+    damage(c.nodes[2], 0, 2, at)
+    patiently(lambda: b"is damaged near offset 2" in t.run("status").stdout, pause=0.2, what="the report")
+    assert t.run("status").returncode == 1
+    assert c.nodes[2].metric('fluxmq_replica_damaged{topic="t",partition="0"}') == 1
+    write(t, 1)
+    with c.nodes[2].connect() as conn:
+        for offset in range(5, 13):
+            (fetched,) = wire.fetch(conn, [("t", [(0, offset)])])
+            assert next(iter(wire.split_batches(fetched.records))).base_offset == offset
+        schema.call(conn, "DeleteRecords", 2,
+                    {"Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "Offset": 5}]}], "TimeoutMs": 30000})
+    await_well(t)
 
 
 def test_a_secured_cluster_repairs(fluxmq, tmp_path):

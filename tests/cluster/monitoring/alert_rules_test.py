@@ -69,6 +69,7 @@ CASES = {
                                    'fluxmq_salvage_directories{cause="found"}': (1, 1)}, 1, {}),
     "FluxmqSalvageEvicted": Case({"fluxmq_salvage_evicted_total": (7, 8),
                                   "process_start_time_seconds": (-7200, -7200)}, 0, NODE),
+    "FluxmqReplicaDamaged": Case({'fluxmq_replica_damaged{topic="t"}': (None, 1)}, 0, NODE),
     "FluxmqReplicaDiffers": Case({'fluxmq_replica_differs{topic="t"}': (None, 1)}, 0, NODE),
     "FluxmqReplicaOffline": above_zero(REPLICAS + "offlinereplicacount", 1, NODE),
     "FluxmqLogDirectoryOffline": above_zero("kafka_log_logmanager_offlinelogdirectorycount", 0, NODE),

@@ -14,6 +14,7 @@
 #include "protocol/wire/frame.h"
 #include "protocol/wire/own_tags.h"
 #include "protocol/records/record_batch.h"
+#include "storage/log/log_damage.h"
 #include "tests/support/c/test_env.h"
 #include "tests/support/c/fake_log.h"
 #include "tests/support/c/meta_fixture.h"
@@ -42,6 +43,7 @@ struct fixture {
     int64_t altered;      /* the leader's batch at this offset is another one; -1: none */
     int64_t altered_here; /* the same of our own log */
     int sums, largest;    /* how many pieces were read here, and the largest in batches */
+    int64_t read_end;     /* of the last piece */
 };
 
 static struct fixture *fixture; /* for what has no context of ours */
@@ -76,7 +78,13 @@ enum err log_sum(struct log *l, int64_t from, int64_t limit, int64_t bytes, stru
     fixture->sums++;
     sum_up(from, limit, bytes, fixture->altered_here, out);
     fixture->largest = MAX(fixture->largest, out->batches);
+    fixture->read_end = out->to;
     return ERR_NONE;
+}
+
+enum err log_inspect(struct log *l, int64_t from, int64_t limit, int64_t bytes, struct log_sum *out)
+{
+    return log_sum(l, from, limit, bytes, out);
 }
 
 void peer_link_init(struct peer_link *l, const struct peer_link_options *o)
@@ -375,6 +383,18 @@ static void a_difference_is_told_of_until_it_is_gone(void **state)
     assert_false(scraped(f, "fluxmq_replica_differs{"));
 }
 
+static void the_rest_is_read_after_a_difference(void **state)
+{
+    struct fixture *f = *state;
+    char text[SCRUB_FINDING_SIZE];
+
+    f->altered = 4321;
+    pass_ms(f, 90000);
+    assert_int_equal(f->read_end, 10000);
+    assert_true(finding(f, text));
+    assert_true(scraped(f, "fluxmq_replica_scrub_partitions_total 0\n"));
+}
+
 /* However many there have been: the alarm for the next one is heard as well. */
 static void past_differences_make_way(void **state)
 {
@@ -382,6 +402,7 @@ static void past_differences_make_way(void **state)
     char text[SCRUB_FINDING_SIZE];
 
     set_config_now(f, INTERVAL_KEY, "1000");
+    set_config_now(f, RATE_KEY, "100000000"); /* each round reads the whole log */
     pass_ms(f, 60000);
     for (int i = 0; i <= 150; i++) {
         f->altered = i;
@@ -584,6 +605,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_round_keeps_its_budget_and_rests),
         TEST(a_difference_is_told_of_until_it_is_gone),
+        TEST(the_rest_is_read_after_a_difference),
         TEST(past_differences_make_way),
         TEST(a_difference_ends_with_its_leader),
         TEST(what_differs_once_is_no_alarm),

@@ -1,0 +1,13 @@
+/* tests/sim/rot.h -- every copy of a partition is damaged in another batch, and all must heal.
+ *
+ * The oracle is not told of the damage, so it allows no loss.
+ */
+#ifndef FLUXMQ_TESTS_SIM_ROT_H
+#define FLUXMQ_TESTS_SIM_ROT_H
+
+#include "tests/sim/workloads/client.h"
+
+/* It runs on the driver before the clients start, and returns when the cluster has recovered. */
+void rot_run(struct client *c);
+
+#endif
