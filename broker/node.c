@@ -21,6 +21,9 @@
 #include "broker/network/load_metrics.h"
 #include "broker/network/request_metrics.h"
 #include "broker/groups/coordinator.h"
+#include "broker/replicas/dir_mover.h"
+#include "broker/replicas/dir_refill.h"
+#include "broker/replicas/dir_rules.h"
 #include "broker/share/share_leader.h"
 #include "broker/share/share_sessions.h"
 #include "broker/share/share_store_service.h"
@@ -103,6 +106,7 @@ struct node_private {
     struct message export_over, links_over, tier_over, registry_over, events_over, repairer_over;
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
     struct message samples_over;
+    struct message dir_mover_over;
     _Atomic int quiet_workers;
     struct job close_logs;
     struct file *metadata_lock; /* raft writes there until it is closed */
@@ -145,6 +149,7 @@ static void join_when_loaded(struct node *n)
 
     if (!p->raft_is_ready || !p->logs_are_ready)
         return;
+    dir_rules_settle_copies(n);
     if (!n->config->adopt_log_dirs)
         log_manager_set_aside_strays(n->logs, claim_folder, n);
     transitions_begin(n->transitions);
@@ -185,6 +190,7 @@ static void on_joined(void *ctx)
         log_manager_set_aside_strays(n->logs, claim_folder, n);
     report_metadata(n);
     log_manager_start(n->logs);
+    dir_mover_start(n->dir_mover);
     marker_writer_start(p->markers);
     links_start(n->links);
     tier_start(n->tier);
@@ -262,6 +268,8 @@ static void on_tick(struct loop_timer *t)
     peer_names_refresh(p->node, i);
     share_leader_tick(p->node, i);
     share_stores_tick(p->node, i);
+    dir_refill_tick(p->node->dir_refill, i);
+    dir_mover_tick(p->node->dir_mover, i);
     image_unref(i);
     transitions_retry(p->node->transitions, env_now_ns(p->node->env));
     membership_tick(p->membership);
@@ -366,6 +374,8 @@ static void on_delta(void *ctx, const struct image_delta *delta)
         follow_overrides(n, delta->after);
     if (delta->config_count > 0)
         tls_listeners_reload(n->tls);
+    if (delta->config_count > 0)
+        dir_mover_on_configs(n->dir_mover, delta->after);
     if (delta->config_count > 0 && n->private->reports_configs)
         config_report_dynamic(n->config, delta->before, delta->after, n->logger);
     if (delta->brokers_changed)
@@ -378,6 +388,11 @@ static void on_delta(void *ctx, const struct image_delta *delta)
         marker_writer_on_leaders(n->private->markers);
     for (int i = 0; delta->coordinators_changed && i < n->worker_count; i++)
         coordinator_shards_moved(n->workers[i]->coordinator);
+}
+
+static void on_replica_moved(struct node *n)
+{
+    membership_on_topics_changed(n->private->membership);
 }
 
 static void on_txns(void *ctx, const struct image *before, const struct image *after)
@@ -732,6 +747,9 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     });
     n->fetch_sessions = fetch_session_cache_new(n->env, n->config->fetch_session_slots);
     n->transitions = transitions_new(n);
+    n->dir_mover =
+        dir_mover_new(n, load_be64(membership_incarnation(p->membership)->b), on_replica_moved);
+    n->dir_refill = dir_refill_new(n);
     n->load_report = load_report_new(n);
     p->markers = marker_writer_new(n);
     p->unknown_txns = unknown_txns_new(n);
@@ -825,12 +843,20 @@ static void on_transitions_over(struct message *m)
     env_pool_submit(p->node->env, JOB_LONG, &p->close_logs);
 }
 
+static void on_dir_mover_over(struct message *m)
+{
+    struct node_private *p = CONTAINER_OF(m, struct node_private, dir_mover_over);
+
+    p->transitions_over.run = on_transitions_over;
+    transitions_end(p->node->transitions, p->node->meta_loop, &p->transitions_over);
+}
+
 static void on_registry_over(struct message *m)
 {
     struct node_private *p = CONTAINER_OF(m, struct node_private, registry_over);
 
-    p->transitions_over.run = on_transitions_over;
-    transitions_end(p->node->transitions, p->node->meta_loop, &p->transitions_over);
+    p->dir_mover_over.run = on_dir_mover_over;
+    dir_mover_end(p->node->dir_mover, &p->dir_mover_over);
 }
 
 static void on_tier_over(struct message *m)
@@ -926,6 +952,7 @@ static void on_left(void *ctx)
 
     loop_timer_stop(&p->tick);
     node_watch_stop_ticks(p->watch);
+    dir_refill_end(n->dir_refill);
     membership_end(p->membership);
     marker_writer_end(p->markers);
     unknown_txns_end(p->unknown_txns);
@@ -966,6 +993,8 @@ void node_free(struct node *n)
     links_free(n->links);
     tier_free(n->tier);
     transitions_free(n->transitions);
+    dir_mover_free(n->dir_mover);
+    dir_refill_free(n->dir_refill);
     load_report_free(n->load_report);
     share_sessions_free(n->share_sessions);
     fetch_session_cache_free(n->fetch_sessions);

@@ -11,6 +11,7 @@
 #include "broker/cluster/replica_reports.h"
 #include "broker/context/features.h"
 #include "broker/context/node_context.h"
+#include "broker/replicas/dir_rules.h"
 #include "broker/replicas/transitions.h"
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
@@ -226,8 +227,11 @@ static void register_broker(struct membership *m)
 
     struct own_proposal *o = own_new(m->node, m, NODE_LANE_SELF, on_registered);
     MetaRegisterBroker *r = own_array(o, 1, sizeof *r);
+    struct image *image = image_slot_acquire(&m->node->images);
 
     meta_register_broker__init(r);
+    r->is_cordoned = dir_rules_all_cordoned(m->node, image);
+    image_unref(image);
     r->controller_only = m->node->config->controller_only;
     r->node = m->node->config->node_id;
     r->incarnation = binary_of(&m->incarnation);

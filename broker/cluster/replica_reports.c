@@ -3,8 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/replicas/dir_mover.h"
+#include "broker/replicas/dir_refill.h"
+#include "broker/replicas/dir_rules.h"
 #include "broker/replicas/repair_rules.h"
 #include "broker/replicas/repairer.h"
+#include "storage/dir/log_placement.h"
 
 #define ENDS_MAX    1000 /* in one command */
 #define HOMES_MAX   1000 /* in one command */
@@ -196,12 +200,14 @@ struct repaired {
     struct own_proposal *online;
 };
 
+/* DM5: a remade replica stays offline until the image has its new directory. */
 static bool is_wrongly_listed(void *ctx, struct replica *r)
 {
     const struct untold *u = &((struct repaired *)ctx)->untold;
 
     return log_offline_reason(replica_log(r)) == NULL &&
-           repair_rules_is_listed(u->reports->node, u->image, log_identity(replica_log(r)));
+           repair_rules_is_listed(u->reports->node, u->image, log_identity(replica_log(r))) &&
+           dir_rules_is_assigned(u->reports->node, u->image, replica_log(r));
 }
 
 static void add_online(void *ctx, struct replica *r)
@@ -349,12 +355,8 @@ static struct uuid *directory_ids(struct replica_reports *m, struct own_proposal
     int count = log_manager_dir_count(m->node->logs);
     struct uuid *ids = own_array(o, (size_t)count, sizeof *ids);
 
-    for (int i = 0; i < count; i++) {
-        struct log_dir_view v;
-
-        log_manager_dir_view(m->node->logs, i, &v);
-        ids[i] = v.directory_id;
-    }
+    for (int i = 0; i < count; i++)
+        ids[i] = log_placement_view(m->node->logs, i).id;
     return ids;
 }
 
@@ -392,10 +394,13 @@ static bool tell_home(struct replica_reports *m, struct own_proposal *o,
     r = replica_manager_find(m->node->replicas, &t->id, partition);
     if (r == NULL)
         return false; /* it is being made, or waits for its disk */
-    now = &ids[log_directory_index(log_directory(replica_log(r)))];
+
+    struct dir_place place = dir_mover_place(m->node->dir_mover, replica_log(r));
+
+    now = &ids[place.current];
     empty = log_end_offset(replica_log(r)) == 0;
     replica_unref(r);
-    if (uuid_eq(now, home))
+    if (uuid_eq(now, home) || place.is_switching)
         return true;
     if (empty && p->replica_count == 1 && !uuid_is_zero(home) && !broker_has_directory(me, home)) {
         m->home_is_kept = true;
@@ -434,7 +439,9 @@ static void tell_homes(struct replica_reports *m, const struct image *i)
             told = tell_home(m, o, t, p, me, ids) && told;
     }
     m->homes_are_told = told;
-    m->telling_homes = a->n_items > 0;
+    a->is_cordoned = dir_rules_all_cordoned(m->node, i);
+    a->sets_cordon = a->is_cordoned != me->is_cordoned;
+    m->telling_homes = a->n_items > 0 || a->sets_cordon;
     if (m->telling_homes)
         raft_node_propose(m->node->raft, &o->proposal);
     else
@@ -451,6 +458,16 @@ void replica_reports_on_topics_changed(struct replica_reports *m)
     }
 }
 
+static bool are_homes_due(const struct replica_reports *m, const struct image *i)
+{
+    const struct broker_image *me = image_broker(i, m->node->config->node_id);
+
+    if (me != NULL && me->is_cordoned != dir_rules_all_cordoned(m->node, i))
+        return true;
+    return (!m->homes_are_told || dir_refill_is_busy(m->node->dir_refill)) &&
+           m->homes_looked_at != replica_manager_added(m->node->replicas);
+}
+
 void replica_reports_tick(struct replica_reports *m)
 {
     struct image *image;
@@ -460,10 +477,10 @@ void replica_reports_tick(struct replica_reports *m)
     image = image_slot_acquire(&m->node->images);
     if (image_lost_partition_count(image) > 0)
         tell_ends(m, image);
-    if (!m->telling_online && repairer_take_news(m->node->repairer))
+    if (!m->telling_online &&
+        (repairer_take_news(m->node->repairer) || dir_refill_is_busy(m->node->dir_refill)))
         tell_online(m, image);
-    if (!m->homes_are_told && !m->telling_homes &&
-        m->homes_looked_at != replica_manager_added(m->node->replicas))
+    if (!m->telling_homes && are_homes_due(m, image))
         tell_homes(m, image);
     image_unref(image);
 }

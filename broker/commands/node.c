@@ -3,6 +3,7 @@
 #include "broker/cli/terminal.h"
 #include "broker/client/quorum.h"
 #include "broker/client/router.h"
+#include "broker/commands/node_disks.h"
 #include "broker/commands/node_log_level.h"
 #include "broker/commands/salvage_loss.h"
 #include "broker/config/config.h"
@@ -417,6 +418,16 @@ static const struct cli_flag maintenance_flags[] = {
     {0},
 };
 
+static const struct cli_flag move_replicas_flags[] = {
+    {"--from", "DIR", .help = "move the replicas that are in this log directory"},
+    {"--topic", "NAME", .help = "move the replicas of this topic"},
+    {"--partition", "N", "move only this partition of the topic", .aliases = "-p",
+     .max = INT32_MAX},
+    {"--to", "DIR", .help = "the target; by default, the other directories with the most space"},
+    {"--cancel", NULL, .help = "cancel the running moves instead"},
+    {0},
+};
+
 static const struct cli_action actions[] = {
     {.name = "list",
      .aliases = "ls",
@@ -474,6 +485,30 @@ static const struct cli_action actions[] = {
      .flags = maintenance_flags,
      .confirms = true,
      .run = maintenance},
+    {.name = "disks",
+     .operands = "ID",
+     .operands_min = 1,
+     .operands_max = 1,
+     .summary = "list the log directories of a broker",
+     .description = "Shows each directory's state, replicas and space, and how many replicas are "
+                    "moving to it.",
+     .examples = "fluxmq node disks 1\n",
+     .run = node_disks},
+    {.name = "move-replicas",
+     .operands = "ID",
+     .operands_min = 1,
+     .operands_max = 1,
+     .summary = "move replicas between the log directories of a broker",
+     .description =
+         "The replicas keep their leaderships and stay in sync. To keep new replicas out of a "
+         "directory that you empty, first add it to the broker's cordoned.log.dirs.\n\n"
+         "It prints its plan first, and waits for the moves. They go on if you interrupt it.",
+     .examples = "fluxmq node move-replicas 1 --from /disk2/fluxmq --yes\n"
+                 "fluxmq node move-replicas 1 --topic orders -p 0 --to /disk3/fluxmq --yes\n"
+                 "fluxmq node move-replicas 1 --cancel --yes\n",
+     .flags = move_replicas_flags,
+     .confirms = true,
+     .run = node_move_replicas},
     {.name = "log-level",
      .operands = "[ID|all [LEVEL]]",
      .operands_max = 2,

@@ -6,6 +6,7 @@
 #include "broker/config/config_authorizer.h"
 #include "broker/config/config_bitnami.h"
 #include "broker/config/config_console.h"
+#include "broker/config/config_cordon.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_policy.h"
 #include "broker/config/config_sources.h"
@@ -307,6 +308,8 @@ static enum err resolve_dirs(struct config *c, struct errmsg *why)
                 return bad(c, key, why, "each directory once");
         c->log_dirs[c->log_dir_count++] = config_keep(c->store, item);
     }
+    if (!config_cordon_is_valid(c, config_static_text(c, CORDON_KEY)))
+        return bad(c, CORDON_KEY, why, CORDON_EXPECTED);
     c->metadata_log_dir = config_static(c, "metadata.log.dir")->text;
     if (c->metadata_log_dir == NULL || c->metadata_log_dir[0] == '\0')
         c->metadata_log_dir = c->log_dirs[0];

@@ -32,10 +32,10 @@ const struct config_key config_broker_keys[] = {
     REFUSED("alter.config.policy.class.name", CLASS, NULL, "", NULL, 0,
             "A Java class that may veto changes of configuration; fluxmq cannot load Java classes. "
             "Use the topic.policy keys instead."),
-    ACCEPTED("alter.log.dirs.replication.quota.window.num", INT, "11", "[1,]", NULL, 0,
-             "Samples kept for the throttle of moves between log directories."),
-    ACCEPTED("alter.log.dirs.replication.quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
-             "Length of one sample of the throttle of moves between log directories."),
+    WORKS("alter.log.dirs.replication.quota.window.num", INT, "11", "[1,]", NULL, 0,
+          "Samples kept for the throttle of moves between log directories."),
+    WORKS("alter.log.dirs.replication.quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
+          "Length of one sample of the throttle of moves between log directories."),
     WORKS("audit.log", STRING, "auto", "", NULL, OURS,
           "Where the audit log goes: the path of a file, stderr or off. With auto, it goes to "
           "stderr if the node has an authorizer or a listener with TLS or SASL."),
@@ -158,8 +158,9 @@ const struct config_key config_broker_keys[] = {
           "Length of one sample for controller_mutation_rate."),
     ACCEPTED("controller.socket.timeout.ms", INT, "30000", "", NULL, 0,
              "Socket timeout of requests to the controller."),
-    REFUSED("cordoned.log.dirs", LIST, "", "", NULL, STORED_PER_BROKER,
-            "Log directories that get no new replicas. Cordoning is not supported."),
+    WORKS("cordoned.log.dirs", LIST, "", "", NULL, DYNAMIC,
+          "The entries of log.dirs that get no new replicas, or * for all. A dynamic value is set "
+          "for one broker."),
     REFUSED("create.topic.policy.class.name", CLASS, NULL, "", NULL, 0,
             "A Java class that may veto the creation of topics; fluxmq cannot load Java classes. "
             "Use the topic.policy keys instead."),
@@ -750,9 +751,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("remote.log.storage.system.enable", BOOLEAN, "false", "", NULL, 0,
           "Whether this node has a bucket for tiered storage. A topic can be tiered only if every "
           "broker has one."),
-    ACCEPTED("replica.alter.log.dirs.io.max.bytes.per.second", LONG, "9223372036854775807", "[0,]",
-             NULL, DYNAMIC | UNLISTED,
-             "Maximum bytes per second for moves between log directories."),
+    WORKS("replica.alter.log.dirs.io.max.bytes.per.second", LONG, "9223372036854775807", "[0,]",
+          NULL, DYNAMIC | UNLISTED, "Maximum bytes per second for moves between log directories."),
     WORKS("replica.fetch.backoff.ms", INT, "1000", "[0,]", NULL, 0,
           "Pause of a follower after a failed fetch."),
     WORKS("replica.fetch.max.bytes", INT, "1048576", "[0,]", NULL, 0,
@@ -771,7 +771,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("replica.repair.bytes.per.second", LONG, "52428800", "[1,]", NULL, OURS | DYNAMIC,
           "Bytes per second that this node reads to find the damage in its offline replicas. It does not apply to a partition that is below its min ISR."),
     WORKS("replica.repair.enable", BOOLEAN, "true", "", NULL, OURS | DYNAMIC,
-          "Whether this node repairs its damaged replicas from the other replicas."),
+          "Whether this node repairs its damaged replicas from the other replicas, and makes those "
+          "of a failed log directory again."),
     WORKS("replica.scrub.bytes.per.second", LONG, "1048576", "[0,]", NULL, OURS | DYNAMIC,
           "Bytes per second that this node reads to compare replicas. 0 turns the comparison off."),
     WORKS("replica.scrub.interval.ms", LONG, "86400000", "[0,]", NULL, OURS | DYNAMIC,

@@ -1,6 +1,7 @@
 /* broker/config/config_rules.c -- rules that span several keys of a resource. */
 #include "broker/config/config_rules.h"
 
+#include "broker/config/config_cordon.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/config_dynamic.h"
 #include "broker/config/config_listener_keys.h"
@@ -174,7 +175,7 @@ enum err config_check_broker_entry(const struct config_entry *e, bool cluster_wi
     const struct config_key *of_listener = config_listener_key_find(e->key, &scope), *row = NULL;
     enum config_stored_only stored_only = config_stored_only(e->key, &row);
 
-    if (stored_only == STORED_ONLY_PER_BROKER && cluster_wide)
+    if ((stored_only == STORED_ONLY_PER_BROKER || str_eq_lit(e->key, CORDON_KEY)) && cluster_wide)
         return refuse_cluster_wide(e, why);
     if (stored_only != STORED_ONLY_NO)
         return row == NULL || config_check(row, e->value, why) == ERR_NONE ? ERR_NONE
@@ -258,6 +259,8 @@ enum err config_check_broker(const struct config *c, const struct image *image, 
             err = config_check_policy(image, &entries[i], why);
         if (err == ERR_NONE && !is_stored(c, image, &entries[i]))
             err = config_check_stored_only(c, &entries[i], why);
+        if (err == ERR_NONE && !is_stored(c, image, &entries[i]))
+            err = config_check_cordon(c, image, &entries[i], why);
         if (err != ERR_NONE)
             return err;
     }

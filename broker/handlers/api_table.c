@@ -50,6 +50,7 @@ static const struct api_row rows[] = {
     API(DELETE_ACLS, handle_delete_acls, EACH(ALTER, CLUSTER)),
     API(DESCRIBE_CONFIGS, handle_describe_configs, EACH(DESCRIBE_CONFIGS, TOPIC)),
     API(ALTER_CONFIGS, handle_alter_configs, EACH(ALTER_CONFIGS, TOPIC)),
+    API(ALTER_REPLICA_LOG_DIRS, handle_alter_replica_log_dirs, EACH(ALTER, CLUSTER)),
     API(DESCRIBE_LOG_DIRS, handle_describe_log_dirs, EACH(DESCRIBE, CLUSTER)),
     API(SASL_AUTHENTICATE, handle_sasl_authenticate, OPEN),
     API(CREATE_PARTITIONS, handle_create_partitions, EACH(ALTER, TOPIC)),

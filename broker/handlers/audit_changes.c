@@ -346,6 +346,22 @@ static void audit_elections(const struct request *r)
     }
 }
 
+static void audit_log_dirs(const struct request *r)
+{
+    const struct alter_replica_log_dirs_request *in = r->body;
+    const struct alter_replica_log_dirs_response *out = r->response;
+
+    for (int32_t d = 0, at = 0; d < in->dirs.n; d++)
+        for (int32_t t = 0; t < in->dirs.v[d].topics.n && at < out->results.n; t++, at++)
+            for (int32_t p = 0; p < out->results.v[at].partitions.n; p++)
+                request_audit_change(r, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME,
+                                     out->results.v[at].partitions.v[p].error_code,
+                                     "move %.*s-%d to the log directory %.*s",
+                                     STR_ARG(out->results.v[at].topic_name),
+                                     out->results.v[at].partitions.v[p].partition_index,
+                                     STR_ARG(in->dirs.v[d].path));
+}
+
 static void audit_update_features(const struct request *r)
 {
     const struct update_features_request *in = r->body;
@@ -399,6 +415,7 @@ void audit_changes(const struct request *r)
         [API_CREATE_ACLS] = audit_create_acls,
         [API_DELETE_ACLS] = audit_delete_acls,
         [API_ALTER_CONFIGS] = audit_alter_configs,
+        [API_ALTER_REPLICA_LOG_DIRS] = audit_log_dirs,
         [API_CREATE_PARTITIONS] = audit_create_partitions,
         [API_DELETE_GROUPS] = audit_delete_groups,
         [API_ELECT_LEADERS] = audit_elections,

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/config/config_cordon.h"
 #include "broker/replicas/space_gauge.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
@@ -230,6 +231,7 @@ static void take_sample(struct sample *s, struct peer_load_peer_load_dir *dirs)
 
         if (dirs != NULL) {
             dirs[d] = space_gauge_read(r->gauges[d], sums->held_bytes);
+            dirs[d].is_cordoned = config_is_cordoned(r->home->config, s->image, d);
             dirs[d].usable_bytes =
                 MIN(dirs[d].usable_bytes + sums->evictable_bytes, dirs[d].total_bytes);
         }

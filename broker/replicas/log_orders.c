@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/replicas/dir_mover.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "raft-meta/fsm/demotion.h"
@@ -15,7 +16,14 @@
 #define SOLE_STALL_NS (2 * LOG_ORDERS_STALL_NS)
 
 /* ORDER_FORGET precedes a creation if a checkpoint still has the partition's name. */
-enum order_kind { ORDER_CREATE, ORDER_FORGET, ORDER_DELETE, ORDER_RESTORE, ORDER_REOPEN };
+enum order_kind {
+    ORDER_CREATE,
+    ORDER_FORGET,
+    ORDER_DELETE,
+    ORDER_RESTORE,
+    ORDER_REOPEN,
+    ORDER_REMAKE
+};
 
 struct order {
     struct text_node by_name;
@@ -28,6 +36,7 @@ struct order {
         struct log_config config;
         struct log_origin from;
         struct log_reopening how;
+        int remake_index;
     };
     struct log *doomed;          /* a reference, or NULL */
     int64_t kept_high_watermark; /* -1: its records are deleted */
@@ -120,6 +129,18 @@ static void reopen(struct node *n, struct order *x)
         log_unref(l);
 }
 
+static void remake(struct node *n, struct order *x)
+{
+    struct log_order_result *r = &x->result;
+    struct errmsg why = {""};
+
+    r->has_log = log_placement_remake(n->logs, x->remake_index, &r->id, &why) == ERR_NONE;
+    r->has_failed = !r->has_log;
+    if (r->has_failed)
+        log_error(n->logger, "node", "%s-%d cannot be made again, which will be retried: %s",
+                  r->id.topic, r->id.partition, why.text);
+}
+
 static void carry_out(struct log_orders *o, struct order *x)
 {
     if (atomic_load(o->is_stopping))
@@ -128,6 +149,8 @@ static void carry_out(struct log_orders *o, struct order *x)
         restore(o->node, x);
     else if (x->kind == ORDER_REOPEN)
         reopen(o->node, x);
+    else if (x->kind == ORDER_REMAKE)
+        remake(o->node, x);
     else if (x->kind != ORDER_DELETE)
         create(o->node, x);
     else if (x->kept_high_watermark >= 0)
@@ -184,27 +207,32 @@ static bool is_stalled(const struct dir_orders *d)
     return view_of(d).stall_ns >= LOG_ORDERS_STALL_NS;
 }
 
-enum fitness { FIT, DEMOTED, STALLED, OFFLINE };
+enum fitness { FIT, DEMOTED, STALLED, CORDONED, OFFLINE };
 
 static enum fitness fitness_of(const struct placement_view *v, const struct broker_image *me)
 {
     if (v->is_offline)
         return OFFLINE;
+    if (v->is_cordoned)
+        return CORDONED;
     if (v->stall_ns >= LOG_ORDERS_STALL_NS)
         return STALLED;
     return directory_state_of(me, &v->id) != DIRECTORY_HEALTHY ? DEMOTED : FIT;
 }
 
 /* LO3 */
-static int place(const struct log_orders *o, const struct image *i)
+static int place(const struct log_orders *o, const struct image *i, const struct log_identity *id)
 {
+    int wished = dir_mover_take_wish(o->node->dir_mover, id);
     const struct broker_image *me = image_broker(i, o->node->config->node_id);
     int64_t best_rank = INT64_MAX;
     int best = 0;
 
     for (int k = 0; k < o->dir_count; k++) {
         struct placement_view v = view_of(&o->dirs[k]);
-        int64_t rank = (int64_t)fitness_of(&v, me) * INT32_MAX + v.log_count;
+        enum fitness fitness = fitness_of(&v, me);
+        int64_t rank =
+            k == wished && fitness < STALLED ? -1 : (int64_t)fitness * INT32_MAX + v.log_count;
 
         if (rank < best_rank) {
             best = k;
@@ -217,7 +245,8 @@ static int place(const struct log_orders *o, const struct image *i)
 static bool has_working_dir(const struct log_orders *o)
 {
     for (int k = 0; k < o->dir_count; k++)
-        if (!view_of(&o->dirs[k]).is_offline && !is_stalled(&o->dirs[k]))
+        if (!view_of(&o->dirs[k]).is_offline && !is_stalled(&o->dirs[k]) &&
+            !view_of(&o->dirs[k]).is_cordoned)
             return true;
     return false;
 }
@@ -287,7 +316,7 @@ void log_orders_create(struct log_orders *o, struct log_order_origin origin, con
     struct order *x = order_new(named >= 0 ? ORDER_FORGET : ORDER_CREATE, origin, id);
 
     x->config = *config;
-    submit(o, &o->dirs[named >= 0 ? named : place(o, i)], x);
+    submit(o, &o->dirs[named >= 0 ? named : place(o, i, id)], x);
 }
 
 bool log_orders_restore(struct log_orders *o, struct log_order_origin origin,
@@ -313,6 +342,18 @@ void log_orders_reopen(struct log_orders *o, struct log_order_origin origin, str
     x->doomed = log_ref(l);
     x->how = *how;
     submit(o, &o->dirs[o->dir_count + log_directory_index(log_directory(l))], x);
+}
+
+void log_orders_remake(struct log_orders *o, struct log_order_origin origin,
+                       const struct log_identity *id, int index)
+{
+    struct order *x = order_new(ORDER_REMAKE, origin, id);
+
+    x->remake_index = index;
+    x->doomed = log_manager_find(o->node->logs, &id->topic_id, id->partition);
+    if (x->doomed != NULL && view_of(&o->dirs[index]).is_offline)
+        index = log_directory_index(log_directory(x->doomed));
+    submit(o, &o->dirs[index], x);
 }
 
 void log_orders_delete(struct log_orders *o, struct log_order_origin origin, struct log *l)

@@ -10,6 +10,7 @@
  *  LO2  Each directory carries out its orders one at a time, the oldest first.
  *  LO3  A new log goes to the directory with the fewest partitions (Kafka's rule) among the
  *       healthiest ones. If that directory stalls before the order has begun, it is placed again.
+ *       A directory that AlterReplicaLogDirs has named comes first, and a cordoned one last.
  *  LO4  A restore or a reopening may read a whole log. So those have a second queue in each
  *       directory, for which no other order and no response waits.
  *
@@ -53,6 +54,9 @@ bool log_orders_restore(struct log_orders *o, struct log_order_origin origin,
                         const struct log_identity *id, const struct log_origin *from);
 void log_orders_reopen(struct log_orders *o, struct log_order_origin origin, struct log *l,
                        const struct log_reopening *how);
+/* See log_placement_remake(). The partition has no replica meanwhile. */
+void log_orders_remake(struct log_orders *o, struct log_order_origin origin,
+                       const struct log_identity *id, int index);
 
 struct log_order_result {
     struct log_order_origin origin;

@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/config/config_cordon.h"
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
+#include "broker/replicas/dir_rules.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/follower_token.h"
 #include "broker/replicas/kept_rules.h"
@@ -51,6 +53,8 @@ struct transition {
     _Atomic bool *incomplete; /* set when a log cannot be made */
     struct log *reopens;      /* a reference, if it only reopens this log */
     struct log_reopening how;
+    struct log_identity remakes; /* if it has a topic, in `names`, it only remakes this log */
+    int remake_index;
     struct topic_settings_cache *settings;
     const _Atomic bool *ended; /* the node stops: do no more of it */
 };
@@ -161,17 +165,6 @@ static bool in_sync(const struct node *n, const struct image *i, const struct pa
            !image_broker(i, n->config->node_id)->fenced;
 }
 
-static bool is_electable(const struct partition_image *p, int32_t node_id)
-{
-    bool member = false;
-
-    for (int r = 0; r < p->isr_count; r++)
-        member = member || p->isr[r] == node_id;
-    for (int r = 0; r < p->elr_count; r++)
-        member = member || p->elr[r] == node_id;
-    return member;
-}
-
 static void tell_replica(struct node *n, const struct image *i, const struct partition_image *p,
                          struct replica *r)
 {
@@ -183,7 +176,7 @@ static void tell_replica(struct node *n, const struct image *i, const struct par
      * would begin a second time, at another offset. */
     if (state.leader == n->config->node_id && !node_is_registered(n, i))
         state.leader = -1;
-    state.is_electable = is_electable(p, n->config->node_id);
+    state.is_electable = dir_rules_is_electable(p, n->config->node_id);
     if (tier_table_topic(image_tiers(i), &id->topic_id) != NULL && node_is_registered(n, i)) {
         struct tier_partition tier =
             tier_table_partition(image_tiers(i), &id->topic_id, id->partition);
@@ -256,7 +249,7 @@ static void drop_partition(struct node *n, const struct transition *x, const str
 
 /* Whether the log is in a directory that was offline when this node started, or may be: the image
  * need not have heard where it is, unless the replica `is_new`. It waits there for a start that
- * finds it (KIP-858): an empty one in another directory would then stand beside it. */
+ * finds it (KIP-858), or until dir_refill.c has it made again. */
 static bool is_on_failed_disk(const struct node *n, const struct partition_image *p, bool is_new,
                               const struct log_identity *id)
 {
@@ -663,6 +656,8 @@ static void carry_out(struct node *n, const struct transition *x)
 {
     const struct topic_image *t;
 
+    for (int k = 0; (x->brokers || x->all_configs) && k < log_manager_dir_count(n->logs); k++)
+        log_placement_cordon(n->logs, k, config_is_cordoned(n->config, x->after, k));
     if (x->everything || x->all_configs) {
         struct cleaner_config cleaner;
 
@@ -822,6 +817,17 @@ static void reopen_log(struct transitions *t, const struct transition *x)
     replica_unref(r);
 }
 
+static void remake_log(struct transitions *t, const struct transition *x)
+{
+    const struct log_identity *id = &x->remakes;
+
+    if (log_orders_is_open(t->log_orders, str_from(id->topic), id->partition) ||
+        !dir_rules_may_remake(t->owner, x->after, id))
+        return;
+    replica_manager_remove(t->owner->replicas, &id->topic_id, id->partition);
+    log_orders_remake(t->log_orders, origin_of(x), id, x->remake_index);
+}
+
 static void run_transition(struct transitions *t, struct transition *x)
 {
     if (x->truncates) {
@@ -832,6 +838,8 @@ static void run_transition(struct transitions *t, struct transition *x)
     } else {
         if (x->reopens != NULL)
             reopen_log(t, x);
+        else if (x->remakes.topic != NULL)
+            remake_log(t, x);
         else
             carry_out(t->owner, x);
         if (t->followed != NULL)
@@ -967,6 +975,19 @@ void transitions_reopen(struct transitions *t, struct log *l, const struct log_r
         x->how = *how;
         enqueue(t, x);
     }
+    mutex_unlock(&t->lock);
+}
+
+void transitions_remake(struct transitions *t, const struct log_identity *id, int index)
+{
+    struct transition *x = xcalloc(1, sizeof *x);
+
+    x->after = image_slot_acquire(&t->owner->images);
+    x->remakes = *id;
+    x->remakes.topic = x->names = xstrdup(id->topic);
+    x->remake_index = index;
+    mutex_lock(&t->lock);
+    enqueue(t, x);
     mutex_unlock(&t->lock);
 }
 

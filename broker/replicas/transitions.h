@@ -31,6 +31,8 @@ void transitions_retry(struct transitions *t, uint64_t now_ns);
 /* Gives the replica of this offline log a new log. It does nothing unless the image lists the
  * replica as offline (RP4). Any thread. */
 void transitions_reopen(struct transitions *t, struct log *l, const struct log_reopening *how);
+/* Gives the partition an empty log in this directory, if DM5 allows it. On the meta thread. */
+void transitions_remake(struct transitions *t, const struct log_identity *id, int index);
 /* Posts `m` once everything pushed before has been carried out, except for the logs that a
  * stalled directory has yet to create or delete. */
 void transitions_after(struct transitions *t, struct loop *loop, struct message *m);

@@ -100,11 +100,10 @@ struct written {
     int64_t start, recovery_point, high_watermark;
 };
 
-static struct written begin_writing(struct log *l)
+static struct written offsets_of(const struct log *l, int64_t high_watermark) REQUIRES(l->lock)
 {
-    struct written w = {.high_watermark = high_watermark_of(l)};
+    struct written w = {.high_watermark = high_watermark};
 
-    mutex_lock(&l->lock);
     w.start = l->settled_start;
     w.recovery_point = l->recovery_point;
     /* A start that has overtaken it has moved it: that is no word about a sync. */
@@ -117,11 +116,31 @@ static struct written begin_writing(struct log *l)
     if (atomic_load(&l->dir->needs_syncfs)) /* DB6 */
         w.recovery_point = MIN(w.recovery_point, MAX(l->synced_at_start, w.start));
     w.high_watermark = MIN(w.high_watermark, most);
-    l->writing_start = w.start;
-    if (restarts_again(l)) {
+    if (restarts_again(l))
         w = (struct written){.high_watermark = MIN(w.high_watermark, INT64_C(0))};
-        l->writing_start = -1;
-    }
+    return w;
+}
+
+/* An arriving log does not change, and its notes still describe its own directory's files. */
+static struct written offsets_of_arriving(struct log *l)
+{
+    int64_t high_watermark = high_watermark_of(l);
+
+    mutex_lock(&l->lock);
+    struct written w = offsets_of(l, high_watermark);
+
+    mutex_unlock(&l->lock);
+    return w;
+}
+
+static struct written begin_writing(struct log *l)
+{
+    int64_t high_watermark = high_watermark_of(l);
+
+    mutex_lock(&l->lock);
+    struct written w = offsets_of(l, high_watermark);
+
+    l->writing_start = restarts_again(l) ? -1 : w.start;
     l->writing_max = MAX(w.start, w.recovery_point);
     l->written_max = MAX(l->written_max, l->writing_max);
     l->writing_high_watermark = w.high_watermark;
@@ -189,10 +208,10 @@ static enum err write_checkpoints(struct log_dir *d, struct errmsg *why)
     for (size_t i = 0; i < count; i++) {
         struct log *l = all[i];
 
-        if (l->dir != d)
+        if (l->dir != d && l != d->arriving)
             continue;
 
-        struct written w = begin_writing(l);
+        struct written w = l == d->arriving ? offsets_of_arriving(l) : begin_writing(l);
 
         add_line(&recovery, &recovery_count, l, w.recovery_point);
         if (w.high_watermark >= 0)
@@ -246,6 +265,8 @@ static enum err write_starts(struct log_dir *d, struct errmsg *why) REQUIRES(d->
         if (start > 0)
             add_line(&starts, &start_count, all[i], start);
     }
+    if (d->arriving != NULL)
+        add_offset(&starts, &start_count, &d->arriving->id, offsets_of_arriving(d->arriving).start);
     add_unnamed(d, NULL, NULL, &starts, &start_count);
 
     enum err e = write_start_offsets(d, all, count, &starts, start_count, why);
@@ -286,9 +307,12 @@ bool log_save_start(struct log *l, int64_t offset)
 
     if (log_kept_start_offset(l) >= offset)
         return true;
-    log_dir_start_moved(l->dir); /* another thread may have settled it, and not said so yet */
-    if (save_starts(l->dir, &why) != ERR_NONE)
-        log_error(l->logger, "storage", "log start offsets cannot be saved: %s", why.text);
+    for (struct log_dir *d = NULL; d != l->dir;) { /* once more if the log moves meanwhile */
+        d = l->dir;
+        log_dir_start_moved(d); /* another thread may have settled it, and not said so yet */
+        if (save_starts(d, &why) != ERR_NONE)
+            log_error(l->logger, "storage", "log start offsets cannot be saved: %s", why.text);
+    }
     return log_kept_start_offset(l) >= offset;
 }
 
@@ -353,16 +377,17 @@ static void run_starts(struct job *j)
 void log_keep_start(struct log *l)
 {
     struct log_manager *m = l->dir->manager;
-    struct dir_clock *c = &m->clocks[l->dir->index];
 
     mutex_lock(&l->lock);
+    struct dir_clock *c = &m->clocks[l->dir->index];
+
     l->start_awaited = true;
     mutex_unlock(&l->lock);
     mutex_lock(&m->lock);
     c->starts_wanted = true;
     mutex_unlock(&m->lock);
     if (log_manager_claim_job(m, &c->starts, run_starts))
-        log_dir_submit(l->dir, JOB_SYNC, &c->starts.job);
+        log_dir_submit(c->dir, JOB_SYNC, &c->starts.job);
 }
 
 enum err log_dir_write_checkpoints(struct log_dir *d, struct errmsg *why)
@@ -374,12 +399,18 @@ enum err log_dir_write_checkpoints(struct log_dir *d, struct errmsg *why)
     return e;
 }
 
-enum err log_dir_lower_checkpoints(struct log *l, struct errmsg *why)
+enum err log_dir_lower_checkpoints(struct log *l, struct errmsg *why) NO_LOCK_CHECK
 {
     struct log_dir *d = l->dir;
     enum err e = ERR_NONE;
 
     mutex_lock(&d->checkpoint_lock);
+    while (l->dir != d) { /* it has moved */
+        mutex_unlock(&d->checkpoint_lock);
+        d = l->dir;
+        mutex_lock(&d->checkpoint_lock);
+    }
+
     bool wrong = l->written_high_watermark > high_watermark_of(l);
 
     mutex_lock(&l->lock);

@@ -84,6 +84,8 @@ void log_manager_unref(struct log_manager *m)
     free(m->clocks);
     for (struct list_node *n; (n = list_pop_front(&m->unnamed)) != NULL;)
         free(list_entry(n, struct unnamed, node));
+    for (struct list_node *n; (n = list_pop_front(&m->futures)) != NULL;)
+        free(list_entry(n, struct future, node));
     cleaner_free(m->cleaner);
     free_dirs(m);
     descriptor_share_deinit(&m->shared.descriptors);
@@ -294,6 +296,7 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
     mutex_init(&m->lock, m->env);
     hmap_init(&m->by_id, env_random_u64(m->env));
     list_init(&m->unnamed);
+    list_init(&m->futures);
     m->clocks = xcalloc((size_t)o->dir_count, sizeof *m->clocks);
     m->dirs = xcalloc((size_t)o->dir_count, sizeof *m->dirs);
     m->dir_count = o->dir_count;
@@ -374,6 +377,11 @@ struct log *log_manager_find(struct log_manager *m, const struct uuid *topic_id,
         (void)log_ref(l);
     mutex_unlock(&m->lock);
     return l;
+}
+
+bool log_manager_lists(struct log_manager *m, const struct log *l)
+{
+    return find_locked(m, &l->id.topic_id, l->id.partition) == l;
 }
 
 static void forget_order(struct log_manager *m) REQUIRES(m->lock)
@@ -475,6 +483,17 @@ void log_dir_each(struct log_dir *d, void (*fn)(void *ctx, struct log *l), void 
 
 /* ---- creating and deleting ---- */
 
+void log_placement_cordon(struct log_manager *m, int index, bool is_cordoned)
+{
+    atomic_store(&m->clocks[index].is_cordoned, is_cordoned);
+}
+
+static int64_t rank_for_new_log(const struct log_dir *d)
+{
+    return (int64_t)atomic_load(&d->manager->clocks[d->index].is_cordoned) * INT32_MAX +
+           atomic_load(&d->log_count);
+}
+
 static struct log_dir *emptiest(struct log_manager *m)
 {
     struct log_dir *best = NULL;
@@ -483,7 +502,7 @@ static struct log_dir *emptiest(struct log_manager *m)
         struct log_dir *d = &m->dirs[i];
 
         if (atomic_load(&d->offline) == NULL &&
-            (best == NULL || atomic_load(&d->log_count) < atomic_load(&best->log_count)))
+            (best == NULL || rank_for_new_log(d) < rank_for_new_log(best)))
             best = d;
     }
     return best;
@@ -496,8 +515,26 @@ struct placement_view log_placement_view(struct log_manager *m, int index)
     return (struct placement_view){.dir = d,
                                    .id = d->meta.directory_id,
                                    .is_offline = atomic_load(&d->offline) != NULL,
+                                   .is_cordoned = atomic_load(&m->clocks[index].is_cordoned),
                                    .log_count = atomic_load(&d->log_count),
                                    .stall_ns = log_dir_stall_ns(d)};
+}
+
+struct placement_space log_placement_space(struct log_manager *m, int index)
+{
+    const struct log_dir *d = &m->dirs[index];
+    int64_t capacity = (int64_t)MIN(atomic_load(&d->budget->capacity_bytes), UINT64_C(1) << 55);
+    int64_t usable = (int64_t)MIN(atomic_load(&d->budget->usable_bytes), (uint64_t)capacity);
+    struct placement_space s = {
+        .file_system = d->budget->first_dir != NULL ? d->budget->first_dir->index : index,
+        .capacity_bytes = capacity,
+        .used_bytes = MAX(capacity - usable - (int64_t)log_dir_kept_bytes(d), INT64_C(0)),
+        .margin_bytes = MIN(capacity / 16, INT64_C(1) << 30)};
+
+    s.spare_bytes = capacity > 0 ? usable - s.margin_bytes : INT64_MAX / 2;
+    if (atomic_load(&d->below_reserve) || atomic_load(&d->quota.is_used_up))
+        s.spare_bytes = MIN(s.spare_bytes, INT64_C(-1));
+    return s;
 }
 
 void log_dir_name_left(struct log_dir *d, const char *folder)
@@ -650,13 +687,12 @@ static struct log *claim_unnamed(struct log_manager *m, const struct log_identit
 
 /* The image does not know the log. Its folder is kept as a salvage entry (SV3): the image may be
  * the one that is wrong (a repaired quorum), and what was acknowledged is never dropped for it. */
-static void set_aside(struct log_manager *m, struct log *l)
+static void set_aside_because(struct log_manager *m, struct log *l, const char *reason)
 {
     char name[288];
 
     log_name(l, name);
-    log_warn(m->logger, "storage",
-             "%s is a stray partition: the cluster metadata does not assign it to this node", name);
+    log_warn(m->logger, "storage", "%s is a stray partition: %s", name, reason);
     take_out_of_table(m, l);
     log_lock_files(l);
     log_wait_for_openers(l);
@@ -664,6 +700,11 @@ static void set_aside(struct log_manager *m, struct log *l)
     log_dir_set_folder_aside(l->dir, name, "-stray", FOLDER_KEPT);
     log_unlock_files(l);
     let_go(l);
+}
+
+static void set_aside(struct log_manager *m, struct log *l)
+{
+    set_aside_because(m, l, "the cluster metadata does not assign it to this node");
 }
 
 /* Folders of this name that belong to nobody, or to an earlier topic, make way. */
@@ -868,31 +909,33 @@ enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
     return ERR_NONE;
 }
 
+int log_unlink_from_lists(struct log *l)
+{
+    int references = l->in_active + (l->sync_need != SYNC_NONE);
+
+    if (l->in_active)
+        list_remove(&l->active_node);
+    l->in_active = false;
+    if (l->sync_need != SYNC_NONE)
+        list_remove(&l->sync_node);
+    l->dir->awaited_count -= l->sync_need == SYNC_AWAITED;
+    l->sync_need = SYNC_NONE;
+    return references;
+}
+
 void log_leave_lists(struct log *l)
 {
-    bool was_active, was_queued;
-
     mutex_lock(&l->lock);
-    was_active = l->in_active;
-    l->in_active = false;
     mutex_lock(&l->dir->lock);
-    if (was_active)
-        list_remove(&l->active_node);
-    was_queued = l->sync_need != SYNC_NONE;
-    if (was_queued) {
-        list_remove(&l->sync_node);
-        l->dir->awaited_count -= l->sync_need == SYNC_AWAITED;
-        l->sync_need = SYNC_NONE;
-    }
+    int references = log_unlink_from_lists(l);
+
     mutex_unlock(&l->dir->lock);
     mutex_unlock(&l->lock);
-    if (was_active)
-        log_unref(l);
-    if (was_queued)
+    while (references-- > 0)
         log_unref(l);
 }
 
-enum log_fate { FATE_DELETED, FATE_STRAY, FATE_KEPT, FATE_DAMAGED };
+enum log_fate { FATE_DELETED, FATE_DELETED_NOW, FATE_STRAY, FATE_KEPT, FATE_DAMAGED };
 
 /* Returns its file.delete.delay.ms. */
 static int64_t close_log(struct log *l)
@@ -958,8 +1001,8 @@ static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
         log_note_kept(l, high_watermark);
     else if (fate == FATE_DAMAGED)
         log_note_damaged(l);
-    if (fate == FATE_DELETED)
-        log_dir_set_folder_aside(l->dir, folder, "-delete", delay_ms);
+    if (fate == FATE_DELETED || fate == FATE_DELETED_NOW)
+        log_dir_set_folder_aside(l->dir, folder, "-delete", fate == FATE_DELETED ? delay_ms : 0);
     else
         log_dir_set_folder_aside(l->dir, folder, "-stray", FOLDER_KEPT);
     log_unlock_files(l);
@@ -986,6 +1029,114 @@ void log_manager_keep_damaged(struct log_manager *m, struct log *l)
 void log_manager_keep_deleted(struct log_manager *m, struct log *l, int64_t high_watermark)
 {
     remove_log(m, l, FATE_KEPT, high_watermark);
+}
+
+/* It takes no lock that is held across a wait for the failed disk. */
+static void leave_behind(struct log_manager *m, struct log *l)
+{
+    mutex_lock(&m->lock);
+    log_manager_unlist(m, l);
+    atomic_fetch_sub(&l->dir->log_count, 1);
+    mutex_unlock(&m->lock);
+    mutex_lock(&l->lock);
+    l->closed = true;
+    l->observer = (struct log_observer){.ctx = NULL};
+    log_want(l, LOG_WORK_ROOM);
+    mutex_unlock(&l->lock);
+    let_go(l);
+}
+
+enum err log_placement_remake(struct log_manager *m, int index, const struct log_identity *id,
+                              struct errmsg *why)
+{
+    struct log *l = log_manager_find(m, &id->topic_id, id->partition);
+
+    if (l != NULL) {
+        CHECK(log_offline_reason(l) != NULL);
+        if (atomic_load(&l->dir->offline) != NULL)
+            leave_behind(m, l);
+        else
+            remove_log(m, l, FATE_DELETED_NOW, 0);
+        log_unref(l);
+    }
+
+    enum err e = log_placement_create(m, index, id, &m->options.default_config, &l, why);
+
+    if (e == ERR_NONE)
+        log_unref(l);
+    if (e == ERR_AGAIN)
+        (void)stand_in(&m->dirs[index], id, 0, 0, "its log directory has failed");
+    return e == ERR_AGAIN ? ERR_NONE : e;
+}
+
+/* Positive if `a` has the later records. */
+static int compare_ends(struct log *a, struct log *b)
+{
+    int64_t x = log_end_offset(a), y = log_end_offset(b);
+    int32_t x_epoch = log_leader_epoch_at(a, x - 1), y_epoch = log_leader_epoch_at(b, y - 1);
+
+    if (x_epoch != y_epoch && x_epoch >= 0 && y_epoch >= 0)
+        return x_epoch > y_epoch ? 1 : -1;
+    return (x > y) - (x < y);
+}
+
+/* Returns NULL if an operator must decide. */
+static struct log *valid_copy(struct log *a, struct log *b, const struct log_home *home)
+{
+    struct log *first = uuid_eq(&b->dir->meta.directory_id, &home->directory) ? b : a;
+    struct log *other = first == a ? b : a;
+    bool is_assigned = uuid_eq(&first->dir->meta.directory_id, &home->directory);
+
+    if (MUTANT(492))
+        return other;
+    if (log_offline_reason(first) != NULL)
+        return NULL;
+    if (log_offline_reason(other) != NULL)
+        return is_assigned && !home->is_only_replica ? first : NULL;
+    if (home->is_only_replica && !uuid_is_zero(&home->directory))
+        return is_assigned && compare_ends(first, other) > 0 ? first : NULL;
+    return (is_assigned && home->is_electable) || compare_ends(first, other) >= 0 ? first : other;
+}
+
+void log_placement_settle_copies(struct log_manager *m,
+                                 bool (*find)(void *ctx, const struct log_identity *id,
+                                              struct log_home *out),
+                                 void *ctx)
+{
+    size_t count;
+    struct log **all = log_manager_all(m, &count), *last = NULL;
+
+    for (size_t i = 0; i < count; i++) {
+        struct log *l = all[i], *valid = NULL;
+        struct log_home home;
+        struct errmsg why;
+
+        if (last != NULL && by_name_and_id(last, l) == 0 && find(ctx, &l->id, &home))
+            valid = valid_copy(last, l, &home);
+        if (valid != NULL) {
+            struct log *outdated = valid == l ? last : l;
+
+            errmsg_set(&why, "its copy in %s is replaced by the one in %s", outdated->dir->path,
+                       valid->dir->path);
+            set_aside_because(m, outdated, why.text);
+        }
+        last = valid != NULL ? valid : l;
+    }
+    for (size_t i = 0; i < count; i++)
+        log_unref(all[i]);
+    free(all);
+}
+
+void log_placement_give_up(struct log *l)
+{
+    log_set_offline(l, "it does not fit into %s, where it was being made again", l->dir->path);
+    mutex_lock(&l->lock);
+    struct log_observer observer = l->observer;
+
+    mutex_unlock(&l->lock);
+    log_kick(l);
+    if (observer.on_offline != NULL)
+        observer.on_offline(observer.ctx, l, log_offline_reason(l));
 }
 
 /* partition.metadata names another topic than the folder does, and the folder is right: a topic

@@ -458,6 +458,8 @@ void log_dir_end_life(struct log_dir *d)
         (void)discard(d, FILE_DISK_LIFE);
     }
     mutex_unlock(&d->checkpoint_lock);
+    if (d->manager->dir_count > 1) /* a checkpoint shows soon whether the whole disk has failed */
+        log_dir_start_moved(d);
 }
 
 void log_dir_forget_earlier_lives(struct log_dir *d)

@@ -24,6 +24,15 @@ struct unnamed {
     struct errmsg why;
 };
 
+/* The copy of a move that the last stop has interrupted. */
+struct future {
+    struct list_node node;
+    struct log_dir *dir;
+    struct log_identity id; /* without a topic id */
+    char topic[LOG_TOPIC_SIZE], name[256];
+};
+
+#define FUTURE_SUFFIX      "-future"
 #define FILE_META          "meta.properties"
 #define FILE_LOCK          ".lock"
 #define FILE_FORMAT        "fluxmq-format"
@@ -54,6 +63,7 @@ struct dir_clock {
     struct list removals; /* struct removal; under log_manager.lock, as is the next */
     bool starts_wanted;
     _Atomic bool needs_space;
+    _Atomic bool is_cordoned;
     _Atomic bool is_short, needs_uploads; /* of log_dir_tier.c, as is the next */
     uint64_t eviction_warn_ns;            /* under log_dir_shared.giving_way */
     uint64_t ticks; /* only `tick` uses it, and only `maintain` uses the rest */
@@ -81,6 +91,7 @@ struct log_manager {
     struct log **sorted; /* the same logs by name, without references; NULL after a change */
     uint64_t table_changes;
     struct list unnamed; /* struct unnamed */
+    struct list futures; /* struct future; nothing is added after the start */
     _Atomic bool closing;
 
     struct loop *loop; /* the clock; NULL until started */
@@ -239,6 +250,9 @@ void log_manager_remove_later(struct log_manager *m, const char *path, int64_t d
 void log_manager_remove_now(struct log_manager *m);
 /* Out of the directory's lists of active and of waiting logs. */
 void log_leave_lists(struct log *l);
+/* The same under both locks. Returns how many references the lists held. */
+int log_unlink_from_lists(struct log *l);
+bool log_manager_lists(struct log_manager *m, const struct log *l) REQUIRES(m->lock);
 /* "TOPIC-N" -> topic and partition; false for any other name. */
 bool folder_name_parse(const char *name, struct log_identity *out, char topic[LOG_TOPIC_SIZE]);
 /* The partition that was deleted or set aside and lies under this name now; false: none does. */

@@ -757,6 +757,24 @@ static void report_unknown(struct log_dir *d, const struct dir_entry *e)
              e->name);
 }
 
+static bool note_future(struct log_dir *d, const struct dir_entry *e)
+{
+    struct future *f = xcalloc(1, sizeof *f);
+
+    (void)snprintf(f->name, sizeof f->name, "%.*s", (int)stem_of_aside(e->name, FUTURE_SUFFIX),
+                   e->name);
+    if (!e->is_dir || !folder_name_parse(f->name, &f->id, f->topic)) {
+        free(f);
+        return false;
+    }
+    f->dir = d;
+    (void)snprintf(f->name, sizeof f->name, "%s", e->name);
+    mutex_lock(&d->manager->lock);
+    list_push_back(&d->manager->futures, &f->node);
+    mutex_unlock(&d->manager->lock);
+    return true;
+}
+
 /* The offset export and the state of share groups may have the names of Kafka's topics. */
 static bool has_own_id(struct log_dir *d, const char *folder)
 {
@@ -781,7 +799,8 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
         (void)log_dir_find_salvage(d->dir, e->name);
     /* Whatever has a partition's name counts as that partition, even if it is no directory. */
     if (!folder_name_parse(e->name, &id, topic)) {
-        report_unknown(d->dir, e);
+        if (!note_future(d->dir, e))
+            report_unknown(d->dir, e);
         return;
     }
 

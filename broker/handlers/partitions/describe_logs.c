@@ -3,8 +3,10 @@
  */
 #include <stdlib.h>
 
+#include "broker/config/config_cordon.h"
 #include "broker/context/node_context.h"
 #include "broker/network/authorize.h"
+#include "broker/replicas/dir_mover.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/cleaning_findings.h"
@@ -21,10 +23,16 @@
 
 /* ---- DescribeLogDirs ---- */
 
+struct listed_log {
+    struct log *log; /* a reference */
+    int64_t future_bytes, future_end_offset;
+    bool is_future;
+};
+
 /* What is in one directory. */
 struct dir_survey {
     struct log_dir_view view;
-    struct log **logs; /* that are asked for, by topic and partition, each with a reference */
+    struct listed_log *logs; /* that are asked for, by topic and partition */
     size_t count, capacity;
     /* What is wrong with any of its logs, for `fluxmq status`. */
     struct peer_log_dir_state_peer_log_finding findings[FINDINGS_MAX];
@@ -48,7 +56,7 @@ static void release_logs(void *p)
     struct dir_survey *d = p;
 
     for (size_t i = 0; i < d->count; i++)
-        log_unref(d->logs[i]);
+        log_unref(d->logs[i].log);
     free(d->logs);
 }
 
@@ -142,10 +150,20 @@ static void look_at_cleaning(struct request *r, struct dir_survey *d, const stru
     replica_unref(replica);
 }
 
+static void list_log(struct dir_survey *d, struct listed_log l)
+{
+    if (d->count == d->capacity) {
+        d->capacity = MAX(d->capacity * 2, (size_t)64);
+        d->logs = xrealloc(d->logs, d->capacity * sizeof *d->logs);
+    }
+    d->logs[d->count++] = l;
+}
+
 static void survey_log(void *ctx, struct log *l)
 {
     struct log_survey *s = ctx;
-    struct dir_survey *d = &s->dirs[log_directory_index(log_directory(l))];
+    struct dir_place place = dir_mover_place(s->request->home->dir_mover, l);
+    struct dir_survey *d = &s->dirs[place.current];
     const struct log_identity *id = log_identity(l);
     const struct uuid none = {{0}};
 
@@ -155,11 +173,10 @@ static void survey_log(void *ctx, struct log *l)
     look_at_cleaning(s->request, d, id);
     if (s->wanted != NULL && !target_set_has(s->wanted, str_from(id->topic), &none, id->partition))
         return;
-    if (d->count == d->capacity) {
-        d->capacity = MAX(d->capacity * 2, (size_t)64);
-        d->logs = xrealloc(d->logs, d->capacity * sizeof *d->logs);
-    }
-    d->logs[d->count++] = log_ref(l);
+    list_log(d, (struct listed_log){.log = log_ref(l)});
+    if (place.future >= 0)
+        list_log(&s->dirs[place.future], (struct listed_log){log_ref(l), place.future_bytes,
+                                                             place.future_end_offset, true});
 }
 
 /* All directories at once: each look at the node's logs sorts them. False without memory. */
@@ -185,10 +202,18 @@ static bool same_topic(const struct log *a, const struct log *b)
     return strcmp(log_identity(a)->topic, log_identity(b)->topic) == 0;
 }
 
-static void fill_partition(struct request *r, struct log *l,
+static void fill_partition(struct request *r, const struct listed_log *listed,
                            struct describe_log_dirs_response_describe_log_dirs_partition *out)
 {
+    struct log *l = listed->log;
+
     out->partition_index = log_identity(l)->partition;
+    out->is_future_key = listed->is_future;
+    if (listed->is_future) {
+        out->partition_size = listed->future_bytes;
+        out->offset_lag = MAX(log_end_offset(l) - listed->future_end_offset, (int64_t)0);
+        return;
+    }
     out->partition_size = log_size_bytes(l);
     /* How far the log is behind what is committed; -1: it cannot be used. */
     out->offset_lag =
@@ -196,7 +221,6 @@ static void fill_partition(struct request *r, struct log *l,
             ? -1
             : MAX(replica_manager_high_watermark(r->home->replicas, l) - log_end_offset(l),
                   (int64_t)0);
-    out->is_future_key = false;
 }
 
 static bool fill_topics(struct request *r, const struct dir_survey *d,
@@ -205,21 +229,21 @@ static bool fill_topics(struct request *r, const struct dir_survey *d,
     int32_t topics = 0;
 
     for (size_t i = 0; i < d->count; i++)
-        topics += i == 0 || !same_topic(d->logs[i], d->logs[i - 1]);
+        topics += i == 0 || !same_topic(d->logs[i].log, d->logs[i - 1].log);
     if (!CODEC_ARRAY(&r->arena, out->topics, topics,
                      describe_log_dirs_response_describe_log_dirs_topic))
         return false;
     for (size_t t = 0, first = 0, end; first < d->count; t++, first = end) {
         struct describe_log_dirs_response_describe_log_dirs_topic *topic = &out->topics.v[t];
 
-        for (end = first + 1; end < d->count && same_topic(d->logs[end], d->logs[first]);)
+        for (end = first + 1; end < d->count && same_topic(d->logs[end].log, d->logs[first].log);)
             end++;
-        topic->name = str_from(log_identity(d->logs[first])->topic);
+        topic->name = str_from(log_identity(d->logs[first].log)->topic);
         if (!CODEC_ARRAY(&r->arena, topic->partitions, (int64_t)(end - first),
                          describe_log_dirs_response_describe_log_dirs_partition))
             return false;
         for (size_t i = first; i < end; i++)
-            fill_partition(r, d->logs[i], &topic->partitions.v[i - first]);
+            fill_partition(r, &d->logs[i], &topic->partitions.v[i - first]);
     }
     return true;
 }
@@ -302,6 +326,7 @@ static bool fill_log_dirs(struct request *r, const struct image *i)
             dir->total_bytes = shown_bytes(d->view.space.total_bytes);
             dir->usable_bytes = shown_bytes(d->view.space.free_bytes);
         }
+        dir->is_cordoned = config_is_cordoned(r->home->config, i, n);
         if (!fill_topics(r, d, dir))
             return false;
     }

@@ -283,6 +283,8 @@ row("DescribeCluster", "Describe Cluster, AlterConfigs Cluster", lambda w, v: {
 row("DescribeAcls", "Describe Cluster", lambda w, v: AN_ACL._replace(name="a-missing").filter())
 row("CreateAcls", "Alter Cluster", lambda w, v: {"Creations": [AN_ACL.creation()]})
 row("DeleteAcls", "Alter Cluster", lambda w, v: {"Filters": [AN_ACL._replace(name="a-missing").filter()]})
+row("AlterReplicaLogDirs", "Alter Cluster", lambda w, v: {
+    "Dirs": [{"Path": "/missing", "Topics": [{"Name": "hidden", "Partitions": [0]}]}]})
 row("DescribeLogDirs", "Describe Cluster", lambda w, v: {"Topics": [{"Topic": "hidden", "Partitions": [0]}]})
 row("ElectLeaders", "Alter Cluster", lambda w, v: {
     "TopicPartitions": each_name("Topic", Partitions=[0]), "TimeoutMs": TIMEOUT_MS})

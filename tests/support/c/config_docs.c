@@ -53,7 +53,8 @@ static const struct subject working_subjects[] = {
      "security.inter.broker.*,connection*,max.connection*,socket.*,queued.*,io.uring.*,fetch.*,"
      "max.incremental.*,max.request.*"},
     {"Storage", "See [Disks](../operate/disks.md).",
-     "log.dir*,metadata.log.dir,adopt.log.dirs,num.recovery.*,log.flush.*"},
+     "log.dir*,cordoned.log.dirs,alter.log.dirs.*,replica.alter.log.dirs.*,metadata.log.dir,adopt."
+     "log.dirs,num.recovery.*,log.flush.*"},
     {"Topic policy", "See [Topic policy](../operate/topic-policy.md).", "topic.policy.*"},
     {"Creating and deleting topics", "These keys apply to all topics.",
      "auto.create.*,delete.topic.*,num.partitions,default.replication.factor"},
@@ -108,7 +109,7 @@ static const struct subject ignored_subjects[] = {
     {"Log directories",
      "A node always preallocates space in small steps, and it checkpoints log start offsets and\n"
      "high watermarks with the recovery points. A running node moves no replica between its disks.",
-     "log.*,alter.log.dirs.*,*.alter.log.dirs.*,replica.high.*"},
+     "log.*,*.alter.log.dirs.*,replica.high.*"},
     {"Java metrics and client telemetry", "`metrics.listener` serves the node's metrics instead.",
      "kafka.metrics.*,metric*,telemetry.*"},
     {"Security",

@@ -1,0 +1,301 @@
+#include "broker/replicas/dir_refill.h"
+
+#include <stdlib.h>
+
+#include "broker/events/recorder.h"
+#include "broker/replicas/dir_rules.h"
+#include "broker/replicas/repair_rules.h"
+#include "broker/replicas/transitions.h"
+#include "protocol/base/hmap.h"
+#include "storage/dir/log_dir_health.h"
+#include "storage/dir/log_placement.h"
+
+#define GUARD_MS        20
+#define SEARCH_TICKS    30
+#define RETRY_TICKS     5
+#define ORDERS_PER_TICK 1000
+
+struct lost_key {
+    struct uuid topic_id;
+    int32_t partition;
+};
+
+/* A replica of a failed directory, until it is in its ISR again. */
+struct lost {
+    struct list_node node;
+    struct text_node by_key;
+    struct lost_key key;
+    struct log_identity id;
+    int64_t expected_bytes; /* 0 if the directory had failed before the start */
+    int target;             /* -1 while it has none */
+    uint64_t due_tick;
+    bool is_given_up, has_warned;
+    char topic[];
+};
+
+struct dir_refill {
+    struct node *home;
+    struct list lost;
+    struct hmap by_key;
+    struct loop_timer guard;
+    uint64_t ticks, search_tick;
+    int failed_count, failed_dir; /* the second is any of them */
+    bool is_busy;
+    uint64_t guarded_dirs; /* one bit for each target of a replica that is catching up */
+};
+
+/* What one tick has promised. */
+struct round {
+    int64_t bytes[CONFIG_DIRS_MAX]; /* by file system */
+    int ordered[CONFIG_DIRS_MAX];
+    int order_count, homeless_count;
+};
+
+static int dir_of(const struct log *l)
+{
+    return log_directory_index(log_directory(l));
+}
+
+static bool has_failed(const struct dir_refill *r, int index)
+{
+    return log_manager_dir_health(r->home->logs, index).is_offline;
+}
+
+static struct log *log_of(const struct dir_refill *r, const struct lost *x)
+{
+    return log_manager_find(r->home->logs, &x->id.topic_id, x->id.partition);
+}
+
+static void forget(struct dir_refill *r, struct lost *x)
+{
+    list_remove(&x->node);
+    hmap_remove(&r->by_key, &x->by_key.node);
+    free(x);
+}
+
+/* ---- finding them ---- */
+
+static struct str text_of(const struct lost_key *key)
+{
+    return (struct str){(const char *)key, sizeof *key};
+}
+
+static void add_if_lost(struct dir_refill *r, const struct topic_image *t, int32_t partition)
+{
+    const struct lost_key key = {t->id, partition};
+    struct log *l = log_manager_find(r->home->logs, &t->id, partition);
+
+    if ((l == NULL || has_failed(r, dir_of(l))) &&
+        hmap_find_text(&r->by_key, text_of(&key)) == NULL) {
+        struct lost *x = xcalloc(1, sizeof *x + (size_t)t->name.len + 1);
+
+        memcpy(x->topic, t->name.ptr, (size_t)t->name.len);
+        x->key = key;
+        x->id = (struct log_identity){x->topic, t->id, partition};
+        x->expected_bytes = l != NULL ? log_size_bytes(l) : 0;
+        x->target = -1;
+        list_push_back(&r->lost, &x->node);
+        hmap_insert_text(&r->by_key, &x->by_key, text_of(&x->key));
+    }
+    if (l != NULL)
+        log_unref(l);
+}
+
+static void search(struct dir_refill *r, const struct image *i)
+{
+    r->search_tick = r->ticks + SEARCH_TICKS;
+    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
+         t = image_topic_next(i, t->name))
+        for (int32_t p = 0; p < t->partition_count; p++)
+            if (replica_directory(topic_partition(t, p), r->home->config->node_id) != NULL)
+                add_if_lost(r, t, p);
+}
+
+/* ---- DM4 ---- */
+
+/* The replica is tried again when twice its present size is free. */
+static void give_up_if_behind(struct dir_refill *r, struct lost *x, const struct image *i)
+{
+    const struct partition_image *p = repair_rules_partition(r->home, i, &x->id);
+    struct log *l = log_of(r, x);
+
+    if (l == NULL)
+        return;
+    if (p != NULL && p->leader >= 0 && !dir_rules_is_electable(p, r->home->config->node_id) &&
+        log_offline_reason(l) == NULL) {
+        x->expected_bytes = MAX(x->expected_bytes, 2 * log_size_bytes(l));
+        x->is_given_up = true;
+        x->due_tick = 0;
+        log_placement_give_up(l);
+    }
+    log_unref(l);
+}
+
+static void on_guard(struct loop_timer *t)
+{
+    struct dir_refill *r = CONTAINER_OF(t, struct dir_refill, guard);
+    struct image *i = image_slot_acquire(&r->home->images);
+
+    for (int k = 0; k < log_manager_dir_count(r->home->logs); k++) {
+        if ((r->guarded_dirs >> k & 1) == 0 ||
+            log_placement_space(r->home->logs, k).spare_bytes >= 0)
+            continue;
+        r->guarded_dirs &= ~(UINT64_C(1) << k);
+        list_for_each (n, &r->lost)
+            if (list_entry(n, struct lost, node)->target == k)
+                give_up_if_behind(r, list_entry(n, struct lost, node), i);
+    }
+    image_unref(i);
+    if (r->guarded_dirs != 0)
+        loop_timer_set(t, after_ms(env_now_ns(r->home->env), GUARD_MS));
+}
+
+static void promise(struct dir_refill *r, struct round *w, int target, int64_t bytes)
+{
+    w->bytes[log_placement_space(r->home->logs, target).file_system] += MAX(bytes, INT64_C(0));
+    r->guarded_dirs |= UINT64_C(1) << target;
+}
+
+/* Of the directories that keep a second margin, this is the one with the fewest partitions. */
+static int choose_target(const struct dir_refill *r, const struct round *w, const struct image *i,
+                         int64_t bytes)
+{
+    int best = -1, best_count = INT32_MAX;
+
+    for (int k = 0; k < log_manager_dir_count(r->home->logs); k++) {
+        struct placement_space s = log_placement_space(r->home->logs, k);
+
+        if (s.spare_bytes - s.margin_bytes - w->bytes[s.file_system] < bytes ||
+            !dir_rules_is_target(r->home, i, k))
+            continue;
+
+        int count = log_placement_view(r->home->logs, k).log_count + w->ordered[k];
+
+        if (count < best_count) {
+            best = k;
+            best_count = count;
+        }
+    }
+    return best;
+}
+
+/* ---- one tick ---- */
+
+static void review(struct dir_refill *r, struct round *w, struct lost *x, const struct image *i)
+{
+    const struct partition_image *p = repair_rules_partition(r->home, i, &x->id);
+    struct log *l = log_of(r, x);
+    bool is_remade = l != NULL && !has_failed(r, dir_of(l));
+
+    if (is_remade)
+        x->target = dir_of(l);
+    else if (x->due_tick <= r->ticks)
+        x->target = -1;
+    x->is_given_up = x->is_given_up && is_remade;
+    if (p == NULL ||
+        (is_remade && !x->is_given_up &&
+         (log_offline_reason(l) != NULL || dir_rules_is_electable(p, r->home->config->node_id))))
+        forget(r, x);
+    else if (x->target >= 0)
+        promise(r, w, x->target, x->expected_bytes - (is_remade ? log_size_bytes(l) : 0));
+    if (l != NULL)
+        log_unref(l);
+}
+
+static void order(struct dir_refill *r, struct round *w, struct lost *x, const struct image *i)
+{
+    if (x->due_tick > r->ticks || (x->target >= 0 && !x->is_given_up) ||
+        w->order_count == ORDERS_PER_TICK || !dir_rules_may_remake(r->home, i, &x->id))
+        return;
+    x->due_tick = r->ticks + RETRY_TICKS;
+    if (x->is_given_up) {
+        transitions_remake(r->home->transitions, &x->id, r->failed_dir);
+        return;
+    }
+    x->target = choose_target(r, w, i, x->expected_bytes);
+    if (x->target < 0) {
+        w->homeless_count += !x->has_warned;
+        x->has_warned = true;
+        return;
+    }
+    promise(r, w, x->target, x->expected_bytes);
+    w->ordered[x->target]++;
+    w->order_count++;
+    transitions_remake(r->home->transitions, &x->id, x->target);
+}
+
+static void report(const struct node *n, const struct round *w)
+{
+    for (int k = 0; k < log_manager_dir_count(n->logs); k++)
+        if (w->ordered[k] > 0)
+            recorder_observe(n->recorder,
+                             (struct event){.kind = EVENT_REPLICA_REMADE,
+                                            .node = n->config->node_id,
+                                            .partition_count = w->ordered[k]},
+                             "node %d copies %d replica(s) from their leaders into %s, because "
+                             "their log directory has failed",
+                             n->config->node_id, w->ordered[k], n->config->log_dirs[k]);
+    if (w->homeless_count > 0)
+        log_warn(n->logger, "node",
+                 "%d replica(s) of a failed log directory stay offline, because no healthy and "
+                 "uncordoned directory of this node has space for them (see "
+                 "docs/operate/troubleshooting.md)",
+                 w->homeless_count);
+}
+
+void dir_refill_tick(struct dir_refill *r, const struct image *i)
+{
+    int dir_count = log_manager_dir_count(r->home->logs), failed_count = 0;
+    struct round w = {.order_count = 0};
+
+    if (r->ticks++ == 0)
+        loop_timer_init(&r->guard, r->home->meta_loop, on_guard);
+    for (int k = 0; k < dir_count; k++) {
+        if (has_failed(r, k)) {
+            failed_count++;
+            r->failed_dir = k;
+        }
+    }
+    if (failed_count == 0 || dir_count == 1 || !dir_rules_apply(i))
+        return;
+    if (failed_count != r->failed_count || r->search_tick <= r->ticks)
+        search(r, i);
+    r->failed_count = failed_count;
+    r->guarded_dirs = 0;
+    list_for_each_safe (n, &r->lost)
+        review(r, &w, list_entry(n, struct lost, node), i);
+    list_for_each (n, &r->lost)
+        order(r, &w, list_entry(n, struct lost, node), i);
+    report(r->home, &w);
+    r->is_busy = r->guarded_dirs != 0;
+    on_guard(&r->guard);
+}
+
+bool dir_refill_is_busy(const struct dir_refill *r)
+{
+    return r != NULL && r->is_busy;
+}
+
+struct dir_refill *dir_refill_new(struct node *n)
+{
+    struct dir_refill *r = xcalloc(1, sizeof *r);
+
+    r->home = n;
+    list_init(&r->lost);
+    hmap_init(&r->by_key, 0); /* no client chooses a topic id */
+    return r;
+}
+
+void dir_refill_end(struct dir_refill *r)
+{
+    if (r->ticks > 0)
+        loop_timer_stop(&r->guard);
+}
+
+void dir_refill_free(struct dir_refill *r)
+{
+    list_for_each_safe (n, &r->lost)
+        forget(r, list_entry(n, struct lost, node));
+    hmap_deinit(&r->by_key);
+    free(r);
+}

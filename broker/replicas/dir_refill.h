@@ -1,0 +1,19 @@
+/* broker/replicas/dir_refill.h -- makes the replicas of a failed log directory again in healthy
+ * ones, and watches the space while they catch up (docs/internals/directory-moves.md).
+ *
+ * Thread: the meta thread.
+ */
+#ifndef FLUXMQ_BROKER_DIR_REFILL_H
+#define FLUXMQ_BROKER_DIR_REFILL_H
+
+#include "broker/context/node_context.h"
+
+struct dir_refill *dir_refill_new(struct node *n);
+void dir_refill_free(struct dir_refill *r);
+/* Once a second. */
+void dir_refill_tick(struct dir_refill *r, const struct image *i);
+void dir_refill_end(struct dir_refill *r);
+/* Whether a remade replica has yet to join its ISR. `r` may be NULL. */
+bool dir_refill_is_busy(const struct dir_refill *r);
+
+#endif

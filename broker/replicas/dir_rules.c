@@ -1,0 +1,92 @@
+#include "broker/replicas/dir_rules.h"
+
+#include "broker/config/config_cordon.h"
+#include "broker/replicas/repair_rules.h"
+#include "raft-meta/fsm/demotion.h"
+#include "raft-meta/fsm/feature_levels.h"
+#include "storage/dir/log_placement.h"
+
+bool dir_rules_apply(const struct image *i)
+{
+    return image_feature(i, "fluxmq.version") >= DIRECTORY_MOVES_LEVEL;
+}
+
+bool dir_rules_is_target(const struct node *n, const struct image *i, int index)
+{
+    struct placement_view v = log_placement_view(n->logs, index);
+
+    return !v.is_offline && !config_is_cordoned(n->config, i, index) &&
+           directory_state_of(image_broker(i, n->config->node_id), &v.id) == DIRECTORY_HEALTHY;
+}
+
+bool dir_rules_all_cordoned(const struct node *n, const struct image *i)
+{
+    bool has_cordoned = false;
+
+    for (int k = 0; k < log_manager_dir_count(n->logs); k++) {
+        if (config_is_cordoned(n->config, i, k))
+            has_cordoned = true;
+        else if (!log_placement_view(n->logs, k).is_offline)
+            return false;
+    }
+    return has_cordoned;
+}
+
+bool dir_rules_is_electable(const struct partition_image *p, int32_t node_id)
+{
+    bool member = false;
+
+    for (int r = 0; r < p->isr_count; r++)
+        member = member || p->isr[r] == node_id;
+    for (int r = 0; r < p->elr_count; r++)
+        member = member || p->elr[r] == node_id;
+    return member;
+}
+
+bool dir_rules_may_remake(const struct node *n, const struct image *i,
+                          const struct log_identity *id)
+{
+    const struct partition_image *p = repair_rules_partition(n, i, id);
+
+    if (p == NULL || p->leader < 0 || !node_is_registered(n, i) ||
+        dir_rules_is_electable(p, n->config->node_id) || !repair_rules_apply(n, i, p))
+        return false;
+
+    struct log *l = log_manager_find(n->logs, &id->topic_id, id->partition);
+
+    if (l == NULL)
+        return true;
+
+    bool is_offline = log_offline_reason(l) != NULL;
+
+    log_unref(l);
+    return is_offline && repair_rules_is_listed(n, i, id);
+}
+
+bool dir_rules_is_assigned(const struct node *n, const struct image *i, const struct log *l)
+{
+    const struct partition_image *p = repair_rules_partition(n, i, log_identity(l));
+    struct placement_view v = log_placement_view(n->logs, log_directory_index(log_directory(l)));
+
+    return p != NULL && uuid_eq(replica_directory(p, n->config->node_id), &v.id);
+}
+
+static bool find_home(void *ctx, const struct log_identity *id, struct log_home *out)
+{
+    struct node *n = ctx;
+    struct image *i = image_slot_acquire(&n->images);
+    const struct partition_image *p = dir_rules_apply(i) ? repair_rules_partition(n, i, id) : NULL;
+
+    if (p != NULL)
+        *out = (struct log_home){.directory = *replica_directory(p, n->config->node_id),
+                                 .is_electable = dir_rules_is_electable(p, n->config->node_id),
+                                 .is_only_replica = p->replica_count == 1};
+    image_unref(i);
+    return p != NULL;
+}
+
+void dir_rules_settle_copies(struct node *n)
+{
+    if (log_manager_dir_count(n->logs) > 1)
+        log_placement_settle_copies(n->logs, find_home, n);
+}
