@@ -1080,6 +1080,19 @@ static int compare_ends(struct log *a, struct log *b)
     return (x > y) - (x < y);
 }
 
+static bool has_left_a_copy(const struct log *l)
+{
+    char path[LOG_PATH_MAX];
+    struct errmsg ignored;
+    struct file *f;
+
+    log_path(l, FILE_MOVED, path);
+    if (file_open(l->env, path, FILE_READ_ONLY, &f, &ignored) != ERR_NONE)
+        return false;
+    file_unref(f);
+    return true;
+}
+
 /* Returns NULL if an operator must decide. */
 static struct log *valid_copy(struct log *a, struct log *b, const struct log_home *home)
 {
@@ -1091,10 +1104,10 @@ static struct log *valid_copy(struct log *a, struct log *b, const struct log_hom
         return other;
     if (log_offline_reason(first) != NULL)
         return NULL;
-    if (log_offline_reason(other) != NULL)
-        return is_assigned && !home->is_only_replica ? first : NULL;
     if (home->is_only_replica && !uuid_is_zero(&home->directory))
-        return is_assigned && compare_ends(first, other) > 0 ? first : NULL;
+        return is_assigned && has_left_a_copy(first) ? first : NULL;
+    if (log_offline_reason(other) != NULL)
+        return is_assigned ? first : NULL;
     return (is_assigned && home->is_electable) || compare_ends(first, other) >= 0 ? first : other;
 }
 

@@ -32,6 +32,9 @@ struct future {
     char topic[LOG_TOPIC_SIZE], name[256];
 };
 
+/* In a partition directory: a move has left an outdated copy in a directory that failed (DM3). */
+#define FILE_MOVED "fluxmq-moved"
+
 #define FUTURE_SUFFIX      "-future"
 #define FILE_META          "meta.properties"
 #define FILE_LOCK          ".lock"

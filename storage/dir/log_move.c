@@ -178,8 +178,10 @@ static enum err sync_names(struct log_dir *d, struct errmsg *why)
 }
 
 /* If a name cannot be taken away for good, its directory must vouch for nothing (DM2). */
-static void retire_folder(struct log_dir *d, const char *folder, int64_t delay_ms)
+static void retire_folder(const struct log *l, struct log_dir *d, const char *folder,
+                          int64_t delay_ms)
 {
+    char path[LOG_PATH_MAX];
     struct errmsg why;
 
     errmsg_set(&why, "the outdated copy of %s cannot be renamed", folder);
@@ -187,6 +189,9 @@ static void retire_folder(struct log_dir *d, const char *folder, int64_t delay_m
         return;
     log_dir_end_life(d);
     log_dir_set_offline(d, why.text);
+    log_path(l, FILE_MOVED, path);
+    if (file_replace(l->env, path, "\n", 1, &why) != ERR_NONE)
+        log_warn(l->logger, "storage", "%s", why.text);
 }
 
 /* DM1. A start misses neither a log whose published offset is 0, nor one that only a checkpoint
@@ -310,7 +315,7 @@ static enum err commit(struct log_move *v, int64_t delay_ms, struct errmsg *why)
         log_dir_name_left(left, folder);
     }
     if (v->name[0] == '\0')
-        retire_folder(left, folder, log_space_is_low(left, &ignored) ? 0 : delay_ms);
+        retire_folder(v->log, left, folder, log_space_is_low(left, &ignored) ? 0 : delay_ms);
     if (v->cell != 0)
         published_forget(left->published, v->cell);
     v->cell = 0;

@@ -1126,6 +1126,18 @@ void faults_heal(struct faults *f)
         (void)fiber_spawn(f->run->driver, "service manager", run_service_manager, f);
 }
 
+void faults_break_second_directory(struct faults *f, int node)
+{
+    struct machine *m = machine_at(f, node);
+
+    f->patients[node].eio = true;
+    note_loss(f, node);
+    oracle_disk_broken(f->run->oracle, node);
+    oracle_disk_failing(f->run->oracle, node);
+    machine_set_disk_fault(m, &(struct disk_fault_options){.kind = DISK_FAULT_WRITE_EIO,
+                                                           .pattern = machine_second_directory(m)});
+}
+
 void faults_take_down_by(struct faults *f, int node, enum fault_kind kind)
 {
     faults_disturb(f, true);

@@ -23,6 +23,8 @@ void faults_starve(struct faults *f, int node, bool on);
 void faults_disturb(struct faults *f, bool begins);
 /* The same for a fault that may delay clients, but must not fence a node or move a leader. */
 void faults_disturb_clients(struct faults *f, bool begins);
+/* All writes there fail. The caller takes that back, and restarts the node. */
+void faults_break_second_directory(struct faults *f, int node);
 /* Returns 0 if no node that can be looked at knows one. */
 int faults_quorum_leader(const struct faults *f);
 /* Whether a power failure, or a full, failing or lost disk, may have taken data since then. */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/dir_moves.h"
 #include "tests/sim/workloads/client.h"
 #include "tests/sim/workloads/keyed.h"
 #include "tests/sim/workloads/workload_schemas.h"
@@ -580,7 +581,8 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
         .voters = has_observers(p) ? 3 : p->nodes,
         .founder = has_founder(p),
         .workers = p->workers,
-        .two_directories = p->nodes > 1 && (p->faults & (1u << FAULT_DIRECTORY)) != 0,
+        .two_directories = (p->nodes > 1 && (p->faults & (1u << FAULT_DIRECTORY)) != 0) ||
+                           dir_moves_are_planned(p),
         .disk_bytes = DISK_BYTES,
         /* With a segment for every batch there are thousands: a slow disk would be busy
          * with them for minutes. */
@@ -781,7 +783,8 @@ static void start_work(struct run *r, struct client *c)
     bool has_drills = plan_has_outages(&r->plan, EXTRA_DRILLS);
     bool has_strikes = plan_has_outages(&r->plan, EXTRA_RETIREMENT) && r->txns != NULL;
     bool has_sick_disks = plan_has_outages(&r->plan, EXTRA_SICK_DISKS);
-    uint32_t later = has_sick_disks || has_drills || has_strikes ? operators : 0;
+    bool has_failed_dir = plan_has_outages(&r->plan, EXTRA_DIR_MOVES);
+    uint32_t later = has_failed_dir || has_sick_disks || has_drills || has_strikes ? operators : 0;
 
     if (plan_has_outages(&r->plan, EXTRA_ROT) && r->tiered == NULL)
         rot_run(c);
@@ -805,6 +808,11 @@ static void start_work(struct run *r, struct client *c)
         drills_run(r);
     if (has_sick_disks)
         sick_disks_run(r);
+    if (has_failed_dir)
+        dir_moves_fail_directory(r);
+    for (int i = 0; dir_moves_are_planned(&r->plan) && i < 2; i++)
+        start_named(r, "operator who moves replicas between disks", CLIENT_NEWEST,
+                    dir_moves_operator);
     start_clients(r, later);
     for (int i = 0; r->undo != NULL && i < UNDO_OPERATORS; i++)
         start_named(r, "operator who deletes and restores", CLIENT_NEWEST, undo_operator);

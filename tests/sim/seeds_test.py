@@ -73,6 +73,12 @@ def test_seeds_that_damage_all_copies():
     assert subprocess.call([SIMULATOR, "--seeds", "6", "--first", "8", "--plan", "n=3,w=1,f=1,s=1000,e=20000"]) == 0
 
 
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_seeds_with_directory_moves(nodes):
+    plan = f"n={nodes},w=60015,f=f,s=8000,e=40000"
+    assert subprocess.call([SIMULATOR, "--seeds", "3", "--first", "1", "--plan", plan]) == 0
+
+
 @pytest.mark.build("asan", "fluxmq_sim")
 @pytest.mark.parametrize(
     "seeds",

@@ -276,8 +276,8 @@ def test_a_replica_of_unknown_size_does_not_fill_its_target(fluxmq, tmp_path):
         fill(c, 40)
         assert alter(node, 0) == STORAGE_ERROR
         c.stop(1)
-        (tmp_path / "b").rename(tmp_path / "gone")
-        (tmp_path / "b").write_text("not a directory")
+        (tmp_path / "b/.lock").unlink()
+        (tmp_path / "b/.lock").mkdir()
         c.start([1])
         patiently(lambda: "1 replica(s) of a failed log directory stay offline" in node.log_since_start(), what="that")
         assert "does not fit into" in node.log_since_start()

@@ -108,7 +108,8 @@ static const struct subject ignored_subjects[] = {
      "offsets.*,group.coordinator.*,transaction.*,add.partitions.*"},
     {"Log directories",
      "A node always preallocates space in small steps, and it checkpoints log start offsets and\n"
-     "high watermarks with the recovery points. A running node moves no replica between its disks.",
+     "high watermarks with the recovery points. Each directory receives one moving replica at a "
+     "time.",
      "log.*,*.alter.log.dirs.*,replica.high.*"},
     {"Java metrics and client telemetry", "`metrics.listener` serves the node's metrics instead.",
      "kafka.metrics.*,metric*,telemetry.*"},
