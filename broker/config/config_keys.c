@@ -769,7 +769,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("replica.lag.time.max.ms", LONG, "30000", "", NULL, 0,
           "A follower that has not caught up for this long leaves the ISR."),
     WORKS("replica.repair.bytes.per.second", LONG, "52428800", "[1,]", NULL, OURS | DYNAMIC,
-          "Bytes per second that this node reads to find the damage in its offline replicas. It does not apply to a partition that is below its min ISR."),
+          "Bytes per second that this node reads to find the damage in its offline replicas. It "
+          "does not apply to a partition that is below its min ISR."),
     WORKS("replica.repair.enable", BOOLEAN, "true", "", NULL, OURS | DYNAMIC,
           "Whether this node repairs its damaged replicas from the other replicas, and makes those "
           "of a failed log directory again."),

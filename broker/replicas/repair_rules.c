@@ -63,9 +63,11 @@ int32_t repair_rules_witness(const struct node *n, const struct image *i,
     return -1;
 }
 
-uint64_t repair_rules_pause_ns(const struct node *n, const struct image *i, const struct partition_image *p, uint64_t bytes)
+uint64_t repair_rules_pause_ns(const struct node *n, const struct image *i,
+                               const struct partition_image *p, uint64_t bytes)
 {
     if (p->leader < 0 || p->isr_count < p->effective_min_isr)
         return 0; /* producers wait for this repair */
-    return bytes * UINT64_C(1000000000) / (uint64_t)config_number(n->config, i, "replica.repair.bytes.per.second");
+    return bytes * UINT64_C(1000000000) /
+           (uint64_t)config_number(n->config, i, "replica.repair.bytes.per.second");
 }

@@ -34,6 +34,7 @@ int32_t repair_rules_witness(const struct node *n, const struct image *i,
                              const struct partition_image *p, const struct repair_search *s);
 
 /* How long a scan of this partition waits after the node has scanned so many bytes. */
-uint64_t repair_rules_pause_ns(const struct node *n, const struct image *i, const struct partition_image *p, uint64_t bytes);
+uint64_t repair_rules_pause_ns(const struct node *n, const struct image *i,
+                               const struct partition_image *p, uint64_t bytes);
 
 #endif

@@ -386,7 +386,8 @@ static int32_t witness_of(struct repairer *r, struct repair *x, const struct ima
 }
 
 /* A long pause is taken in parts, because the rate or the ISR may change. */
-static void scan(struct repairer *r, struct repair *x, const struct image *i, const struct partition_image *p)
+static void scan(struct repairer *r, struct repair *x, const struct image *i,
+                 const struct partition_image *p)
 {
     uint64_t due_ns = r->scanned_ns + repair_rules_pause_ns(r->home, i, p, r->scanned_bytes);
     uint64_t now = now_ns(r);

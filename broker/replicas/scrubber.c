@@ -122,7 +122,8 @@ static void work_sum(struct job *j)
 {
     struct sum_task *t = CONTAINER_OF(j, struct sum_task, job);
 
-    t->err = (t->only_inspects ? log_inspect : log_sum)(t->log, t->from, t->limit, t->bytes, &t->sum);
+    t->err =
+        (t->only_inspects ? log_inspect : log_sum)(t->log, t->from, t->limit, t->bytes, &t->sum);
 }
 
 static void on_summed(struct job *j)
@@ -327,9 +328,11 @@ static void report_damage(struct scrubber *s, const struct sum_task *t)
 
     found.is_damage = true;
     (void)snprintf(found.text, sizeof found.text,
-                   "%s near offset %" PRId64 ", and no other replica is in sync. It stays online until a reader reaches that place. Check the disk",
+                   "%s near offset %" PRId64 ", and no other replica is in sync. It stays online "
+                   "until a reader reaches that place. Check the disk",
                    t->err == ERR_IO ? "cannot be read" : "is damaged", MAX(t->from, t->sum.to));
-    (void)snprintf(found.labels, sizeof found.labels, "topic=\"%s\",partition=\"%d\"", s->at.topic, s->at.partition);
+    (void)snprintf(found.labels, sizeof found.labels, "topic=\"%s\",partition=\"%d\"", s->at.topic,
+                   s->at.partition);
     if (still_holds(&found, image))
         report(s, &found);
     image_unref(image);
@@ -383,8 +386,7 @@ static bool is_compared(const struct scrubber *s, const struct image *i,
     const struct broker_image *leader = p != NULL ? image_broker(i, p->leader) : NULL;
     const struct endpoint_image *at = leader != NULL ? node_peer_endpoint(s->home, leader) : NULL;
 
-    if (at == NULL || me == NULL ||
-        !in_isr(p, node_id) || p->leader_recovery == LEADER_RECOVERING)
+    if (at == NULL || me == NULL || !in_isr(p, node_id) || p->leader_recovery == LEADER_RECOVERING)
         return false;
     *out =
         (struct compared){.topic_id = t->id,
@@ -392,7 +394,8 @@ static bool is_compared(const struct scrubber *s, const struct image *i,
                           .leader = p->leader,
                           .leader_epoch = p->leader_epoch,
                           .token = follower_token(image_feature(i, "fluxmq.version"), me, leader),
-                          .port = at->port, .is_alone = p->isr_count < 2};
+                          .port = at->port,
+                          .is_alone = p->isr_count < 2};
     (void)snprintf(out->topic, sizeof out->topic, "%.*s", STR_ARG(t->name));
     (void)snprintf(out->host, sizeof out->host, "%.*s", STR_ARG(at->host));
     return true;
@@ -614,7 +617,8 @@ static void on_own_sum(struct sum_task *t)
         wait_until(s, now_ns(s) + LATER_NS);
     else if (t->err != ERR_NONE || t->sum.batches == 0)
         on_last_sum(s, t);
-    else if (scrub_skips(&s->scrub, &t->sum, leads(s) || s->differs ? t->sum.to : log_touched_offset(log)))
+    else if (scrub_skips(&s->scrub, &t->sum,
+                         leads(s) || s->differs ? t->sum.to : log_touched_offset(log)))
         wait_until(s, now_ns(s));
     else
         ask(s);
@@ -774,7 +778,10 @@ struct scrubber *scrubber_new(struct node *n, struct loop *loop)
                        "1 for each replica on this node that differs from its leader; the labels "
                        "give the offsets and checksums",
                        write_differences, s);
-    metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_replica_damaged", "1 for each replica on this node that is damaged and stays online, because no other replica is in sync", write_damage, s);
+    metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_replica_damaged",
+                       "1 for each replica on this node that is damaged and stays online, because "
+                       "no other replica is in sync",
+                       write_damage, s);
     return s;
 }
 
