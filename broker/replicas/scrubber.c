@@ -81,6 +81,7 @@ struct scrubber {
     bool differs; /* so the rest of it is only checked */
     struct compared at;
     struct scrub scrub;
+    int64_t end_offset; /* its first high watermark, or steady writes would keep the round here */
     struct sum_task own;
     struct peer_link link;
     int32_t correlation_id;
@@ -641,13 +642,15 @@ static void begin_piece(struct scrubber *s)
     }
     replica_look(r, &v);
     s->has_led = s->has_led || leads(s);
-    if (s->scrub.piece_bytes == 0)
+    if (s->scrub.piece_bytes == 0) {
+        s->end_offset = v.high_watermark;
         scrub_begin(&s->scrub, v.log_start_offset,
                     MIN(MAX(bytes_per_second(s), PIECE_BYTES_MIN), PIECE_BYTES_MAX));
+    }
     s->scrub.offset = MAX(s->scrub.offset, v.log_start_offset);
     s->own.log = log_ref(replica_log(r));
     s->own.from = s->scrub.offset;
-    s->own.limit = v.high_watermark;
+    s->own.limit = MIN(v.high_watermark, s->end_offset);
     s->own.bytes = s->scrub.look_bytes;
     s->own.only_inspects = s->at.is_alone && !MUTANT(483);
     s->own.done = on_own_sum;

@@ -188,6 +188,20 @@ def test_a_sole_replica_reports_its_damage_and_serves(site, at):
     await_well(t)
 
 
+def test_steady_writes_do_not_keep_the_scrubber_in_one_partition(site):
+    c, t = site
+    t.out("config", "set", "--cluster", "replica.scrub.bytes.per.second=200000", "--yes")
+    c.create("t", replicas=[[2, 3]])
+    c.wait_serving()
+    with c.nodes[2].connect() as conn:
+        def write_and_count():
+            wire.produce(conn, "t", 0, wire.encode_batch([(None, b"v", ())]))
+            return c.nodes[3].metric(ROUNDS)
+
+        first = write_and_count()
+        patiently(lambda: write_and_count() >= first + 2, pause=0.02, what="two rounds of the scrubber")
+
+
 def test_a_secured_cluster_repairs(fluxmq, tmp_path):
     authority = Authority(tmp_path)
     identity = authority.issue("/CN=node", ["127.0.0.1"])
