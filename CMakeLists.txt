@@ -321,9 +321,9 @@ if(FLUXMQ_TESTS)
     if(EXISTS ${CMAKE_SOURCE_DIR}/tests/sim/main.c)
         add_executable(fluxmq_sim ${SIM})
         target_link_libraries(fluxmq_sim PRIVATE fluxmq_warnings fluxmq_sim_core)
-        target_link_options(fluxmq_sim PRIVATE # demotions.c, rewinds.c, skips.c, schema_history.c and tiered.c
+        target_link_options(fluxmq_sim PRIVATE # for the checkers and tiered.c
             -Wl,--wrap=fsm_set_directory_health,--wrap=fsm_partition_change,--wrap=fsm_place_commit
-            -Wl,--wrap=fsm_tier_adopt
+            -Wl,--wrap=fsm_tier_adopt,--wrap=fsm_alter_reassignments,--wrap=fsm_set_configs
             -Wl,--wrap=fsm_change_subject,--wrap=fsm_split_schema_settings,--wrap=image_slot_publish
             -Wl,--wrap=tier_sizes_block_bytes,--wrap=tier_sizes_page_entries)
         add_executable(sim_oracle_check tests/sim/checkers/oracle_check.c tests/sim/checkers/oracle.c

@@ -15,6 +15,8 @@
 #include "broker/events/recorder.h"
 #include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
+#include "broker/healing/agent.h"
+#include "broker/healing/healer.h"
 #include "broker/links/dead_letter_client.h"
 #include "broker/links/links.h"
 #include "broker/network/acceptor.h"
@@ -90,6 +92,7 @@ struct node_private {
     struct unknown_txns *unknown_txns;
     struct offset_export *offset_export;
     struct node_watch *watch;
+    struct healer *healer;
     /* start, on the meta thread */
     struct message raft_ready, logs_ready, listening, stop;
     bool raft_is_ready, logs_are_ready, stopping;
@@ -107,6 +110,7 @@ struct node_private {
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
     struct message samples_over;
     struct message dir_mover_over;
+    struct message healer_over, healing_over;
     _Atomic int quiet_workers;
     struct job close_logs;
     struct file *metadata_lock; /* raft writes there until it is closed */
@@ -277,6 +281,7 @@ static void on_tick(struct loop_timer *t)
     marker_writer_tick(p->markers);
     unknown_txns_tick(p->unknown_txns);
     offset_export_tick(p->offset_export);
+    healer_tick(p->healer);
     node_watch_tick(p->watch);
     backup_slot_tick(p->node->backup_slot, env_now_ns(p->node->env));
     loop_timer_set(t, env_now_ns(p->node->env) + REPLICA_TICK_NS);
@@ -414,6 +419,14 @@ static void on_voter_link(void *ctx, int32_t node_id, bool up)
         lost_links_on_lost(&n->lost_links, node_id, env_now_ns(n->env));
 }
 
+static void on_healing(void *ctx, int32_t from, const struct peer_healing_frame *frame)
+{
+    struct node *n = ctx;
+
+    healing_agent_on_frame(n->healing, from, frame);
+    healer_on_frame(n->private->healer, from, frame);
+}
+
 static enum err on_note_raft_files(void *ctx, struct errmsg *why)
 {
     struct node *n = ctx;
@@ -515,6 +528,7 @@ static void fill_raft_options(struct node *n, struct raft_node_options *o)
         .on_delta = on_delta,
         .on_txns = on_txns,
         .on_voter_link = on_voter_link,
+        .on_healing = on_healing,
         .knows_features = knows_features,
         .on_note_raft_files = on_note_raft_files,
         .on_fatal = start_failed,
@@ -596,6 +610,7 @@ static void on_meta_start(struct loop *loop, void *ctx)
     n->meta_loop = loop;
     p->watch = node_watch_new(n, membership_incarnation(p->membership));
     membership_attach(p->membership, loop);
+    p->healer = healer_new(n);
     loop_timer_init(&p->tick, loop, on_tick);
 }
 
@@ -754,6 +769,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     p->markers = marker_writer_new(n);
     p->unknown_txns = unknown_txns_new(n);
     p->offset_export = offset_export_new(n);
+    n->healing = healing_agent_new(n);
 
     e = env_loop_new(n->env, "fluxmq-meta", on_meta_start, n, &n->meta_loop, why);
     if (e != ERR_NONE)
@@ -944,6 +960,22 @@ static void on_export_over(struct message *m)
     load_report_end(p->node->load_report, &p->samples_over);
 }
 
+static void on_healing_over(struct message *m)
+{
+    struct node_private *p = CONTAINER_OF(m, struct node_private, healing_over);
+
+    p->export_over.run = on_export_over;
+    offset_export_end(p->offset_export, &p->export_over);
+}
+
+static void on_healer_over(struct message *m)
+{
+    struct node_private *p = CONTAINER_OF(m, struct node_private, healer_over);
+
+    p->healing_over.run = on_healing_over;
+    healing_agent_end(p->node->healing, &p->healing_over);
+}
+
 /* Nothing here leads any more, as far as others could take over [H30]. */
 static void on_left(void *ctx)
 {
@@ -956,8 +988,8 @@ static void on_left(void *ctx)
     membership_end(p->membership);
     marker_writer_end(p->markers);
     unknown_txns_end(p->unknown_txns);
-    p->export_over.run = on_export_over;
-    offset_export_end(p->offset_export, &p->export_over);
+    p->healer_over.run = on_healer_over;
+    healer_end(p->healer, &p->healer_over);
 }
 
 static void on_stop(struct message *m)
@@ -1008,6 +1040,8 @@ void node_free(struct node *n)
     marker_writer_free(p->markers);
     unknown_txns_free(p->unknown_txns);
     offset_export_free(p->offset_export);
+    healer_free(p->healer);
+    healing_agent_free(n->healing);
     cluster_metrics_free(p->cluster_metrics);
     partition_metrics_free(p->partition_metrics);
     free(p->load_metrics);

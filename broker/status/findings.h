@@ -101,6 +101,7 @@ struct cluster_status {
     int32_t quorum_leader, quorum_epoch; /* leader -1: the node that was asked knows none */
     bool is_out_of_touch;                /* that node knows the leader, but does not hear from it */
     const struct peer_view *view;        /* of that node; NULL if its software does not send one */
+    const struct peer_healing *healing;  /* likewise, or if the controller has not reported yet */
     struct status_problem *problems;
     int32_t problem_count;
     int64_t silent_leaders;  /* partitions whose leader has not responded to us */

@@ -48,6 +48,7 @@ struct gathering {
     struct status_error error;
     enum quorum_knowledge knowledge; /* of the node that `s` is from */
     struct peer_view view;           /* likewise */
+    struct peer_healing healing;
     bool skips_transactions, knows_transaction_rights, skips_groups;
     struct cluster_status s;
     int64_t partition_capacity;
@@ -148,6 +149,7 @@ static const struct describe_cluster_response *describe_cluster(struct gathering
     const struct describe_cluster_response *r;
 
     quorum_members_request(&g->a, &q);
+    CHECK(own_tag_add(&g->a, &q.unknown_tags, OWN_TAG_HEALING, "", 0));
     r = ask(g, c, API_DESCRIBE_CLUSTER, &q);
     if (r != NULL)
         (void)own_tag_get(&g->a, r->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, members);
@@ -221,6 +223,10 @@ static bool ask_cluster(struct gathering *g, struct connection *c)
     take_controllers(g, &members);
     g->view = view_of(&g->a, r);
     g->s.view = g->view.node_id >= 0 ? &g->view : NULL;
+    g->s.healing =
+        own_tag_get(&g->a, r->unknown_tags, OWN_TAG_HEALING, &peer_healing_desc, &g->healing)
+            ? &g->healing
+            : NULL;
     mark_unreached_controllers(g);
     g->s.cluster_id = r->cluster_id;
     g->s.node_count = MAX(r->brokers.n, 0);

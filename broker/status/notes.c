@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "broker/client/view.h"
+#include "broker/status/healing.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
 
@@ -58,6 +59,7 @@ void status_notes_print(const struct cluster_status *s, int limit, struct text *
 {
     json_t *missing = list_missing(s);
 
+    status_healing_print(s->healing, limit, t);
     if (s->unreplicated_count > 0) {
         text_add(t, "note: %d topic%s only one replica", s->unreplicated_count,
                  s->unreplicated_count == 1 ? " has" : "s have");
@@ -90,6 +92,7 @@ void status_notes_put(const struct cluster_status *s, int limit, json_t *report)
     json_object_set_new(report, "missing", list_missing(s));
     json_object_set_new(report, "node_problems", problems);
     json_object_set_new(report, "partitions_with_silent_leader", json_integer(s->silent_leaders));
+    json_object_set_new(report, "healing", status_healing_json(s->healing, limit));
     json_object_set_new(report, "single_replica_topics",
                         json_pack("{si so ss?}", "count", s->unreplicated_count, "topics", topics,
                                   "why", s->unreplicated_count > 0 ? single_replica_advice : NULL));

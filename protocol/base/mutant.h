@@ -140,6 +140,12 @@
     X(330, "n=3,w=5,f=1,s=3000,e=8000", "a demotion ignores the min ISR")                          \
     X(331, "n=3,w=5,f=1,s=3000,e=8000", "a stalled disk is demoted although all are stalled")      \
     X(332, "n=3,w=5,f=1,s=3000,e=8000", "a relapse does not prolong a demotion")                   \
+    X(500, "n=5,w=5,f=1,s=1000,e=80000", "healing moves a pinned topic")                           \
+    X(501, "n=5,w=5,f=1,s=1000,e=80000", "healing replaces brokers that vanished together")        \
+    X(502, "n=5,w=5,f=1,s=1000,e=80000", "moves go on when healing is turned off")                 \
+    X(503, "n=5,w=5,f=1,s=1000,e=80000", "healing replaces a node in maintenance")                 \
+    X(504, "n=5,w=5,f=1,s=1000,e=80000", "healing ignores the free space")                         \
+    X(505, "n=5,w=5,f=1,s=9000,e=80000", "healing does not wait for a broker's timeout")           \
     X(340, "n=1,w=5,f=1", "a restarted log shows consumers an early end")                          \
     X(341, "n=1,w=5,f=100", "a running sync leaves no mark for recovery")                          \
     X(342, "n=1,w=5,f=100", "recovery rewrites nothing after a failed sync")                       \
@@ -178,8 +184,8 @@
     X(440, "n=1,w=5,f=20000001,b=3", "a full disk evicts a segment that is not uploaded")          \
     X(441, "n=1,w=5,f=20000001,b=1", "a full disk keeps its uploaded segments")                    \
     X(450, "n=1,w=5,f=1,b=3", "a check overlooks the newest objects of its listing")               \
-    X(451, "n=3,w=5,f=180010,b=3", "a manifest that a sweep has deleted proves another store") \
-    X(482, "n=3,w=1,f=1,s=1000,e=20000", "a damaged replica supplies no batch for a repair") \
+    X(451, "n=3,w=5,f=180010,b=3", "a manifest that a sweep has deleted proves another store")     \
+    X(482, "n=3,w=1,f=1,s=1000,e=20000", "a damaged replica supplies no batch for a repair")       \
     X(483, "n=3,w=1,f=1,s=1000,e=20000", "the scrubber takes a sole replica offline")
 
 #ifdef FLUXMQ_MUTANTS

@@ -87,7 +87,7 @@ bool healing_broker_is_gone(const struct image *i, int32_t node, int64_t now_ms,
 {
     const struct broker_image *b = image_broker(i, node);
 
-    return b == NULL || (is_away(i, b) && now_ms - b->state_ms >= timeout_ms);
+    return b == NULL || (is_away(i, b) && (now_ms - b->state_ms >= timeout_ms || MUTANT(505)));
 }
 
 /* The fenced brokers that still have replicas. The others have been replaced, and do not count. */

@@ -428,6 +428,7 @@ static bool may_come(bool dialed, enum peer_frame_type type)
     case PEER_FEED:
         return dialed;
     case PEER_QUORUM_VIEW: /* to voters as a message, to observers as an answer */
+    case PEER_HEALING:
         return true;
     default:
         return type > PEER_STATE && !dialed;

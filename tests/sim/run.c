@@ -17,12 +17,14 @@
 #include "tests/sim/recovery/rescue.h"
 #include "tests/sim/retirement.h"
 #include "tests/sim/rot.h"
+#include "tests/sim/self_healing.h"
 #include "tests/sim/sick_disks.h"
 #include "tests/sim/streams/streams.h"
 #include "tests/sim/tier/tiered.h"
 #include "tests/sim/undo/undo.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/demotions.h"
+#include "tests/sim/checkers/healing_rules.h"
 #include "tests/sim/checkers/rewinds.h"
 #include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/checkers/schema_history.h"
@@ -404,6 +406,16 @@ static void draw_undo(struct plan *p)
         p->extras |= 1u << EXTRA_UNDO;
 }
 
+/* The checks of queues and of restores rely on replicas that stay where they are. */
+static void draw_healing(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x3c6ef372fe94f82b) + 19;
+
+    if (draw_chance(&x, 50) && p->seed > 100 && p->queue_kinds == 0 &&
+        (p->extras & 1u << EXTRA_UNDO) == 0)
+        p->extras |= 1u << EXTRA_HEALING;
+}
+
 void plan_draw(struct plan *p, uint64_t seed)
 {
     static const int64_t index_bytes[] = {8, 16, 24, 64, 400, 1 << 20};
@@ -441,6 +453,7 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_streams(p);
     draw_tiers(p);
     draw_undo(p);
+    draw_healing(p);
 }
 
 int32_t plan_first_partitions(const struct plan *p, int topic)
@@ -457,7 +470,7 @@ bool plan_has_outages(const struct plan *p, enum extra e)
 
 /* ---- the nodes ---- */
 
-#define OVERRIDES_MAX 48
+#define OVERRIDES_MAX 52
 
 struct overrides {
     char text[OVERRIDES_MAX][96];
@@ -496,6 +509,10 @@ static void override_cluster(struct overrides *o, const struct plan *p, int node
     override_number(o, "replica.lag.time.max.ms", p->lag_ms);
     override_number(o, "replica.fetch.wait.max.ms", p->fetch_wait_ms);
     override_number(o, "unclean.recovery.wait.ms", p->recovery_wait_ms);
+    if (plan_has_outages(p, EXTRA_HEALING)) {
+        override_number(o, "cluster.healing.broker.timeout.ms", HEALING_TIMEOUT_MS);
+        override_number(o, "cluster.healing.interval.ms", 500);
+    }
 }
 
 /* What happens by itself only in minutes, hours or days, and so in no run. */
@@ -784,7 +801,10 @@ static void start_work(struct run *r, struct client *c)
     bool has_strikes = plan_has_outages(&r->plan, EXTRA_RETIREMENT) && r->txns != NULL;
     bool has_sick_disks = plan_has_outages(&r->plan, EXTRA_SICK_DISKS);
     bool has_failed_dir = plan_has_outages(&r->plan, EXTRA_DIR_MOVES);
-    uint32_t later = has_failed_dir || has_sick_disks || has_drills || has_strikes ? operators : 0;
+    bool has_healing = plan_has_outages(&r->plan, EXTRA_HEALING);
+    uint32_t later = has_healing || has_failed_dir || has_sick_disks || has_drills || has_strikes
+                         ? operators
+                         : 0;
 
     if (plan_has_outages(&r->plan, EXTRA_ROT) && r->tiered == NULL)
         rot_run(c);
@@ -813,6 +833,8 @@ static void start_work(struct run *r, struct client *c)
     for (int i = 0; dir_moves_are_planned(&r->plan) && i < 2; i++)
         start_named(r, "operator who moves replicas between disks", CLIENT_NEWEST,
                     dir_moves_operator);
+    if (has_healing)
+        self_healing_begin(r);
     start_clients(r, later);
     for (int i = 0; r->undo != NULL && i < UNDO_OPERATORS; i++)
         start_named(r, "operator who deletes and restores", CLIENT_NEWEST, undo_operator);
@@ -1006,6 +1028,8 @@ static void drive(void *arg)
     r->stopping = true;
     sim_trace(r->sim, "clients finish");
     wait_for_clients(r);
+    if (plan_has_outages(&r->plan, EXTRA_HEALING))
+        self_healing_settle(r);
     sim_trace(r->sim, "last writes");
     serve(r, &c);
     sim_trace(r->sim, "last read");
@@ -1033,6 +1057,7 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
         .disturbed_ns = 0,
     };
     demotions_observe(r->sim);
+    healing_rules_observe(r);
     rewinds_observe(r->sim);
     if (p->disasters > 0) {
         rescue_run(r);

@@ -117,7 +117,8 @@ const char *fault_name(enum fault_kind f);
     X(SICK_DISKS, "stalled, relapsing and slow directories")                                       \
     X(UNDO, "deletions, purges and restores") /* with any number of nodes */                       \
     X(ROT, "damage in all copies of a partition")                                                  \
-    X(DIR_MOVES, "moves between log directories") /* with any number of nodes */
+    X(DIR_MOVES, "moves between log directories") /* with any number of nodes */                   \
+    X(HEALING, "cluster.healing=on")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,

@@ -67,6 +67,7 @@ function notes(s) {
       ...named.flatMap((t, i) => [i > 0 && ", ", link(t, "topics", t)]),
       total > named.length && ` and ${count(total - named.length)} more`],
     s.share_group_state?.note,
+    ...(s.healing?.summary ? [s.healing.summary, ...s.healing.notes] : []).map((text) => `healing: ${text}`),
     resting.length > 0 && `${nodeNames(resting)} ${resting.length > 1 ? "are" : "is"} in maintenance`,
   ].filter(Boolean);
   return all.length > 0 && notice("", h("h2", {}, "Notes"), h("ul", {}, all.map((note) => h("li", {}, note))));
@@ -104,6 +105,17 @@ function totals(s) {
     ["Being reassigned", count(isStale ? undefined : s.reassigning ?? undefined)],
   ]);
 }
+
+/** @returns {Table<HealingMove>} */
+const movesTable = () => new Table("Moves of healing", "", [
+  {title: "Partition", value: (m) => `${m.topic}-${m.partition}`,
+    show: (m) => link(`${m.topic}-${m.partition}`, "topics", m.topic)},
+  {title: "From", value: (m) => m.from.join(", ")},
+  {title: "To", value: (m) => m.to.join(", ")},
+  {title: "Reason", style: "wrap", value: (m) => m.why},
+  numbers("Size", (m) => m.bytes, bytes),
+  numbers("Copied", (m) => m.running ? m.copied_bytes : undefined, (n) => n === undefined ? "planned" : bytes(n)),
+]);
 
 /** @param {StatusNode | undefined} n */
 function versionOf(n) {
@@ -147,7 +159,8 @@ export function overviewPage(showsAll) {
     {title: "State", value: controllerState, show: (n) => [nodeBadge(controllerState(n)), leaderBadge(n.id)]},
     {title: "Version", value: (n) => versionOf(n)},
   ]);
-  controllers.element.hidden = true;
+  const moves = movesTable();
+  controllers.element.hidden = moves.element.hidden = true;
 
   function showStatus() {
     if (status === undefined) return;
@@ -157,6 +170,8 @@ export function overviewPage(showsAll) {
       `It was read ${duration(Date.now() - statusReadAt)} ago.`), totals(status));
     controllers.show(status.controllers);
     controllers.element.hidden = status.controllers.length === 0;
+    moves.show(status.healing?.moves ?? []);
+    moves.element.hidden = !status.healing?.moves.length;
   }
 
   /** @param {HTMLElement} why */
@@ -164,7 +179,7 @@ export function overviewPage(showsAll) {
     status = undefined;
     update(state, why);
     update(figures);
-    controllers.element.hidden = true;
+    controllers.element.hidden = moves.element.hidden = true;
   }
 
   /** It never throws. The charts do not wait for it, because it waits for every node that hangs. */
@@ -187,7 +202,7 @@ export function overviewPage(showsAll) {
 
   return {
     title: "Overview",
-    parts: [name, state, figures, charts, nodes.element, controllers.element],
+    parts: [name, state, figures, charts, nodes.element, controllers.element, moves.element],
     refreshMs: 1000,
     onFailure() {
       if (status !== undefined) forgetStatus(notice("warn", "The cluster's health is unknown."));

@@ -22,6 +22,10 @@ interface Finding { why?: string; node?: number; topic?: string; partition?: num
 interface StatusNode extends Finding {
   id: number; serves: boolean; maintenance: boolean; version: string | null; highest_level: number | null;
 }
+interface HealingMove {
+  topic: string; partition: number; from: number[]; to: number[]; why: string;
+  running: boolean; bytes: number; copied_bytes: number;
+}
 interface Status {
   well: boolean; topics: number; partition_count: number;
   offline: number | null; under_min_isr: number | null; under_replicated: number | null; reassigning: number | null;
@@ -30,6 +34,7 @@ interface Status {
   missing: string[]; partitions_with_silent_leader: number;
   node_problems: { node: number; kind: string; text: string }[];
   single_replica_topics: { count: number; topics: string[] };
+  healing: { summary: string | null; notes: string[]; moves: HealingMove[] } | null;
   share_group_state: { why: string | null; note: string | null } | null;
   nodes: StatusNode[];
   controllers: StatusNode[]; other_clusters: Finding[]; disks: Finding[]; partitions: Finding[]; compaction: Finding[];

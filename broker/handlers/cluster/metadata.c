@@ -12,6 +12,7 @@
 #include "broker/handlers/cluster/share_calls.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
+#include "broker/handlers/cluster/healing_view.h"
 #include "broker/handlers/cluster/node_view.h"
 #include "broker/handlers/cluster/own_calls.h"
 #include "broker/handlers/cluster/traffic.h"
@@ -879,7 +880,7 @@ void handle_describe_cluster(struct request *r)
             return;
         }
     }
-    if (!add_members(r, i) || !traffic_add(r) || !node_view_add(r))
+    if (!add_members(r, i) || !traffic_add(r) || !node_view_add(r) || !healing_view_add(r))
         request_overflow(r);
     else
         own_calls_serve_and_send(r);

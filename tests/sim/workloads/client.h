@@ -212,6 +212,7 @@ bool workload_delete_topic(struct client *c, int topic);
 void workload_apply_retention(struct client *c);
 /* These ask once, and return whether the change was acknowledged. */
 bool client_set_config(struct client *c, int topic, const struct topic_setting *s);
+bool client_set_cluster_config(struct client *c, const struct topic_setting *s);
 bool client_set_group_config(struct client *c, const char *group, const struct topic_setting *s);
 /* It also returns true if the topic has so many partitions already. */
 bool client_add_partitions(struct client *c, int topic, int count);

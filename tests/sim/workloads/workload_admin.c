@@ -12,7 +12,7 @@
 #include "tests/sim/tier/tiered.h"
 
 #define TIMEOUT_MS  4000
-#define CONFIGS_MAX 16
+#define CONFIGS_MAX 17
 
 static struct oracle *oracle_of(struct client *c)
 {
@@ -180,6 +180,9 @@ static bool create_topic(struct client *c, const char *name, int partitions, boo
     for (int i = 0; i < count; i++)
         wish_setting(&w, &settings[i]);
     wish_tiering(c, topic, is_tiered, &w);
+    /* The oracle holds a single replica to its writes with acks=1, which a move may lose. */
+    if (plan_has_outages(&c->run->plan, EXTRA_HEALING) && (w.replicas == 1 || topic == 1))
+        wish_setting(&w, &(struct topic_setting){"healing.pinned", "true"});
     oracle_replication(o, topic, w.replicas, w.min_isr);
     if (w.unclean)
         oracle_may_elect_unclean(o, topic);
@@ -458,6 +461,15 @@ static int alter_resource(struct client *c, enum config_resource type, struct st
 static int alter_once(struct client *c, int topic, const struct change *g)
 {
     return alter_resource(c, CONFIG_TOPIC, client_topic_name(c, topic), g);
+}
+
+bool client_set_cluster_config(struct client *c, const struct topic_setting *s)
+{
+    const struct change change = {.key = s->key, .value = s->value};
+
+    arena_reset(&c->arena);
+    return client_connect(c, SIM_S(5)) &&
+           alter_resource(c, CONFIG_BROKER, STR_EMPTY, &change) == ERR_NONE;
 }
 
 bool client_set_group_config(struct client *c, const char *group, const struct topic_setting *s)

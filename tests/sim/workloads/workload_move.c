@@ -104,7 +104,7 @@ static bool ask(struct client *c, struct move *m, bool cancel)
         code = alter_once(c, m, cancel);
         if (is_settled(code)) {
             oracle_move_answered(oracle_of(c), m->topic, m->partition, m->bits,
-                                 code == ERR_NONE && !cancel);
+                                 code == ERR_NONE && !cancel && !run_has(c->run, EXTRA_HEALING));
             return code == ERR_NONE;
         }
         fiber_sleep(c->run->sim, SIM_MS(30));
@@ -201,6 +201,7 @@ static void check_preferred(struct client *c, int topic, int32_t partition, uint
     void *answer = NULL;
 
     if ((c->run->plan.workloads & (1u << WORKLOAD_REASSIGNMENTS)) != 0 ||
+        run_has(c->run, EXTRA_HEALING) ||
         !client_ask_metadata(c, oracle_topic_name(oracle_of(c), topic), &answer) ||
         !run_was_quiet(c->run, asked_ns))
         return;

@@ -413,7 +413,7 @@ static void json_says_the_same(void **state)
         "\"unready_streams_groups\":{\"count\":0,\"groups\":[],\"why\":null},"
         "\"stale\":false,\"view_age_ms\":null,\"view_node\":null,\"missing\":[],"
         "\"node_problems\":[],\"partitions_with_silent_leader\":0,"
-        "\"single_replica_topics\":{\"count\":0,\"topics\":[],\"why\":null}}");
+        "\"healing\":null,\"single_replica_topics\":{\"count\":0,\"topics\":[],\"why\":null}}");
     free(text);
     json_decref(report);
 }

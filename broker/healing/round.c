@@ -1,0 +1,269 @@
+#include "broker/healing/round.h"
+
+#include "broker/healing/pace.h"
+#include "broker/healing/report.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/demotion.h"
+
+/* With more topics in one command, the timeline would summarize them and omit the reason. */
+#define ITEMS_MAX 64
+/* A target keeps space for the writes that arrive until a cancellation has freed some. */
+#define CANCEL_SECONDS 10
+#define CANCEL_SHARE   25 /* but at most this part of its disks */
+
+/* ---- input ---- */
+
+void healing_round_init(struct healing_round *r, struct image *i, const struct healing_settings *s,
+                        int64_t now_ms)
+{
+    *r = (struct healing_round){.image = i, .settings = *s, .now_ms = now_ms};
+    arena_init(&r->arena, SIZE_MAX / 2); /* the image and HEALING_LOAD_BYTES_MAX bound it */
+    r->loads = healing_array(r, image_broker_count(i), sizeof *r->loads);
+    for (const struct broker_image *b = image_broker_next(i, -1);
+         b != NULL && s->mode != HEALING_OFF; b = image_broker_next(i, b->id))
+        if (!b->controller_only && !b->fenced && !b->in_controlled_shutdown)
+            r->loads[r->load_count++].node_id = b->id;
+}
+
+void healing_round_deinit(struct healing_round *r)
+{
+    arena_deinit(&r->arena);
+    image_unref(r->image);
+    *r = (struct healing_round){0};
+}
+
+bool healing_round_take_load(struct healing_round *r, int32_t node_id, struct bytes body,
+                             int32_t disk_wait_ms)
+{
+    for (struct healing_load *l = r->loads; l < r->loads + r->load_count; l++) {
+        if (l->node_id != node_id || l->body.len > 0 || body.len <= 0 ||
+            body.len > HEALING_LOAD_BYTES_MAX)
+            continue;
+        l->body.ptr = memcpy(healing_array(r, body.len, 1), body.ptr, (size_t)body.len);
+        l->body.len = body.len;
+        l->disk_wait_ms = disk_wait_ms;
+        return true;
+    }
+    return false;
+}
+
+struct bytes healing_encode(struct arena *a, const struct codec_struct *d, const void *message)
+{
+    struct unknown_tags *tags = NULL;
+
+    return own_tag_put(a, &tags, OWN_TAG_HEALING, d, message) ? *own_tag_find(tags, OWN_TAG_HEALING)
+                                                              : (struct bytes){0};
+}
+
+/* ---- the command ---- */
+
+static void begin_command(struct healing_round *r, enum move_reason reason)
+{
+    struct {
+        MetaCommand command;
+        MetaAlterReassignments body;
+        MetaHealing healing;
+        MetaAlterReassignments__Item *items[ITEMS_MAX];
+    } *c = healing_array(r, 1, sizeof *c);
+
+    meta_command__init(&c->command);
+    meta_alter_reassignments__init(&c->body);
+    meta_healing__init(&c->healing);
+    c->healing.reason = reason;
+    c->healing.broker_timeout_ms = r->settings.broker_timeout_ms;
+    c->healing.is_on_by_file = r->settings.is_on_by_file;
+    c->body.healing = &c->healing;
+    c->body.items = c->items;
+    c->command.body_case = META_COMMAND__BODY_ALTER_REASSIGNMENTS;
+    c->command.alter_reassignments = &c->body;
+    r->command = &c->command;
+}
+
+/* A command has one reason, or only cancellations. Returns false if the move does not fit in. */
+static bool add_item(struct healing_round *r, struct layout *l, const struct healing_move *m,
+                     bool cancels)
+{
+    enum move_reason reason = cancels ? MOVE_BY_OPERATOR : m->reason;
+
+    if (r->command == NULL)
+        begin_command(r, reason);
+
+    MetaAlterReassignments *c = r->command->alter_reassignments;
+
+    if (c->healing->reason != (uint32_t)reason || c->n_items == ITEMS_MAX)
+        return false;
+
+    MetaAlterReassignments__Item *item = healing_array(r, 1, sizeof *item);
+
+    meta_alter_reassignments__item__init(item);
+    item->topic_id =
+        (ProtobufCBinaryData){sizeof(struct uuid), l->topics[m->partition->topic].id.b};
+    item->partition = m->partition->index;
+    item->partition_epoch = healing_survey_state(r, l, m->partition)->partition_epoch;
+    item->cancel = cancels;
+    item->replicas = m->to.v;
+    item->n_replicas = cancels ? 0 : (size_t)m->to.n;
+    c->items[c->n_items++] = item;
+    return true;
+}
+
+/* ---- running moves ---- */
+
+static bool is_lost(const struct layout *l, const struct layout_partition *p, int32_t id)
+{
+    return l->nodes[layout_find(l, id)].gone || layout_holds(p->lost, id);
+}
+
+/* A replica on a demoted directory does not join the ISR, so its move would never end. */
+static bool stays_demoted(const struct healing_round *r, const struct partition_image *p,
+                          int32_t id)
+{
+    const struct directory_health *h =
+        directory_health_of(image_broker(r->image, id), replica_directory(p, id));
+
+    return h != NULL && h->state >= DIRECTORY_SLOW &&
+           r->now_ms - h->since_ms >= r->settings.broker_timeout_ms;
+}
+
+/* HL6. The margin is below the planner's, so the move is not started again at once. */
+static bool lacks_space(const struct healing_survey *s, int32_t node)
+{
+    const struct layout_node *n = &s->layout.nodes[node];
+    int64_t margin = MIN(CANCEL_SECONDS * n->write_rate, n->capacity_bytes / CANCEL_SHARE);
+
+    return n->free_bytes >= 0 && n->free_bytes < pace_intake(s, node, false).bytes_left + margin;
+}
+
+static bool must_cancel(struct healing_round *r, const struct healing_survey *s,
+                        const struct healing_move *m, const struct partition_image *p)
+{
+    const struct layout *l = &s->layout;
+    const struct layout_partition *at = m->partition;
+
+    if (r->settings.mode != HEALING_ON ||
+        !healing_may_go_on(r->image, image_topic_by_id(r->image, &l->topics[at->topic].id), p))
+        return true;
+    for (int32_t k = 0; k < m->copying.n; k++) {
+        int32_t node = layout_find(l, m->copying.v[k]);
+        const struct layout_node *n = &l->nodes[node];
+
+        if (is_lost(l, at, n->id) || n->cordoned || stays_demoted(r, p, n->id) ||
+            lacks_space(s, node))
+            return true;
+    }
+    /* The replica that was to be replaced is back in sync. */
+    return m->reason <= MOVE_FOR_LOST_REPLICA &&
+           healing_ids_without(r, at->removing, at->isr).n == 0;
+}
+
+/* A move ends only when all its target replicas are in sync. If one of them is lost, the planner
+ * sees the target as the present state, and so gives the move another target. */
+static void reopen_if_stuck(struct layout *l, const struct healing_move *m)
+{
+    struct layout_partition *p = &l->partitions[m->partition - l->partitions];
+
+    for (int32_t k = 0; k < p->replicas.n; k++)
+        if (is_lost(l, p, p->replicas.v[k]))
+            p->adding.n = p->removing.n = 0;
+}
+
+static void review_moves(struct healing_round *r, struct healing_survey *s)
+{
+    for (struct healing_move *m = s->moves; m < s->moves + s->move_count;) {
+        const struct partition_image *p = healing_survey_state(r, &s->layout, m->partition);
+
+        if (healing_may_cancel(p) && must_cancel(r, s, m, p) && add_item(r, &s->layout, m, true))
+            *m = s->moves[--s->move_count];
+        else
+            reopen_if_stuck(&s->layout, m++);
+    }
+}
+
+/* ---- new moves ---- */
+
+static struct healing_move move_of(struct healing_round *r, const struct plan_step *step)
+{
+    static const enum move_reason reasons[] = {[PLAN_FOR_GONE_BROKER] = MOVE_FOR_GONE_BROKER,
+                                               [PLAN_FOR_LOST_REPLICA] = MOVE_FOR_LOST_REPLICA,
+                                               [PLAN_FOR_RACKS] = MOVE_FOR_RACKS,
+                                               [PLAN_FOR_FULL_DISK] = MOVE_FOR_FULL_DISK,
+                                               [PLAN_FOR_BYTES] = MOVE_FOR_BYTES,
+                                               [PLAN_FOR_TRAFFIC] = MOVE_FOR_TRAFFIC,
+                                               [PLAN_FOR_COUNTS] = MOVE_FOR_COUNTS};
+
+    return (struct healing_move){
+        .partition = step->partition,
+        .reason = reasons[step->reason],
+        .from = step->partition->replicas,
+        .to = healing_ids_without(r, step->replicas, (struct int32_array){0}),
+        .copying = healing_ids_without(r, step->replicas, step->partition->replicas)};
+}
+
+/* A new target takes the place of the partition's running move. */
+static void count_as_running(struct healing_survey *s, const struct healing_move *m)
+{
+    int32_t at = 0;
+
+    while (at < s->move_count && s->moves[at].partition != m->partition)
+        at++;
+    s->moves[at] = *m;
+    s->move_count = MAX(s->move_count, at + 1);
+}
+
+/* Keeps replicas off the brokers whose space is unknown (HL6). Returns whether there are any. */
+static bool cordon_silent_brokers(struct layout *l)
+{
+    bool any = false;
+
+    for (int32_t n = 0; n < l->node_count; n++)
+        if (l->nodes[n].up && l->nodes[n].free_bytes < 0)
+            any = l->nodes[n].cordoned = true;
+    return any;
+}
+
+static void plan_moves(struct healing_round *r, struct healing_survey *s)
+{
+    bool only_urgent = cordon_silent_brokers(&s->layout) || s->has_operator_move;
+    struct errmsg why;
+    struct plan plan;
+    int32_t later_count = 0;
+
+    if (healing_must_wait(r->image, r->settings.broker_timeout_ms, &why))
+        r->report.waits = arena_printf(&r->arena, "%s", why.text);
+    plan_heal(&plan, &s->layout);
+
+    bool starts = r->settings.mode == HEALING_ON && r->report.waits.len <= 0;
+    struct healing_move *later = healing_array(r, plan.step_count, sizeof *later);
+
+    for (const struct plan_step *step = plan.steps; step < plan.steps + plan.step_count; step++) {
+        if (step->action != PLAN_MOVE && step->action != PLAN_REORDER)
+            continue;
+
+        struct healing_move m = move_of(r, step);
+
+        if (only_urgent && !move_reason_is_urgent((int)m.reason))
+            continue;
+        if (!starts || !pace_admits(s, &m) || !add_item(r, &s->layout, &m, false))
+            later[later_count++] = m;
+        else if (m.copying.n > 0)
+            count_as_running(s, &m);
+    }
+    healing_report_running(r, s);
+    for (int32_t k = 0; k < later_count; k++)
+        healing_report_planned(r, s, &later[k]);
+    healing_report_obstacles(r, s, &plan);
+    plan_deinit(&plan);
+}
+
+void healing_round_decide(struct healing_round *r, struct healing_memory *memory)
+{
+    struct healing_survey *s = healing_survey_new(r, memory);
+
+    healing_report_begin(r);
+    review_moves(r, s);
+    if (r->settings.mode == HEALING_OFF)
+        healing_report_running(r, s);
+    else
+        plan_moves(r, s);
+    r->encoded_report = healing_encode(&r->arena, &peer_healing_desc, &r->report);
+}

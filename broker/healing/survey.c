@@ -1,0 +1,233 @@
+#include "broker/healing/survey.h"
+
+#include <stdlib.h>
+
+#include "broker/planner/loads.h"
+#include "protocol/base/mutant.h"
+#include "raft-meta/fsm/demotion.h"
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/maintenance.h"
+#include "raft-meta/image/kept_table.h"
+#include "raft-meta/transport/peer_frame.h"
+
+void *healing_array(struct healing_round *r, int64_t count, size_t size)
+{
+    void *p = arena_array(&r->arena, (size_t)MAX(count, (int64_t)1), size);
+
+    CHECK(p != NULL);
+    return memset(p, 0, (size_t)count * size);
+}
+
+struct int32_array healing_ids_without(struct healing_round *r, struct int32_array ids,
+                                       struct int32_array less)
+{
+    struct int32_array left = {healing_array(r, ids.n, sizeof *left.v), 0};
+
+    for (int32_t k = 0; k < ids.n; k++)
+        if (!layout_holds(less, ids.v[k]))
+            left.v[left.n++] = ids.v[k];
+    return left;
+}
+
+const struct partition_image *healing_survey_state(const struct healing_round *r,
+                                                   const struct layout *l,
+                                                   const struct layout_partition *p)
+{
+    return topic_partition(image_topic_by_id(r->image, &l->topics[p->topic].id), p->index);
+}
+
+/* ---- the image ---- */
+
+static struct layout_node node_of(const struct healing_round *r, int32_t id)
+{
+    const struct broker_image *b = image_broker(r->image, id);
+
+    return (struct layout_node){
+        .id = id,
+        .rack = b != NULL ? b->rack : STR_NULL,
+        .broker = b != NULL && !b->controller_only,
+        .registered = b != NULL,
+        .up = b != NULL && !b->fenced && !b->in_controlled_shutdown,
+        .maintenance = maintenance_has(maintenance_nodes(r->image), id) && !MUTANT(503),
+        .demoted = directory_state_of(b, &(struct uuid){{0}}) != DIRECTORY_HEALTHY,
+        .gone = healing_broker_is_gone(r->image, id, r->now_ms, r->settings.broker_timeout_ms),
+        .free_bytes = -1};
+}
+
+static void add_node(const struct healing_round *r, struct layout *l, int32_t id)
+{
+    int32_t at = l->node_count;
+
+    if (layout_find(l, id) >= 0)
+        return;
+    l->nodes = xrealloc(l->nodes, (size_t)++l->node_count * sizeof *l->nodes);
+    for (; at > 0 && l->nodes[at - 1].id > id; at--)
+        l->nodes[at] = l->nodes[at - 1];
+    l->nodes[at] = node_of(r, id);
+}
+
+static struct int32_array offline_replicas(struct healing_round *r, const struct layout *l,
+                                           const struct partition_image *p)
+{
+    struct int32_array ids = {0};
+
+    for (int32_t k = 0; p->isr_count < p->replica_count && k < partition_replication_factor(p);
+         k++) {
+        if (!l->nodes[layout_find(l, p->replicas[k])].up ||
+            replica_is_live(r->image, p, p->replicas[k]))
+            continue;
+        if (ids.v == NULL)
+            ids.v = healing_array(r, p->replica_count, sizeof *ids.v);
+        ids.v[ids.n++] = p->replicas[k];
+    }
+    return ids;
+}
+
+static void add_partition(struct healing_round *r, struct healing_survey *s,
+                          const struct topic_image *t, int32_t index)
+{
+    const struct partition_image *p = topic_partition(t, index);
+    struct layout *l = &s->layout;
+    struct layout_partition *out = &l->partitions[l->partition_count++];
+
+    for (int16_t k = 0; k < p->replica_count; k++)
+        add_node(r, l, p->replicas[k]);
+    *out = (struct layout_partition){.topic = l->topic_count - 1,
+                                     .index = index,
+                                     .leader = p->leader,
+                                     .replicas = {p->replicas, partition_replication_factor(p)},
+                                     .isr = {p->isr, p->isr_count},
+                                     .adding = {p->adding, p->adding_count},
+                                     .removing = {p->removing, p->removing_count},
+                                     .lost = offline_replicas(r, l, p),
+                                     .frozen = p->leader_recovery != LEADER_RECOVERED ||
+                                               kept_pending_origin(r->image, t, index) != NULL};
+    if (p->move_reason == MOVE_BY_OPERATOR)
+        s->has_operator_move = s->has_operator_move || layout_is_moving(out);
+    else if (s->move_count < HEALING_MOVES_MAX)
+        s->moves[s->move_count++] = (struct healing_move){
+            .partition = out,
+            .reason = (enum move_reason)p->move_reason,
+            .from = healing_ids_without(r, (struct int32_array){p->replicas, p->replica_count},
+                                        out->adding),
+            .to = out->replicas,
+            .copying = healing_ids_without(r, out->adding, out->isr)};
+}
+
+static void read_image(struct healing_round *r, struct healing_survey *s)
+{
+    struct layout *l = &s->layout;
+
+    l->topics = healing_array(r, image_topic_count(r->image), sizeof *l->topics);
+    l->partitions = healing_array(r, image_partition_count(r->image), sizeof *l->partitions);
+    for (const struct broker_image *b = image_broker_next(r->image, -1); b != NULL;
+         b = image_broker_next(r->image, b->id))
+        if (!b->controller_only)
+            add_node(r, l, b->id);
+    for (const struct topic_image *t = image_topic_next(r->image, STR_NULL); t != NULL;
+         t = image_topic_next(r->image, t->name)) {
+        l->topics[l->topic_count++] =
+            (struct layout_topic){.name = t->name,
+                                  .id = t->id,
+                                  .min_isr = topic_partition(t, 0)->effective_min_isr,
+                                  .pinned = healing_is_pinned(r->image, t->name)};
+        for (int32_t index = 0; index < t->partition_count; index++)
+            add_partition(r, s, t, index);
+    }
+    arena_hold(&r->arena, l->nodes, free);
+}
+
+/* ---- offline replicas ---- */
+
+void healing_memory_clear(struct healing_memory *m)
+{
+    free(m->v);
+    *m = (struct healing_memory){0};
+}
+
+static const struct offline_since *remembered(const struct healing_memory *m, int32_t node_id)
+{
+    for (int32_t k = 0; k < m->count; k++)
+        if (m->v[k].node_id == node_id)
+            return &m->v[k];
+    return NULL;
+}
+
+/* Until the timeout is over, the broker may repair an offline replica by itself. */
+static void keep_lost_for_good(const struct healing_round *r, struct layout *l,
+                               struct healing_memory *memory)
+{
+    struct healing_memory now = {xcalloc((size_t)l->node_count + 1, sizeof *now.v), 0};
+
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        struct int32_array *lost = &l->partitions[p].lost;
+        int32_t kept = 0;
+
+        for (int32_t k = 0; k < lost->n; k++) {
+            const struct offline_since *known = remembered(memory, lost->v[k]);
+            int64_t since_ms = known != NULL ? known->since_ms : r->now_ms;
+
+            if (l->partitions[p].leader >= 0 && remembered(&now, lost->v[k]) == NULL)
+                now.v[now.count++] = (struct offline_since){lost->v[k], since_ms};
+            if (r->now_ms - since_ms >= r->settings.broker_timeout_ms)
+                lost->v[kept++] = lost->v[k];
+        }
+        lost->n = kept;
+    }
+    healing_memory_clear(memory);
+    *memory = now;
+}
+
+/* ---- the loads ---- */
+
+static int64_t local_bytes(const struct peer_load *load, const struct uuid *topic, int32_t index)
+{
+    for (int32_t t = 0; t < load->topics.n; t++) {
+        const struct peer_load_peer_load_topic *at = &load->topics.v[t];
+
+        for (int32_t k = 0; uuid_eq(&at->topic_id, topic) && k < at->replicas.n; k++)
+            if (at->replicas.v[k].partition == index)
+                return at->replicas.v[k].local_bytes;
+    }
+    return 0;
+}
+
+static void read_load(struct healing_survey *s, struct loads *loads, const struct healing_load *in)
+{
+    struct peer_load load;
+    struct arena a;
+
+    arena_init(&a, HEALING_LOAD_BYTES_MAX);
+    if (in->body.len > 0 && peer_frame_decode(&peer_load_desc, in->body, &a, &load) &&
+        loads_fold(loads, in->node_id, &load)) {
+        s->disk_wait_ms[layout_find(&s->layout, in->node_id)] = MAX(in->disk_wait_ms, 0);
+        for (struct healing_move *m = s->moves; m < s->moves + s->move_count; m++)
+            if (layout_holds(m->copying, in->node_id))
+                m->copied_bytes += local_bytes(&load, &s->layout.topics[m->partition->topic].id,
+                                               m->partition->index);
+    }
+    arena_deinit(&a);
+}
+
+struct healing_survey *healing_survey_new(struct healing_round *r, struct healing_memory *memory)
+{
+    struct healing_survey *s = healing_array(r, 1, sizeof *s);
+    struct layout *l = &s->layout;
+    struct loads loads;
+
+    read_image(r, s);
+    keep_lost_for_good(r, l, memory);
+    s->disk_wait_ms = healing_array(r, l->node_count, sizeof *s->disk_wait_ms);
+    for (int32_t n = 0; n < l->node_count; n++)
+        s->disk_wait_ms[n] = -1;
+    loads_init(&loads, l);
+    for (int32_t k = 0; k < r->load_count; k++)
+        read_load(s, &loads, &r->loads[k]);
+    loads_deinit(&loads);
+    for (int32_t n = 0; MUTANT(504) && n < l->node_count; n++)
+        l->nodes[n].free_bytes = l->nodes[n].capacity_bytes = LOADS_BYTES_MAX;
+    /* HL6: without its leader's load, the size of a partition is unknown. */
+    for (struct layout_partition *p = l->partitions; p < l->partitions + l->partition_count; p++)
+        p->frozen = p->frozen || (p->leader >= 0 && s->disk_wait_ms[layout_find(l, p->leader)] < 0);
+    return s;
+}

@@ -1,0 +1,38 @@
+/* broker/healing/survey.h -- turns a round's image and loads into the planner's layout, and finds
+ * the moves of healing that are running.
+ *
+ * Pure. Ownership: the survey lives in the round's arena, and borrows from its image.
+ */
+#ifndef FLUXMQ_BROKER_HEALING_SURVEY_H
+#define FLUXMQ_BROKER_HEALING_SURVEY_H
+
+#include "broker/healing/round.h"
+
+struct healing_move {
+    const struct layout_partition *partition;
+    enum move_reason reason;
+    struct int32_array from, to;
+    struct int32_array copying; /* the new replicas that are not in sync yet */
+    int64_t copied_bytes;       /* of these together */
+};
+
+struct healing_survey {
+    struct layout layout;
+    int32_t *disk_wait_ms; /* as the layout's nodes; -1: the node has sent no valid load */
+    struct healing_move moves[HEALING_MOVES_MAX];
+    int32_t move_count;
+    bool has_operator_move;
+};
+
+struct healing_survey *healing_survey_new(struct healing_round *r, struct healing_memory *memory);
+
+/* The state of one of the layout's partitions. */
+const struct partition_image *healing_survey_state(const struct healing_round *r,
+                                                   const struct layout *l,
+                                                   const struct layout_partition *p);
+/* Zeroed memory, and the ids that are not among `less`, both in the round's arena. */
+void *healing_array(struct healing_round *r, int64_t count, size_t size);
+struct int32_array healing_ids_without(struct healing_round *r, struct int32_array ids,
+                                       struct int32_array less);
+
+#endif

@@ -1,0 +1,82 @@
+"""`cluster.healing` on real nodes: a new broker gets its share, `off` stops the moves, and a dead broker is replaced."""
+
+import json
+
+from tests.cluster.operations.racks import BROKER_TYPE, SLOW, TOPIC, Site
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
+
+PARTITIONS, BATCHES = 8, 3
+RATE = "follower.replication.throttled.rate"
+TIMEOUT = "cluster.healing.broker.timeout.ms"
+
+
+def configure(s, key, value):
+    s.set_config(BROKER_TYPE, "", key, str(value))
+
+
+def await_report(s, what, holds):
+    def report():
+        found = json.loads(s.run("status", "--json").stdout or "{}").get("healing")
+        return found if found and holds(found) else None
+    return patiently(report, s.c.patience, pause=0.1, what=what)
+
+
+def replicas(s, topic=TOPIC):
+    return [sorted(p.replicas) for p in s.c.partitions([topic], by=s.node).values()]
+
+
+def fill(s):
+    s.c.create(TOPIC, replicas=[[1 + (p + k) % 3 for k in range(3)] for p in range(PARTITIONS)])
+    s.c.create("pinned", replicas=[[1, 2, 3]], configs={"healing.pinned": "true"})
+    records = wire.encode_batch([(None, b"." * 5000, ())])
+    for p in [*range(PARTITIONS)] * BATCHES:
+        s.c.ask(lambda conn, p=p: wire.produce(conn, TOPIC, p, records))
+
+
+def report_only(s):
+    s.c.add(4)
+    s.c.start([4])
+    report = await_report(s, "a plan for the new broker", lambda r: any(4 in m["to"] for m in r["moves"]))
+    assert report["mode"] == "report"
+    patiently(lambda: "healing: with cluster.healing=on, it would move" in s.run("status").stdout, what="the note")
+    assert replicas(s) == [[1, 2, 3]] * PARTITIONS
+    s.refuses(1, "off, report, on", "config", "set", "--cluster", "cluster.healing=true")
+
+
+def off_stops_the_moves(s):
+    configure(s, RATE, 1)
+    configure(s, "cluster.healing", "on")
+    report = await_report(s, "some progress", lambda r: any(0 < m["copied_bytes"] < m["bytes"] for m in r["moves"]))
+    assert [t["node"] for t in report["throttles"]] == [4]
+    assert s.moving()
+    configure(s, "cluster.healing", "off")
+    assert replicas(s) == [[1, 2, 3]] * PARTITIONS
+    patiently(lambda: TOPIC in s.run("events", "--kind", "move_cancelled").stdout, what="the event")
+
+
+def a_new_broker_gets_its_share(s):
+    configure(s, RATE, 2**63 - 1)
+    configure(s, "cluster.healing", "on")
+    patiently(lambda: sum(4 in r for r in replicas(s)) >= 5 and not s.moving(), s.c.patience, what="its share")
+    await_report(s, "the end of the moves", lambda r: r["mode"] == "on" and r["summary"] is None)
+
+
+def a_dead_broker_is_replaced(s):
+    dead = 2 if s.c.raft_leader() == 2 else 1
+    s.c.kill(dead)
+    await_report(s, "the wait for the timeout", lambda r: f"node {dead} keeps its replicas" in str(r["notes"]))
+    configure(s, TIMEOUT, 1000)
+    patiently(lambda: replicas(s) == [s.c.running()] * PARTITIONS, s.c.patience, what="new replicas")
+    await_report(s, "a note on the pinned topic", lambda r: "the topic is pinned" in str(r["notes"]))
+    assert replicas(s, "pinned") == [[1, 2, 3]]
+    assert "by healing, to replace a broker that is gone" in s.run("events", "--kind", "move_started").stdout
+
+
+def test_healing(fluxmq):
+    with Cluster(fluxmq=fluxmq, properties={**SLOW, "cluster.healing.interval.ms": 200}) as cluster:
+        cluster.start()
+        site = Site(fluxmq, cluster)
+        for step in (fill, report_only, off_stops_the_moves, a_new_broker_gets_its_share, a_dead_broker_is_replaced):
+            step(site)

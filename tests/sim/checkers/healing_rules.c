@@ -1,0 +1,210 @@
+#include "tests/sim/checkers/healing_rules.h"
+
+#include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/healing.h"
+
+static struct run *observed;
+static uint64_t last_move;
+static uint32_t full_nodes;
+
+void healing_rules_observe(struct run *r)
+{
+    observed = r;
+}
+
+uint64_t healing_rules_last_move(void)
+{
+    return last_move;
+}
+
+void healing_rules_expect_full(int node)
+{
+    full_nodes = 1u << node;
+}
+
+static uint32_t bits(const int32_t *nodes, int count)
+{
+    uint32_t all = 0;
+
+    for (int k = 0; k < count; k++)
+        all |= 1u << nodes[k];
+    return all;
+}
+
+static uint32_t target_of(const struct partition_image *p)
+{
+    return bits(p->replicas, p->replica_count) & ~bits(p->removing, p->removing_count);
+}
+
+static bool has_config(const struct image *i, struct str topic, const char *key, const char *wanted)
+{
+    struct str value;
+
+    return image_config_get(i, topic.len > 0 ? CONFIG_TOPIC : CONFIG_BROKER, topic, str_from(key),
+                            &value) &&
+           str_eq_lit(value, wanted);
+}
+
+static void require(bool holds, const char *rule, const struct topic_image *t, int32_t index,
+                    const char *otherwise)
+{
+    sim_checked(observed->sim, rule);
+    if (!holds)
+        sim_violation(observed->sim, rule, "%.*s-%d: healing %s", STR_ARG(t->name), index,
+                      otherwise);
+}
+
+static bool has_vanished(const struct image *i, const struct broker_image *b)
+{
+    return b->fenced && !maintenance_has(maintenance_nodes(i), b->id) &&
+           image_replica_count_of(i, b->id) > 0;
+}
+
+/* Of at most five brokers, two are many. */
+static bool two_have_vanished(const struct image *i)
+{
+    for (const struct broker_image *a = image_broker_next(i, -1); a != NULL;
+         a = image_broker_next(i, a->id))
+        for (const struct broker_image *b = image_broker_next(i, a->id); b != NULL;
+             b = image_broker_next(i, b->id))
+            if (has_vanished(i, a) && has_vanished(i, b) &&
+                MAX(a->state_ms - b->state_ms, b->state_ms - a->state_ms) <= HEALING_TIMEOUT_MS)
+                return true;
+    return false;
+}
+
+static void check_start(const struct image *i, const struct topic_image *t, int32_t index,
+                        const struct partition_image *now)
+{
+    const struct partition_image *was = topic_partition(t, index);
+    uint32_t changed = target_of(was) ^ target_of(now);
+
+    require(has_config(i, STR_EMPTY, HEALING_KEY, "on"), "HL5", t, index,
+            "moves although it is off");
+    require(!has_config(i, t->name, HEALING_PINNED_KEY, "true"), "HL2", t, index,
+            "moves a pinned topic");
+    require(!two_have_vanished(i) && !has_config(i, STR_EMPTY, "log.cleanup.paused", "true"), "HL3",
+            t, index, "moves although it must wait");
+    for (; changed != 0; changed &= changed - 1) {
+        const struct broker_image *b = image_broker(i, __builtin_ctz(changed));
+
+        require(b == NULL || !maintenance_has(maintenance_nodes(i), b->id), "HL2", t, index,
+                "changes a node in maintenance");
+        require(b == NULL || !b->fenced || image_time_ms(i) - b->state_ms >= HEALING_TIMEOUT_MS,
+                "HL4", t, index, "replaces a broker before its timeout");
+    }
+}
+
+static void check_copies(const struct topic_image *t, int32_t index,
+                         const struct partition_image *now)
+{
+    const struct partition_image *was = topic_partition(t, index);
+
+    require(now->isr_count >= MIN((int32_t)was->isr_count, partition_replication_factor(was)),
+            "HL1", t, index, "has lowered the number of in-sync replicas");
+    require(partition_replication_factor(now) == partition_replication_factor(was), "HL1", t, index,
+            "has changed the replication factor");
+    require(contains(was->isr, was->isr_count, now->leader), "HL1", t, index,
+            "has left no leader that was in sync");
+    require(was->adding_count + was->removing_count == 0 || was->move_reason != MOVE_BY_OPERATOR,
+            "HL2", t, index, "has changed an operator's move");
+}
+
+/* The oracle may not know the id of a new topic yet. */
+static void tell_oracle(const struct topic_image *t, int32_t index, uint32_t nodes)
+{
+    struct oracle *o = observed->oracle;
+
+    for (int topic = 0; topic < oracle_topic_count(o); topic++) {
+        if (!str_eq_lit(t->name, oracle_topic_name(o, topic)))
+            continue;
+        oracle_moving(o, topic, index, nodes);
+        oracle_move_answered(o, topic, index, nodes, false);
+    }
+}
+
+static void check_item(const struct image *before, const struct fsm_step *s,
+                       const MetaAlterReassignments__Item *in, uint32_t reason)
+{
+    struct uuid id;
+
+    CHECK(proto_uuid(&in->topic_id, &id));
+
+    const struct topic_image *t = image_topic_by_id(before, &id);
+    const struct partition_image *was = topic_partition(t, in->partition);
+    const struct partition_image *now =
+        topic_partition(image_topic_by_id(s->after, &id), in->partition);
+
+    if (!in->cancel)
+        check_start(before, t, in->partition, now);
+    check_copies(t, in->partition, now);
+    if (s->index < last_move)
+        return;
+    require((target_of(now) & ~bits(was->replicas, was->replica_count) & full_nodes) == 0, "HL6", t,
+            in->partition, "adds a replica to a disk that is nearly full");
+    sim_count(observed->sim, in->cancel ? "healing cancels" : move_reason_text((int)reason));
+    tell_oracle(t, in->partition, target_of(was));
+    tell_oracle(t, in->partition, target_of(now));
+    last_move = s->index;
+}
+
+static void check_stopped(const struct image *before, const struct image *after)
+{
+    for (const struct topic_image *t = image_topic_next(before, STR_NULL); t != NULL;
+         t = image_topic_next(before, t->name)) {
+        for (int32_t index = 0; index < t->partition_count; index++) {
+            const struct partition_image *p = topic_partition(image_topic(after, t->name), index);
+            uint32_t holders = bits(p->isr, p->isr_count) | bits(p->elr, p->elr_count) |
+                               bits(p->last_known_elr, p->last_known_elr_count);
+
+            if (topic_partition(t, index)->move_reason == MOVE_BY_OPERATOR || p->leader < 0)
+                continue;
+            sim_count(observed->sim, "healing turned off during a move");
+            check_copies(t, index, p);
+            require(p->adding_count == 0 || (bits(p->adding, p->adding_count) & holders) != 0,
+                    "HL5", t, index, "goes on although it was turned off");
+        }
+    }
+}
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
+MetaOutcome *__real_fsm_alter_reassignments(struct fsm_step *s, const MetaAlterReassignments *c);
+MetaOutcome *__wrap_fsm_alter_reassignments(struct fsm_step *s, const MetaAlterReassignments *c);
+MetaOutcome *__real_fsm_set_configs(struct fsm_step *s, const MetaSetConfigs *c);
+MetaOutcome *__wrap_fsm_set_configs(struct fsm_step *s, const MetaSetConfigs *c);
+
+MetaOutcome *__wrap_fsm_alter_reassignments(struct fsm_step *s, const MetaAlterReassignments *c)
+{
+    if (c->healing == NULL)
+        return __real_fsm_alter_reassignments(s, c);
+
+    struct image *before = s->after;
+
+    s->after = image_edit(before);
+
+    MetaOutcome *o = __real_fsm_alter_reassignments(s, c);
+
+    for (size_t k = 0; k < o->n_items; k++)
+        if (o->items[k]->error == ERR_NONE)
+            check_item(before, s, c->items[k], c->healing->reason);
+    image_unref(before);
+    return o;
+}
+
+MetaOutcome *__wrap_fsm_set_configs(struct fsm_step *s, const MetaSetConfigs *c)
+{
+    if (!has_config(s->after, STR_EMPTY, HEALING_KEY, "on"))
+        return __real_fsm_set_configs(s, c);
+
+    struct image *before = s->after;
+
+    s->after = image_edit(before);
+
+    MetaOutcome *o = __real_fsm_set_configs(s, c);
+
+    if (!has_config(s->after, STR_EMPTY, HEALING_KEY, "on"))
+        check_stopped(before, s->after);
+    image_unref(before);
+    return o;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

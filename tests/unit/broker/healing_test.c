@@ -1,0 +1,325 @@
+/* Rounds of healing against the real state machine (HL1 to HL7). Topic t has one partition on the
+ * brokers 1, 2 and 3 of six. */
+#include "tests/support/c/meta_fixture.h"
+
+#include "broker/healing/pace.h"
+#include "raft-meta/fsm/maintenance.h"
+
+#define NODES      6
+#define TIMEOUT_MS 60000
+#define GIB        ((int64_t)1 << 30)
+
+struct fixture {
+    struct meta *m;
+    struct healing_round round;
+    struct healing_memory memory;
+    enum healing_mode mode;
+    int64_t free_bytes[NODES + 1], write_rate; /* a broker with -1 free bytes does not respond */
+    int32_t disk_wait_ms;
+};
+
+static void set(struct fixture *f, const char *topic, const char *key, const char *value)
+{
+    assert_int_equal(meta_do(f->m, set_config(topic[0] != '\0' ? CONFIG_TOPIC : CONFIG_BROKER,
+                                              topic, key, META_SET_CONFIGS__OP__SET, value)),
+                     ERR_NONE);
+}
+
+static struct image *edit(struct meta *m)
+{
+    struct image *i = image_edit(m->image);
+
+    image_unref(m->image);
+    return m->image = i;
+}
+
+static int setup(void **state)
+{
+    struct fixture *f = xcalloc(1, sizeof *f);
+    MetaCommand *c = create_topic("t", -1, -1);
+
+    f->m = meta_new(NODES);
+    image_put_feature(edit(f->m), STR_LIT("fluxmq.version"), HEALING_LEVEL);
+    add_manual(c, 0, 3, 1, 2, 3);
+    assert_int_equal(meta_do(f->m, c), ERR_NONE);
+    set(f, "", HEALING_KEY, "on");
+    f->mode = HEALING_ON;
+    for (int n = 1; n <= NODES; n++)
+        f->free_bytes[n] = 90 * GIB;
+    *state = f;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *f = *state;
+
+    if (f->round.image != NULL)
+        healing_round_deinit(&f->round);
+    healing_memory_clear(&f->memory);
+    meta_free(f->m);
+    free(f);
+    return 0;
+}
+
+static const struct partition_image *now(const struct fixture *f)
+{
+    return partition_of(f->m, "t", 0);
+}
+
+static void send_load(struct fixture *f, int32_t node)
+{
+    bool is_in_sync = layout_holds((struct int32_array){now(f)->isr, now(f)->isr_count}, node);
+    int64_t bytes = is_in_sync ? 4 * GIB : GIB;
+    struct peer_load_peer_load_dir dir = {.total_bytes = 100 * GIB,
+                                          .usable_bytes = f->free_bytes[node]};
+    struct peer_load_peer_load_replica replica = {
+        .local_bytes = bytes, .copy_bytes = bytes, .write_rate = is_in_sync ? f->write_rate : 0};
+    struct peer_load_peer_load_topic topic = {
+        .topic_id = image_topic(f->m->image, STR_LIT("t"))->id, .replicas = {&replica, 1}};
+    struct peer_load load = {.node_id = node,
+                             .dirs = {&dir, 1},
+                             .topics = {&topic, replica_directory(now(f), node) != NULL}};
+
+    if (f->free_bytes[node] >= 0)
+        assert_true(healing_round_take_load(&f->round, node,
+                                            healing_encode(&f->round.arena, &peer_load_desc, &load),
+                                            f->disk_wait_ms));
+}
+
+/* Returns whether the round has a command. */
+static bool decide(struct fixture *f)
+{
+    if (f->round.image != NULL)
+        healing_round_deinit(&f->round);
+    healing_round_init(&f->round, image_ref(f->m->image),
+                       &(struct healing_settings){.mode = f->mode, .broker_timeout_ms = TIMEOUT_MS},
+                       f->m->now_ms);
+    for (int32_t k = 0; k < f->round.load_count; k++)
+        send_load(f, f->round.loads[k].node_id);
+    healing_round_decide(&f->round, &f->memory);
+    return f->round.command != NULL;
+}
+
+static enum err apply(struct fixture *f)
+{
+    uint8_t packed[512];
+    size_t size = meta_command__pack(f->round.command, packed);
+
+    return meta_do(f->m, meta_command__unpack(NULL, size, packed));
+}
+
+static void lose(struct fixture *f, int32_t node)
+{
+    assert_int_equal(meta_do(f->m, fence(f->m, node)), ERR_NONE);
+    f->m->now_ms += TIMEOUT_MS + 1;
+}
+
+static void step(struct fixture *f)
+{
+    assert_true(decide(f));
+    assert_int_equal(apply(f), ERR_NONE);
+}
+
+/* Returns the new replica. */
+static int32_t replace_3(struct fixture *f)
+{
+    lose(f, 3);
+    step(f);
+    assert_int_equal(now(f)->move_reason, MOVE_FOR_GONE_BROKER);
+    return now(f)->adding[0];
+}
+
+static bool says(struct str text, const char *part)
+{
+    return text.len > 0 && memmem(text.ptr, (size_t)text.len, part, strlen(part)) != NULL;
+}
+
+static void a_broker_is_replaced_after_its_timeout(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_false(decide(f));
+    assert_int_equal(meta_do(f->m, fence(f->m, 3)), ERR_NONE);
+    f->m->now_ms += TIMEOUT_MS - 1;
+    assert_false(decide(f));
+    assert_true(says(f->round.report.notes.v[0], "node 3 keeps its replicas"));
+    f->m->now_ms++;
+    f->mode = HEALING_REPORT;
+    assert_false(decide(f));
+    assert_int_equal(f->round.report.planned_bytes, 4 * GIB);
+    f->mode = HEALING_ON;
+    step(f);
+    meta_reload(f->m);
+    assert_false(decide(f));
+    assert_int_equal(f->round.report.moves.v[0].reason, MOVE_FOR_GONE_BROKER);
+    assert_int_equal(f->round.report.moves.v[0].copied_bytes, GIB);
+    assert_int_equal(meta_do(f->m, partition_change(f->m, 1, -1, 3, 1, 2, now(f)->adding[0])),
+                     ERR_NONE);
+    assert_null(replica_directory(now(f), 3));
+    assert_int_equal(now(f)->move_reason, MOVE_BY_OPERATOR);
+    assert_false(decide(f));
+}
+
+static const struct {
+    const char *topic, *key, *forbids, *allows;
+} BANS[] = {{"", HEALING_KEY, "off", "on"},
+            {"", HEALING_KEY, "report", " on "},
+            {"t", HEALING_PINNED_KEY, "true", "false"},
+            {"", MAINTENANCE_KEY, "3:force", ""},
+            {"", MAINTENANCE_KEY, "4:force,5:force,6:force", ""}};
+
+static void a_ban_refuses_a_late_command_and_cancels_a_running_move(void **state)
+{
+    struct fixture *f = *state;
+
+    lose(f, 3);
+    for (size_t k = 0; k < ARRAY_COUNT(BANS); k++) {
+        assert_true(decide(f));
+        set(f, BANS[k].topic, BANS[k].key, BANS[k].forbids);
+        assert_int_equal(apply(f), ERR_POLICY_VIOLATION);
+        set(f, BANS[k].topic, BANS[k].key, BANS[k].allows);
+        assert_int_equal(apply(f), ERR_NONE);
+        assert_int_equal(now(f)->replica_count, 4);
+        set(f, BANS[k].topic, BANS[k].key, BANS[k].forbids);
+        assert_int_equal(now(f)->replica_count, 3);
+        assert_non_null(replica_directory(now(f), 3));
+        set(f, BANS[k].topic, BANS[k].key, BANS[k].allows);
+        assert_int_equal(apply(f), ERR_POLICY_VIOLATION); /* its partition epoch is over */
+    }
+}
+
+static void an_operator_takes_a_move_over(void **state)
+{
+    struct fixture *f = *state;
+    int32_t added = replace_3(f);
+
+    f->round.command->alter_reassignments->healing = NULL;
+    assert_int_equal(apply(f), ERR_NONE);
+    lose(f, added);
+    assert_false(decide(f));
+    set(f, "", HEALING_KEY, "off");
+    assert_int_equal(now(f)->adding_count, 1);
+}
+
+static void it_waits_for_many_brokers_a_rack_and_a_restore(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(meta_do(f->m, fence(f->m, 2)), ERR_NONE);
+    lose(f, 3);
+    assert_false(decide(f));
+    assert_true(says(f->round.report.waits, "2 of 6 brokers"));
+    for (int32_t node = 2; node <= 3; node++) {
+        struct broker_image b = *image_broker(f->round.image, node);
+
+        b.rack = STR_LIT("b");
+        image_put_broker(edit(f->m), &b);
+    }
+    assert_false(decide(f));
+    assert_true(says(f->round.report.waits, "whole rack"));
+    assert_int_equal(meta_do(f->m, unfence(f->m, 2)), ERR_NONE);
+    assert_int_equal(meta_do(f->m, partition_change(f->m, 1, -1, 2, 1, 2)), ERR_NONE);
+    assert_true(decide(f));
+    set(f, "", "log.cleanup.paused", "true");
+    assert_int_equal(apply(f), ERR_POLICY_VIOLATION);
+    assert_false(decide(f));
+    assert_true(says(f->round.report.waits, "restore"));
+}
+
+static void a_target_that_fills_or_dies_is_given_up(void **state)
+{
+    struct fixture *f = *state;
+    int32_t first = replace_3(f);
+
+    f->free_bytes[first] = 3 * GIB - 1;
+    step(f);
+    assert_int_equal(now(f)->adding_count, 0);
+    step(f);
+
+    int32_t second = now(f)->adding[0], third = 4 + 5 + 6 - first - second;
+
+    assert_int_not_equal(second, first);
+    lose(f, second);
+    step(f);
+    f->free_bytes[third] = -1;
+    assert_false(decide(f));
+    f->free_bytes[third] = 90 * GIB;
+    step(f);
+    assert_int_equal(now(f)->adding[0], third);
+}
+
+static void a_second_loss_gives_the_move_another_target(void **state)
+{
+    struct fixture *f = *state;
+    int32_t first = replace_3(f);
+
+    lose(f, 2);
+    assert_int_equal(meta_do(f->m, partition_change(f->m, 1, -1, 2, 1, first)), ERR_NONE);
+    set(f, "", HEALING_KEY, "off");
+    assert_int_equal(now(f)->isr_count, 2); /* HL1 */
+    set(f, "", HEALING_KEY, "on");
+    step(f);
+    assert_int_equal(now(f)->adding_count, 2);
+    assert_int_equal(now(f)->isr_count, 2);
+    assert_int_equal(f->round.report.running_moves, 1);
+}
+
+static void a_broker_that_returns_keeps_its_replica(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)replace_3(f);
+    assert_int_equal(meta_do(f->m, unfence(f->m, 3)), ERR_NONE);
+    assert_false(decide(f));
+    assert_int_equal(meta_do(f->m, partition_change(f->m, 1, -1, 3, 1, 2, 3)), ERR_NONE);
+    step(f);
+    assert_int_equal(now(f)->replica_count, 3);
+    assert_int_equal(now(f)->isr_count, 3);
+}
+
+static void an_offline_replica_gets_time_for_its_repair(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(meta_do(f->m, replica_offline(f->m, 3, true)), ERR_NONE);
+    assert_false(decide(f));
+    f->m->now_ms += TIMEOUT_MS;
+    step(f);
+    assert_int_equal(now(f)->move_reason, MOVE_FOR_LOST_REPLICA);
+}
+
+static void the_throttle_follows_the_writes_and_the_disks(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)replace_3(f);
+
+    int64_t idle = f->round.report.throttles.v[0].bytes_per_second;
+
+    f->disk_wait_ms = 200;
+    assert_false(decide(f));
+    assert_in_range(f->round.report.throttles.v[0].bytes_per_second, 1, idle / 4);
+    f->write_rate = 2 * idle;
+    assert_false(decide(f));
+    assert_in_range(f->round.report.throttles.v[0].bytes_per_second, 2 * idle + 1, 3 * idle);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_broker_is_replaced_after_its_timeout),
+        TEST(a_ban_refuses_a_late_command_and_cancels_a_running_move),
+        TEST(an_operator_takes_a_move_over),
+        TEST(it_waits_for_many_brokers_a_rack_and_a_restore),
+        TEST(a_target_that_fills_or_dies_is_given_up),
+        TEST(a_second_loss_gives_the_move_another_target),
+        TEST(a_broker_that_returns_keeps_its_replica),
+        TEST(an_offline_replica_gets_time_for_its_repair),
+        TEST(the_throttle_follows_the_writes_and_the_disks),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
