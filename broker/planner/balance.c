@@ -2,10 +2,10 @@
 
 #include <stdlib.h>
 
-/* A partition is heavy from this part of the mean weight, and light up to half of that. So all
- * light partitions together weigh less than any band, and noise does not turn one kind into the
- * other. */
-#define HEAVY_PART 32
+/* A partition is heavy from the first part of the mean weight, and light up to the second. So all
+ * light partitions together weigh less than any band, and noise does not make a light one heavy. */
+#define HEAVY_PART 16
+#define LIGHT_PART 64
 /* A topic has a row of counts only if it has a partition for every so many nodes. That bounds the
  * rows' memory by the number of partitions. Smaller topics are counted on demand. */
 #define NODES_PER_PARTITION 32
@@ -104,7 +104,7 @@ static void tally_set_limits(struct balance_tally *t, const struct layout *l, in
     t->floor = floor;
     t->is_weighed = total >= floors;
     t->heavy_min = (int64_t)(total / MAX(count, 1.0) / HEAVY_PART) + 1;
-    t->light_max = total < floors / 2 ? INT64_MAX : t->heavy_min / 2;
+    t->light_max = total < floors / 2 ? INT64_MAX : t->heavy_min / (LIGHT_PART / HEAVY_PART);
 }
 
 /* ---- the working copy ---- */

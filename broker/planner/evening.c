@@ -21,7 +21,7 @@ struct bands {
 /* A command's bands are the narrower ones, so the controller finds nothing to do after it. */
 static const struct bands COMMAND_BANDS = {.bytes = 0.05, .traffic = 0.10};
 static const struct bands UNATTENDED_BANDS = {
-    .bytes = 0.08, .traffic = 0.25, .counts = 0.10, .noise = 1};
+    .bytes = 0.08, .traffic = 0.25, .counts = 0.10, .noise = 1.25};
 
 /* It repeats what a search needs most, because the slots of a pile are far apart in memory. */
 struct item {
@@ -47,7 +47,7 @@ struct evening {
     bool leaders;
     const struct balance_tally *tally;
     const struct bands *bands;
-    double mean_level;  /* of the nodes that receive */
+    double mean_level;  /* of the nodes that have or take something */
     struct pile *piles; /* by node: what it may give away */
     double *load;       /* by node: what the running pass evens out */
     int32_t *order;     /* the nodes, by rising load */
@@ -110,6 +110,10 @@ static void add_item(struct evening *e, int32_t slot)
                                   !layout_holds(l->partitions[p].replicas, l->nodes[node].id),
                         .weight = balance_weight(b, e->tally, p)};
 
+    /* EV2: a log that retention has just emptied is not light, and its move levels nothing. */
+    if (!e->leaders && item.weight <= e->tally->light_max &&
+        l->partitions[p].swing_bytes > e->tally->light_max)
+        return;
     for (int32_t s = b->first[p]; s < b->first[p + 1]; s++)
         item.heirs |= UINT64_C(1) << b->slots[s].node % 64;
     pile_push(&e->piles[node], item);
@@ -133,8 +137,10 @@ static void evening_init(struct evening *e, struct balance *b, bool leaders)
                           .rack_ways = xcalloc(nodes * nodes + 1, sizeof *e->rack_ways)};
     for (int32_t n = 0; n < b->layout->node_count; n++) {
         e->order[n] = n;
-        weight += takes(e, n) ? (double)e->tally->weight[n] : 0;
-        capacity += takes(e, n) ? capacity_of(e, n) : 0;
+        if (!takes(e, n) && e->tally->of_node[n] == 0)
+            continue;
+        weight += (double)e->tally->weight[n];
+        capacity += capacity_of(e, n);
     }
     e->mean_level = capacity > 0 ? weight / capacity : 0;
     /* In a scattered order, so that the candidates of one move come from several topics. */
@@ -509,8 +515,8 @@ static void move_along_chains(struct evening *e)
 
 /* ---- the order of the passes ---- */
 
-/* The controller plans again after a few steps. So it needs no second round, and it could not
- * finish a chain. */
+/* The controller plans again after a few steps. So it needs no second round, leaves the counts
+ * until nothing else is to do, and could not finish a chain. */
 static void even_out(struct balance *b, bool leaders)
 {
     struct evening e;
@@ -521,7 +527,8 @@ static void even_out(struct balance *b, bool leaders)
 
         if (e.tally->is_weighed)
             run_pass(&e, leaders ? PLAN_FOR_TRAFFIC : PLAN_FOR_BYTES);
-        run_pass(&e, PLAN_FOR_COUNTS);
+        if (!b->is_unattended || b->change_count == 0)
+            run_pass(&e, PLAN_FOR_COUNTS);
         if (leaders && !b->is_unattended)
             move_along_chains(&e);
         if (b->change_count == changes)

@@ -58,7 +58,7 @@ static bool is_valid(const struct peer_load *report)
 
             if (!add_bounded(&bytes, r->local_bytes) || !add_bounded(&rates, r->write_rate) ||
                 !add_bounded(&rates, r->read_rate) || r->copy_bytes < 0 || r->swing_bytes < 0 ||
-                r->copy_bytes > r->local_bytes || r->swing_bytes > r->local_bytes)
+                r->copy_bytes > r->local_bytes || r->swing_bytes > LOADS_BYTES_MAX)
                 return false;
         }
     }

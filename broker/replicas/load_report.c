@@ -16,6 +16,7 @@
 #define PAUSE_MS_MAX         60000
 #define SMOOTHING_SECONDS    60.0
 #define MEASURED_SECONDS_MIN 10.0 /* so that one early burst is not taken for the rate */
+#define REFILL_SECONDS       3600
 #define DELETION_SLACK_MS    5000
 
 struct meter_key {
@@ -30,6 +31,7 @@ struct meter {
     struct meter_key key;
     bool was_in_sync;
     int64_t size_bytes, end_offset;
+    int64_t dropped_bytes; /* when the log last shrank */
     uint64_t consumed_bytes, seen_ns;
     double written, written_seconds, read; /* sums in which older samples count less and less */
 };
@@ -112,7 +114,7 @@ static void update_meter(const struct sample *s, struct meter *m, struct replica
     double seconds = (double)elapsed_ns(s->now_ns, m->seen_ns) / 1e9;
     double kept = SMOOTHING_SECONDS / (SMOOTHING_SECONDS + seconds);
     uint64_t consumed = replica_traffic_total(r, TRAFFIC_BYTES_OUT);
-    int64_t end = log_end_offset(log);
+    int64_t end = log_end_offset(log), size = log_size_bytes(log);
     bool in_sync = is_in_sync(s, log_identity(log));
 
     /* A replica that is catching up appends faster than the producers write. */
@@ -125,7 +127,9 @@ static void update_meter(const struct sample *s, struct meter *m, struct replica
     m->written_seconds *= kept;
     m->read *= kept;
     m->was_in_sync = in_sync;
-    m->size_bytes = log_size_bytes(log);
+    if (size < m->size_bytes)
+        m->dropped_bytes = m->size_bytes - size;
+    m->size_bytes = size;
     m->end_offset = end;
     m->consumed_bytes = consumed;
     m->seen_ns = s->now_ns;
@@ -160,8 +164,11 @@ static void add_row(struct sample *s, const struct meter *m, struct replica *r)
         .read_rate = (int64_t)(m->read / SMOOTHING_SECONDS),
     };
 
+    /* Retention frees at least a segment at a time. A larger drop counts as far as the writes can
+     * soon make up for it. */
     if (load.write_rate > 0 && (start > 0 || replica_is_compacted(r)))
-        load.swing_bytes = m->size_bytes / MAX(log_segment_count(log) - 1, 1);
+        load.swing_bytes = MAX(m->size_bytes / MAX(log_segment_count(log) - 1, 1),
+                               MIN(m->dropped_bytes, load.write_rate * REFILL_SECONDS));
     if (s->row_count == s->row_capacity) {
         s->row_capacity = MAX(2 * s->row_capacity, (size_t)64);
         s->rows = xrealloc(s->rows, s->row_capacity * sizeof *s->rows);

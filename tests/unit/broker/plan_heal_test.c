@@ -325,6 +325,27 @@ static void a_steady_cluster_comes_to_rest(void **state)
     }
 }
 
+static void noise_does_not_keep_disks_apart(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int seed = 0; seed < SEEDS / 2; seed++) {
+        make_nodes(f, 6, 0);
+        add_random(f, 200, 3, draw(f, 4, 5));
+        memcpy(f->means, f->partitions, sizeof f->means);
+
+        int64_t least = bytes_that_must_move(f) * 9 / 10; /* a log's mean is 9/10 of its peak */
+
+        for (int round = 0; round < NOISE_ROUNDS; round++) {
+            pass_time(f, round);
+            (void)heal(f);
+            run_steps(f, 4);
+        }
+        assert_in_range(spread(f), 0, 100);
+        assert_in_range(100 * f->copied / least, 0, 130);
+    }
+}
+
 static void break_things(struct fixture *f)
 {
     for (int32_t n = 0; n < f->l.node_count; n++) {
@@ -544,6 +565,7 @@ int main(void)
         TEST(disks_end_even_with_few_bytes_moved),
         TEST(the_controller_does_not_undo_the_command),
         TEST(a_steady_cluster_comes_to_rest),
+        TEST(noise_does_not_keep_disks_apart),
         TEST(no_fault_makes_a_plan_break_its_rules),
         TEST(the_fewest_copies_are_replaced_first_and_the_rest_is_explained),
         TEST(a_running_move_takes_the_space_of_its_target),
