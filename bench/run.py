@@ -23,7 +23,7 @@ from bench.runner.session import Session
 from bench.runner.targets import MISSED
 from tests.support.harness import provision
 
-LOADS = ("commit", "fetch", "group", "keyed", "ordinary", "produce", "rdkafka", "txn")
+LOADS = ("commit", "fetch", "group", "keyed", "ordinary", "plan", "produce", "rdkafka", "txn")
 
 
 def provide(o: Namespace) -> None:

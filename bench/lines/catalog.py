@@ -2,6 +2,7 @@
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
 from bench.lines import flush, links, operator, ordinary, rewinds, schemas, security, share, tier, transactions
+from bench.lines import healing
 
 SETS = {
     "ordinary": ordinary.LINES,
@@ -24,6 +25,7 @@ SETS = {
     "quotas": quotas.LINES,
     "scale": scale.LINES,
     "partitions": partitions.LINES,
+    "healing": healing.LINES,
     "operator": operator.LINES,
 }
 LINES = {name: line for lines in SETS.values() for name, line in lines.items()}

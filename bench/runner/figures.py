@@ -83,6 +83,11 @@ FIGURES = {
     "peak_partition_kb": "peak KB per partition beyond the buffer",
     "ready_s": "s until all are ready",
     "image_kb": "KB of metadata",
+    "plan_s": "s for a plan",
+    "steps": "steps of the plan",
+    "spread_percent": "% between the fullest and the emptiest disk",
+    "moved_ratio": "bytes moved over those that had to",
+    "balance_s": "s until the last move",
     "writes": "writes when settled",
 }
 FIGURES |= {f"max_{name}": f"{text}, worst" for name, text in FIGURES.items()}

@@ -40,6 +40,7 @@ FLAGS_OF_SETS = {
     "schemas": "--old /bin/true --rounds 1 --seconds 1 --schemas 9 --versions 99 --megabytes 1 --connections 3",
     "links": "--rounds 1 --seconds 1 --warm 1 --megabytes 1 --partitions 9",
     "tier": "--rounds 1 --seconds 1 --megabytes 1 --partitions 2",
+    "healing": "--rounds 1 --seconds 1 --partitions 9 --megabytes 1 --rate 9",
     "quotas": "--seconds 1",
     "shapes": "--idle 500 --spread 500 --many 5000 --sustain 1 --resume",
 }
