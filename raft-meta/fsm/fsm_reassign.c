@@ -103,7 +103,8 @@ static bool check_target(const struct fsm_step *s, const struct partition_image 
     struct errmsg why;
     int32_t heading = partition_replication_factor(p), all = (int32_t)in->n_replicas;
 
-    if (assignment_is_bad(s, in->replicas, in->n_replicas, 0, &why)) {
+    if (assignment_is_bad(s, in->replicas, in->n_replicas, 0, &why) ||
+        assignment_adds_cordoned(s, p, in->replicas, in->n_replicas, &why)) {
         item_set(item, ERR_INVALID_REPLICA_ASSIGNMENT, "%s", why.text);
         return false;
     }
