@@ -1,18 +1,20 @@
 /* broker/commands/node.c -- `fluxmq node`: list, drain, decommission and maintenance. */
 #include "broker/cli/output.h"
 #include "broker/cli/terminal.h"
+#include "broker/client/configs.h"
 #include "broker/client/quorum.h"
 #include "broker/client/router.h"
 #include "broker/commands/node_disks.h"
 #include "broker/commands/node_log_level.h"
 #include "broker/commands/salvage_loss.h"
-#include "broker/config/config.h"
+#include "broker/config/config_cordon.h"
 #include "broker/moves/report.h"
 #include "broker/moves/runner.h"
 #include "broker/os/interrupt.h"
 #include "broker/status/print.h"
 #include "broker/text/rows.h"
 #include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/fsm/healing.h"
 #include "raft-meta/fsm/maintenance.h"
 
 /* A topic that is created meanwhile may be placed on the node, so the command plans again. */
@@ -99,7 +101,8 @@ static int list(struct cli *cli)
 struct decommission {
     struct cli *cli;
     struct int32_array ids;
-    bool stay; /* a drain: the nodes remain members and voters */
+    bool stay;    /* a drain: the nodes remain members and voters */
+    bool cordons; /* healing is on, and would give an empty node its share again */
     struct move_limits limits;
     struct survey survey;
     struct move_throttles throttles;
@@ -143,10 +146,53 @@ static bool find_remaining_broker(struct decommission *d, struct admin_route *ou
     return false;
 }
 
+static bool ask_for_healing(struct decommission *d)
+{
+    struct admin *a = d->cli->admin;
+    const struct layout *l = &d->survey.layout;
+
+    for (const struct layout_node *n = l->nodes; n < l->nodes + l->node_count; n++) {
+        if (!n->broker || !n->up)
+            continue;
+
+        const struct describe_configs_response_describe_configs_result *r =
+            survey_broker_configs(a, n->id, HEALING_KEY);
+
+        d->cordons = r != NULL && r->configs.n == 1 && str_eq_lit(r->configs.v[0].value, "on");
+        return r != NULL;
+    }
+    return true;
+}
+
+/* Only a running broker can change its own configs. */
+static bool set_cordon(struct decommission *d, const struct layout_node *n, bool on)
+{
+    struct admin *a = d->cli->admin;
+    struct incremental_alter_configs_request_alterable_config entry = {
+        .name = STR_LIT(CORDON_KEY),
+        .config_operation = on ? CONFIG_OP_SET : CONFIG_OP_DELETE,
+        .value = STR_LIT("*")};
+
+    return !d->cordons || !n->broker || !n->up ||
+           configs_apply(
+               a, &(struct configs_change){.target = {CONFIGS_BROKER, admin_printf(a, "%d", n->id)},
+                                           .v = &entry,
+                                           .n = 1});
+}
+
 static bool empty_nodes(struct decommission *d)
 {
     struct cli *cli = d->cli;
 
+    for (int32_t i = 0; i < d->ids.n; i++) {
+        const struct layout_node *n = leaving_node(d, i);
+
+        if (!set_cordon(d, n, true))
+            return false;
+        if (d->cordons && n->broker && n->up)
+            cli_say(cli, "Node %d has " CORDON_KEY "=* now, so that healing gives it no replicas.",
+                    n->id);
+    }
     for (int round = 0; round < ROUNDS_MAX; round++) {
         if (!move_runner_copy(cli, &d->plan, &d->throttles, d->limits.moves_max))
             return false;
@@ -226,8 +272,8 @@ static bool remove_nodes(struct decommission *d)
         for (int32_t i = 0; i < d->ids.n; i++) {
             const struct layout_node *n = leaving_node(d, i);
 
-            if (n->up == up &&
-                ((n->voter && !remove_voter(d, to, n)) || !unregister(d->cli, to, n)))
+            if (n->up == up && ((n->voter && !remove_voter(d, to, n)) || !set_cordon(d, n, false) ||
+                                !unregister(d->cli, to, n)))
                 return false;
         }
     }
@@ -240,7 +286,8 @@ static bool run_decommission(struct decommission *d)
     struct admin_route to;
 
     if (!parse_ids(cli, &d->ids) || !plan_report_read_flags(cli, &d->limits) || !make_plan(d) ||
-        !plan_report(cli, &d->plan, &d->throttles) || !find_remaining_broker(d, &to))
+        !plan_report(cli, &d->plan, &d->throttles) || !find_remaining_broker(d, &to) ||
+        !ask_for_healing(d))
         return false;
     for (int32_t i = 0; i < d->ids.n; i++)
         cli_say(cli, "Node %d %swill %sbe unregistered.", d->ids.v[i],
@@ -259,9 +306,9 @@ static bool run_drain(struct decommission *d)
     struct cli *cli = d->cli;
 
     if (!parse_ids(cli, &d->ids) || !plan_report_read_flags(cli, &d->limits) || !make_plan(d) ||
-        !plan_report(cli, &d->plan, &d->throttles))
+        !plan_report(cli, &d->plan, &d->throttles) || !ask_for_healing(d))
         return false;
-    if (d->plan.step_count > 0 || d->throttles.has_leftovers) {
+    if (d->plan.step_count > 0 || d->throttles.has_leftovers || d->cordons) {
         if (!cli_confirm(cli, d->ids.n > 1 ? "drain these nodes" : "drain this node"))
             return false;
         interrupt_catch();
@@ -272,9 +319,10 @@ static bool run_drain(struct decommission *d)
     for (int32_t i = 0; i < d->ids.n; i++)
         cli_say(cli, "Node %d has no replicas, and remains a member%s.%s", d->ids.v[i],
                 leaving_node(d, i)->voter ? " and a voter" : "",
-                leaving_node(d, i)->broker
-                    ? " New topics and `fluxmq cluster rebalance` give it replicas again."
-                    : "");
+                !leaving_node(d, i)->broker ? ""
+                : d->cordons && leaving_node(d, i)->up
+                    ? " To give it replicas again, delete its " CORDON_KEY "."
+                    : " New topics and `fluxmq cluster rebalance` give it replicas again.");
     return true;
 }
 

@@ -63,6 +63,11 @@ def test_seeds_that_undo_deletions(plan):
     assert subprocess.call([SIMULATOR, "--seeds", "4", "--first", "1", "--plan", f"{plan},e=10000"]) == 0
 
 
+def test_seeds_with_healing():
+    plan = "n=5,w=405,f=180013,s=10000,e=80000"
+    assert subprocess.call([SIMULATOR, "--seeds", "4", "--first", "1", "--plan", plan]) == 0
+
+
 @pytest.mark.parametrize("faults", ["601", "4000601"], ids=["one_directory", "two_directories"])
 def test_seeds_with_sick_disks(faults):
     plan = f"n=3,w=5,f={faults},s=5000,e=8000"

@@ -63,6 +63,16 @@ def a_new_broker_gets_its_share(s):
     await_report(s, "the end of the moves", lambda r: r["mode"] == "on" and r["summary"] is None)
 
 
+def a_drained_broker_stays_empty(s):
+    s.succeeds("node 4 is drained", "node", "drain", 4, "--yes", "--throttle", 0)
+    for mode in ("report", "on"):
+        configure(s, "cluster.healing", mode)
+        report = await_report(s, "a new round", lambda r, mode=mode: r["mode"] == mode)
+        assert not any(4 in m["to"] for m in report["moves"])
+    assert replicas(s) == [[1, 2, 3]] * PARTITIONS
+    s.succeeds("its cordon is lifted", "config", "delete", "--broker", 4, "cordoned.log.dirs")
+
+
 def a_dead_broker_is_replaced(s):
     dead = 2 if s.c.raft_leader() == 2 else 1
     s.c.kill(dead)
@@ -78,5 +88,6 @@ def test_healing(fluxmq):
     with Cluster(fluxmq=fluxmq, properties={**SLOW, "cluster.healing.interval.ms": 200}) as cluster:
         cluster.start()
         site = Site(fluxmq, cluster)
-        for step in (fill, report_only, off_stops_the_moves, a_new_broker_gets_its_share, a_dead_broker_is_replaced):
+        for step in (fill, report_only, off_stops_the_moves, a_new_broker_gets_its_share,
+                     a_drained_broker_stays_empty, a_dead_broker_is_replaced):
             step(site)
