@@ -34,6 +34,7 @@ struct load {
     struct uuid topic_id;
     int32_t partition;
     enum load_state state;
+    const struct log_dir *asked_dir;
     int attempts;
     bool is_awaited; /* a read from `offset` was cold */
     bool is_kept;
@@ -358,7 +359,8 @@ bool fetch_loads_ask(struct fetch_loads *l, const struct log *log, int64_t offse
 {
     struct load *x = find(l, log);
     bool is_same = x != NULL && x->offset == offset;
-    int attempts = is_same ? x->attempts : 0;
+    /* A move to another directory undoes the earlier loads, so these do not count. */
+    int attempts = is_same && x->asked_dir == log_directory(log) ? x->attempts : 0;
 
     if (x != NULL && (x->state == LOAD_RUNNING || (is_same && x->state == LOAD_QUEUED))) {
         x->is_awaited = is_same;
@@ -373,6 +375,7 @@ bool fetch_loads_ask(struct fetch_loads *l, const struct log *log, int64_t offse
     x = add(l, log, offset, MAX(bytes, LOAD_BYTES_MIN));
     if (x != NULL) {
         x->attempts = attempts + 1;
+        x->asked_dir = log_directory(log);
         x->is_awaited = true;
         x->awaited_ns = loop_now_ns(l->options.loop);
         move_search(&x->consumer, c);

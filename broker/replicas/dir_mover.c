@@ -196,8 +196,10 @@ static struct log *find_log(const struct node *n, const struct image *i,
     return t != NULL ? log_manager_find(n->logs, &t->id, q->partition) : NULL;
 }
 
-static enum err wish(struct dir_mover *m, const struct dir_request *q)
+/* As in Kafka, the directory is remembered even if the partition does not exist yet. */
+static enum err wish(struct dir_mover *m, const struct image *i, const struct dir_request *q)
 {
+    const struct topic_image *t = image_topic(i, q->topic);
     struct move *x = find(&m->wished, q->topic, q->partition);
 
     if (x == NULL && m->wished.count == DIR_WISHES_MAX)
@@ -205,7 +207,9 @@ static enum err wish(struct dir_mover *m, const struct dir_request *q)
     if (x != NULL)
         drop(m, x);
     (void)add(m, NULL, q);
-    return ERR_REPLICA_NOT_AVAILABLE;
+    return t != NULL && q->partition >= 0 && q->partition < t->partition_count
+               ? ERR_REPLICA_NOT_AVAILABLE
+               : ERR_UNKNOWN_TOPIC_OR_PARTITION;
 }
 
 static enum err request_move(struct dir_mover *m, struct log *l, const struct dir_request *q)
@@ -249,7 +253,7 @@ enum err dir_mover_request(struct dir_mover *m, const struct image *i, const str
              (l == NULL || dir_of(l) != q->target))
         e = ERR_INVALID_REPLICA_ASSIGNMENT;
     else
-        e = l != NULL ? request_move(m, l, q) : wish(m, q);
+        e = l != NULL ? request_move(m, l, q) : wish(m, i, q);
     mutex_unlock(&m->lock);
     if (l != NULL)
         log_unref(l);

@@ -21,7 +21,7 @@ from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire.schema import call
 
 RATE, CORDON = "replica.alter.log.dirs.io.max.bytes.per.second", "cordoned.log.dirs"
-REPLICA_NOT_AVAILABLE, INVALID_TOPIC, INVALID_FACTOR, INVALID_ASSIGNMENT = 9, 17, 38, 39
+UNKNOWN_PARTITION, REPLICA_NOT_AVAILABLE, INVALID_TOPIC, INVALID_FACTOR, INVALID_ASSIGNMENT = 3, 9, 17, 38, 39
 INVALID_REQUEST, STORAGE_ERROR, LOG_DIR_NOT_FOUND = 42, 56, 57
 SMALL_SEGMENTS = {"segment.bytes": str(1 << 20)}
 
@@ -78,7 +78,7 @@ def fill(c, mib, topic="t", partition=0):
 
 
 def create_in(c, target, topic, replicas=(1,), configs=None):
-    assert alter(c.nodes[1], target, topic) == REPLICA_NOT_AVAILABLE
+    assert alter(c.nodes[1], target, topic) == UNKNOWN_PARTITION
     c.create(topic, replicas=[list(replicas)], configs=configs)
     arrives(c.nodes[1], target, topic)
 
@@ -139,7 +139,7 @@ def check_protocol(c):
     fill(c, 4)
     assert alter(node, "/missing") == LOG_DIR_NOT_FOUND
     assert alter(node, 0, "x" * 240) == INVALID_TOPIC
-    assert alter(node, 0, partition=7) == REPLICA_NOT_AVAILABLE
+    assert alter(node, 0, partition=7) == UNKNOWN_PARTITION
     assert (alter(node, 1), place(node)) == (0, (1, None))
 
     assert configure(node, CORDON, "/missing") == INVALID_REQUEST
@@ -152,7 +152,6 @@ def check_protocol(c):
     arrives(node, 1, "u")
     assert configure(node, CORDON, "*") == 0
     patiently(lambda: creation_error(node) == INVALID_FACTOR, what="no placement")
-    assert creation_error(node, Assignments=[{"PartitionIndex": 0, "BrokerIds": [1]}]) == INVALID_ASSIGNMENT
     assert configure(node, CORDON, "") == 0
     patiently(lambda: creation_error(node) == 0, what="a placement")
 
@@ -185,6 +184,8 @@ def test_kafka_responds_alike(kafka):
 def test_a_static_cordon(fluxmq):
     with two_dirs(1, {CORDON: "*"}, fluxmq=fluxmq) as c:
         assert creation_error(c.nodes[1]) == INVALID_FACTOR
+        # Kafka 4.3.1 still accepts this.
+        assert creation_error(c.nodes[1], Assignments=[{"PartitionIndex": 0, "BrokerIds": [1]}]) == INVALID_ASSIGNMENT
         assert configure(c.nodes[1], CORDON, "") == 0
         patiently(lambda: creation_error(c.nodes[1]) == 0, what="a placement")
     with pytest.raises(NotReady, match="entries of log.dirs"), two_dirs(1, {CORDON: "/missing"}, fluxmq=fluxmq):
@@ -230,6 +231,7 @@ def test_kafkas_tools(fluxmq, kafka, tmp_path):
         plan = tmp_path / "plan.json"
         plan.write_text(json.dumps({"version": 1, "partitions": [
             {"topic": "t", "partition": 0, "replicas": [1, 3], "log_dirs": [c.nodes[i].log_dirs[1] for i in (1, 3)]}]}))
+        assert alter(c.nodes[3], 1) == REPLICA_NOT_AVAILABLE
         reassign("--execute", "--replica-alter-log-dirs-throttle", "1000")
         arrives(c.nodes[3], 1)
         assert '"isFuture":true' in run("log-dirs", "--describe")
@@ -257,6 +259,7 @@ def test_a_failed_directory_and_its_return(disk_cluster):
     c.wait_in_sync(["t"])
     assert "1 replica(s)" in events(c, "replica_remade")[0]
     assert place(node, "single") == (None, None)
+    assert alter(c.nodes[2], 0, "single") == REPLICA_NOT_AVAILABLE
     assert alter(node, 1) == STORAGE_ERROR
 
     c.stop(1)
