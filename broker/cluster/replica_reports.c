@@ -8,7 +8,6 @@
 #include "broker/replicas/dir_rules.h"
 #include "broker/replicas/repair_rules.h"
 #include "broker/replicas/repairer.h"
-#include "storage/dir/log_placement.h"
 
 #define ENDS_MAX    1000 /* in one command */
 #define HOMES_MAX   1000 /* in one command */
@@ -355,8 +354,12 @@ static struct uuid *directory_ids(struct replica_reports *m, struct own_proposal
     int count = log_manager_dir_count(m->node->logs);
     struct uuid *ids = own_array(o, (size_t)count, sizeof *ids);
 
-    for (int i = 0; i < count; i++)
-        ids[i] = log_placement_view(m->node->logs, i).id;
+    for (int i = 0; i < count; i++) {
+        struct log_dir_view v;
+
+        log_manager_dir_view(m->node->logs, i, &v);
+        ids[i] = v.directory_id;
+    }
     return ids;
 }
 

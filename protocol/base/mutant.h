@@ -186,7 +186,10 @@
     X(450, "n=1,w=5,f=1,b=3", "a check overlooks the newest objects of its listing")               \
     X(451, "n=3,w=5,f=180010,b=3", "a manifest that a sweep has deleted proves another store")     \
     X(482, "n=3,w=1,f=1,s=1000,e=20000", "a damaged replica supplies no batch for a repair")       \
-    X(483, "n=3,w=1,f=1,s=1000,e=20000", "the scrubber takes a sole replica offline")
+    X(483, "n=3,w=1,f=1,s=1000,e=20000", "the scrubber takes a sole replica offline")              \
+    X(490, "n=1,w=20015,f=7,s=8000,e=40000", "a move between directories omits its last pass")     \
+    X(491, "n=1,w=5,f=7,s=5000,e=40000", "a moved replica stays assigned to its source")           \
+    X(492, "n=3,w=5,f=7,s=5000,e=40000", "the copy of a failed directory wins at a start")
 
 #ifdef FLUXMQ_MUTANTS
 /* 0: none. Set once, before the first thread; the one mutable datum that all nodes of a process

@@ -12,6 +12,7 @@
 #include "broker/config/config_tier.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/cluster/dead_letter_configs.h"
+#include "broker/replicas/dir_mover.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/kept_rules.h"
 #include "broker/replicas/repair_rules.h"
@@ -151,6 +152,11 @@ void log_manager_dir_view(const struct log_manager *m, int i, struct log_dir_vie
 
     (void)m;
     *out = (struct log_dir_view){.path = paths[i]};
+}
+
+struct dir_place dir_mover_place(UNUSED struct dir_mover *m, const struct log *l)
+{
+    return (struct dir_place){.current = log_directory_index(log_directory(l)), .future = -1};
 }
 
 bool repair_rules_cover(UNUSED struct node *n, UNUSED const struct log *l)
