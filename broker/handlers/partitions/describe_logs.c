@@ -326,7 +326,7 @@ static bool fill_log_dirs(struct request *r, const struct image *i)
             dir->total_bytes = shown_bytes(d->view.space.total_bytes);
             dir->usable_bytes = shown_bytes(d->view.space.free_bytes);
         }
-        dir->is_cordoned = config_is_cordoned(r->home->config, i, n);
+        dir->is_cordoned = r->version >= 5 && config_is_cordoned(r->home->config, i, n);
         if (!fill_topics(r, d, dir))
             return false;
     }
