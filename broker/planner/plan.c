@@ -392,7 +392,7 @@ static int by_urgency(const void *left, const void *right)
     return x->partition - y->partition;
 }
 
-/* HL1 */
+/* PH1 */
 static bool is_left_alone(const struct layout *l, const struct layout_partition *p)
 {
     return p->frozen || l->topics[p->topic].pinned || layout_is_moving(p);
@@ -457,7 +457,7 @@ static void replace_replicas(struct planning *g, int32_t partition)
     if (leader == NULL) {
         find(g, PLAN_NO_LEADER, replaced->id, p);
     } else if (behind != NULL) {
-        find(g, PLAN_REPLICA_DOWN, behind->id, p); /* HL3 */
+        find(g, PLAN_REPLICA_DOWN, behind->id, p); /* PH3 */
     } else if (check_targets(g, partition, needed, replaced->id)) {
         g->b.reason = replaced->gone ? PLAN_FOR_GONE_BROKER : PLAN_FOR_LOST_REPLICA;
         for (int32_t s = first; s < end; s++)
@@ -466,7 +466,7 @@ static void replace_replicas(struct planning *g, int32_t partition)
     }
 }
 
-/* HL3. A replica on a full disk may have fallen behind, and can then move if all others stay. */
+/* PH3. A replica on a full disk may have fallen behind, and can then move if all others stay. */
 static void open_for_healing(struct planning *g, int32_t partition)
 {
     const struct layout_partition *p = &g->layout->partitions[partition];
@@ -523,7 +523,7 @@ void plan_heal(struct plan *out, const struct layout *l)
     begin(&g, out, l);
     g.b.is_unattended = true;
     g.order = xcalloc(count + 1, sizeof *g.order);
-    for (int32_t n = 0; n < l->node_count; n++) /* HL2 */
+    for (int32_t n = 0; n < l->node_count; n++) /* PH2 */
         g.b.receives[n] = balance_takes_replicas(&g.b, n) && !l->nodes[n].demoted &&
                           !l->nodes[n].gone && l->nodes[n].free_bytes >= 0;
     /* The partitions with the fewest copies get the space and the first steps. */

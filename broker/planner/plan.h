@@ -105,10 +105,10 @@ void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node
  * has reported its load, and no node is in maintenance, it also spreads over the racks and evens
  * out. It reorders leaders only if it has no replica to move.
  *
- * HL1  It leaves alone pinned topics, frozen and moving partitions, and nodes in maintenance.
- * HL2  It gives nothing to a node that is demoted or cordoned, or whose space is unknown.
- * HL3  It keeps the replication factor, and every replica that stays is in sync.
- * HL4  It leaves a margin on every target (HR1).
+ * PH1  It leaves alone pinned topics, frozen and moving partitions, and nodes in maintenance.
+ * PH2  It gives nothing to a node that is demoted or cordoned, or whose space is unknown.
+ * PH3  It keeps the replication factor, and every replica that stays is in sync.
+ * PH4  It leaves a margin on every target (HR1).
  *
  * The findings refuse nothing. PLAN_TOO_FEW_NODES, PLAN_NO_SPACE and PLAN_NO_LEADER name a
  * partition whose replica on `node` cannot be replaced. With PLAN_REPLICA_DOWN, the replacement

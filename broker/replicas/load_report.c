@@ -3,11 +3,11 @@
 #include <stdlib.h>
 
 #include "broker/config/config_cordon.h"
-#include "broker/replicas/space_gauge.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "raft-meta/image/tier_table.h"
 #include "replication/replica_traffic.h"
+#include "storage/dir/log_placement.h"
 #include "storage/log/log_tier.h"
 
 /* The pause grows with the replicas, which bounds the share of a core that the samples take. */
@@ -27,17 +27,12 @@ struct meter_key {
 /* What the samples have shown of one replica. */
 struct meter {
     struct hmap_node by_key;
-    struct list_node node;
     struct meter_key key;
     bool was_in_sync;
     int64_t size_bytes, end_offset;
     int64_t dropped_bytes; /* when the log last shrank */
     uint64_t consumed_bytes, seen_ns;
     double written, written_seconds, read; /* sums in which older samples count less and less */
-};
-
-struct dir_sums {
-    int64_t held_bytes, evictable_bytes;
 };
 
 struct load_report {
@@ -49,9 +44,6 @@ struct load_report {
 
     struct mutex lock; /* it is held for a whole sample, and guards the rest */
     struct hmap by_key;
-    struct list meters;
-    struct space_gauge **gauges;
-    int dir_count;
 };
 
 struct row {
@@ -63,9 +55,9 @@ struct sample {
     struct load_report *report;
     struct image *image;
     uint64_t now_ns;
-    struct dir_sums *sums; /* by file system */
     int64_t deleting_bytes;
-    bool wants_rows;
+    /* The rest is for a report. Otherwise `evictable_bytes` is NULL. */
+    int64_t *evictable_bytes; /* by log directory */
     struct row *rows;
     size_t row_count, row_capacity;
 };
@@ -89,7 +81,6 @@ static struct meter *meter_of(struct sample *s, const struct log_identity *id)
     m->key = key;
     m->seen_ns = s->now_ns;
     hmap_insert(&r->by_key, &m->by_key, hash);
-    list_push_back(&r->meters, &m->node);
     return m;
 }
 
@@ -186,13 +177,10 @@ static bool visit(void *ctx, struct replica *r)
         return false;
 
     struct meter *m = meter_of(s, log_identity(log));
-    const struct space_gauge *gauge = s->report->gauges[log_directory_index(log_directory(log))];
-    struct dir_sums *sums = &s->sums[space_gauge_file_system(gauge)];
 
     update_meter(s, m, r);
-    sums->held_bytes += m->size_bytes;
-    if (s->wants_rows) {
-        sums->evictable_bytes += evictable_bytes(s, log);
+    if (s->evictable_bytes != NULL) {
+        s->evictable_bytes[log_directory_index(log_directory(log))] += evictable_bytes(s, log);
         add_row(s, m, r);
     }
     return false;
@@ -206,9 +194,10 @@ static void sweep(struct sample *s)
     struct load_report *r = s->report;
     int64_t delay_ms = config_number(r->home->config, s->image, "log.segment.delete.delay.ms");
 
-    list_for_each_safe (n, &r->meters) {
-        struct meter *m = list_entry(n, struct meter, node);
+    for (struct hmap_node *n = hmap_begin(&r->by_key), *next; n != NULL; n = next) {
+        struct meter *m = CONTAINER_OF(n, struct meter, by_key);
 
+        next = hmap_after(&r->by_key, n);
         if (m->seen_ns == s->now_ns)
             continue;
         m->was_in_sync = false;
@@ -217,39 +206,24 @@ static void sweep(struct sample *s)
             continue;
         }
         hmap_remove(&r->by_key, &m->by_key);
-        list_remove(n);
         free(m);
     }
 }
 
-/* If `dirs` is not NULL, it gets one entry for each log directory. */
-static void take_sample(struct sample *s, struct peer_load_peer_load_dir *dirs)
+static void take_sample(struct sample *s)
 {
     struct load_report *r = s->report;
 
     mutex_lock(&r->lock);
     s->image = image_slot_acquire(&r->home->images);
     s->now_ns = env_now_ns(r->home->env);
-    s->sums = xcalloc((size_t)r->dir_count + 1, sizeof *s->sums);
     replica_manager_each_if(r->home->replicas, visit, NULL, s);
     sweep(s);
-    for (int d = 0; d < r->dir_count; d++) {
-        const struct dir_sums *sums = &s->sums[space_gauge_file_system(r->gauges[d])];
-
-        if (dirs != NULL) {
-            dirs[d] = space_gauge_read(r->gauges[d], sums->held_bytes);
-            dirs[d].is_cordoned = config_is_cordoned(r->home->config, s->image, d);
-            dirs[d].usable_bytes =
-                MIN(dirs[d].usable_bytes + sums->evictable_bytes, dirs[d].total_bytes);
-        }
-        space_gauge_refresh(r->gauges[d], sums->held_bytes);
-    }
 
     int64_t pause_ms = PAUSE_MS + PAUSE_MS_PER_REPLICA * (int64_t)r->by_key.count;
 
     atomic_store(&r->due_ns, after_ms(s->now_ns, MIN(pause_ms, (int64_t)PAUSE_MS_MAX)));
     mutex_unlock(&r->lock);
-    free(s->sums);
     image_unref(s->image);
 }
 
@@ -288,20 +262,48 @@ static bool fill_topics(const struct sample *s, struct arena *a, struct peer_loa
     return true;
 }
 
+static void fill_dirs(const struct sample *s, struct peer_load *out)
+{
+    struct node *n = s->report->home;
+    struct image *i = image_slot_acquire(&n->images);
+    struct peer_load_peer_load_dir *dirs = out->dirs.v;
+
+    for (int d = 0; d < out->dirs.n; d++) {
+        struct placement_space space = log_placement_space(n->logs, d);
+        /* That is how a directory shows that it refuses appends although it has space (B7). */
+        bool is_over_quota = space.spare_bytes == -1;
+
+        dirs[d].file_system = space.file_system;
+        dirs[d].total_bytes = space.capacity_bytes;
+        dirs[d].usable_bytes = is_over_quota ? 0 : space.capacity_bytes - space.used_bytes;
+        dirs[d].is_failed = log_placement_view(n->logs, d).is_offline;
+        dirs[d].is_cordoned = config_is_cordoned(n->config, i, d);
+        if (space.file_system != d)
+            s->evictable_bytes[space.file_system] += s->evictable_bytes[d];
+    }
+    for (int d = 0; d < out->dirs.n; d++)
+        dirs[d].usable_bytes = MIN(dirs[d].usable_bytes + s->evictable_bytes[dirs[d].file_system],
+                                   dirs[d].total_bytes);
+    image_unref(i);
+}
+
 bool load_report_build(struct node *n, struct arena *a, struct peer_load *out)
 {
-    struct sample s = {.report = n->load_report, .wants_rows = true};
+    struct sample s = {.report = n->load_report};
+    int dirs = log_manager_dir_count(n->logs);
 
     codec_init(&peer_load_desc, out);
-    if (!node_is_ready(n) ||
-        !CODEC_ARRAY(a, out->dirs, s.report->dir_count, peer_load_peer_load_dir))
+    if (!node_is_ready(n) || !CODEC_ARRAY(a, out->dirs, dirs, peer_load_peer_load_dir))
         return false;
-    take_sample(&s, out->dirs.v);
+    s.evictable_bytes = xcalloc((size_t)dirs + 1, sizeof *s.evictable_bytes);
+    take_sample(&s);
+    fill_dirs(&s, out);
     out->node_id = n->config->node_id;
     out->deleting_bytes = s.deleting_bytes;
 
     bool ok = s.row_count == 0 || fill_topics(&s, a, out);
 
+    free(s.evictable_bytes);
     free(s.rows);
     return ok;
 }
@@ -310,7 +312,7 @@ bool load_report_build(struct node *n, struct arena *a, struct peer_load *out)
 
 static void work(struct job *j)
 {
-    take_sample(&(struct sample){.report = CONTAINER_OF(j, struct load_report, job)}, NULL);
+    take_sample(&(struct sample){.report = CONTAINER_OF(j, struct load_report, job)});
 }
 
 static void on_sampled(struct job *j)
@@ -349,21 +351,13 @@ struct load_report *load_report_new(struct node *n)
     r->home = n;
     mutex_init(&r->lock, n->env);
     hmap_init(&r->by_key, 0); /* clients do not choose topic ids */
-    list_init(&r->meters);
-    r->dir_count = log_manager_dir_count(n->logs);
-    r->gauges = xcalloc((size_t)r->dir_count + 1, sizeof(struct space_gauge *));
-    for (int d = 0; d < r->dir_count; d++)
-        r->gauges[d] = space_gauge_new(n->logs, d);
     return r;
 }
 
 void load_report_free(struct load_report *r)
 {
-    for (int d = 0; d < r->dir_count; d++)
-        space_gauge_free(r->gauges[d]);
-    free(r->gauges);
-    for (struct list_node *n; (n = list_pop_front(&r->meters)) != NULL;)
-        free(list_entry(n, struct meter, node));
+    for (struct hmap_node *n; (n = hmap_pop(&r->by_key)) != NULL;)
+        free(CONTAINER_OF(n, struct meter, by_key));
     hmap_deinit(&r->by_key);
     mutex_deinit(&r->lock);
     free(r);

@@ -19,7 +19,7 @@ void load_report_end(struct load_report *r, struct message *ended);
 void load_report_free(struct load_report *r);
 
 /* [pool] It visits every replica, but never waits for a disk: the space is that of the last
- * reading, less what the logs have grown since. It must return before the node closes its logs.
+ * reading. It must return before the node closes its logs.
  * Returns false if the arena is used up, or the node is not ready. */
 MUST_USE bool load_report_build(struct node *n, struct arena *a, struct peer_load *out);
 

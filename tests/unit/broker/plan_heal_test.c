@@ -13,11 +13,9 @@
 #define PARTITIONS_MAX 600
 #define FACTOR_MAX     3
 #define NOISE_ROUNDS   200
-#ifndef SEEDS
-#define SEEDS 40
-#endif
-#define MIB ((int64_t)1 << 20)
-#define GIB ((int64_t)1 << 30)
+#define SEEDS          40
+#define MIB            ((int64_t)1 << 20)
+#define GIB            ((int64_t)1 << 30)
 #define IDS(...)                                                                                   \
     ((struct int32_array){(int32_t[]){__VA_ARGS__},                                                \
                           (int32_t)(sizeof((int32_t[]){__VA_ARGS__}) / sizeof(int32_t))})
@@ -170,7 +168,7 @@ static void check_step(const struct fixture *f, const struct plan_step *s)
     }
 }
 
-/* Plans, and checks HL1 to HL4. Returns the number of steps. */
+/* Plans, and checks PH1 to PH4. Returns the number of steps. */
 static int32_t heal(struct fixture *f)
 {
     measure(f);
