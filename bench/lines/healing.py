@@ -1,5 +1,6 @@
 """The lines on the planner, and on a cluster that balances itself."""
 
+import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -11,6 +12,7 @@ from bench.runner.line import Line
 from bench.runner.servers import Server, Topic
 from bench.runner.session import PROMPT_DELETION, Session, latency_of
 from bench.runner.targets import Target
+from tests.support.harness.toolchains import Cache, newest_librdkafka
 from tests.support.harness.wire import kafka as wire
 
 BEFORE = "before the moves"
@@ -65,10 +67,12 @@ def watch_moves(server: Server, stop: Event) -> tuple[list[Partition], float, fl
 def measure_balance(session: Session) -> Cases:
     def turn(topic: Topic) -> tuple[float, float, Figures]:
         began = time.monotonic()
-        report = server.rdkafka("produce", topic, f"ms={round(1000 * o.seconds)}", f"rate={o.rate}", "run=1",
-                                "enable.idempotence=true")
-        return began, time.monotonic(), latency_of(report)
+        text = output_of(session.clients.tools / "rdkafka_load", "produce", server.cluster.bootstrap, topic.name,
+                         f"partitions={topic.partitions}", f"ms={round(1000 * o.seconds)}", f"rate={o.rate}", "run=1",
+                         "enable.idempotence=true", preload=library)
+        return began, time.monotonic(), latency_of(topic.add(json.loads(text)))
 
+    library = newest_librdkafka(Cache())  # Debian 12's lacks KIP-951, so it backs off at each change of a leader.
     o, stop = session.options, Event()
     server = session.start(FLUXMQ, REPLICAS, properties=PROMPT_DELETION | {"cluster.healing.interval.ms": 1000})
     topics = [server.create(PARTITIONS, balanced=True) for _ in TOPIC_SHARES]
