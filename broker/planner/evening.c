@@ -30,6 +30,7 @@ struct item {
     int32_t topic_row;
     bool
         is_new; /* a replica that the plan has put here, so it can move on without a further copy */
+    bool serves; /* a replica that leads a partition in use, so clients would notice its move */
     int64_t weight;
     uint64_t heirs; /* for leaders: bit `node % 64` of each replica */
 };
@@ -108,6 +109,8 @@ static void add_item(struct evening *e, int32_t slot)
                         .topic_row = b->kin[p].row,
                         .is_new = !e->leaders &&
                                   !layout_holds(l->partitions[p].replicas, l->nodes[node].id),
+                        .serves = !e->leaders && l->partitions[p].leader == l->nodes[node].id &&
+                                  balance_weight(b, &b->leaders, p) > 0,
                         .weight = balance_weight(b, e->tally, p)};
 
     /* EV2: a log that retention has just emptied is not light, and its move levels nothing. */
@@ -291,12 +294,12 @@ static struct merit merit_of(const struct evening *e, const struct offer *o, str
     const struct balance *b = e->b;
     double here = topic_count(e, &item, o->from), there = topic_count(e, &item, o->to);
     double weight = (double)item.weight;
-    int grade = item.is_new ? 3 : 1;
+    int grade = 1 + !item.serves + 4 * item.is_new;
 
     /* A heavy partition saves moves, but a node must not get all of the heaviest topic. */
     if (b->reason != PLAN_FOR_COUNTS)
         return weight <= o->ideal
-                   ? (struct merit){grade + 1, weight * (here - there + 0.5) / (here + there)}
+                   ? (struct merit){grade + 2, weight * (here - there + 0.5) / (here + there)}
                    : (struct merit){grade, -weight};
     /* Maintenance puts its node last, so this undoes it where possible. */
     if (e->leaders)
@@ -305,7 +308,7 @@ static struct merit merit_of(const struct evening *e, const struct offer *o, str
     if (item.weight > e->tally->light_max)
         return (struct merit){grade, (here - there) / weight};
     /* A light topic may grow, so it must not gather on a node that has a few heavy replicas. */
-    return (struct merit){e->tally->is_weighed && here <= there ? 0 : grade + 1, here - there};
+    return (struct merit){e->tally->is_weighed && here <= there ? 0 : grade + 2, here - there};
 }
 
 /* A position in the pile of the offer's source, or -1. */
