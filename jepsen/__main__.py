@@ -12,6 +12,7 @@ Suites:
   cuts              network partitions, with a bound on each wait
   coordinator       a group's coordinator dies or hangs, and the group must not rebalance
   members           two nodes join, and a voter is replaced
+  healing           rot, a failed disk, a growing topic, a dead node and a new one, with no operator
   mixed [REVISION]  an upgrade from an earlier release, and its reversal
   soak [MINUTES]    restarts and churn, in which nothing may grow
   link              two clusters with a cluster link, which fail over and back twice
@@ -29,7 +30,7 @@ from tests.support.harness import provision
 
 COMMANDS = ("run", "check")
 SUITES = ("quick", "full", "durability", "planted", "production", "cuts", "coordinator", "members", "mixed", "soak",
-          "link", "share", "monitoring")
+          "link", "share", "monitoring", "healing")
 HELP = {"-h", "--help"}
 
 

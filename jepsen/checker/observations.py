@@ -23,7 +23,8 @@ Event = dict[str, Any]
 
 # The harness has established these by itself, and their :value says what it saw.
 ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost", "acl-bypassed", "committed-offset-regression",
-             "wrong-log", "client-error", "member-disturbed", "stalled", "hanging-transaction", "clusters-differ")
+             "wrong-log", "client-error", "member-disturbed", "stalled", "hanging-transaction", "clusters-differ",
+             "not-healed", "disk-filled")
 
 
 @dataclass

@@ -4,7 +4,7 @@ import shutil
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from jepsen.faults import clocks, disks, files, links, operations, partitions, processes, voters
+from jepsen.faults import clocks, disks, files, lasting, links, operations, partitions, processes, voters
 from jepsen.faults.fault import Aim, Fault
 from jepsen.faults.targets import LAST_ISR, ONE_NODE, SEVERAL_NODES
 from jepsen.runner.nodes import faketime_library, why_no_disks
@@ -70,6 +70,10 @@ KINDS = {
     "retire": Kind(voters.retire, (), in_mix=False),
     "link-outage": Kind(partitions.link_outage, (), in_mix=False),
     "lost-tails": Kind(files.lost_tails, (), in_mix=False),
+    "rot": Kind(lasting.rot, (), in_mix=False),
+    "dead-disk": Kind(lasting.dead_disk, (), in_mix=False),
+    "dead-node": Kind(lasting.dead_node, (), in_mix=False),
+    "new-node": Kind(lasting.new_node, (), in_mix=False),
 }
 OFFERED = tuple(name for name, kind in KINDS.items() if kind.targets)
 MIX = tuple(name for name, kind in KINDS.items() if kind.in_mix)

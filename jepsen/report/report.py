@@ -76,6 +76,8 @@ MEANINGS = {
     "skipped-input": "A group's offset has passed an input whose output the cluster lacks.",
     "offsets-differ": "After a promotion, a group had other offsets than in the old cluster.",
     "hanging-transaction": "A transaction stayed open after its producer had gone.",
+    "not-healed": "At the end of an unattended run, a partition lacks a replica that is in sync on a live node.",
+    "disk-filled": "A disk refused writes, although the cluster had space for them.",
     "clusters-differ": "A mirror that has caught up has other batches than its source.",
     "cause-not-named": "Clients failed, and `fluxmq status` did not name the node and the cause, or blamed another.",
     "false-all-clear": "`fluxmq status` found no problem while a client kept failing.",

@@ -98,6 +98,8 @@ class Machine:
         elif not why_no_disks():
             self.disk = loop_fs.LoopFs(DISK_MEGABYTES)
             self.data = Path(self.disk.mount_point) / "data"
+        self.log_disks: list[Any] = [loop_fs.LoopFs(megabytes) for megabytes in plan.log_disks_mb]
+        self.log_dirs = [Path(disk.mount_point, "data") for disk in self.log_disks] or [self.data]
         # As a slave, the node's mount namespace lets go of another node's disk when that is unmounted.
         self.boot: Any = BootId(str(directory / "boot-id"), random.Random(), "slave") if namespaces else None
         self.clock_file, self.io_file, self.io_hits = directory / "clock", directory / "io", directory / "io-hits"
@@ -150,10 +152,12 @@ class Nodes(Cluster):
 
     def name_files(self, i: int, node: Broker) -> None:
         node.log_path, node.config = str(self.folder / f"node-{i}.log"), str(self.folder / f"node-{i}.properties")
+        if self.machines[i].log_disks:
+            node.properties["metadata.log.dir"] = self.machines[i].data
 
     def add_machine(self) -> int:
         """Adds a node without a vote, which does not run yet, and returns its id."""
-        i = len(self.ids) + 1
+        i = len(self.machines) + 1
         if self.net:
             self.net.add(i)
         self.machines[i] = Machine(self.scratch / f"node-{i}", self.plan)
@@ -165,7 +169,7 @@ class Nodes(Cluster):
 
     def place(self, i: int) -> dict[str, Any]:
         machine = self.machines[i]
-        options = {"log_dirs": [str(machine.data)], "registry": self.plan.workload == "schemas",
+        options = {"log_dirs": list(map(str, machine.log_dirs)), "registry": self.plan.workload == "schemas",
                    "environment": machine.environment(self.libraries)}
         if self.plan.is_monitored:
             options["metrics_host"] = self.net.address(i)
@@ -272,5 +276,7 @@ class Nodes(Cluster):
                 shutil.rmtree(partition)
             kept = folder / f"node-{i}-data"
             subprocess.run(["cp", "-R", "--sparse=always", machine.data, kept], check=False)
+            for number, directory in enumerate(machine.log_dirs if machine.log_disks else ()):
+                subprocess.run(["cp", "-R", "--sparse=always", directory, kept / f"disk-{number}"], check=False)
             for ballast in list(kept.rglob("*.ballast")):
                 ballast.unlink()

@@ -105,6 +105,7 @@ class Plan:
     clients: "Workload | None" = None  # None: `workload` names them
     # Prometheus can reach the nodes. Each has its own disk even with a script, so no alert depends on the machine.
     is_monitored: bool = False
+    log_disks_mb: Sequence[int] = ()  # if set, each node has these disks for its logs, apart from its metadata
 
     @property
     def voters(self) -> int:

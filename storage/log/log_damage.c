@@ -198,7 +198,7 @@ static size_t find_piece(struct raw_segment *s, int64_t offset, uint64_t *positi
     size_t size = 0;
 
     if (MUTANT(482) && log_is_damaged(s->log))
- return 0;
+        return 0;
     for (int count = 0; (count < 2 || size < LOG_PIECE_BYTES) && !s->log->stopping;) {
         if (count == 0)
             *position = s->reader.position;

@@ -19,7 +19,8 @@ bool log_is_damaged(const struct log *l);
 
 /* As log_sum(), but the log stays online whatever it finds. ERR_CORRUPT and ERR_IO: the batch after
  * those in `out` is damaged or cannot be read. */
-MUST_USE enum err log_inspect(struct log *l, int64_t from, int64_t limit, int64_t bytes, struct log_sum *out);
+MUST_USE enum err log_inspect(struct log *l, int64_t from, int64_t limit, int64_t bytes,
+                              struct log_sum *out);
 
 /* A place between two batches. */
 struct log_place {
@@ -32,7 +33,7 @@ struct log_place {
 
 struct log_scan {
     struct log_place at, previous; /* of the next batch, and of the one before it */
-    uint64_t read_bytes; /* in the last call */
+    uint64_t read_bytes;           /* in the last call */
     /* The rest is about the damage at `at`. If the two batches contradict each other, the previous
      * one may be the wrong one. */
     bool doubts_previous;

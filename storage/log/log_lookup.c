@@ -567,7 +567,7 @@ static enum err sum_segment(struct log *l, struct segment *s, int64_t from, int6
 
 /* It needs no check of the indexes, because segment_locate() takes them only as hints. */
 static enum err inspect_segment(struct log *l, struct segment *s, int64_t from, int64_t limit,
-                            int64_t bytes, struct log_sum *sum, struct errmsg *why)
+                                int64_t bytes, struct log_sum *sum, struct errmsg *why)
 {
     struct segment_view v;
     enum err e = log_view_segment(l, s, &v, why);
@@ -581,7 +581,8 @@ static enum err inspect_segment(struct log *l, struct segment *s, int64_t from, 
     return is_gone(l, s, ERR_AGAIN) ? ERR_AGAIN : e;
 }
 
-static enum err sum_segments(struct log *l, bool only_inspects, int64_t from, int64_t limit, int64_t bytes, struct log_sum *out, struct errmsg *why)
+static enum err sum_segments(struct log *l, bool only_inspects, int64_t from, int64_t limit,
+                             int64_t bytes, struct log_sum *out, struct errmsg *why)
 {
     enum err e = ERR_NOT_FOUND;
 
