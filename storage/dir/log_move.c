@@ -378,7 +378,7 @@ void log_manager_take_futures(struct log_manager *m,
                               bool (*fn)(void *ctx, const struct log_identity *id, int target),
                               void *ctx)
 {
-    for (struct list_node *n; (n = list_pop_front(&m->futures)) != NULL;) {
+    list_for_each_safe (n, &m->futures) {
         struct future *f = list_entry(n, struct future, node);
         char path[LOG_PATH_MAX];
 
@@ -392,4 +392,5 @@ void log_manager_take_futures(struct log_manager *m,
                      path);
         free(f);
     }
+    list_init(&m->futures);
 }

@@ -397,13 +397,15 @@ static void draw_tiers(struct plan *p)
 }
 
 /* As draw_tiers(), it takes no kind away from the plan. */
-static void draw_undo(struct plan *p)
+static void draw_undo_or_moves(struct plan *p)
 {
     uint64_t x = p->seed * UINT64_C(0x6c8e9cf570932bd5) + 18;
 
     if (draw_chance(&x, 35) && p->seed > 100 && (p->faults & 1u << FAULT_BIT_FLIP) == 0 &&
         (p->workloads & 1u << WORKLOAD_UPGRADE) == 0)
         p->extras |= 1u << EXTRA_UNDO;
+    else if (draw_below(&x, 100) >= 91 && p->seed > 100 && (p->workloads & 1u << WORKLOAD_UPGRADE) == 0)
+        p->extras |= 1u << EXTRA_DIR_MOVES;
 }
 
 /* The checks of queues and of restores rely on replicas that stay where they are. */
@@ -452,7 +454,7 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_queue(p);
     draw_streams(p);
     draw_tiers(p);
-    draw_undo(p);
+    draw_undo_or_moves(p);
     draw_healing(p);
 }
 

@@ -206,7 +206,8 @@ def test_commands(fluxmq):
         assert len(command(node, f"node move-replicas 1 --from {a}/ --yes")["moves"]) == 3
         assert command(node, f"node move-replicas 1 --topic t -p 2 --to {a} --yes")["done"]
         assert configure(node, RATE, 1) == alter(node, 0) == 0
-        assert [(d["replicas"], d["arriving"]) for d in command(node, "node disks 1")["directories"]] == [(1, 1), (5, 0)]
+        dirs = command(node, "node disks 1")["directories"]
+        assert [(d["replicas"], d["arriving"]) for d in dirs] == [(1, 1), (5, 0)]
         assert len(command(node, "node move-replicas 1 --cancel --yes")["moves"]) == 1
         assert place(node) == (1, None)
         assert configure(node, CORDON, a) == 0
