@@ -325,7 +325,7 @@ if(FLUXMQ_TESTS)
             -Wl,--wrap=fsm_set_directory_health,--wrap=fsm_partition_change,--wrap=fsm_place_commit
             -Wl,--wrap=fsm_tier_adopt,--wrap=fsm_alter_reassignments,--wrap=fsm_set_configs
             -Wl,--wrap=fsm_change_subject,--wrap=fsm_split_schema_settings,--wrap=image_slot_publish
-            -Wl,--wrap=tier_sizes_block_bytes,--wrap=tier_sizes_page_entries)
+            -Wl,--wrap=healing_round_decide,--wrap=tier_sizes_block_bytes,--wrap=tier_sizes_page_entries)
         add_executable(sim_oracle_check tests/sim/checkers/oracle_check.c tests/sim/checkers/oracle.c
             tests/sim/checkers/oracle_topic.c)
         target_link_libraries(sim_oracle_check PRIVATE fluxmq_warnings fluxmq_sim_core dep_cmocka)

@@ -13,8 +13,9 @@
 #define BUSY_PAUSE_NS 1000000000u /* between rounds while replicas move */
 #define PROPOSAL_NS   5000000000u
 /* In a large cluster, a pause is at least this many times as long as the plan took. */
-#define BUSY_REST 3
-#define IDLE_REST 30
+#define BUSY_REST   3
+#define IDLE_REST   30
+#define TOOK_NS_MAX ((uint64_t)4000000000) /* more means that the process was paused */
 
 enum stage { RESTING, ASKING, DECIDING, PROPOSING };
 
@@ -116,6 +117,7 @@ static void decide(struct job *j)
 
     healing_round_decide(&h->round, &h->memory);
     h->took_ns = elapsed_ns(env_now_ns(h->node->env), began_ns);
+    h->took_ns = MIN(h->took_ns, TOOK_NS_MAX);
 }
 
 static void stop_asking(struct healer *h)

@@ -1,5 +1,6 @@
 #include "tests/sim/self_healing.h"
 
+#include "broker/healing/round.h"
 #include "raft-meta/fsm/healing.h"
 #include "raft-meta/fsm/maintenance.h"
 #include "tests/sim/checkers/healing_rules.h"
@@ -14,6 +15,22 @@
 #define STEADY_NS    SIM_S(15)
 #define FULL_BYTES   (UINT64_C(3) << 20) /* the clients do not write so much meanwhile */
 #define THROTTLE_KEY "follower.replication.throttled.rate"
+
+/* While this is set, the controller's plan does not end. */
+static struct sim *holds_plans;
+static bool plan_is_held;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
+void __real_healing_round_decide(struct healing_round *r, struct healing_memory *memory);
+void __wrap_healing_round_decide(struct healing_round *r, struct healing_memory *memory);
+
+void __wrap_healing_round_decide(struct healing_round *r, struct healing_memory *memory)
+{
+    while ((plan_is_held = holds_plans != NULL))
+        fiber_sleep(holds_plans, POLL_NS);
+    __real_healing_round_decide(r, memory);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static void set(struct run *r, const char *key, const char *value)
 {
@@ -76,6 +93,22 @@ static int quorum_leader(struct run *r)
     while ((leader = faults_quorum_leader(r->faults)) <= 0)
         fiber_sleep(r->sim, POLL_NS);
     return leader;
+}
+
+/* A2 holds however long a plan takes. */
+static void fail_during_plan(struct run *r)
+{
+    holds_plans = r->sim;
+    set(r, HEALING_KEY, "off");
+    while (!plan_is_held)
+        fiber_sleep(r->sim, POLL_NS);
+
+    struct outage o = outage_begin(r, quorum_leader(r) % r->node_count + 1, FAULT_KILL);
+
+    outage_await_fence(&o);
+    outage_await_writes(&o);
+    holds_plans = NULL;
+    outage_end(&o);
 }
 
 /* The operator's throttle keeps the moves running while the controller and the mode change. */
@@ -158,6 +191,7 @@ void self_healing_begin(struct run *r)
 {
     outage_await_recovery(r, sim_now(r->sim));
     faults_disturb(r->faults, true);
+    fail_during_plan(r);
     set(r, HEALING_KEY, "on");
     fiber_sleep(r->sim, SIM_S(2));
 
