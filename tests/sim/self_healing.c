@@ -174,17 +174,20 @@ static void lose_two(struct run *r)
     outage_await_recovery(r, sim_now(r->sim));
 }
 
-static uint64_t voters_epoch(struct run *r)
+static uint64_t voter_ids(struct run *r)
 {
     struct image *i;
 
     while ((i = run_newest_image(r)) == NULL)
         fiber_sleep(r->sim, POLL_NS);
 
-    uint64_t epoch = image_voters_epoch(i);
+    uint64_t ids = 0;
 
+    for (const struct voter_image *v = image_voter_next(i, 0); v != NULL;
+         v = image_voter_next(i, v->raft_id))
+        ids |= (uint64_t)(v->stage == VOTER_MEMBER) << v->raft_id % 64;
     image_unref(i);
-    return epoch;
+    return ids;
 }
 
 void self_healing_begin(struct run *r)
@@ -195,12 +198,12 @@ void self_healing_begin(struct run *r)
     set(r, HEALING_KEY, "on");
     fiber_sleep(r->sim, SIM_S(2));
 
-    uint64_t epoch = voters_epoch(r);
+    uint64_t voters = voter_ids(r);
 
     if (r->node_count == 5)
         lose_two(r);
     lose_one(r);
-    if (voters_epoch(r) != epoch)
+    if (voter_ids(r) != voters)
         sim_violation(r->sim, "A5", "the voters have changed without an operator");
     faults_disturb(r->faults, false);
 }

@@ -6,7 +6,8 @@
 #include "protocol/records/record_batch.h"
 #include "storage/log/log_consumer.h"
 
-/* Much less than any delete.retention.ms, so that a read misses no tombstone or marker. */
+/* Much less than any delete.retention.ms, so a read of the compacted topic misses no tombstone or
+ * marker. */
 #define READ_NS_MAX SIM_S(3)
 
 uint32_t history_add_record(struct site_client *a, const struct site_batch *b, int32_t i,
@@ -387,7 +388,8 @@ bool history_read(struct site_client *a, struct site_topic *t, int32_t partition
     while (r.next < out->end)
         if (!fetch_more(&r))
             return false;
-    if (term != w->term || !t->is_used || sim_now(w->sim) > since + READ_NS_MAX)
+    if (term != w->term || !t->is_used ||
+        (t->number == KEYED && sim_now(w->sim) > since + READ_NS_MAX))
         return false;
     sim_trace(w->sim, "site %d, %s-%d: read %zu entries in [%lld, %lld) from node %d", a->site,
               t->name, partition, out->count, (long long)out->start, (long long)out->end, r.leader);
