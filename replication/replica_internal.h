@@ -42,7 +42,9 @@ struct unlocked_facts {
 
 struct replica_counts {
     _Atomic uint64_t counts[TRAFFIC_KINDS];
-    struct traffic collected; /* of the thread that collects */
+    struct traffic collected;    /* of the thread that collects */
+    _Atomic int64_t sent_offset; /* the lowest of late, and when it was first sent */
+    _Atomic uint64_t sent_ns;
 };
 
 struct replica {

@@ -2,7 +2,11 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/elapsed.h"
 #include "replication/replica_internal.h"
+
+#define RESENT_AFTER_NS 500000000u
+#define FORGET_SENT_NS  5000000000u
 
 __attribute__((cold, noinline)) static struct replica_counts *allocate_counts(struct replica *r)
 {
@@ -48,6 +52,22 @@ void replica_traffic_on_fetch(struct replica *r, size_t consumer_bytes, bool fai
     add(r, TRAFFIC_FETCHES, 1);
     add(r, TRAFFIC_BYTES_OUT, consumer_bytes);
     add(r, TRAFFIC_FAILED_FETCHES, failed);
+}
+
+/* The lowest offset is kept, so readers at the log's end do not hide one that is stuck. */
+bool replica_traffic_is_resent(struct replica *r, int64_t offset, uint64_t now_ns)
+{
+    struct replica_counts *c = atomic_load_explicit(&r->traffic, memory_order_acquire);
+    int64_t kept = atomic_load_explicit(&c->sent_offset, memory_order_relaxed);
+    uint64_t sent_ns = atomic_load_explicit(&c->sent_ns, memory_order_relaxed);
+    uint64_t age_ns = elapsed_ns(now_ns, sent_ns);
+    bool is_resent = sent_ns != 0 && offset == kept && age_ns >= RESENT_AFTER_NS;
+
+    if (is_resent || sent_ns == 0 || offset < kept || age_ns >= FORGET_SENT_NS) {
+        atomic_store_explicit(&c->sent_offset, offset, memory_order_relaxed);
+        atomic_store_explicit(&c->sent_ns, now_ns, memory_order_relaxed);
+    }
+    return is_resent;
 }
 
 uint64_t replica_traffic_total(struct replica *r, enum traffic_kind kind)

@@ -32,6 +32,9 @@ void replica_traffic_on_append(struct replica *r, size_t bytes, int32_t records)
 /* These count one partition of a response. They do nothing if `r` is NULL. */
 void replica_traffic_on_produce(struct replica *r, bool failed);
 void replica_traffic_on_fetch(struct replica *r, size_t consumer_bytes, bool failed);
+/* Call it after that, if the response has records. Returns whether the same records were sent a
+ * while ago, as they are to a reader that has found them damaged. It is only a hint. */
+bool replica_traffic_is_resent(struct replica *r, int64_t offset, uint64_t now_ns);
 
 /* What was counted since the replica was opened. Any thread. */
 uint64_t replica_traffic_total(struct replica *r, enum traffic_kind kind);

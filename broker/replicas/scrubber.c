@@ -14,20 +14,21 @@
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_damage.h"
 
-#define SECOND_NS        1000000000ull
-#define PIECE_BYTES_MIN  ((int64_t)64 << 10) /* also what a look costs at least */
-#define PIECE_BYTES_MAX  ((int64_t)1 << 20)
-#define TASKS_MAX        64
-#define FIRST_ROUND_NS   (60 * SECOND_NS) /* replicas that were away are back in sync by then */
-#define DOUBT_NS         SECOND_NS
-#define LATER_NS         (5 * SECOND_NS)
-#define LOOK_AT_LEAST_NS (60 * SECOND_NS) /* the configuration may have changed */
-#define ANSWER_NS        (60 * SECOND_NS) /* the leader has a budget too */
-#define CONNECT_NS       (2 * SECOND_NS)
-#define ANSWER_BYTES_MAX ((size_t)64 << 10)
-#define CHOOSE_MAX       200 /* partitions looked at in one turn */
-#define DIFFERENCES_MAX  100
-#define CLIENT_ID        "fluxmq-scrub"
+#define SECOND_NS         1000000000ull
+#define PIECE_BYTES_MIN   ((int64_t)64 << 10) /* also what a look costs at least */
+#define PIECE_BYTES_MAX   ((int64_t)1 << 20)
+#define TASKS_MAX         64
+#define SUSPECT_BYTES_MAX ((size_t)16 << 20)
+#define FIRST_ROUND_NS    (60 * SECOND_NS) /* replicas that were away are back in sync by then */
+#define DOUBT_NS          SECOND_NS
+#define LATER_NS          (5 * SECOND_NS)
+#define LOOK_AT_LEAST_NS  (60 * SECOND_NS) /* the configuration may have changed */
+#define ANSWER_NS         (60 * SECOND_NS) /* the leader has a budget too */
+#define CONNECT_NS        (2 * SECOND_NS)
+#define ANSWER_BYTES_MAX  ((size_t)64 << 10)
+#define CHOOSE_MAX        200 /* partitions looked at in one turn */
+#define DIFFERENCES_MAX   100
+#define CLIENT_ID         "fluxmq-scrub"
 
 /* A replica that differed. */
 struct difference {
@@ -58,6 +59,14 @@ struct compared {
     bool is_alone; /* in the ISR, so damage must not take it offline */
 };
 
+struct suspect {
+    atomic_bool is_taken;
+    struct message message;
+    struct uuid topic_id;
+    int32_t partition;
+    struct sum_task task;
+};
+
 struct scrubber {
     struct node *home;
     struct loop *loop;
@@ -68,6 +77,7 @@ struct scrubber {
     struct list tasks;
     int task_count;
     struct sum_task *running;
+    struct suspect suspect;
     uint64_t spent_ns;   /* when the last one ended */
     int64_t spent_bytes; /* that it cost */
     /* the round */
@@ -463,6 +473,56 @@ static void choose(struct scrubber *s)
     image_unref(i);
     if (over)
         end_round(s);
+}
+
+/* ---- out of turn ---- */
+
+static void on_suspect_summed(struct sum_task *t)
+{
+    log_unref(t->log);
+    atomic_store(&t->scrubber->suspect.is_taken, false);
+}
+
+static void on_suspect(struct message *m)
+{
+    struct scrubber *s = CONTAINER_OF(m, struct scrubber, suspect.message);
+    struct suspect *x = &s->suspect;
+    struct image *i = image_slot_acquire(&s->home->images);
+    struct replica *r = NULL;
+    struct replica_view v;
+    struct compared at;
+
+    if (s->state != ENDED &&
+        is_compared(s, i, image_topic_by_id(i, &x->topic_id), x->partition, &at) && !at.is_alone)
+        r = replica_manager_find(s->home->replicas, &x->topic_id, x->partition);
+    image_unref(i);
+    if (r == NULL) {
+        atomic_store(&x->is_taken, false);
+        return;
+    }
+    replica_look(r, &v);
+    x->task.log = log_ref(replica_log(r));
+    x->task.from = MAX(x->task.from, v.log_start_offset);
+    x->task.limit = v.high_watermark;
+    replica_unref(r);
+    on_task(&x->task.message);
+}
+
+void scrubber_suspect(struct scrubber *s, const struct log_identity *id, int64_t offset,
+                      size_t bytes)
+{
+    struct suspect *x = &s->suspect;
+
+    if (atomic_exchange(&x->is_taken, true))
+        return;
+    x->topic_id = id->topic_id;
+    x->partition = id->partition;
+    x->task = (struct sum_task){.from = offset,
+                                .bytes = (int64_t)MIN(bytes, SUSPECT_BYTES_MAX),
+                                .done = on_suspect_summed,
+                                .scrubber = s};
+    x->message.run = on_suspect;
+    loop_post(s->loop, &x->message);
 }
 
 /* ---- one piece ---- */

@@ -50,6 +50,11 @@ struct sum_task {
 };
 void scrubber_sum(struct scrubber *s, struct sum_task *t); /* any thread */
 
+/* Checks the records from `offset` on out of turn, because a reader may be stuck at them. It does
+ * nothing while an earlier such check waits, or if no other replica is in sync. Any worker. */
+void scrubber_suspect(struct scrubber *s, const struct log_identity *id, int64_t offset,
+                      size_t bytes);
+
 #define SCRUB_FINDING_SIZE 256
 /* Whether this replica was found to differ, and how, in words. Any thread. */
 bool scrubber_finding(struct scrubber *s, const struct log_identity *id,

@@ -6,6 +6,7 @@
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/worker.h"
 #include "protocol/wire/fetch_tags.h"
+#include "broker/replicas/scrubber.h"
 #include "replication/replica_traffic.h"
 #include "storage/log/log_keep.h"
 
@@ -226,6 +227,15 @@ static void note_lag(const struct request *r, const struct fetch *s, const struc
                            request_now_ns(r));
 }
 
+/* Records are sent without a look at their CRCs, so only the reader sees damage in them. */
+static void note_resent(const struct request *r, const struct fetch_item *item)
+{
+    if (item->read.data.bytes > 0 && item->replica != NULL && r->home->scrubber != NULL &&
+        replica_traffic_is_resent(item->replica, item->at->fetch_offset, request_now_ns(r)))
+        scrubber_suspect(r->home->scrubber, log_identity(replica_log(item->replica)),
+                         item->at->fetch_offset, item->read.data.bytes);
+}
+
 static void count_answer(struct request *r, const struct fetch *s)
 {
     bool failed = false;
@@ -237,6 +247,7 @@ static void count_answer(struct request *r, const struct fetch *s)
         replica_traffic_on_fetch(item->replica, s->follower ? 0 : item->read.data.bytes,
                                  item->err != ERR_NONE);
         note_lag(r, s, item);
+        note_resent(r, item);
         failed = failed || item->err != ERR_NONE;
         throttled += item->read.throttled ? item->read.data.bytes : 0;
     }

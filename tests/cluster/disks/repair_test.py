@@ -81,6 +81,24 @@ def test_a_replica_is_patched_while_its_node_runs(site, node):
     assert held(t, "t")[:-1] == before
 
 
+@pytest.mark.parametrize("reader", ["follower", "consumer"])
+def test_a_stuck_reader_starts_a_repair(site, reader):
+    """Each node ends a round of scrubbing, and begins no other."""
+    c, t = site
+    before = fill(c, t)
+    patiently(lambda: c.nodes[3].metric(ROUNDS) > 0, what="a round")
+    t.out("config", "set", "--cluster", "replica.scrub.interval.ms=86400000")
+    damage(c.nodes[2], 0, 0, 5000)
+    if reader == "follower":
+        t.out("partition", "move", "t", "-p", "0", "--replicas", "2,3,1", "--yes")
+    else:
+        request = {"Topics": [{"Topic": "t", "Partitions": [{"PartitionMaxBytes": 1000}]}]}
+        with c.nodes[2].connect() as conn:
+            patiently(lambda: schema.call(conn, "Fetch", 12, request) and c.nodes[2].metric(PATCHES), pause=0.1)
+    await_repair(c, t, 2, PATCHES)
+    assert held(t, "t") == before
+
+
 @pytest.mark.parametrize("at", [5000, 7, 9, 15, 16, 18], ids=["value", "offset", "length", "epoch", "magic", "crc"])
 def test_all_copies_are_damaged_in_different_places(site, at):
     c, t = site
