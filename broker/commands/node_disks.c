@@ -337,6 +337,7 @@ int node_move_replicas(struct cli *cli)
     cli_print_table(cli, rows, "topic partition SIZE=size_bytes from to");
     if (!cli_confirm(cli, cancels ? "cancel these moves" : "move these replicas"))
         return a->failure;
+    (void)fflush(stdout);
     for (struct placed *p = d.replicas; p < d.replicas + d.count; p++)
         if (!ask_move(a, &d, p))
             return a->failure;

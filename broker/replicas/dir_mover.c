@@ -224,7 +224,9 @@ static enum err request_move(struct dir_mover *m, struct log *l, const struct di
          log_placement_space(m->home->logs, q->target).spare_bytes < log_size_bytes(l)))
         return ERR_KAFKA_STORAGE_ERROR;
     if (x != NULL) {
-        cancel(m, x, "a later request has replaced this move");
+        cancel(m, x,
+               q->target == x->source ? "a request has cancelled it"
+                                      : "a later request has replaced this move");
         x->next_target = q->target;
         set_principal(x, q->principal);
     } else if (dir_of(l) != q->target) {
@@ -602,7 +604,7 @@ static void relieve(struct dir_mover *m, const struct image *i)
         c.dirs[k] =
             (struct relief_dir){log_placement_space(n->logs, k), dir_rules_is_target(n, i, k)};
         has_source = has_source || dir_relief_is_due(&c.dirs[k].space);
-        has_target = has_target || (c.dirs[k].is_target && !dir_relief_is_due(&c.dirs[k].space));
+        has_target = has_target || (c.dirs[k].is_target && c.dirs[k].space.spare_bytes > 0);
     }
     if (!has_source || !has_target ||
         healing_must_wait(i, config_number(n->config, i, HEALING_TIMEOUT_KEY), &ignored))
@@ -627,13 +629,15 @@ static void relieve(struct dir_mover *m, const struct image *i)
 static void cancel_forbidden(struct dir_mover *m, struct lane *a, const struct image *i)
 {
     bool is_cordoned = config_is_cordoned(m->home->config, i, (int)(a - m->lanes));
-    bool relieves = may_relieve(m->home, i) && !is_cordoned;
+    bool relieves = may_relieve(m->home, i);
 
     list_for_each_safe (n, &a->queue) {
         struct move *x = list_entry(n, struct move, node);
 
         if (repair_rules_partition(m->home, i, log_identity(x->log)) == NULL)
             cancel(m, x, "the replica was removed from this node");
+        else if (is_cordoned)
+            cancel(m, x, "its target has been cordoned");
         else if (x->is_relief &&
                  (!relieves || healing_is_pinned(i, str_from(log_identity(x->log)->topic))))
             cancel(m, x, "the configs no longer let healing move it");

@@ -30,8 +30,10 @@ static void a_target_is_another_disk_with_space(UNUSED void **state)
 {
     struct relief_dir cordoned = {disk(1, 0).space, false};
 
-    assert_int_equal(target_of(disk(0, 900), disk(1, 600), 100), 1);
-    assert_int_equal(target_of(disk(0, 900), disk(1, 601), 100), -1);
+    assert_int_equal(target_of(disk(0, 800), disk(1, 600), 100), 1);
+    assert_int_equal(target_of(disk(0, 800), disk(1, 601), 100), -1);
+    assert_int_equal(target_of(disk(0, 980), disk(1, 830), 50), 1);
+    assert_int_equal(target_of(disk(0, 980), disk(1, 831), 50), -1);
     assert_int_equal(target_of(disk(0, 900), disk(0, 900), 100), -1);
     assert_int_equal(target_of(disk(0, 900), cordoned, 100), -1);
 }
