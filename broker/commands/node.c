@@ -165,13 +165,11 @@ static bool ask_for_healing(struct decommission *d)
 }
 
 /* Only a running broker can change its own configs. */
-static bool set_cordon(struct decommission *d, const struct layout_node *n, bool on)
+static bool set_cordon(struct decommission *d, const struct layout_node *n)
 {
     struct admin *a = d->cli->admin;
     struct incremental_alter_configs_request_alterable_config entry = {
-        .name = STR_LIT(CORDON_KEY),
-        .config_operation = on ? CONFIG_OP_SET : CONFIG_OP_DELETE,
-        .value = STR_LIT("*")};
+        .name = STR_LIT(CORDON_KEY), .config_operation = CONFIG_OP_SET, .value = STR_LIT("*")};
 
     return !d->cordons || !n->broker || !n->up ||
            configs_apply(
@@ -187,11 +185,12 @@ static bool empty_nodes(struct decommission *d)
     for (int32_t i = 0; i < d->ids.n; i++) {
         const struct layout_node *n = leaving_node(d, i);
 
-        if (!set_cordon(d, n, true))
+        if (!set_cordon(d, n))
             return false;
         if (d->cordons && n->broker && n->up)
-            cli_say(cli, "Node %d has " CORDON_KEY "=* now, so that healing gives it no replicas.",
-                    n->id);
+            cli_say(cli,
+                    "Node %d has " CORDON_KEY "=* now, so that healing gives it no replicas%s.",
+                    n->id, d->stay ? "" : " until it is removed");
     }
     for (int round = 0; round < ROUNDS_MAX; round++) {
         if (!move_runner_copy(cli, &d->plan, &d->throttles, d->limits.moves_max))
@@ -272,8 +271,8 @@ static bool remove_nodes(struct decommission *d)
         for (int32_t i = 0; i < d->ids.n; i++) {
             const struct layout_node *n = leaving_node(d, i);
 
-            if (n->up == up && ((n->voter && !remove_voter(d, to, n)) || !set_cordon(d, n, false) ||
-                                !unregister(d->cli, to, n)))
+            if (n->up == up &&
+                ((n->voter && !remove_voter(d, to, n)) || !unregister(d->cli, to, n)))
                 return false;
         }
     }

@@ -9,6 +9,8 @@
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
 #include "raft-meta/fsm/topic_policy.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/healing.h"
 
 struct moving {
     struct cli *cli;
@@ -18,6 +20,25 @@ struct moving {
     struct move_throttles throttles;
     struct plan plan;
 };
+
+/* It is only a hint, so a failure is ignored. */
+static void mention_healing(struct cli *cli)
+{
+    struct admin *a = cli->admin;
+    struct describe_cluster_request q;
+    struct peer_healing report;
+
+    codec_init(&describe_cluster_request_desc, &q);
+    CHECK(own_tag_add(a->arena, &q.unknown_tags, OWN_TAG_HEALING, "", 0));
+
+    const struct describe_cluster_response *r = admin_ask(a, TO_ANY_NODE, API_DESCRIBE_CLUSTER, &q);
+
+    if (r != NULL &&
+        own_tag_get(a->arena, r->unknown_tags, OWN_TAG_HEALING, &peer_healing_desc, &report) &&
+        report.mode == HEALING_ON)
+        cli_say(cli, "Healing is on, and may move these partitions again unless their topic "
+                     "has " HEALING_PINNED_KEY "=true.");
+}
 
 static struct str topic_of(const struct moving *m, const struct layout_partition *p)
 {
@@ -205,6 +226,7 @@ int partition_run_move(struct cli *cli)
     if (!carry_out(&m, "move these replicas"))
         return cli->admin->failure;
     cli_say(cli, "The replicas are on %s%s.", cli_flag(cli, "--replicas"), already);
+    mention_healing(cli);
     return EXIT_OK;
 }
 
@@ -347,5 +369,6 @@ int partition_run_cancel(struct cli *cli)
         return cli->admin->failure;
     json_object_set_new(cli->result, "done", json_true());
     cli_say(cli, "Cancelled %d move%s.", m.plan.step_count, words_plural(m.plan.step_count));
+    mention_healing(cli);
     return EXIT_OK;
 }

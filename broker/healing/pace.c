@@ -27,9 +27,14 @@ bool pace_admits(const struct healing_survey *s, const struct healing_move *m)
     bool is_urgent = move_reason_is_urgent((int)m->reason);
 
     for (int32_t k = 0; k < m->copying.n; k++) {
-        struct pace_intake in = pace_intake(s, layout_find(&s->layout, m->copying.v[k]), is_urgent);
+        int32_t node = layout_find(&s->layout, m->copying.v[k]);
+        struct pace_intake in = pace_intake(s, node, is_urgent);
 
         if (in.moves >= PACE_MOVES_MAX || in.bytes_left >= PACE_BYTES_MAX)
+            return false;
+        /* HL6: they may all arrive on one disk. */
+        if (pace_intake(s, node, false).bytes_left + m->partition->copy_bytes >
+            s->layout.nodes[node].replica_bytes_max)
             return false;
     }
     return s->move_count < (is_urgent ? HEALING_MOVES_MAX : HEALING_MOVES_MAX / 2);

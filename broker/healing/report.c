@@ -21,8 +21,6 @@ static struct peer_healing_move describe(const struct healing_survey *s,
 {
     int64_t bytes = m->partition->copy_bytes * m->copying.n;
 
-    if (is_running && m->copying.n == 0) /* it waits for a replica that stays */
-        bytes = m->partition->copy_bytes;
     return (struct peer_healing_move){.topic = s->layout.topics[m->partition->topic].name,
                                       .partition = m->partition->index,
                                       .reason = (int8_t)m->reason,
@@ -30,8 +28,7 @@ static struct peer_healing_move describe(const struct healing_survey *s,
                                       .from = m->from,
                                       .to = m->to,
                                       .bytes = bytes,
-                                      .copied_bytes =
-                                          m->copying.n == 0 ? bytes : MIN(m->copied_bytes, bytes)};
+                                      .copied_bytes = MIN(m->copied_bytes, bytes)};
 }
 
 void healing_report_running(struct healing_round *r, const struct healing_survey *s)
@@ -105,6 +102,13 @@ static void note_node(struct healing_round *r, const struct healing_survey *s, i
     else if (n->up && s->disk_wait_ms[node] < 0)
         note(r, arena_printf(&r->arena,
                              "balancing waits, because node %d has not reported its load", n->id));
+    else if (n->up && n->cordoned)
+        note(
+            r,
+            arena_printf(
+                &r->arena,
+                "node %d gets no replicas, because its log directories are cordoned or have failed",
+                n->id));
     else if (!n->up && !n->gone && has_replicas)
         note(r, arena_printf(&r->arena, "node %d keeps its replicas until it has been down for %s",
                              n->id, units_format_duration(r->settings.broker_timeout_ms, wait)));
@@ -119,16 +123,26 @@ void healing_report_obstacles(struct healing_round *r, const struct healing_surv
                               const struct plan *plan)
 {
     note_unreplaced(r, plan->findings[PLAN_TOO_FEW_NODES].count,
-                    "no other broker can take it; add a broker");
+                    "no other broker can take it; add a broker, or lift a cordon");
     note_unreplaced(r, plan->findings[PLAN_NO_SPACE].count, "no other broker has enough space");
     note_unreplaced(r, plan->findings[PLAN_NO_LEADER].count, "there is no leader to copy from");
-    note_unreplaced(r, plan->findings[PLAN_REPLICA_DOWN].count, "another replica is out of sync");
     note_unreplaced(r, count_pinned_with_loss(&s->layout), "the topic is pinned");
     if (plan->findings[PLAN_DISK_FILLS].count > 0)
         note(r, arena_printf(&r->arena,
-                             "the disks of node %d are filling, and no move can relieve them; add "
-                             "a broker or shorten a retention",
+                             "the disks of node %d are filling, and no replica can leave them; add "
+                             "a broker, unpin a topic or free some space",
                              plan->findings[PLAN_DISK_FILLS].node));
+    if (s->waiting_count > 0)
+        note(
+            r,
+            arena_printf(
+                &r->arena,
+                "%d further move%s cannot end until a replica that is down or behind has caught up",
+                s->waiting_count, words_plural(s->waiting_count)));
+    if (s->suspect_count > 0)
+        note(r, arena_printf(&r->arena,
+                             "%d partition%s cannot move, because a replica is damaged or differs",
+                             s->suspect_count, words_plural(s->suspect_count)));
     if (s->has_operator_move)
         note(r, STR_LIT("balancing waits, because an operator is moving partitions"));
     for (int32_t n = 0; n < s->layout.node_count; n++)

@@ -7,9 +7,6 @@
 
 /* With more topics in one command, the timeline would summarize them and omit the reason. */
 #define ITEMS_MAX 64
-/* A target keeps space for the writes that arrive until a cancellation has freed some. */
-#define CANCEL_SECONDS 10
-#define CANCEL_SHARE   25 /* but at most this part of its disks */
 
 /* ---- input ---- */
 
@@ -125,46 +122,25 @@ static bool stays_demoted(const struct healing_round *r, const struct partition_
            r->now_ms - h->since_ms >= r->settings.broker_timeout_ms;
 }
 
-/* HL6. The margin is below the planner's, so the move is not started again at once. */
-static bool lacks_space(const struct healing_survey *s, int32_t node)
-{
-    const struct layout_node *n = &s->layout.nodes[node];
-    int64_t margin = MIN(CANCEL_SECONDS * n->write_rate, n->capacity_bytes / CANCEL_SHARE);
-
-    return n->free_bytes >= 0 && n->free_bytes < pace_intake(s, node, false).bytes_left + margin;
-}
-
 static bool must_cancel(struct healing_round *r, const struct healing_survey *s,
                         const struct healing_move *m, const struct partition_image *p)
 {
     const struct layout *l = &s->layout;
     const struct layout_partition *at = m->partition;
 
-    if (r->settings.mode != HEALING_ON ||
+    if (r->settings.mode != HEALING_ON || m->lacks_space ||
         !healing_may_go_on(r->image, image_topic_by_id(r->image, &l->topics[at->topic].id), p))
         return true;
     for (int32_t k = 0; k < m->copying.n; k++) {
-        int32_t node = layout_find(l, m->copying.v[k]);
-        const struct layout_node *n = &l->nodes[node];
+        const struct layout_node *n = &l->nodes[layout_find(l, m->copying.v[k])];
 
-        if (is_lost(l, at, n->id) || n->cordoned || stays_demoted(r, p, n->id) ||
-            lacks_space(s, node))
+        if (is_lost(l, at, n->id) || n->cordoned || stays_demoted(r, p, n->id))
             return true;
     }
     /* The replica that was to be replaced is back in sync. */
     return m->reason <= MOVE_FOR_LOST_REPLICA &&
-           healing_ids_without(r, at->removing, at->isr).n == 0;
-}
-
-/* A move ends only when all its target replicas are in sync. If one of them is lost, the planner
- * sees the target as the present state, and so gives the move another target. */
-static void reopen_if_stuck(struct layout *l, const struct healing_move *m)
-{
-    struct layout_partition *p = &l->partitions[m->partition - l->partitions];
-
-    for (int32_t k = 0; k < p->replicas.n; k++)
-        if (is_lost(l, p, p->replicas.v[k]))
-            p->adding.n = p->removing.n = 0;
+           healing_ids_without(r, (struct int32_array){p->removing, p->removing_count}, at->isr)
+                   .n == 0;
 }
 
 static void review_moves(struct healing_round *r, struct healing_survey *s)
@@ -175,7 +151,7 @@ static void review_moves(struct healing_round *r, struct healing_survey *s)
         if (healing_may_cancel(p) && must_cancel(r, s, m, p) && add_item(r, &s->layout, m, true))
             *m = s->moves[--s->move_count];
         else
-            reopen_if_stuck(&s->layout, m++);
+            m++;
     }
 }
 

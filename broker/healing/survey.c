@@ -10,6 +10,9 @@
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/transport/peer_frame.h"
 
+#define MARGIN_SHARE     40
+#define MARGIN_BYTES_MAX ((int64_t)512 << 20)
+
 void *healing_array(struct healing_round *r, int64_t count, size_t size)
 {
     void *p = arena_array(&r->arena, (size_t)MAX(count, (int64_t)1), size);
@@ -104,6 +107,8 @@ static void add_partition(struct healing_round *r, struct healing_survey *s,
                                                kept_pending_origin(r->image, t, index) != NULL};
     if (p->move_reason == MOVE_BY_OPERATOR)
         s->has_operator_move = s->has_operator_move || layout_is_moving(out);
+    else if (p->leader < 0 || healing_ids_without(r, out->adding, out->isr).n == 0)
+        s->waiting_count++;
     else if (s->move_count < HEALING_MOVES_MAX)
         s->moves[s->move_count++] = (struct healing_move){
             .partition = out,
@@ -180,54 +185,119 @@ static void keep_lost_for_good(const struct healing_round *r, struct layout *l,
 
 /* ---- the loads ---- */
 
-static int64_t local_bytes(const struct peer_load *load, const struct uuid *topic, int32_t index)
+static const struct peer_load_peer_load_replica *find_replica(const struct peer_load *load,
+                                                              const struct uuid *topic,
+                                                              int32_t index)
 {
     for (int32_t t = 0; t < load->topics.n; t++) {
         const struct peer_load_peer_load_topic *at = &load->topics.v[t];
 
         for (int32_t k = 0; uuid_eq(&at->topic_id, topic) && k < at->replicas.n; k++)
             if (at->replicas.v[k].partition == index)
-                return at->replicas.v[k].local_bytes;
+                return &at->replicas.v[k];
     }
-    return 0;
+    return NULL;
 }
 
-static void read_load(struct healing_survey *s, struct loads *loads, const struct healing_load *in)
+/* A move begins with two margins and is cancelled below one, so it does not start again at once. */
+static int64_t margin_bytes(const struct peer_load_peer_load_dir *dir)
 {
-    struct peer_load load;
-    struct arena a;
+    return MIN(dir->total_bytes / MARGIN_SHARE, MARGIN_BYTES_MAX);
+}
 
-    arena_init(&a, HEALING_LOAD_BYTES_MAX);
-    if (in->body.len > 0 && peer_frame_decode(&peer_load_desc, in->body, &a, &load) &&
-        loads_fold(loads, in->node_id, &load)) {
-        s->disk_wait_ms[layout_find(&s->layout, in->node_id)] = MAX(in->disk_wait_ms, 0);
-        for (struct healing_move *m = s->moves; m < s->moves + s->move_count; m++)
-            if (layout_holds(m->copying, in->node_id))
-                m->copied_bytes += local_bytes(&load, &s->layout.topics[m->partition->topic].id,
-                                               m->partition->index);
+/* HL6 for each disk of the broker. It needs the sizes from all other loads. */
+static void read_arrivals(struct healing_survey *s, const struct peer_load *load)
+{
+    struct layout_node *n = &s->layout.nodes[layout_find(&s->layout, load->node_id)];
+    int64_t arriving[LOADS_DIRS_MAX] = {0}; /* by file system */
+
+    for (struct healing_move *m = s->moves; m < s->moves + s->move_count; m++) {
+        const struct peer_load_peer_load_replica *copy =
+            layout_holds(m->copying, n->id)
+                ? find_replica(load, &s->layout.topics[m->partition->topic].id, m->partition->index)
+                : NULL;
+
+        if (copy == NULL || copy->dir < 0 || copy->dir >= load->dirs.n)
+            continue;
+
+        const struct peer_load_peer_load_dir *dir = &load->dirs.v[copy->dir];
+        int64_t left = MAX(m->partition->copy_bytes - copy->local_bytes, (int64_t)0);
+
+        m->copied_bytes += copy->local_bytes;
+        if (dir->total_bytes > 0 &&
+            arriving[dir->file_system] + left + margin_bytes(dir) > dir->usable_bytes)
+            m->lacks_space = true;
+        else
+            arriving[dir->file_system] += left;
     }
-    arena_deinit(&a);
+    /* The broker puts a new replica on the disk with the most space (LO3). */
+    n->replica_bytes_max = 0;
+    for (const struct peer_load_peer_load_dir *dir = load->dirs.v;
+         dir != NULL && dir < load->dirs.v + load->dirs.n; dir++)
+        if (!dir->is_failed && !dir->is_cordoned)
+            n->replica_bytes_max =
+                MAX(n->replica_bytes_max, dir->usable_bytes - 2 * margin_bytes(dir));
+    if (n->replica_bytes_max == 0)
+        n->replica_bytes_max = 1; /* 0 would mean that it is unknown */
+}
+
+static void read_loads(struct healing_round *r, struct healing_survey *s)
+{
+    struct peer_load *all = healing_array(r, r->load_count, sizeof *all), *next = all;
+    struct arena *arenas = healing_array(r, r->load_count, sizeof *arenas);
+    struct loads loads;
+
+    loads_init(&loads, &s->layout);
+    for (int32_t k = 0; k < r->load_count; k++) {
+        const struct healing_load *in = &r->loads[k];
+
+        arena_init(&arenas[k], HEALING_LOAD_BYTES_MAX);
+        if (in->body.len == 0 || !peer_frame_decode(&peer_load_desc, in->body, &arenas[k], next) ||
+            !loads_fold(&loads, in->node_id, next))
+            continue;
+        s->disk_wait_ms[layout_find(&s->layout, in->node_id)] = MAX(in->disk_wait_ms, 0);
+        next++;
+    }
+    s->suspect_count = loads.suspects;
+    loads_deinit(&loads);
+    while (next > all)
+        read_arrivals(s, --next);
+    for (int32_t k = 0; k < r->load_count; k++)
+        arena_deinit(&arenas[k]);
+}
+
+/* A move ends only when all its target replicas are in sync. If one of them is lost, the planner
+ * sees the target as the present state, and so gives the move another target. */
+static void reopen_if_stuck(const struct healing_round *r, const struct layout *l,
+                            struct layout_partition *p)
+{
+    bool is_stuck = p->lost.n > 0;
+
+    for (int32_t k = 0; k < p->replicas.n; k++)
+        is_stuck = is_stuck || l->nodes[layout_find(l, p->replicas.v[k])].gone;
+    if (is_stuck && healing_survey_state(r, l, p)->move_reason != MOVE_BY_OPERATOR)
+        p->adding.n = p->removing.n = 0;
 }
 
 struct healing_survey *healing_survey_new(struct healing_round *r, struct healing_memory *memory)
 {
     struct healing_survey *s = healing_array(r, 1, sizeof *s);
     struct layout *l = &s->layout;
-    struct loads loads;
 
     read_image(r, s);
     keep_lost_for_good(r, l, memory);
     s->disk_wait_ms = healing_array(r, l->node_count, sizeof *s->disk_wait_ms);
     for (int32_t n = 0; n < l->node_count; n++)
         s->disk_wait_ms[n] = -1;
-    loads_init(&loads, l);
-    for (int32_t k = 0; k < r->load_count; k++)
-        read_load(s, &loads, &r->loads[k]);
-    loads_deinit(&loads);
+    read_loads(r, s);
     for (int32_t n = 0; MUTANT(504) && n < l->node_count; n++)
-        l->nodes[n].free_bytes = l->nodes[n].capacity_bytes = LOADS_BYTES_MAX;
+        l->nodes[n].free_bytes = l->nodes[n].capacity_bytes = l->nodes[n].replica_bytes_max =
+            LOADS_BYTES_MAX;
     /* HL6: without its leader's load, the size of a partition is unknown. */
     for (struct layout_partition *p = l->partitions; p < l->partitions + l->partition_count; p++)
         p->frozen = p->frozen || (p->leader >= 0 && s->disk_wait_ms[layout_find(l, p->leader)] < 0);
+    for (struct layout_partition *p = l->partitions; p < l->partitions + l->partition_count; p++)
+        if (layout_is_moving(p))
+            reopen_if_stuck(r, l, p);
     return s;
 }

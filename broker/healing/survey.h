@@ -14,6 +14,7 @@ struct healing_move {
     struct int32_array from, to;
     struct int32_array copying; /* the new replicas that are not in sync yet */
     int64_t copied_bytes;       /* of these together */
+    bool lacks_space;           /* HL6: on the disk of one of these */
 };
 
 struct healing_survey {
@@ -21,6 +22,9 @@ struct healing_survey {
     int32_t *disk_wait_ms; /* as the layout's nodes; -1: the node has sent no valid load */
     struct healing_move moves[HEALING_MOVES_MAX];
     int32_t move_count;
+    /* Moves that copy nothing and wait for a replica that stays. They hold up no other move. */
+    int32_t waiting_count;
+    int32_t suspect_count; /* see struct loads */
     bool has_operator_move;
 };
 

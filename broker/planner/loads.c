@@ -18,7 +18,8 @@ static int by_key(const void *left, const void *right)
 
 void loads_init(struct loads *s, struct layout *l)
 {
-    *s = (struct loads){l, xcalloc((size_t)l->partition_count + 1, sizeof *s->index)};
+    *s = (struct loads){.layout = l,
+                        .index = xcalloc((size_t)l->partition_count + 1, sizeof *s->index)};
     for (int32_t p = 0; p < l->partition_count; p++)
         s->index[p] = (struct loads_entry){.topic_id = l->topics[l->partitions[p].topic].id,
                                            .number = l->partitions[p].index,
@@ -121,6 +122,9 @@ static void fold_replica(struct loads *s, struct layout_node *n, struct loads_en
     } else if (!entry->has_leaders_report) {
         p->copy_bytes = MAX(p->copy_bytes, r->copy_bytes);
     }
+    /* A copy would take the last leader offline, or a move could drop the replica that is right. */
+    s->suspects += r->is_suspect && !p->frozen;
+    p->frozen = p->frozen || r->is_suspect;
     p->bytes = MAX(p->bytes, r->local_bytes);
     p->swing_bytes = MAX(p->swing_bytes, r->swing_bytes);
     p->write_rate = MAX(p->write_rate, r->write_rate);

@@ -19,6 +19,7 @@
 struct loads {
     struct layout *layout;
     struct loads_entry *index; /* the partitions, by topic id and number */
+    int32_t suspects;          /* partitions that a report has frozen */
 };
 
 void loads_init(struct loads *s, struct layout *l);

@@ -286,6 +286,22 @@ static void check_voters_leave(struct planning *g, struct int32_array leaving)
         find(g, PLAN_FRAGILE_QUORUM, -1, NULL);
 }
 
+/* A replica that a running move would remove can stay without a copy. Returns its node, or -1. */
+static int32_t node_that_can_stay(const struct planning *g, int32_t slot)
+{
+    int32_t partition = g->b.slots[slot].partition;
+    const struct layout_partition *p = &g->layout->partitions[partition];
+
+    for (int32_t i = 0; layout_holds(p->adding, node_of(g, slot)->id) && i < p->removing.n; i++) {
+        int32_t node = layout_find(g->layout, p->removing.v[i]);
+
+        if (node >= 0 && balance_takes_replicas(&g->b, node) &&
+            layout_holds(p->isr, p->removing.v[i]) && balance_slot_on(&g->b, partition, node) < 0)
+            return node;
+    }
+    return -1;
+}
+
 static void evacuate(struct planning *g, int32_t partition, struct int32_array leaving)
 {
     const struct layout_partition *p = &g->layout->partitions[partition];
@@ -296,14 +312,15 @@ static void evacuate(struct planning *g, int32_t partition, struct int32_array l
         if (!layout_holds(leaving, node_of(g, s)->id))
             continue;
 
-        int32_t node = balance_best_node(&g->b, s);
+        int32_t staying = node_that_can_stay(g, s);
+        int32_t node = staying >= 0 ? staying : balance_best_node(&g->b, s);
 
         if (node < 0) {
             find(g, PLAN_TOO_FEW_NODES, node_of(g, s)->id, p);
             return;
         }
         balance_assign(&g->b, s, node);
-        g->b.slots[s].open = true;
+        g->b.slots[s].open = staying < 0;
         if (s == g->b.first[partition])
             g->b.open_leader[partition] = true;
     }
@@ -438,8 +455,7 @@ static bool check_targets(struct planning *g, int32_t partition, int32_t needed,
 static void replace_replicas(struct planning *g, int32_t partition)
 {
     const struct layout_partition *p = &g->layout->partitions[partition];
-    const struct layout_node *leader = working_leader(g->layout, p), *replaced = NULL,
-                             *behind = NULL;
+    const struct layout_node *leader = working_leader(g->layout, p), *replaced = NULL;
     int32_t first = g->b.first[partition], end = g->b.first[partition + 1], needed = 0;
 
     for (int32_t s = first; s < end; s++) {
@@ -448,16 +464,14 @@ static void replace_replicas(struct planning *g, int32_t partition)
         if (needs_replacing(p, n)) {
             needed++;
             replaced = replaced == NULL || n->gone ? n : replaced;
-        } else if (!is_in_sync(p, n) || (n == leader && n->free_bytes < 0)) {
-            behind = n;
         }
     }
     if (replaced == NULL || is_left_alone(g->layout, p))
         return;
     if (leader == NULL) {
         find(g, PLAN_NO_LEADER, replaced->id, p);
-    } else if (behind != NULL) {
-        find(g, PLAN_REPLICA_DOWN, behind->id, p); /* PH3 */
+    } else if (leader->free_bytes < 0) {
+        find(g, PLAN_REPLICA_DOWN, leader->id, p);
     } else if (check_targets(g, partition, needed, replaced->id)) {
         g->b.reason = replaced->gone ? PLAN_FOR_GONE_BROKER : PLAN_FOR_LOST_REPLICA;
         for (int32_t s = first; s < end; s++)

@@ -107,12 +107,12 @@ void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node
  *
  * PH1  It leaves alone pinned topics, frozen and moving partitions, and nodes in maintenance.
  * PH2  It gives nothing to a node that is demoted or cordoned, or whose space is unknown.
- * PH3  It keeps the replication factor, and every replica that stays is in sync.
- * PH4  It leaves a margin on every target (HR1).
+ * PH3  It keeps the replication factor. Except in a replacement, every replica that stays is in
+ * sync. PH4  It leaves a margin on every target (HR1).
  *
  * The findings refuse nothing. PLAN_TOO_FEW_NODES, PLAN_NO_SPACE and PLAN_NO_LEADER name a
  * partition whose replica on `node` cannot be replaced. With PLAN_REPLICA_DOWN, the replacement
- * waits because `node` is not in sync, or leads and has not reported its load. */
+ * waits because `node` leads and has not reported its load. */
 void plan_heal(struct plan *out, const struct layout *l);
 void plan_deinit(struct plan *p);
 

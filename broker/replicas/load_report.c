@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/config/config_cordon.h"
+#include "broker/replicas/scrubber.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "raft-meta/image/tier_table.h"
@@ -145,10 +146,14 @@ static void add_row(struct sample *s, const struct meter *m, struct replica *r)
 {
     struct log *log = replica_log(r);
     int64_t start = log_start_offset(log);
+    struct scrubber *scrubber = s->report->home->scrubber;
+    char finding[SCRUB_FINDING_SIZE];
     /* The read rate is not scaled to the time that was measured. So when the consumers go to
      * another replica, the rates of the two still add up to the right one. */
     struct peer_load_peer_load_replica load = {
         .partition = m->key.partition,
+        .dir = (int16_t)log_directory_index(log_directory(log)),
+        .is_suspect = scrubber != NULL && scrubber_finding(scrubber, log_identity(log), finding),
         .local_bytes = m->size_bytes,
         .copy_bytes = MIN(m->size_bytes, log_bytes_between(log, start, m->end_offset)),
         .write_rate = (int64_t)(m->written / MAX(m->written_seconds, MEASURED_SECONDS_MIN)),

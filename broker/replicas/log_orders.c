@@ -220,11 +220,35 @@ static enum fitness fitness_of(const struct placement_view *v, const struct brok
     return directory_state_of(me, &v->id) != DIRECTORY_HEALTHY ? DEMOTED : FIT;
 }
 
+static bool comes_by_healing(const struct image *i, const struct log_identity *id)
+{
+    const struct topic_image *t = image_topic_by_id(i, &id->topic_id);
+    const struct partition_image *p = t != NULL ? topic_partition(t, id->partition) : NULL;
+
+    return p != NULL && p->move_reason != 0;
+}
+
+/* Returns the file system with the most space among the fit directories, or -1. */
+static int emptiest_file_system(const struct log_orders *o, const struct broker_image *me)
+{
+    struct placement_space best = {.file_system = -1, .spare_bytes = INT64_MIN};
+
+    for (int k = 0; k < o->dir_count; k++) {
+        struct placement_view v = view_of(&o->dirs[k]);
+        struct placement_space space = log_placement_space(o->node->logs, k);
+
+        if (fitness_of(&v, me) == FIT && space.spare_bytes > best.spare_bytes)
+            best = space;
+    }
+    return best.file_system;
+}
+
 /* LO3 */
 static int place(const struct log_orders *o, const struct image *i, const struct log_identity *id)
 {
     int wished = dir_mover_take_wish(o->node->dir_mover, id);
     const struct broker_image *me = image_broker(i, o->node->config->node_id);
+    int only = comes_by_healing(i, id) ? emptiest_file_system(o, me) : -1;
     int64_t best_rank = INT64_MAX;
     int best = 0;
 
@@ -234,6 +258,8 @@ static int place(const struct log_orders *o, const struct image *i, const struct
         int64_t rank =
             k == wished && fitness < STALLED ? -1 : (int64_t)fitness * INT32_MAX + v.log_count;
 
+        if (only >= 0 && log_placement_space(o->node->logs, k).file_system != only)
+            continue;
         if (rank < best_rank) {
             best = k;
             best_rank = rank;

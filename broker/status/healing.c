@@ -14,8 +14,7 @@ static const char *mode_name(const struct peer_healing *r)
 
 static bool has_news(const struct peer_healing *r)
 {
-    return r->running_moves > 0 || r->planned_moves > 0 ||
-           (r->mode == HEALING_ON && (r->waits.len > 0 || r->notes.n > 0));
+    return r->running_moves > 0 || r->planned_moves > 0 || r->mode == HEALING_ON;
 }
 
 static void add_summary(const struct peer_healing *r, struct text *t)

@@ -6,6 +6,7 @@
  */
 #include "raft-meta/fsm/fsm_internal.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -515,6 +516,17 @@ static void visit_membership(struct fsm_step *s, const struct topic_image *t, in
         m->count += p->elr[i] == m->node;
 }
 
+/* A later node with this id must not inherit the cordon of a drain. */
+static void drop_cordon(struct fsm_step *s, int32_t node)
+{
+    char name[16];
+
+    (void)snprintf(name, sizeof name, "%d", node);
+    if (image_feature(s->after, "fluxmq.version") >= DIRECTORY_MOVES_LEVEL &&
+        image_remove_config(s->after, CONFIG_BROKER, str_from(name), STR_LIT("cordoned.log.dirs")))
+        step_config_changed(s, CONFIG_BROKER, str_from(name));
+}
+
 MetaOutcome *fsm_unregister_broker(struct fsm_step *s, const MetaUnregisterBroker *c)
 {
     const struct broker_image *b = image_broker(s->after, c->node);
@@ -534,6 +546,7 @@ MetaOutcome *fsm_unregister_broker(struct fsm_step *s, const MetaUnregisterBroke
                            "them first.",
                            c->node, (long long)m.count);
     image_remove_broker(s->after, c->node);
+    drop_cordon(s, c->node);
     if (maintenance_drop_unregistered(s->after))
         step_config_changed(s, CONFIG_BROKER, STR_EMPTY);
     image_drop_lanes(s->after, c->node);

@@ -7,6 +7,7 @@
 #include "raft-meta/fsm/recovery.h"
 
 #define MANY_BROKERS_SHARE 5 /* several, and more than a fifth */
+#define REMEDY             "start those brokers, or decommission them"
 
 static const struct {
     const char *name, *text;
@@ -156,10 +157,10 @@ static bool begins_mass_outage(const struct image *i, const struct outage *o,
         in_rack += str_eq(o->lost[k]->rack, first->rack);
     }
     if (in_rack > 1 && rack_is_down(i, first->rack)) {
-        errmsg_set(why, "the whole rack of node %d has vanished", first->id);
+        errmsg_set(why, "the whole rack of node %d has vanished; " REMEDY, first->id);
         return true;
     }
-    errmsg_set(why, "%d of %d brokers have vanished together", together, all);
+    errmsg_set(why, "%d of %d brokers have vanished together; " REMEDY, together, all);
     return together > 1 && together * MANY_BROKERS_SHARE > all;
 }
 

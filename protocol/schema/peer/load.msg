@@ -19,3 +19,5 @@ data PeerLoad 0 flexible 0+
             SwingBytes  int64  0+                # what retention or compaction frees at a time
             WriteRate   int64  0+                # bytes per second; a follower in the ISR measures it too
             ReadRate    int64  0+                # of the consumers that read this replica
+            Dir         int16  0+                # its index in Dirs
+            IsSuspect   bool   0+                # the scrubber has found damage or a difference, and it is online

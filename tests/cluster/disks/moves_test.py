@@ -292,6 +292,17 @@ def test_a_replica_of_unknown_size_does_not_fill_its_target(fluxmq, tmp_path):
         c.wait_in_sync()
 
 
+def test_a_cordon_cancels_the_moves_to_its_directory(fluxmq):
+    with two_dirs(1, fluxmq=fluxmq) as c:
+        node = c.nodes[1]
+        create_in(c, 0, "t")
+        fill(c, 4, "t")
+        assert configure(node, RATE, 1000) == alter(node, 1) == 0
+        patiently(lambda: place(node) == (0, 1), what="a move")
+        assert configure(node, CORDON, node.log_dirs[1]) == 0
+        arrives(node, 0)
+
+
 @pytest.mark.namespaces("mount")
 def test_healing_relieves_a_filling_directory(fluxmq):
     with volume("tmpfs", 32) as a, volume("tmpfs", 32) as b, two_dirs(1, dirs=[a + "/a", b + "/b"], fluxmq=fluxmq) as c:
@@ -308,6 +319,22 @@ def test_healing_relieves_a_filling_directory(fluxmq):
         arrives(node, 1)
         assert place(node, "pinned") == place(node, "large") == (0, None)
         assert ["filling up" in text for text in events(c, "disk_move_finished")] == [True]
+
+
+@pytest.mark.namespaces("mount")
+def test_healing_puts_a_replica_on_the_disk_that_has_space(fluxmq):
+    settings = {"cluster.healing.broker.timeout.ms": 1000, "cluster.healing.interval.ms": 200}
+    with (volume("tmpfs", 16) as a, volume("tmpfs", 128) as b,
+          two_dirs(3, settings, dirs=[a + "/a", b + "/b"], fluxmq=fluxmq) as c):
+        c.create("t", replicas=[[2, 3]])
+        c.wait_serving()
+        batch = wire.encode_batch([(None, b"x" * 1_000_000, ())])
+        for _ in range(20):
+            c.ask(lambda conn: wire.produce(conn, "t", 0, batch))
+        assert configure(c.nodes[1], "cluster.healing", "on", "") == 0
+        c.kill(3)
+        patiently(lambda: sorted(c.partitions()["t", 0].replicas) == [1, 2], what="the replacement")
+        assert place(c.nodes[1]) == (1, None)
 
 
 @pytest.mark.slow

@@ -51,6 +51,9 @@ def off_stops_the_moves(s):
     report = await_report(s, "some progress", lambda r: any(0 < m["copied_bytes"] < m["bytes"] for m in r["moves"]))
     assert [t["node"] for t in report["throttles"]] == [4]
     assert s.moving()
+    assert s.succeeds("a drain only turns the moves back", "node", "drain", 4, "--dry-run")["copy_bytes"] == 0
+    assert "Healing is on" in s.run("partition", "cancel", TOPIC, "--yes").stdout
+    patiently(s.moving, s.c.patience, what="the same moves again")
     configure(s, "cluster.healing", "off")
     assert replicas(s) == [[1, 2, 3]] * PARTITIONS
     patiently(lambda: TOPIC in s.run("events", "--kind", "move_cancelled").stdout, what="the event")
@@ -60,7 +63,7 @@ def a_new_broker_gets_its_share(s):
     configure(s, RATE, 2**63 - 1)
     configure(s, "cluster.healing", "on")
     patiently(lambda: sum(4 in r for r in replicas(s)) >= 5 and not s.moving(), s.c.patience, what="its share")
-    await_report(s, "the end of the moves", lambda r: r["mode"] == "on" and r["summary"] is None)
+    await_report(s, "the end of the moves", lambda r: r["mode"] == "on" and not r["moves"])
 
 
 def a_drained_broker_stays_empty(s):

@@ -16,6 +16,7 @@ struct fixture {
     enum healing_mode mode;
     int64_t free_bytes[NODES + 1], write_rate; /* a broker with -1 free bytes does not respond */
     int32_t disk_wait_ms;
+    bool is_suspect;
 };
 
 static void set(struct fixture *f, const char *topic, const char *key, const char *value)
@@ -73,8 +74,10 @@ static void send_load(struct fixture *f, int32_t node)
     int64_t bytes = is_in_sync ? 4 * GIB : GIB;
     struct peer_load_peer_load_dir dir = {.total_bytes = 100 * GIB,
                                           .usable_bytes = f->free_bytes[node]};
-    struct peer_load_peer_load_replica replica = {
-        .local_bytes = bytes, .copy_bytes = bytes, .write_rate = is_in_sync ? f->write_rate : 0};
+    struct peer_load_peer_load_replica replica = {.is_suspect = f->is_suspect,
+                                                  .local_bytes = bytes,
+                                                  .copy_bytes = bytes,
+                                                  .write_rate = is_in_sync ? f->write_rate : 0};
     struct peer_load_peer_load_topic topic = {
         .topic_id = image_topic(f->m->image, STR_LIT("t"))->id, .replicas = {&replica, 1}};
     struct peer_load load = {.node_id = node,
@@ -289,6 +292,44 @@ static void an_offline_replica_gets_time_for_its_repair(void **state)
     assert_int_equal(now(f)->move_reason, MOVE_FOR_LOST_REPLICA);
 }
 
+static void a_damaged_partition_stays(void **state)
+{
+    struct fixture *f = *state;
+
+    f->is_suspect = true;
+    lose(f, 3);
+    assert_false(decide(f));
+    assert_true(says(f->round.report.notes.v[0], "1 partition cannot move"));
+}
+
+static void a_stopped_node_in_maintenance_prevents_no_replacement(void **state)
+{
+    struct fixture *f = *state;
+
+    set(f, "", MAINTENANCE_KEY, "2:force");
+    lose(f, 2);
+
+    int32_t added = replace_3(f);
+
+    assert_int_equal(meta_do(f->m, partition_change(f->m, 1, -1, 2, 1, added)), ERR_NONE);
+    assert_false(decide(f));
+    assert_true(says(f->round.report.notes.v[0], "1 further move cannot end"));
+}
+
+static void a_cordon_ends_with_the_registration(void **state)
+{
+    struct fixture *f = *state;
+    MetaCommand *c = command_new(META_COMMAND__BODY_UNREGISTER_BROKER);
+    struct str key = STR_LIT("cordoned.log.dirs"), value;
+
+    image_put_config(edit(f->m), CONFIG_BROKER, STR_LIT("6"), key, STR_LIT("*"));
+    c->unregister_broker = xmalloc(sizeof *c->unregister_broker);
+    meta_unregister_broker__init(c->unregister_broker);
+    c->unregister_broker->node = 6;
+    assert_int_equal(meta_do(f->m, c), ERR_NONE);
+    assert_false(image_config_get(f->m->image, CONFIG_BROKER, STR_LIT("6"), key, &value));
+}
+
 static void the_throttle_follows_the_writes_and_the_disks(void **state)
 {
     struct fixture *f = *state;
@@ -318,6 +359,9 @@ int main(void)
         TEST(a_second_loss_gives_the_move_another_target),
         TEST(a_broker_that_returns_keeps_its_replica),
         TEST(an_offline_replica_gets_time_for_its_repair),
+        TEST(a_damaged_partition_stays),
+        TEST(a_stopped_node_in_maintenance_prevents_no_replacement),
+        TEST(a_cordon_ends_with_the_registration),
         TEST(the_throttle_follows_the_writes_and_the_disks),
     };
 

@@ -158,9 +158,11 @@ static void check_step(const struct fixture *f, const struct plan_step *s)
         const struct layout_node *n = &f->nodes[s->replicas.v[i]];
 
         assert_false(layout_holds((struct int32_array){s->replicas.v, i}, n->id));
-        assert_true(n->up && !layout_holds(p->lost, n->id));
-        if (layout_holds(p->replicas, n->id))
-            assert_true(layout_holds(p->isr, n->id));
+        assert_false(layout_holds(p->lost, n->id) && !n->maintenance);
+        if (!layout_holds(p->replicas, n->id))
+            assert_true(n->up);
+        else if (s->reason > PLAN_FOR_LOST_REPLICA)
+            assert_true(n->up && layout_holds(p->isr, n->id));
         if (!layout_holds(p->replicas, n->id) || (i == 0 && n->id != p->replicas.v[0]))
             assert_false(n->maintenance || n->demoted || n->cordoned);
         if (f->nodes[p->replicas.v[i]].maintenance)
@@ -416,14 +418,14 @@ static void the_fewest_copies_are_replaced_first_and_the_rest_is_explained(void 
     add(f, IDS(4), GIB)->leader = -1;
     add(f, IDS(0, 1, 4), 600 * GIB)->isr.n = 2;
     f->foreign[2] = f->foreign[3] = 500 * GIB;
-    assert_int_equal(heal(f), 2);
+    assert_int_equal(heal(f), 3);
     assert_int_equal(f->plan.steps[0].partition->index, 1);
     assert_int_equal(f->plan.steps[1].reason, PLAN_FOR_GONE_BROKER);
-    assert_ptr_equal(f->plan.findings[PLAN_REPLICA_DOWN].partition, &f->partitions[2]);
+    assert_int_equal(f->plan.steps[1].partition->index, 2); /* although node 1 is behind */
     assert_ptr_equal(f->plan.findings[PLAN_NO_LEADER].partition, &f->partitions[3]);
     assert_ptr_equal(f->plan.findings[PLAN_NO_SPACE].partition, &f->partitions[4]);
     f->nodes[3].cordoned = true;
-    assert_int_equal(heal(f), 1);
+    assert_int_equal(heal(f), 2);
     assert_ptr_equal(f->plan.findings[PLAN_TOO_FEW_NODES].partition, &f->partitions[1]);
 }
 
