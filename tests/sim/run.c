@@ -404,7 +404,8 @@ static void draw_undo_or_moves(struct plan *p)
     if (draw_chance(&x, 35) && p->seed > 100 && (p->faults & 1u << FAULT_BIT_FLIP) == 0 &&
         (p->workloads & 1u << WORKLOAD_UPGRADE) == 0)
         p->extras |= 1u << EXTRA_UNDO;
-    else if (draw_below(&x, 100) >= 91 && p->seed > 100 && (p->workloads & 1u << WORKLOAD_UPGRADE) == 0)
+    else if (draw_below(&x, 100) >= 91 && p->seed > 100 &&
+             (p->workloads & 1u << WORKLOAD_UPGRADE) == 0)
         p->extras |= 1u << EXTRA_DIR_MOVES;
 }
 
