@@ -129,14 +129,18 @@ static void return_nearly_full(struct run *r, int node)
 
     set(r, HEALING_KEY, "report");
     faults_bring_back(r->faults, node);
-    if (small_disk_may_begin(machine_node(m)) &&
-        disk_make_small(machine_disk(m), FULL_BYTES) != NULL) {
+    fiber_sleep(r->sim, SIM_S(3)); /* it deletes the replicas that it has lost */
+
+    const struct small_disk *small =
+        small_disk_may_begin(machine_node(m)) ? disk_make_small(machine_disk(m), FULL_BYTES) : NULL;
+
+    if (small != NULL) {
         oracle_disk_failing(r->oracle, node);
         fiber_sleep(r->sim, SIM_S(6)); /* until the node has measured it */
-        healing_rules_expect_full(node);
+        healing_rules_expect_full(node, small->volume);
         set(r, HEALING_KEY, "on");
         fiber_sleep(r->sim, SIM_S(3));
-        healing_rules_expect_full(0);
+        healing_rules_expect_full(0, NULL);
         machine_set_disk_fault(m, &(struct disk_fault_options){.kind = DISK_FAULT_NONE});
     }
     set(r, HEALING_KEY, "on");

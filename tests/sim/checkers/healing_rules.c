@@ -3,9 +3,12 @@
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/healing.h"
 
+#define NEARLY_FULL_BYTES (UINT64_C(30) << 20) /* of which the reserve is 24 MiB */
+
 static struct run *observed;
 static uint64_t last_move;
-static uint32_t full_nodes;
+static int small_node;
+static const struct volume *small_volume;
 
 void healing_rules_observe(struct run *r)
 {
@@ -17,9 +20,18 @@ uint64_t healing_rules_last_move(void)
     return last_move;
 }
 
-void healing_rules_expect_full(int node)
+void healing_rules_expect_full(int node, const struct volume *v)
 {
-    full_nodes = 1u << node;
+    small_node = node;
+    small_volume = v;
+}
+
+/* A node's deletions can free the disk again. */
+static uint32_t full_nodes(void)
+{
+    const struct volume *v = small_volume;
+
+    return v != NULL && v->total - v->hog - v->used < NEARLY_FULL_BYTES ? 1u << small_node : 0;
 }
 
 static uint32_t bits(const int32_t *nodes, int count)
@@ -140,8 +152,8 @@ static void check_item(const struct image *before, const struct fsm_step *s,
     check_copies(t, in->partition, now);
     if (s->index < last_move)
         return;
-    require((target_of(now) & ~bits(was->replicas, was->replica_count) & full_nodes) == 0, "HL6", t,
-            in->partition, "adds a replica to a disk that is nearly full");
+    require((target_of(now) & ~bits(was->replicas, was->replica_count) & full_nodes()) == 0, "HL6",
+            t, in->partition, "adds a replica to a disk that is nearly full");
     sim_count(observed->sim, in->cancel ? "healing cancels" : move_reason_text((int)reason));
     tell_oracle(t, in->partition, target_of(was));
     tell_oracle(t, in->partition, target_of(now));

@@ -5,13 +5,15 @@
 #define FLUXMQ_TESTS_SIM_HEALING_RULES_H
 
 #include "tests/sim/run.h"
+#include "tests/sim/world/volume.h"
 
 #define HEALING_TIMEOUT_MS 3000
 
 void healing_rules_observe(struct run *r);
 /* The index of the last entry by which healing has changed a partition, or 0. */
 uint64_t healing_rules_last_move(void);
-/* HL6: until the next call, healing must add no replica to this node. 0 is no node. */
-void healing_rules_expect_full(int node);
+/* HL6: until the next call, healing must add no replica to this node while its small disk is nearly
+ * full. 0 is no node. */
+void healing_rules_expect_full(int node, const struct volume *v);
 
 #endif
