@@ -176,6 +176,12 @@ int64_t node_broker_epoch(const struct node *n)
     return 1001;
 }
 
+void scrubber_suspect(struct scrubber *s, const struct log_identity *id, int64_t offset,
+                      size_t bytes)
+{
+    (void)s, (void)id, (void)offset, (void)bytes;
+}
+
 /* A sum that says what was asked for. */
 void scrubber_sum(struct scrubber *s, struct sum_task *t)
 {

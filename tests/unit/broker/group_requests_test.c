@@ -4,6 +4,8 @@
 #include "tests/support/c/meta_fixture.h"
 
 #include "broker/groups/coordinator.h"
+#include "broker/handlers/cluster/healing_view.h"
+#include "broker/handlers/cluster/load_admin.h"
 #include "broker/handlers/cluster/link_admin.h"
 #include "broker/handlers/cluster/share_calls.h"
 #include "broker/handlers/handlers.h"
@@ -151,6 +153,18 @@ void link_admin_and_send(struct request *r)
 {
     (void)r;
     fail();
+}
+
+void load_admin_and_send(struct request *r)
+{
+    (void)r;
+    fail();
+}
+
+bool healing_view_add(struct request *r)
+{
+    (void)r;
+    return true;
 }
 
 bool share_calls_take(struct request *r)
