@@ -99,7 +99,11 @@ int log_dir_io_begin(struct log_dir *d)
 
 void log_dir_io_end(struct log_dir *d, int slot)
 {
-    if (slot >= 0) /* the caller's log may have moved to `d` meanwhile */
+    unsigned own = (unsigned)(slot - (d->index + 1) * IO_SLOTS);
+
+    if (own < IO_SLOTS)
+        atomic_store(&d->io_began_ns[own], 0);
+    else if (slot >= 0) /* the caller's log has moved to `d` meanwhile */
         atomic_store(&log_dir_sibling(d, slot / IO_SLOTS - 1)->io_began_ns[slot % IO_SLOTS], 0);
 }
 

@@ -77,27 +77,34 @@ static bool is_slow(const struct log *l)
 
 static uint64_t stride_of(const struct log *l, int halvings)
 {
-    return MIN(unit_of(l) >> halvings, unit_of(l) / (is_slow(l) ? SLOW_STRIDES_PER_UNIT : 1));
+    uint64_t unit = unit_of(l);
+
+    return MIN(unit >> halvings, is_slow(l) ? unit / SLOW_STRIDES_PER_UNIT : unit);
 }
 
-/* WB5. Where the backlog of an active segment of this size ends. The golden ratio spreads any run
- * of partition numbers evenly. */
-static uint64_t due_end(const struct log *l, uint64_t size)
+/* WB5. For the lag, the golden ratio spreads any run of partition numbers evenly. */
+struct grid {
+    uint64_t stride, lag;
+};
+
+static struct grid grid_of(const struct log *l)
 {
     uint64_t stride = stride_of(l, l->dir->write_back.stride_halvings);
 
-    if (!is_slow(l))
-        return size & ~(stride - 1);
+    return (struct grid){
+        stride, is_slow(l) ? (((uint32_t)l->id.partition * 0x9e3779b9u) * stride) >> 32 : 0};
+}
 
-    uint64_t lag = (((uint32_t)l->id.partition * 0x9e3779b9u) * stride) >> 32;
-
-    return (size - MIN(size, lag)) & ~(stride - 1);
+/* Where the backlog of an active segment of this size ends. */
+static uint64_t due_end(struct grid g, uint64_t size)
+{
+    return (size - MIN(size, g.lag)) & ~(g.stride - 1);
 }
 
 /* The end of the active segment is still being appended to. */
 static uint64_t backlog_end(const struct log *l, const struct segment *s)
 {
-    uint64_t end = s->sealed ? s->size_bytes : due_end(l, s->size_bytes);
+    uint64_t end = s->sealed ? s->size_bytes : due_end(grid_of(l), s->size_bytes);
 
     return s->file != NULL ? MAX(end, written_end(s)) : written_end(s);
 }
@@ -273,13 +280,14 @@ void log_write_back_appended(struct log *l, uint64_t size, bool replicated) REQU
 {
     struct segment *s = log_active(l);
     uint64_t before = s->size_bytes - size;
+    struct grid grid = grid_of(l);
 
     s->unwritten_bytes += size;
     l->write_back.leads = !replicated;
     if (l->write_back.throttled)
         l->write_back.credit_bytes -= (int64_t)size;
     /* The backlog grows only when another stride joins it or a segment was rolled. */
-    if (before > 0 && due_end(l, before) == due_end(l, s->size_bytes))
+    if (before > 0 && due_end(grid, before) == due_end(grid, s->size_bytes))
         return;
     l->write_back.catching_up = replicated && !l->in_sync;
     count(l, 0);
