@@ -550,8 +550,8 @@ static const struct cli_action actions[] = {
          "The replicas keep their leaderships and stay in sync. To keep new replicas out of a "
          "directory that you empty, first add it to the broker's cordoned.log.dirs.\n\n"
          "It prints its plan first, and waits for the moves. They go on if you interrupt it.",
-     .examples = "fluxmq node move-replicas 1 --from /disk2/fluxmq --yes\n"
-                 "fluxmq node move-replicas 1 --topic orders -p 0 --to /disk3/fluxmq --yes\n"
+     .examples = "fluxmq node move-replicas 1 --from /disk2/logs --yes\n"
+                 "fluxmq node move-replicas 1 --topic orders -p 0 --to /disk3/logs --yes\n"
                  "fluxmq node move-replicas 1 --cancel --yes\n",
      .flags = move_replicas_flags,
      .confirms = true,
