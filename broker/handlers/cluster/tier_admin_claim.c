@@ -8,7 +8,7 @@
  *           that was restored before the claim, with an error that clients do not retry.
  *
  * If a claim is interrupted, no cluster is the owner and nothing is lost. The next claim begins
- * with a new token. `plan` is `adopt` without any change.
+ * with the fence again. `plan` is `adopt` without any change.
  *
  * A leader stores a head only after the quorum has committed its manifest. So the heads are listed
  * first, and compared with the image after a barrier. Then no head of this cluster looks foreign.
@@ -19,6 +19,7 @@
 #include "broker/handlers/cluster/tier_admin_adoption.h"
 #include "broker/tier/tier.h"
 #include "broker/tier/tier_behind.h"
+#include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
 
@@ -326,15 +327,29 @@ static void put_token(struct tier_call *c, struct tier_item *t)
         t->failure = f;
 }
 
+/* A write that has timed out may still arrive after the next claim, so a repeated claim has the
+ * same token. A copy of this cluster has other processes, and so gets another one. Only the public
+ * 32 bits of each incarnation are used. */
+static struct uuid next_token(const struct image *i)
+{
+    struct uuid token = tier_table_owner(image_tiers(i)).token;
+
+    for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
+         b = image_broker_next(i, b->id)) {
+        uint64_t process = (uint32_t)hash_bytes(0, b->incarnation.b, sizeof b->incarnation.b);
+
+        for (size_t at = 0; at < sizeof token.b; at += sizeof(uint64_t))
+            store_be64(token.b + at,
+                       hash_bytes((uint64_t)b->epoch << 32 | process, token.b, sizeof token.b) | 1);
+    }
+    return token;
+}
+
 static void fence(struct tier_call *c)
 {
     if (refuse_failed_item(c))
         return;
-    for (size_t at = 0; at < sizeof c->out.token.b; at += sizeof(uint64_t)) {
-        uint64_t bits = env_random_u64(c->request->home->env) | 1;
-
-        memcpy(c->out.token.b + at, &bits, sizeof bits);
-    }
+    c->out.token = next_token(c->image);
     tier_call_run_once(c, put_token, tier_call_send);
 }
 
@@ -520,6 +535,13 @@ static void pause_and_adopt(struct tier_call *c)
 
 static void adopt_page(struct tier_call *c)
 {
+    struct tier_owner own = tier_table_owner(image_tiers(c->image));
+
+    if (uuid_eq(&own.token, &c->in.token)) {
+        tier_call_refuse(c, ERR_FENCED_STATE_EPOCH,
+                         "Another claim of this cluster has finished meanwhile.");
+        return;
+    }
     compare_page(
         c, tier_cursor_at(c->image, &c->in.topic_id, c->in.partition), false,
         (struct claim){.compare = compare, .after_comparison = pause_and_adopt, .acts = true});

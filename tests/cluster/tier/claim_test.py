@@ -153,6 +153,21 @@ def test_claims_of_the_healthy_owner(tiered: TieredCluster, bucket: FaultyStore)
     assert c.partitions(["t"])["t", 0].leader_epoch == epoch
 
 
+def test_a_late_write_of_an_interrupted_claim_stops_no_upload(start_tiered: Start, bucket: FaultyStore) -> None:
+    c = start_tiered()
+    c.create_tiered("t")
+    c.fill("t", 1.5)
+    await_uploads(c, "t", above=0)
+    (key,) = bucket.keys("owner$")
+    call(c, b"fence")
+    late = bucket.objects[key]
+    out(c, "tier", "claim", "--yes")
+    bucket.objects[key] = late
+    c.create_tiered("later")
+    c.fill("later", 1.5)
+    await_uploads(c, "later", above=0)
+
+
 def test_a_claim_ends_the_findings_that_ask_for_it(start_tiered: Start, bucket: FaultyStore) -> None:
     c = start_tiered(properties={"remote.log.delete.delay.ms": 0})
     for topic in ("t", "doomed"):
