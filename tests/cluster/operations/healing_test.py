@@ -1,4 +1,4 @@
-"""`cluster.healing` on real nodes: a new broker gets its share, `off` stops the moves, and a dead broker is replaced."""
+"""`cluster.healing` on real nodes: a new broker gets its share, `off` stops moves, and a dead broker is replaced."""
 
 import json
 
