@@ -128,10 +128,22 @@ static void on_caught_up(struct request *r, enum err e)
     s->resume(r);
 }
 
+static bool must_enrol(struct request *r)
+{
+    const struct produce_request *in = r->body;
+
+    return enrols(r) && produce_txn_of(r)->missing_count > 0 && in->transactional_id.len != 0 &&
+           image_feature(request_image(r), "fluxmq.version") >= TRANSACTIONS_LEVEL;
+}
+
 static void on_barrier(struct barrier_wait *w)
 {
-    on_caught_up(CONTAINER_OF(w, struct produce_txn, barrier)->request,
-                 w->err == ERR_NONE ? ERR_NONE : ERR_COORDINATOR_NOT_AVAILABLE);
+    struct produce_txn *s = CONTAINER_OF(w, struct produce_txn, barrier);
+
+    if (w->err == ERR_NONE && must_enrol(s->request)) /* the barrier has brought the level */
+        produce_txn_catch_up(s->request, s->resume);
+    else
+        on_caught_up(s->request, w->err == ERR_NONE ? ERR_NONE : ERR_COORDINATOR_NOT_AVAILABLE);
 }
 
 static void await_image(struct request *r)
@@ -161,8 +173,7 @@ void produce_txn_catch_up(struct request *r, void (*resume)(struct request *r))
     const struct txn_producer producer = {in->transactional_id, s->producer_id, s->producer_epoch};
 
     s->resume = resume;
-    if (!enrols(r) || s->missing_count == 0 || in->transactional_id.len == 0 ||
-        image_feature(request_image(r), "fluxmq.version") < TRANSACTIONS_LEVEL)
+    if (!must_enrol(r))
         await_image(r);
     else if (!txn_enrol_partitions(r, &producer, s->missing, s->missing_count, on_caught_up))
         request_overflow(r);
