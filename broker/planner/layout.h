@@ -41,10 +41,10 @@ struct layout_partition {
     int32_t topic; /* an index into `topics` */
     int32_t index;
     int32_t leader;              /* -1: none */
+    bool frozen;                 /* plan_heal() does not touch it */
     struct int32_array replicas; /* during a reassignment, its target; never empty */
     struct int32_array isr, adding, removing;
     struct int32_array lost; /* replicas that are offline for good, on a node that runs */
-    bool frozen;             /* plan_heal() does not touch it */
 
     int64_t bytes;       /* of the largest replica, without what only the bucket has */
     int64_t copy_bytes;  /* what a new replica fetches */
