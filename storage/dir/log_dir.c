@@ -529,7 +529,7 @@ struct placement_space log_placement_space(struct log_manager *m, int index)
         .file_system = d->budget->first_dir != NULL ? d->budget->first_dir->index : index,
         .capacity_bytes = capacity,
         .used_bytes = MAX(capacity - usable - (int64_t)log_dir_kept_bytes(d), INT64_C(0)),
-        .margin_bytes = MIN(capacity / 16, INT64_C(1) << 30)};
+        .margin_bytes = (int64_t)log_dir_margin_bytes((uint64_t)capacity)};
 
     s.spare_bytes = capacity > 0 ? usable - s.margin_bytes : INT64_MAX / 2;
     if (atomic_load(&d->below_reserve) || atomic_load(&d->quota.is_used_up))
@@ -1062,8 +1062,10 @@ enum err log_placement_remake(struct log_manager *m, int index, const struct log
 
     enum err e = log_placement_create(m, index, id, &m->options.default_config, &l, why);
 
-    if (e == ERR_NONE)
+    if (e == ERR_NONE) {
+        atomic_store(&l->is_remade, true);
         log_unref(l);
+    }
     if (e == ERR_AGAIN)
         (void)stand_in(&m->dirs[index], id, 0, 0, "its log directory has failed");
     return e == ERR_AGAIN ? ERR_NONE : e;

@@ -210,6 +210,7 @@ struct log {
     bool cut_kept;          /* LOG_CUT_SUFFIX files lie beside it; see log_set_in_sync() */
     bool in_sync, alone;
     atomic_bool was_in_sync; /* at any time since the node has started */
+    atomic_bool is_remade;   /* so until it is in sync, it leaves the margin of DM4 free */
     bool in_sync_synced;     /* a sync has succeeded since it is in sync */
     char **older_cuts; /* names of those that an earlier recovery left, if this one has cut too */
     int older_cut_count;
@@ -620,6 +621,11 @@ MUST_USE enum err log_reload_producers(struct log *l, struct errmsg *why);
 /* ---- log_dir_state.c ---- */
 
 bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_MAX]);
+/* DM4 */
+static inline uint64_t log_dir_margin_bytes(uint64_t capacity_bytes)
+{
+    return MIN(capacity_bytes / 16, UINT64_C(1) << 30);
+}
 /* The log directory of the same node that has this index in log.dirs. */
 static inline struct log_dir *log_dir_sibling(struct log_dir *d, int index)
 {

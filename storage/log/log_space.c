@@ -245,6 +245,12 @@ enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_
     uint64_t usable = register_claim(d, needed);
 
     *out = (struct space_claim){.budget = d->budget, .end = end, .claimed_bytes = needed};
+    /* DM4: the append waits until the node has given the replica up. */
+    if (needed > 0 && atomic_load(&l->is_remade) && !atomic_load(&l->was_in_sync) &&
+        usable < log_dir_margin_bytes(atomic_load(&d->budget->capacity_bytes))) {
+        log_space_end_claim(out);
+        return ERR_AGAIN;
+    }
     if (needed > usable) {
         log_space_end_claim(out);
         errmsg_set(
