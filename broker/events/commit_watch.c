@@ -142,6 +142,12 @@ static void on_derived(void *ctx, const struct event *derived, struct str names)
         mark->index = e.index;
     }
     w->has_history = w->has_history || c->unix_ms > 0;
+    /* Otherwise the mark would stay below this event, and the next process would add it again. */
+    if (c->unix_ms > 0 && w->has_missed && !w->is_registered) {
+        record_gap(w);
+        w->has_missed = false;
+        mark->index = e.index;
+    }
     e.time_ms = c->unix_ms > 0 ? c->unix_ms : d->now_ms;
     if (c->unix_ms <= 0 && !w->is_registered) {
         w->has_missed = true;
