@@ -8,7 +8,7 @@ from tests.support.harness import go
 from tests.support.harness.provision import ROOT, run
 
 CHART = go.OPERATOR / "chart"
-REFERENCE = ROOT / "docs/operator/reference.md"
+REFERENCE = ROOT / "docs/reference/operator-fields.md"
 
 
 def generated_files():

@@ -1,4 +1,4 @@
-# Three nodes that are both brokers and voters, with TLS and SASL. docs/operator/README.md is the guide.
+# Three nodes that are both brokers and voters, with TLS and SASL. docs/deploy/kubernetes-operator.md is the guide.
 apiVersion: fluxmq.io/v1alpha1
 kind: FluxmqCluster
 metadata:

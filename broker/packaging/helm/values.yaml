@@ -1,4 +1,4 @@
-# The values of the fluxmq chart. docs/deploy/kubernetes.md describes how to install and operate it.
+# The values of the fluxmq chart. docs/deploy/helm.md describes how to install and operate it.
 
 # No image is published. Build one and push it to your registry.
 image:

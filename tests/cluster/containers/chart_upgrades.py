@@ -9,7 +9,7 @@ OLD_TAG = "released"
 
 
 def grow_volumes(release):
-    """The steps of docs/deploy/kubernetes.md."""
+    """The steps of docs/deploy/helm.md."""
     before = release.uids()
     for node in before:
         release.kubectl("patch", "pvc", f"data-{release.name}-{node}", "-p",

@@ -142,7 +142,7 @@ def test_zones(rig):
 
 def test_first_record(rig):
     """The rig has no `kubectl exec`, so the guide's commands enter the container directly."""
-    guide = (ROOT / "docs/operator/README.md").read_text()
+    guide = (ROOT / "docs/deploy/kubernetes-operator.md").read_text()
     check((EXAMPLES / "cluster.yaml").read_text().partition("\n")[2] in guide, "the guide shows the example")
     cluster = apply_example(rig, "cluster.yaml")
     name, options = re.search(r'exec -i (\S+) -- fluxmq "\$@" (.*); }', guide).groups()

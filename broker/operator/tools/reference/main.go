@@ -19,7 +19,7 @@ const introduction = `# Fields of the operator
 <!-- Generated from broker/operator/api and the chart's values: run ./dev operator generate -->
 
 The API server refuses a value outside these limits. It also refuses an unsafe edit, and says why. The
-[guide](README.md) shows the fields in use.
+[guide](../deploy/kubernetes-operator.md) shows the fields in use.
 `
 
 // The page does not list what is inside these fields, because Kubernetes documents them.
