@@ -18,6 +18,7 @@
 
 /* Request epochs (KIP-227): the one that makes a session; those that follow begin at 1. */
 #define SESSION_EPOCH_INITIAL 0
+#define SLICE_BYTES_FIRST     (32 << 10)
 
 enum stage {
     STAGE_READY,
@@ -50,6 +51,7 @@ struct followed {
     bool in_session; /* as the last request left it */
     bool is_awaited; /* consumers read here, and the log goes beyond the high watermark (F15) */
     struct fetch_ask told;
+    int32_t slice_bytes; /* limits the next request after a pause for the throttle; 0: no limit */
     struct asked asked[OUTSTANDING_MAX]; /* newest first */
     uint64_t valid_since;                /* answers to earlier requests are stale (F1) */
     int64_t leader_high_watermark;       /* -1: not known */
@@ -261,12 +263,12 @@ static bool differs(const struct followed *p)
            !follower_cleaning_eq(&now.cleaning, &p->told.cleaning);
 }
 
-static bool is_throttled(const struct replica_fetcher *f, const struct followed *p)
+static bool is_throttled(const struct followed *p)
 {
     bool caught_up =
         p->leader_high_watermark >= 0 && p->log.log_end_offset >= p->leader_high_watermark;
 
-    return p->follow.throttled && f->quota_exceeded && !caught_up;
+    return p->follow.throttled && !caught_up;
 }
 
 static void set_change(struct replica_fetcher *f, struct followed *p, enum change kind)
@@ -309,8 +311,11 @@ static void note_awaited(struct replica_fetcher *f, struct followed *p)
 /* After anything about the partition has changed: what of it must the next request say? */
 static void touch(struct replica_fetcher *f, struct followed *p)
 {
-    bool wanted = !p->removed && p->stage == STAGE_READY && !is_throttled(f, p);
+    bool is_paused = f->quota_exceeded && is_throttled(p);
+    bool wanted = !p->removed && p->stage == STAGE_READY && !is_paused;
 
+    if (is_paused)
+        p->slice_bytes = SLICE_BYTES_FIRST;
     note_ailing(f, p);
     note_awaited(f, p);
     f->wanted_count += (int32_t)wanted - (int32_t)p->wanted;
@@ -609,9 +614,22 @@ static void grow(void **array, size_t *capacity, size_t needed, size_t item_size
     *array = xrealloc(*array, *capacity * item_size);
 }
 
+/* R13: in-sync partitions share the response and wait for all of it. So after a pause, a throttled
+ * partition asks for little. The size doubles until the next pause, to reach the rate on any link.
+ */
+static int32_t take_slice(const struct replica_fetcher *f, struct followed *p)
+{
+    int32_t whole = f->config.partition_bytes_max;
+    int32_t bytes = p->slice_bytes > 0 && is_throttled(p) ? MIN(p->slice_bytes, whole) : whole;
+
+    p->slice_bytes = bytes < whole / 2 ? 2 * bytes : 0;
+    return bytes;
+}
+
 static void add_ask(struct replica_fetcher *f, struct followed *p, struct fetch_order *out)
 {
     p->told = ask_of(p);
+    p->told.max_bytes = take_slice(f, p);
     p->in_session = true;
     note_asked(p, f->seq, p->told.fetch_offset);
     f->asks[out->ask_count++] = p->told;
@@ -675,7 +693,6 @@ static void make_request(struct replica_fetcher *f, uint64_t now_ns, struct fetc
         .max_wait_ms = wait ? f->config.max_wait_ms : 0,
         .min_bytes = f->config.min_bytes,
         .max_bytes = f->config.response_bytes_max,
-        .partition_max_bytes = f->config.partition_bytes_max,
         .supersedes = f->outstanding_count > 0,
         .has_no_consumers = f->config.serves_consumers && f->awaited_count == 0,
     };

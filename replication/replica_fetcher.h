@@ -160,6 +160,7 @@ struct fetch_ask {
     int64_t fetch_offset, log_start_offset;
     int64_t durable_end_offset; /* -1: leave the tag out, it does not count here */
     int64_t high_watermark;     /* ours when this was sent; not told again when it moves */
+    int32_t max_bytes;
     bool wants_producers;
     struct follower_cleaning cleaning;
 };
@@ -170,7 +171,7 @@ struct fetch_order {
     int32_t correlation_id;
     int64_t broker_epoch; /* ReplicaState.ReplicaEpoch */
     int32_t session_id, session_epoch;
-    int32_t max_wait_ms, min_bytes, max_bytes, partition_max_bytes;
+    int32_t max_wait_ms, min_bytes, max_bytes;
     const struct fetch_ask *asks;
     int32_t ask_count;
     const struct fetch_key *forgotten;

@@ -140,7 +140,7 @@ static int32_t run_length(const struct fetch_ask *asks, int32_t i, int32_t count
     return end - i;
 }
 
-static bool fill_ask(struct arena *a, const struct fetch_order *order, const struct fetch_ask *ask,
+static bool fill_ask(struct arena *a, const struct fetch_ask *ask,
                      struct fetch_request_fetch_partition *out)
 {
     out->partition = ask->key.partition;
@@ -148,7 +148,7 @@ static bool fill_ask(struct arena *a, const struct fetch_order *order, const str
     out->fetch_offset = ask->fetch_offset;
     out->last_fetched_epoch = ask->last_fetched_epoch;
     out->log_start_offset = ask->log_start_offset;
-    out->partition_max_bytes = order->partition_max_bytes;
+    out->partition_max_bytes = ask->max_bytes;
     out->high_watermark = ask->high_watermark;
     return (ask->durable_end_offset < 0 ||
             fetch_tags_set_durable_end(a, out, ask->durable_end_offset)) &&
@@ -172,7 +172,7 @@ static bool fill_asks(struct arena *a, const struct fetch_order *order, struct f
         if (!CODEC_ARRAY(a, topic->partitions, n, fetch_request_fetch_partition))
             return false;
         for (int32_t p = 0; p < n; p++, i++)
-            if (!fill_ask(a, order, &order->asks[i], &topic->partitions.v[p]))
+            if (!fill_ask(a, &order->asks[i], &topic->partitions.v[p]))
                 return false;
     }
     return true;

@@ -274,7 +274,7 @@ static void the_first_request_is_full_and_does_not_wait(void **state)
     assert_int_equal(f->sent.broker_epoch, 1000);
     assert_int_equal(f->sent.min_bytes, 1);
     assert_int_equal(f->sent.max_bytes, ANSWER_MAX);
-    assert_int_equal(f->sent.partition_max_bytes, BYTES_MAX);
+    assert_int_equal(f->sent.asks[0].max_bytes, BYTES_MAX);
     assert_false(f->sent.supersedes);
 
     const struct fetch_ask *a = &f->sent.asks[0];
@@ -1556,6 +1556,32 @@ static void throttled_partitions_wait_for_the_quota(void **state)
     assert_int_equal(f->sent.asks[0].key.partition, 1);
 }
 
+static void a_throttled_partition_asks_for_little_after_a_pause(void **state)
+{
+    static const int32_t sizes[] = {32768, 65536, 131072, 200000, 200000};
+    struct fixture *f = *state;
+    struct fetch_key k = key(1);
+    struct fetch_log_view log = log_to(100);
+    struct fetch_follow how = {.leader_epoch = EPOCH, .recovering_epoch = -1, .throttled = true};
+    struct fetch_part part = part_of(1);
+
+    f->config.partition_bytes_max = 200000;
+    replica_fetcher_configure(f->f, &f->config);
+    answer_nothing(f);
+    expect_send(f, 2, 0);
+    replica_fetcher_follow(f->f, &k, &how, &log, f->now_ns);
+    replica_fetcher_set_quota_exceeded(f->f, true);
+    replica_fetcher_set_quota_exceeded(f->f, false);
+    for (int i = 0; i < 5; i++) {
+        part.high_watermark = 500 + i;
+        answer(f, part);
+        expect_effect(f, FETCH_EFFECT_TAKE);
+        done(f, ERR_NONE, log_to(101 + i));
+        expect_send(f, 1, 0);
+        assert_int_equal(f->sent.asks[0].max_bytes, sizes[i]);
+    }
+}
+
 /* Another limit for a partition's bytes is told to the leader with a full request. */
 static void a_new_limit_is_told_anew(void **state)
 {
@@ -1568,7 +1594,7 @@ static void a_new_limit_is_told_anew(void **state)
     expect_send(f, 2, 0);
     assert_int_equal(f->sent.session_id, SESSION);
     assert_int_equal(f->sent.session_epoch, 0);
-    assert_int_equal(f->sent.partition_max_bytes, 5000);
+    assert_int_equal(f->sent.asks[0].max_bytes, 5000);
 }
 
 #define t(name)       cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -1668,6 +1694,7 @@ int main(void)
         t(a_log_without_room_stops_its_partition_alone),
         t(an_append_that_fails_makes_a_pause),
         t(throttled_partitions_wait_for_the_quota),
+        t(a_throttled_partition_asks_for_little_after_a_pause),
         t(a_new_limit_is_told_anew),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1007,7 +1007,7 @@ static void receive_request(struct world *w, int n, int from)
             .current_leader_epoch = a->current_leader_epoch,
             .last_fetched_epoch = a->last_fetched_epoch,
             .wants_producers = a->wants_producers,
-            .partition_max_bytes = q.order.partition_max_bytes,
+            .partition_max_bytes = a->max_bytes,
         };
     }
     for (int32_t i = 0; i < q.order.forgotten_count; i++)
