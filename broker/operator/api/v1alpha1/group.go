@@ -34,6 +34,12 @@ const (
 	ConditionReady       = "Ready"
 )
 
+// Deployment tools read these conditions of a resource that is not ready.
+const (
+	ConditionReconciling = "Reconciling"
+	ConditionStalled     = "Stalled"
+)
+
 // AddToScheme registers the resources.
 func AddToScheme(scheme *runtime.Scheme) error {
 	scheme.AddKnownTypes(GroupVersion,

@@ -16,6 +16,16 @@ const (
 	DeletionPolicyDelete DeletionPolicy = "Delete"
 )
 
+// TopicOrigin says how a resource has come by its topic.
+// +kubebuilder:validation:Enum=Created;Found
+type TopicOrigin string
+
+// The origins of a topic.
+const (
+	TopicCreated TopicOrigin = "Created"
+	TopicFound   TopicOrigin = "Found"
+)
+
 // FluxmqTopicSpec is the wanted state of a topic.
 // +kubebuilder:validation:XValidation:rule="has(self.topicName) == has(oldSelf.topicName)",message="topicName cannot be added or removed, because a topic cannot be renamed"
 type FluxmqTopicSpec struct {
@@ -54,11 +64,15 @@ type FluxmqTopicSpec struct {
 	// +kubebuilder:validation:MaxItems=100
 	AllowDataLoss []string `json:"allowDataLoss,omitempty"`
 
+	// If this is true, `deletionPolicy` also applies to a topic that the resource did not create.
+	Adopt bool `json:"adopt,omitempty"`
+
 	// If this is true, the operator waits for the topic and never creates it. Use it where a cluster link creates the
-	// topic.
+	// topic. It implies `adopt`.
 	AdoptOnly bool `json:"adoptOnly,omitempty"`
 
-	// With `Delete`, deleting the resource deletes the topic and all its records.
+	// With `Delete`, deleting the resource deletes the topic and all its records. If the resource did not create the
+	// topic, that also needs `adopt`.
 	// +kubebuilder:default=Retain
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`
 }
@@ -68,13 +82,18 @@ type FluxmqTopicStatus struct {
 	// The generation that the conditions describe.
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 
-	// The condition `Ready` is true if the topic matches the resource.
+	// The condition `Ready` is true if the topic matches the resource. Otherwise `Stalled` is true if
+	// you must act, and `Reconciling` is true if waiting may help.
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 
 	// The id of the topic that the resource has created or adopted. No other topic is changed or deleted.
 	TopicID string `json:"topicId,omitempty"`
+
+	// Whether the resource has created the topic or found it. If an operator without this field has stored `topicId`,
+	// the topic counts as created.
+	Origin TopicOrigin `json:"origin,omitempty"`
 
 	// The number of partitions that the topic has.
 	Partitions int32 `json:"partitions,omitempty"`
@@ -103,7 +122,8 @@ type FluxmqTopic struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	Spec   FluxmqTopicSpec   `json:"spec"`
+	Spec FluxmqTopicSpec `json:"spec"`
+	// +kubebuilder:default={observedGeneration:-1}
 	Status FluxmqTopicStatus `json:"status,omitempty"`
 }
 

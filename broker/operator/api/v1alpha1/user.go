@@ -101,6 +101,7 @@ type FluxmqUserStatus struct {
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 
 	// The condition `Ready` is true if the user has its ACLs and quotas, and the password in its Secret.
+	// Otherwise `Stalled` is true if you must act, and `Reconciling` is true if waiting may help.
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
@@ -131,7 +132,8 @@ type FluxmqUser struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	Spec   FluxmqUserSpec   `json:"spec"`
+	Spec FluxmqUserSpec `json:"spec"`
+	// +kubebuilder:default={observedGeneration:-1}
 	Status FluxmqUserStatus `json:"status,omitempty"`
 }
 

@@ -66,10 +66,14 @@ spec:
           spec:
             description: FluxmqTopicSpec is the wanted state of a topic.
             properties:
+              adopt:
+                description: If this is true, `deletionPolicy` also applies to a topic
+                  that the resource did not create.
+                type: boolean
               adoptOnly:
                 description: |-
                   If this is true, the operator waits for the topic and never creates it. Use it where a cluster link creates the
-                  topic.
+                  topic. It implies `adopt`.
                 type: boolean
               allowDataLoss:
                 description: The keys of `config` that may be changed or removed although
@@ -113,8 +117,9 @@ spec:
                   rule: '!self.exists(k, !k.matches(''^[a-z0-9][a-z0-9._-]{0,248}$''))'
               deletionPolicy:
                 default: Retain
-                description: With `Delete`, deleting the resource deletes the topic
-                  and all its records.
+                description: |-
+                  With `Delete`, deleting the resource deletes the topic and all its records. If the resource did not create the
+                  topic, that also needs `adopt`.
                 enum:
                 - Retain
                 - Delete
@@ -159,11 +164,14 @@ spec:
                 be renamed
               rule: has(self.topicName) == has(oldSelf.topicName)
           status:
+            default:
+              observedGeneration: -1
             description: FluxmqTopicStatus is what the operator has seen and set.
             properties:
               conditions:
-                description: The condition `Ready` is true if the topic matches the
-                  resource.
+                description: |-
+                  The condition `Ready` is true if the topic matches the resource. Otherwise `Stalled` is true if
+                  you must act, and `Reconciling` is true if waiting may help.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -232,6 +240,14 @@ spec:
                 description: The generation that the conditions describe.
                 format: int64
                 type: integer
+              origin:
+                description: |-
+                  Whether the resource has created the topic or found it. If an operator without this field has stored `topicId`,
+                  the topic counts as created.
+                enum:
+                - Created
+                - Found
+                type: string
               partitions:
                 description: The number of partitions that the topic has.
                 format: int32

@@ -205,11 +205,14 @@ spec:
             - message: username cannot be added or removed
               rule: has(self.username) == has(oldSelf.username)
           status:
+            default:
+              observedGeneration: -1
             description: FluxmqUserStatus is what the operator has set.
             properties:
               conditions:
-                description: The condition `Ready` is true if the user has its ACLs
-                  and quotas, and the password in its Secret.
+                description: |-
+                  The condition `Ready` is true if the user has its ACLs and quotas, and the password in its Secret.
+                  Otherwise `Stalled` is true if you must act, and `Reconciling` is true if waiting may help.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.

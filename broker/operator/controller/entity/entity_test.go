@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -51,5 +52,30 @@ func TestCondition(t *testing.T) {
 	long := Condition("", errors.New(strings.Repeat("€", maxMessageBytes))).Message
 	if len(long) > maxMessageBytes || !utf8.ValidString(long) {
 		t.Errorf("the API server would refuse or change %q", long)
+	}
+}
+
+func TestProgress(t *testing.T) {
+	var conditions []metav1.Condition
+	for _, c := range []struct {
+		err  error
+		age  time.Duration
+		want string
+	}{
+		{Problemf(ReasonClusterNotFound, "why"), 0, "Reconciling"},
+		{Problemf(ReasonClusterNotFound, "why"), time.Hour, "Stalled"},
+		{Problemf(ReasonClusterForming, "why"), time.Hour, "Reconciling"},
+		{Problemf(ReasonMirror, "why"), time.Hour, "Reconciling"},
+		{Problemf(ReasonRefused, "why"), 0, "Stalled"},
+		{nil, 0, ""},
+	} {
+		ready, got := Condition("", c.err), ""
+		setProgress(&conditions, ready, c.age)
+		for _, found := range conditions {
+			got += found.Type
+		}
+		if got != c.want {
+			t.Errorf("%s after %s: got %q, want %q", ready.Reason, c.age, got, c.want)
+		}
 	}
 }

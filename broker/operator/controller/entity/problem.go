@@ -7,8 +7,10 @@ import (
 	"io"
 	"net"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"fluxmq.io/operator/api/v1alpha1"
@@ -26,6 +28,15 @@ const (
 	ReasonRefused         = "Refused"
 	ReasonRequestFailed   = "RequestFailed"
 )
+
+// The reasons of a topic that waits for a cluster link.
+const (
+	ReasonTopicNotFound = "TopicNotFound"
+	ReasonMirror        = "Mirror"
+)
+
+// Within this time, the deployment that has created a resource may still create its cluster or prune its rival.
+const deploymentTime = 30 * time.Second
 
 // The API server refuses an event whose note is longer.
 const maxMessageBytes = 1024
@@ -68,6 +79,29 @@ func Condition(success string, err error) metav1.Condition {
 	}
 	c.Message = strings.ToValidUTF8(c.Message, "")
 	return c
+}
+
+// setProgress tells deployment tools whether to wait for a resource that is not ready, or to give up. By the convention
+// of kstatus, each of the two conditions is present only while it is true.
+func setProgress(conditions *[]metav1.Condition, ready metav1.Condition, age time.Duration) {
+	isStalled := ready.Status == metav1.ConditionFalse
+	switch ready.Reason {
+	case ReasonTopicNotFound, ReasonMirror:
+		isStalled = false
+	case ReasonClusterNotFound, ReasonConflict:
+		isStalled = age > deploymentTime
+	}
+	set := func(kind string, holds bool) {
+		if !holds {
+			meta.RemoveStatusCondition(conditions, kind)
+			return
+		}
+		c := ready
+		c.Type, c.Status = kind, metav1.ConditionTrue
+		meta.SetStatusCondition(conditions, c)
+	}
+	set(v1alpha1.ConditionStalled, isStalled)
+	set(v1alpha1.ConditionReconciling, !isStalled && ready.Status != metav1.ConditionTrue)
 }
 
 // A network error names another address or port each time, so its text would rewrite every status at every retry.

@@ -26,6 +26,7 @@ var idEncoding = base64.RawURLEncoding
 var errBrokerBehind = errors.New("the topic exists, but the broker that was asked does not know it yet")
 
 type brokerAdmin struct {
+	client *kafka.Client
 	broker kmsg.Requestor
 	topic  *v1alpha1.FluxmqTopic
 }
@@ -54,10 +55,48 @@ func (a brokerAdmin) observe(ctx context.Context) (*observed, error) {
 	if seen.config, err = a.config(ctx); err != nil {
 		return nil, err
 	}
-	if configChange(a.topic, seen).altersConfig() {
+	c := configChange(a.topic, seen)
+	if c.altersConfig() {
 		seen.risks, err = kafka.AskRisks(ctx, a.broker)
 	}
+	if err == nil && !a.topic.HasAdopted() && admit(a.topic, seen) == nil &&
+		len(lacksConsent(c, seen, a.topic.Spec.AllowDataLoss)) > 0 {
+		seen.isUnused, err = a.isUnused(ctx, t.Partitions)
+	}
 	return seen, err
+}
+
+// isUnused reports whether the leader of each partition has the high watermark 0.
+func (a brokerAdmin) isUnused(ctx context.Context, partitions []kmsg.MetadataResponseTopicPartition) (bool, error) {
+	const latest = -1
+	byLeader := map[int32][]kmsg.ListOffsetsRequestTopicPartition{}
+	for _, p := range partitions {
+		if p.Leader < 0 || len(p.ISR) < len(p.Replicas) { // Below the min ISR, records do not move the high watermark.
+			return false, nil
+		}
+		byLeader[p.Leader] = append(byLeader[p.Leader],
+			kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: p.LeaderEpoch, Timestamp: latest})
+	}
+	unused := 0
+	for leader, led := range byLeader {
+		request := kmsg.NewPtrListOffsetsRequest()
+		request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: a.topic.KafkaName(), Partitions: led}}
+		response, err := request.RequestWith(ctx, a.client.Broker(leader))
+		if err != nil {
+			return false, err
+		}
+		result, err := kafka.Only(response.Topics)
+		if err != nil {
+			return false, err
+		}
+		for _, p := range result.Partitions {
+			if p.ErrorCode != 0 || p.Offset != 0 {
+				return false, kafka.ErrorOf(p.ErrorCode, nil)
+			}
+			unused++
+		}
+	}
+	return unused == len(partitions), nil
 }
 
 // A broker answers Metadata from its own image, which may lag. The quorum's leader validates a change, so only that

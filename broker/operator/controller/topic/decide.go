@@ -12,10 +12,11 @@ import (
 
 const (
 	reasonInternal   = "InternalTopic"
-	reasonMirror     = "Mirror"
+	reasonMirror     = entity.ReasonMirror
 	reasonVanished   = "TopicVanished"
 	reasonReplaced   = "TopicReplaced"
-	reasonNotFound   = "TopicNotFound"
+	reasonNotFound   = entity.ReasonTopicNotFound
+	reasonNotAdopted = "NotAdopted"
 	reasonDataLoss   = "DataLossNotAllowed"
 	reasonPartitions = "TooManyPartitions"
 	reasonFactor     = "ReplicationFactorDiffers"
@@ -28,6 +29,7 @@ type observed struct {
 	factors              []int32 // the replication factor of each partition
 	config               map[string]setting
 	risks                kafka.Risks
+	isUnused             bool // It has never had a record. This is asked only for an adoption that would need consent.
 }
 
 type setting struct {
@@ -106,6 +108,9 @@ func lacksConsent(c change, seen *observed, allowed []string) []string {
 	var parts []string
 	check := func(key string, after *string, text string) {
 		before, isKnown := seen.config[key] // The cluster refuses a key that it does not describe here.
+		if seen.isUnused && !before.isOwn { // A client has asked for the topic first, so it has got the defaults.
+			return
+		}
 		if isKnown && seen.risks.Topic[key].MayDeleteRecords(before.value, after) && !slices.Contains(allowed, key) {
 			parts = append(parts, key+" from "+before.value+" to "+text)
 		}
@@ -136,6 +141,20 @@ func mismatch(t *v1alpha1.FluxmqTopic, seen *observed) error {
 	return nil
 }
 
+// mayDelete reports whether the resource has created its topic, or was told to adopt it (O7).
+func mayDelete(t *v1alpha1.FluxmqTopic) bool {
+	return t.Status.Origin != v1alpha1.TopicFound || t.Spec.Adopt || t.Spec.AdoptOnly
+}
+
+// describe returns the message of a ready resource.
+func describe(t *v1alpha1.FluxmqTopic) string {
+	text := "The topic matches the resource."
+	if t.Spec.DeletionPolicy == v1alpha1.DeletionPolicyDelete && !mayDelete(t) {
+		text += " The resource did not create it, and will not delete it unless you set spec.adopt."
+	}
+	return text
+}
+
 // admitDeletion returns a problem if the topic must outlive a resource that asks for its deletion.
 func admitDeletion(t *v1alpha1.FluxmqTopic, seen *observed, rivals []entity.Resource) error {
 	for _, rival := range rivals { // Renaming a resource creates the new one and deletes the old one.
@@ -146,6 +165,8 @@ func admitDeletion(t *v1alpha1.FluxmqTopic, seen *observed, rivals []entity.Reso
 	switch {
 	case seen.id != t.Status.TopicID:
 		return entity.Problemf(reasonReplaced, "It is not the topic that this resource has managed.")
+	case !mayDelete(t):
+		return entity.Problemf(reasonNotAdopted, "This resource did not create it, and spec.adopt is not set.")
 	case seen.isMirror || seen.isInternal:
 		return entity.Problemf(reasonMirror, "It has become a mirror or an internal topic.")
 	}

@@ -4,6 +4,7 @@ package topic
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -44,7 +45,8 @@ func (kind) Sync(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass)
 	if err != nil {
 		return "", err
 	}
-	return "The topic matches the resource.", sync(ctx, t, pass, brokerAdmin{broker, t})
+	err = sync(ctx, t, pass, brokerAdmin{pass.Kafka, broker, t})
+	return describe(t), err
 }
 
 func (kind) Cleanup(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass) error {
@@ -52,7 +54,7 @@ func (kind) Cleanup(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pa
 	if err != nil {
 		return err
 	}
-	return cleanup(ctx, t, pass, brokerAdmin{broker, t})
+	return cleanup(ctx, t, pass, brokerAdmin{pass.Kafka, broker, t})
 }
 
 func sync(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, cluster admin) error {
@@ -61,6 +63,7 @@ func sync(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, cluste
 		return err
 	}
 	showSize(t, seen)
+	noteOrigin(t, seen)
 	if err := admit(t, seen); err != nil {
 		return err
 	}
@@ -72,7 +75,7 @@ func sync(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, cluste
 		return err
 	}
 	if !c.isEmpty() {
-		if err := alter(ctx, t, pass, cluster, seen.id, c); err != nil {
+		if err := alter(ctx, t, pass, cluster, seen, c); err != nil {
 			return err
 		}
 	}
@@ -80,17 +83,32 @@ func sync(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, cluste
 	return mismatch(t, seen)
 }
 
-// If the operator is killed before it has stored the id, the next pass adopts the topic.
+// noteOrigin leaves the origin alone once the resource has a topic.
+func noteOrigin(t *v1alpha1.FluxmqTopic, seen *observed) {
+	if seen != nil && !t.HasAdopted() && t.Status.Origin == "" {
+		t.Status.Origin = v1alpha1.TopicFound
+	}
+}
+
+// The origin is stored first. If the operator is killed before it has stored the id, the next pass takes the topic for
+// its own.
 func create(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, cluster admin) error {
 	// Without a validation, a refused topic would add an entry to the metadata log in every pass.
 	if _, err := cluster.create(ctx, true); err != nil {
+		if kafka.IsRefusal(err) {
+			t.Status.Origin = ""
+		}
 		return err
 	}
-	t.Status.ManagedKeys = wantedKeys(t)
+	t.Status.Origin, t.Status.ManagedKeys = v1alpha1.TopicCreated, wantedKeys(t)
 	if err := pass.Commit(ctx); err != nil {
+		t.Status.Origin = ""
 		return err
 	}
 	created, err := cluster.create(ctx, false)
+	if errors.Is(err, errBrokerBehind) || kafka.IsRefusal(err) { // If the topic exists, another client has created it.
+		t.Status.Origin = ""
+	}
 	if err != nil {
 		return err
 	}
@@ -101,11 +119,14 @@ func create(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, clus
 }
 
 // The change is validated first, so a refused one adopts neither the topic nor a key.
-func alter(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, cluster admin, id string, c change) error {
+func alter(ctx context.Context, t *v1alpha1.FluxmqTopic, pass entity.Pass, cluster admin, seen *observed, c change) error {
 	if err := cluster.alter(ctx, c, true); err != nil {
 		return err
 	}
-	t.Status.TopicID, t.Status.ManagedKeys = id, append(wantedKeys(t), c.remove...)
+	t.Status.ManagedKeys = append(wantedKeys(t), c.remove...)
+	if !seen.isUnused { // With the id, a pass that repeats this change would need consent.
+		t.Status.TopicID = seen.id
+	}
 	if err := pass.Commit(ctx); err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ type world struct {
 	topic          *observed
 	writes, killAt int
 	refusal        error
+	losesRace      bool // Another client creates the topic just after the validation.
 }
 
 func (w *world) wrote() error {
@@ -35,6 +36,9 @@ func (w *world) create(ctx context.Context, validateOnly bool) (*observed, error
 		return nil, w.refusal
 	}
 	w.topic = &observed{id: "id", factors: []int32{3}, config: map[string]setting{"foreign": {"1", true}}}
+	if w.losesRace {
+		return nil, errBrokerBehind
+	}
 	return w.topic, w.alter(ctx, change{set: w.stored.Spec.Config.Strings()}, false)
 }
 
@@ -113,5 +117,45 @@ func TestStaleResourceChangesNothing(t *testing.T) {
 		if err == nil || empty.writes+full.writes > 0 {
 			t.Errorf("got %v after %d writes", err, empty.writes+full.writes)
 		}
+	}
+}
+
+func (w *world) isDeletedWithResource() bool {
+	pass := entity.Pass{Commit: func(context.Context) error { return nil }}
+	return cleanup(context.Background(), &w.stored, pass, w) == nil && w.topic == nil
+}
+
+func TestWhichTopicIsDeleted(t *testing.T) {
+	type resource = v1alpha1.FluxmqTopic
+	for name, c := range map[string]struct {
+		world
+		want bool
+	}{
+		"created":                     {world{}, true},
+		"killed before it has the id": {world{killAt: 2}, true},
+		"a client is faster":          {world{losesRace: true}, false},
+		"found":                       {world{topic: existing()}, false},
+		"adopt":                       {world{topic: existing(), stored: resource{Spec: spec{Adopt: true}}}, true},
+		"adopt only":                  {world{topic: existing(), stored: resource{Spec: spec{AdoptOnly: true}}}, true},
+		"of an earlier operator":      {world{topic: existing(), stored: resource{Status: managing()}}, true},
+	} {
+		first, second := c.apply(nil), c.apply(nil)
+		if got := c.isDeletedWithResource(); second != nil || got != c.want {
+			t.Errorf("%s: deleted is %t after %v and %v", name, got, first, second)
+		}
+	}
+}
+
+func TestUnusedTopicLosesItsDefaultsWithoutConsent(t *testing.T) {
+	w, compact := &world{topic: existing(), killAt: 1}, config{"cleanup.policy": "compact"}
+	w.topic.isUnused = true
+	if err := w.apply(config{"retention.ms": "9"}); reasonOf(err) != reasonDataLoss {
+		t.Errorf("a key that was set on the topic gives %v", err)
+	}
+	if err := w.apply(compact); !errors.Is(err, errKilled) || w.stored.HasAdopted() {
+		t.Errorf("got %v and %+v before the change", err, w.stored.Status)
+	}
+	if err := w.apply(compact); err != nil || w.topic.config["cleanup.policy"].value != "compact" {
+		t.Errorf("got %v and %v", err, w.topic.config)
 	}
 }
