@@ -7,23 +7,19 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"os"
-	"time"
 
 	"github.com/go-logr/logr"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	builtin "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/klog/v2"
 	ctrl "sigs.k8s.io/controller-runtime"
-	"sigs.k8s.io/controller-runtime/pkg/cache"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
 	metrics "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"fluxmq.io/operator/api/v1alpha1"
 	"fluxmq.io/operator/controller/cluster"
+	"fluxmq.io/operator/controller/entity"
 	"fluxmq.io/operator/controller/topic"
 	"fluxmq.io/operator/controller/user"
 	"fluxmq.io/operator/kafka"
@@ -55,8 +51,10 @@ func run(ctx context.Context, given options) error {
 		cluster.Setup(mgr, clients),
 		topic.Setup(mgr, clients),
 		user.Setup(mgr, clients),
+		mgr.Add(entity.WatchNamespaces(mgr.GetClient(), given.namespaces)),
 		mgr.AddHealthzCheck("process", healthz.Ping),
 		mgr.AddReadyzCheck("caches", cachesAreFilled(mgr.GetCache())),
+		mgr.AddReadyzCheck("namespaces", servesAny(mgr.GetAPIReader(), given.namespaces)),
 	); err != nil {
 		return err
 	}
@@ -84,33 +82,4 @@ func newManager(given options) (ctrl.Manager, error) {
 		LeaderElectionNamespace:       given.leaseNamespace,
 		LeaderElectionReleaseOnCancel: true,
 	})
-}
-
-// cacheOptions keeps other applications' objects out of memory. Without namespaces, the cache covers all of them.
-func cacheOptions(namespaces []string) cache.Options {
-	all := cache.ByObject{Label: labels.Everything()}
-	limited := cache.Options{
-		DefaultLabelSelector: labels.SelectorFromSet(labels.Set{v1alpha1.ManagedByLabel: v1alpha1.ManagedBy}),
-		DefaultTransform:     cache.TransformStripManagedFields(),
-		DefaultNamespaces:    map[string]cache.Config{},
-		ByObject: map[client.Object]cache.ByObject{
-			&v1alpha1.FluxmqCluster{}: all, &v1alpha1.FluxmqTopic{}: all, &v1alpha1.FluxmqUser{}: all,
-		},
-	}
-	for _, namespace := range namespaces {
-		limited.DefaultNamespaces[namespace] = cache.Config{}
-	}
-	return limited
-}
-
-// cachesAreFilled fails while the operator cannot list what it watches, as when it lacks a right.
-func cachesAreFilled(caches cache.Cache) healthz.Checker {
-	return func(request *http.Request) error {
-		ctx, cancel := context.WithTimeout(request.Context(), time.Second)
-		defer cancel()
-		if !caches.WaitForCacheSync(ctx) {
-			return errors.New("the operator has not yet listed the objects that it watches")
-		}
-		return nil
-	}
 }

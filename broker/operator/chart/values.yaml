@@ -8,6 +8,9 @@ image:
 # The namespaces that the operator serves, which must exist. It can read all Secrets in them.
 # If the list is empty, it serves all namespaces. No two installations may serve the same namespace.
 watchNamespaces: []
+# If one of those namespaces is deleted while the operator is down, the finalizers of its topics and users hold it.
+# This lets the operator remove them later. It needs a ClusterRole that can change topics and users in all namespaces.
+clusterWideCleanup: false
 
 # One pod acts, and the others wait for its lease. The brokers keep running without any.
 replicas: 1

@@ -135,6 +135,13 @@ class ControlPlane:
         """Returns the object, or None if it does not exist."""
         return self.call("GET", path, tolerate=[404])
 
+    def grant(self, user, namespace, rules):
+        """Gives a user a Role, for use with helm's --kube-as-user."""
+        path, named = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}", {"metadata": {"name": user}}
+        self.call("POST", f"{path}/roles", {**named, "rules": rules})
+        self.call("POST", f"{path}/rolebindings",
+                  {**named, "roleRef": {"kind": "Role", "name": user}, "subjects": [{"kind": "User", "name": user}]})
+
     def run(self, program, *arguments, stdin=""):
         return subprocess.run([self.programs[program], f"--kubeconfig={self.kubeconfig}", *map(str, arguments)],
                               env=self.environment, input=stdin, capture_output=True, text=True,

@@ -49,3 +49,21 @@ kind: {{ $kind }}Binding
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ $name }}}
 subjects: {{ toJson $subjects }}
 {{- end }}
+
+{{- /* A Role is deleted with its namespace. With these rights, the operator can remove its finalizers afterwards. */}}
+{{- if and .Values.watchNamespaces .Values.clusterWideCleanup }}
+{{- $cleanup := printf "%s.%s.cleanup" $name .Release.Namespace }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+{{ include "fluxmq-operator.metadata" (list . $cleanup "") }}
+rules:
+- {apiGroups: [fluxmq.io], resources: [fluxmqclusters], verbs: [get]}
+- {apiGroups: [fluxmq.io], resources: [fluxmqtopics, fluxmqusers], verbs: [list, watch, patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+{{ include "fluxmq-operator.metadata" (list . $cleanup "") }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $cleanup }}}
+subjects: {{ toJson $subjects }}
+{{- end }}

@@ -30,6 +30,9 @@ const (
 	// A cluster sends no events, so every resource is compared with it at least this often.
 	resync = time.Minute
 
+	// A tool that renames a resource may delete the old one just before it creates the new one.
+	renameGrace = 5 * time.Second
+
 	staleRetry   = 200 * time.Millisecond
 	passDeadline = 2 * time.Minute
 )
@@ -95,6 +98,8 @@ func (r *reconciler[R]) Reconcile(ctx context.Context, request ctrl.Request) (ct
 	var err error
 	if resource.GetDeletionTimestamp() == nil {
 		err = current.sync(ctx)
+	} else if age := time.Since(resource.GetDeletionTimestamp().Time); age.Abs() < renameGrace && current.hasCleanup() {
+		return ctrl.Result{RequeueAfter: renameGrace - age}, nil
 	} else {
 		err = current.finalize(ctx)
 	}
@@ -117,7 +122,12 @@ func staleIfGone(err error) error {
 }
 
 func (r *run[R]) sync(ctx context.Context) error {
-	if err := r.setFinalizer(ctx, r.kind.NeedsCleanup(r.resource)); err != nil {
+	needsFinalizer := r.kind.NeedsCleanup(r.resource)
+	if needsFinalizer && !controllerutil.ContainsFinalizer(r.resource, finalizer) &&
+		isBeingDeleted(ctx, r.client, r.resource.GetNamespace()) {
+		return nil // The operator may lose the right to remove the finalizer again.
+	}
+	if err := r.setFinalizer(ctx, needsFinalizer); err != nil {
 		return err
 	}
 	pass, err := r.begin(ctx, r.client)
@@ -131,13 +141,14 @@ func (r *run[R]) sync(ctx context.Context) error {
 	return r.report(ctx, success, err)
 }
 
-// finalize lets the resource go if its cluster is gone or being deleted. Deleting a namespace deletes its clusters, so
-// that cannot hang either.
+func (r *run[R]) hasCleanup() bool { return r.kind.NeedsCleanup(r.resource) && r.resource.HasAdopted() }
+
+// finalize lets the resource go if its cluster is gone or being deleted, as in a deleted namespace.
 func (r *run[R]) finalize(ctx context.Context) error {
 	if !controllerutil.ContainsFinalizer(r.resource, finalizer) {
 		return nil
 	}
-	if !r.kind.NeedsCleanup(r.resource) || !r.resource.HasAdopted() {
+	if !r.hasCleanup() {
 		return r.setFinalizer(ctx, false)
 	}
 	pass, err := r.begin(ctx, r.live)
@@ -190,6 +201,7 @@ func (r *run[R]) report(ctx context.Context, success string, failure error) erro
 	conditions, observed := r.resource.Report()
 	condition.ObservedGeneration, *observed = r.resource.GetGeneration(), r.resource.GetGeneration()
 	isNew := meta.SetStatusCondition(conditions, condition)
+	setProgress(conditions, condition, time.Since(r.resource.GetCreationTimestamp().Time))
 	if r.hasChanged() {
 		if err := r.commit(ctx); err != nil {
 			return err

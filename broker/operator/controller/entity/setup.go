@@ -25,6 +25,7 @@ const (
 
 	byCluster   = "cluster"
 	byKafkaName = "kafkaName"
+	byFinalizer = "finalizer"
 )
 
 func kafkaNameKey(r Resource) string { return r.ClusterName() + "/" + r.KafkaName() }
@@ -40,6 +41,10 @@ func Setup[R Resource](mgr ctrl.Manager, b *builder.Builder, clients *kafka.Clie
 		if err := mgr.GetFieldIndexer().IndexField(context.Background(), kind.New(), name, index); err != nil {
 			return err
 		}
+	}
+	err := mgr.GetFieldIndexer().IndexField(context.Background(), kind.New(), byFinalizer, client.Object.GetFinalizers)
+	if err != nil {
+		return err
 	}
 	edited := predicate.Or(predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{})
 	deleted := predicate.Funcs{
@@ -78,10 +83,13 @@ func (r *reconciler[R]) enqueue(index string, key func(client.Object) string) ha
 	})
 }
 
-// list returns objects that share memory with the cache, so the caller must not change them.
 func (r *reconciler[R]) list(ctx context.Context, namespace, index, key string) ([]Resource, error) {
-	list := r.kind.NewList()
-	err := r.client.List(ctx, list, client.InNamespace(namespace), client.MatchingFields{index: key},
+	return listCached(ctx, r.client, r.kind.NewList(), namespace, index, key)
+}
+
+// listCached returns objects that share memory with the cache, so the caller must not change them.
+func listCached(ctx context.Context, cache client.Reader, list client.ObjectList, namespace, index, key string) ([]Resource, error) {
+	err := cache.List(ctx, list, client.InNamespace(namespace), client.MatchingFields{index: key},
 		client.UnsafeDisableDeepCopy)
 	if err != nil {
 		return nil, err
