@@ -9,6 +9,7 @@ import pytest
 from tests.cluster.containers.control_plane import ApiError
 from tests.cluster.operator.cluster import pool
 from tests.cluster.operator.marks import SCENARIO, also_killed
+from tests.cluster.operator.names import API_VERSION
 from tests.support.harness import stock_tools
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE
@@ -151,7 +152,7 @@ def edit_topic(rig, admin):
 def adopt_topic(rig, admin):
     """The topic `load` is being written, and must keep its records."""
     Topic(rig, "load", config={"retention.ms": "1"}, deletionPolicy="Delete").reports("DataLossNotAllowed").delete()
-    older = Topic(rig, "older", topicName="load", deletionPolicy="Delete").ready()
+    older = Topic(rig, "older", topicName="load", deletionPolicy="Delete", adopt=True).ready()
     newer = Topic(rig, "newer", topicName="load", config={"segment.ms": "3600000"}).reports("Conflict")
     check(admin.config("load") == {}, "neither a refused adoption nor the newer resource changes the topic")
     older.delete()
@@ -167,8 +168,11 @@ def delete_topic(rig, admin):
     admin("topic create brief")
     topic.touch().reports("TopicReplaced").delete()
     check("brief" in admin.topics(), "another topic of the same name is not deleted")
-    Topic(rig, "brief", deletionPolicy="Delete").ready().delete()
-    check("brief" not in admin.topics(), "the policy Delete deletes the topic")
+    Topic(rig, "brief", deletionPolicy="Delete").reports("spec.adopt", "True").delete()
+    check("brief" in admin.topics(), "nor is a topic that the resource has only found")
+    for kind, spec in (("an adopted", {"adopt": True}), ("a created", {})):
+        Topic(rig, "brief", deletionPolicy="Delete", **spec).ready().delete()
+        check("brief" not in admin.topics(), f"the policy Delete deletes {kind} topic")
 
 
 # ---- users ----
@@ -222,6 +226,67 @@ def test_lifecycle(rig, fluxmq, kafka):
     change_password(rig, admin, user)
     revoke(rig, admin, user)
     cluster.check_load(load)
+
+
+# ---- deployment tools ----
+
+def helm_waits(rig, kind, name, seconds, **spec):
+    """Installs a chart with one resource, and returns the finished process."""
+    chart = rig.directory / name
+    (chart / "templates").mkdir(parents=True)
+    (chart / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": name, "version": "1.0.0"}))
+    (chart / "templates/resource.yaml").write_text(json.dumps(
+        {"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": {"cluster": "main", **spec}},
+        indent=1))
+    return rig.plane.run("helm", "install", name, chart, "-n", rig.namespace, "--wait", f"--timeout={seconds}s")
+
+
+def deploy_with_helm(rig, admin):
+    admin("topic create orders")
+    done = helm_waits(rig, "FluxmqTopic", "orders", 4 * PATIENCE, partitions=2, config={"retention.ms": "3600000"})
+    check(done.returncode == 0 and admin.config("orders"), "a topic without records gets its config", done.stderr)
+    done = helm_waits(rig, "FluxmqUser", "admin", 5)
+    check("not ready" in done.stderr, "helm fails for a refused resource", done.stderr)
+    rig.wait_condition("fluxmqusers", "admin", "Stalled", words="ReservedName")
+    rig.operator.stop()
+    done = helm_waits(rig, "FluxmqTopic", "unseen", 5)
+    check("not ready" in done.stderr, "and for one that no operator has seen", done.stderr)
+    rig.operator.start()
+
+
+def rename_user(rig, admin):
+    old = User(rig, "app", acls=[rule("orders", "Read", "Write", "Delete")]).ready()
+    mounted = old.mount()
+    user = User(rig, "renamed", username="app", acls=[rule("orders", "Read", "Write")]).reports("Conflict")
+    old.delete()
+    user.ready()
+    check(logs_in(mounted) and rig.secret("app-user") == rig.secret("renamed-user"), "both Secrets have the password")
+    check(admin.acls("app") == {("orders", "Read"), ("orders", "Write")}, "the new resource's rights apply")
+    user.delete()
+    rig.wait(lambda: not rig.get("secrets", "app-user"), "the former Secret goes with the user")
+    check("app" not in admin.users() and not admin.acls("app"), "the new resource deletes the user")
+
+
+def lose_status(rig, admin):
+    user = User(rig, "pruned", acls=[rule("orders", "Read", "Write")], quotas={"producerByteRate": 1000}).ready()
+    rig.operator.stop()
+    rig.patch(*user.key, {"metadata": {"finalizers": None}})
+    user.delete()
+    recorded = rig.get("secrets", "pruned-user")["metadata"]["annotations"]
+    rig.patch("secrets", "pruned-user",
+              {"metadata": {"annotations": {key: text.replace("Write", "Any") for key, text in recorded.items()}}})
+    rig.operator.start()
+    user = User(rig, "pruned", acls=[rule("orders", "Read")]).reports("InvalidAnnotation")
+    rig.patch("secrets", "pruned-user", {"metadata": {"annotations": recorded}})
+    user.ready()
+    check(admin.acls("pruned") == {("orders", "Read")} and not admin.quotas("pruned"), "the removed rights are gone")
+
+
+def test_deployments(rig, fluxmq):
+    admin = Admin(fluxmq, form(rig, pools=[pool(replicas=1, voters=1)]))
+    deploy_with_helm(rig, admin)
+    rename_user(rig, admin)
+    lose_status(rig, admin)
 
 
 # ---- mistakes and unusual clusters ----

@@ -18,6 +18,7 @@ const (
 	reasonExists   = "UserExists"
 	reasonForeign  = "ForeignSecret"
 	reasonPassword = "InvalidPassword"
+	reasonRecord   = "InvalidAnnotation"
 )
 
 // acl is one ACL of the user's principal.

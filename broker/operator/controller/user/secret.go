@@ -58,6 +58,7 @@ func wantedSecret(u *v1alpha1.FluxmqUser, existing *corev1.Secret, to endpoint, 
 		return nil, entity.Problemf(reasonPassword, "The password in the Secret %s must have 1 to 512 printable ASCII "+
 			"characters, without spaces, line ends, double quotes or backslashes.", secret.Name)
 	}
+	dropSuccessor(u, secret)
 	metav1.SetMetaDataAnnotation(&secret.ObjectMeta, ownerAnnotation, owner(u))
 	metav1.SetMetaDataLabel(&secret.ObjectMeta, v1alpha1.ManagedByLabel, v1alpha1.ManagedBy)
 	metav1.SetMetaDataLabel(&secret.ObjectMeta, v1alpha1.ClusterLabel, u.Spec.Cluster)

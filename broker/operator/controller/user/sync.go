@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	ctrl "sigs.k8s.io/controller-runtime"
 
 	"fluxmq.io/operator/api/v1alpha1"
+	"fluxmq.io/operator/controller/entity"
 )
 
 // admin reads and changes one user.
@@ -54,32 +57,71 @@ func (s syncer) sync(ctx context.Context) (string, error) {
 	if err := cmp.Or(secretProblem, admitUser(s.user, seen, existing != nil)); err != nil && !s.user.HasAdopted() {
 		return "", err
 	}
-	success := "The user matches the resource."
-	if count := countForeign(s.user, seen); count > 0 {
-		success += fmt.Sprintf(" It also has ACLs that this resource does not manage: %d.", count)
+	if err := s.adopt(ctx, existing); err != nil {
+		return "", err
 	}
-	s.user.Status.Secret = secretName(s.user)
-	// The rights come first, so a new user never logs in without its denials, and a bad Secret delays no revocation.
+	success := describe(s.user, seen)
+	// The Secret comes before the credential, so the cluster never has a password that is stored nowhere.
+	if secretProblem == nil {
+		secret = managedBy(s.user).with(wantedBy(s.user)).on(secret)
+		secretProblem = s.store(ctx, existing, secret)
+	}
+	// So do the rights, so a new user never logs in without its denials. A bad Secret delays no revocation.
 	if err := cmp.Or(s.syncRights(ctx, seen), secretProblem); err != nil {
 		return "", err
 	}
-	// The Secret comes before the credential, so the cluster never has a password that is stored nowhere.
-	if !equality.Semantic.DeepEqual(existing, secret) {
-		if err := s.commit(ctx); err != nil {
-			return "", err
-		}
-		if err := s.secrets.put(ctx, secret); err != nil {
-			return "", err
-		}
+	if err := s.store(ctx, secret, managedBy(s.user).on(secret)); err != nil {
+		return "", err
 	}
 	return success, s.syncPassword(ctx, seen, string(secret.Data[passwordKey]))
+}
+
+func describe(u *v1alpha1.FluxmqUser, seen observed) string {
+	text := "The user matches the resource."
+	if count := countForeign(u, seen); count > 0 {
+		text += fmt.Sprintf(" It also has ACLs that this resource does not manage: %d.", count)
+	}
+	if _, fits := wantedBy(u).text(); !fits {
+		text += " Its ACLs are too large to be recorded on its Secret, so only this status lists them."
+	}
+	return text
+}
+
+// adopt makes a new resource manage the user, with the rights that an earlier resource has recorded on the Secret.
+func (s syncer) adopt(ctx context.Context, existing *corev1.Secret) error {
+	if s.user.HasAdopted() || existing == nil || existing.Annotations[recordAnnotation] == "" {
+		s.user.Status.Secret = secretName(s.user)
+		return nil
+	}
+	var granted record
+	err := json.Unmarshal([]byte(existing.Annotations[recordAnnotation]), &granted)
+	if err == nil {
+		before := s.user.Status.DeepCopy()
+		s.user.Status.Secret = secretName(s.user)
+		granted.addTo(s.user)
+		if err = s.commit(ctx); !apierrors.IsInvalid(err) { // The API server checks the rules.
+			return err
+		}
+		s.user.Status = *before
+	}
+	return entity.Problemf(reasonRecord, "The annotation %s of the Secret %s is invalid. Remove it, and check the user's "+
+		"rights with `fluxmq acl list`. The error is: %v", recordAnnotation, existing.Name, err)
+}
+
+func (s syncer) store(ctx context.Context, existing, secret *corev1.Secret) error {
+	if equality.Semantic.DeepEqual(existing, secret) {
+		return nil
+	}
+	if err := s.commit(ctx); err != nil {
+		return err
+	}
+	return s.secrets.put(ctx, secret)
 }
 
 func (s syncer) syncRights(ctx context.Context, seen observed) error {
 	spec, status := s.user.Spec.DeepCopy(), &s.user.Status
 	if c := decide(*spec, *status, seen); !c.isEmpty() {
-		status.ManagedACLs = union(status.ManagedACLs, spec.DeepCopy().ACLs)
-		status.ManagedQuotas = union(status.ManagedQuotas, quotaKeys(spec.Quotas))
+		wantedBy(s.user).addTo(s.user)
 		if err := s.commit(ctx); err != nil {
 			return err
 		}

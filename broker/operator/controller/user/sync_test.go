@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -29,6 +30,9 @@ func newWorld() *world {
 }
 
 func (w *world) write(change func()) error {
+	if w.killAt > 0 && w.writes >= w.killAt {
+		return errKilled
+	}
 	change()
 	if w.writes++; w.writes == w.killAt {
 		return errKilled
@@ -160,5 +164,39 @@ func TestForeignSecretDelaysNoRevocation(t *testing.T) {
 	}
 	if err := w.syncer().cleanup(t.Context()); err != nil || w.secret != foreign {
 		t.Errorf("got %v and %v", err, w.secret)
+	}
+}
+
+// A prune of the cluster and its user keeps the Secret and the volumes, and loses the status.
+func TestPrunedAfterEachWrite(t *testing.T) {
+	for killAt, wasKilled := 1, true; wasKilled; killAt++ {
+		w := newWorld()
+		w.killAt = killAt
+		wasKilled = w.apply("a A", 5) != nil || w.apply("b B", 0) != nil
+		w.killAt, w.stored = 0, alice()
+		if err := w.apply("c", 0); err != nil || !maps.Equal(w.acls, aclsOf("c foreign")) || len(w.quotas) != 1 {
+			t.Fatalf("killed after write %d: %v, %v, %v", killAt, err, w.acls, w.quotas)
+		}
+		w.acls, w.stored = aclsOf("b c"), alice()
+		if err := w.apply("c", 0); err != nil || len(w.acls) != 2 {
+			t.Fatalf("killed after write %d: a right that was granted again by hand is gone: %v", killAt, err)
+		}
+	}
+}
+
+func TestInvalidRecordAdoptsNothing(t *testing.T) {
+	w := newWorld()
+	w.secret = secretWith("main/alice", "old")
+	w.secret.Annotations[recordAnnotation] = "{"
+	if err := w.apply("a", 0); reasonOf(err) != reasonRecord || w.writes > 0 || w.stored.HasAdopted() {
+		t.Errorf("got %v after %d writes", err, w.writes)
+	}
+}
+
+func TestOversizedRecordIsReported(t *testing.T) {
+	w := newWorld()
+	err := w.apply(strings.Repeat("a", maxRecordBytes), 0)
+	if text := describe(w.stored, observed{}); err != nil || len(w.secret.Annotations) != 1 || !strings.Contains(text, "too large") {
+		t.Errorf("got %v and %q", err, text)
 	}
 }

@@ -1,5 +1,5 @@
-// Package user reconciles FluxmqUser. decide.go and secret.go make the decisions, sync.go orders the writes, and
-// admin.go sends the requests.
+// Package user reconciles FluxmqUser. decide.go, secret.go and record.go make the decisions, sync.go and rename.go order
+// the writes, and admin.go sends the requests.
 package user
 
 import (
@@ -33,7 +33,7 @@ func userOf(_ context.Context, secret client.Object) []ctrl.Request {
 
 type kind struct {
 	live   client.Reader // A cache that missed a Secret would cause a new password.
-	writer client.Writer
+	writer client.Client
 }
 
 func (kind) New() *v1alpha1.FluxmqUser              { return &v1alpha1.FluxmqUser{} }
@@ -62,7 +62,19 @@ func (k kind) Cleanup(ctx context.Context, u *v1alpha1.FluxmqUser, pass entity.P
 	if err != nil {
 		return err
 	}
-	return s.cleanup(ctx)
+	next, err := pass.Successor()
+	if err != nil {
+		return err
+	}
+	if next == nil {
+		return s.cleanup(ctx)
+	}
+	pass.Commit = func(ctx context.Context) error { return k.writer.Status().Update(ctx, next) }
+	successor, err := k.syncer(ctx, next.(*v1alpha1.FluxmqUser), pass)
+	if err != nil {
+		return err
+	}
+	return s.handOver(ctx, successor)
 }
 
 func (k kind) syncer(ctx context.Context, u *v1alpha1.FluxmqUser, pass entity.Pass) (syncer, error) {
