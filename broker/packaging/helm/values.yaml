@@ -30,6 +30,9 @@ config: {}
 persistence:
   size: 20Gi
   storageClass: ""  # The default is the cluster's default class.
+# Whether Helm lists the volume claims before it creates the StatefulSet: auto, always or never.
+# With auto, it needs that right only if an earlier installation has left objects that raise a doubt.
+listClaims: auto
 
 # A Secret of yours with the key cluster-secret, and with SASL also node-password and admin-password.
 # If it is empty, the chart generates them once. Set it if you use `helm template` or Argo CD.

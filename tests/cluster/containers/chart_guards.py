@@ -6,9 +6,17 @@ from tests.cluster.containers.chart import check_refused
 from tests.cluster.containers.release import CHART, Release, released_chart
 from tests.support.harness.checks import check
 
+LEVEL_OF_0_2_0 = 13
+RIGHTS_OF_0_2_0 = [{"apiGroups": ["*"], "resources": resources, "verbs": verbs} for resources, verbs in (
+    (["configmaps", "secrets", "services", "statefulsets", "poddisruptionbudgets"],
+     ["get", "create", "update", "patch", "delete"]), (["secrets"], ["list"]), (["pods"], ["get"]))]
 
-def install(plane, name, chart=CHART, **values):
+
+def install(plane, name, chart=CHART, rights=None, **values):
     release = Release(SimpleNamespace(plane=plane, failures=[]), name, values, chart)
+    if rights:
+        plane.grant("installer", name, rights)
+        release.flags = ["--kube-as-user=installer", "--timeout=30s"]
     release.upgrade()
     release.wait(lambda: len(release.pods()) == replicas(release))
     release.chart = CHART
@@ -85,11 +93,54 @@ def check_kept_claims(plane):
     done = release.try_upgrade(replicas=1, voters=1, decommissioned=[])
     check(done.returncode == 0, "without the claims, other values are accepted", done)
 
-    release = install(plane, "older", released_chart(plane.directory), replicas=4, sasl={"enabled": True})
+    release = install(plane, "older", released_chart(plane.directory, LEVEL_OF_0_2_0), replicas=4,
+                      sasl={"enabled": True})
     release.uninstall()
-    check_refused(release, "data-older-fluxmq-3 may hold", "the claims of the last release count too", replicas=3)
+    check_refused(release, "data-older-fluxmq-3 may hold", "the claims of chart 0.2.0 count too", replicas=3)
     check_refused(release, "sasl.enabled cannot change", "and so does its SASL", sasl={"enabled": False})
     check(release.try_upgrade().returncode == 0, "its own values are accepted")
+
+
+def check_accepted(release, what, **changes):
+    done = release.try_upgrade(**changes)
+    check(done.returncode == 0, what, done.stderr)
+
+
+def check_rights_of_0_2_0(plane):
+    old = released_chart(plane.directory, LEVEL_OF_0_2_0)
+    release = install(plane, "limited", old, RIGHTS_OF_0_2_0, replicas=4)
+    release.kubectl("delete", "statefulset", release.name, "--cascade=orphan").check_returncode()
+    check_refused(release, "fluxmq-3 may hold", "an orphaned pod stands for its claim", replicas=3, listClaims="never")
+    check_accepted(release, "the rights of 0.2.0 upgrade a release without its StatefulSet")
+    check_accepted(release, "and with it", replicas=5)
+    done = release.helm("rollback", *release.flags, "--no-hooks", 3)
+    check(done.returncode == 0, "they roll back without hooks", done.stderr)
+    release.uninstall()
+    check_refused(release, "set listClaims=never", "a refused list names its remedy", replicas=3)
+    check_refused(release, "fluxmq-3 may hold", "the record then guards the claims", replicas=3, listClaims="never")
+    check_accepted(release, "they install the same values over kept claims")
+
+    release = install(plane, "fresh", rights=RIGHTS_OF_0_2_0)
+    check("rollback-would-remove-node-3" in plane.run("helm", "get", "hooks", "-n", "fresh", "fresh").stdout,
+          "they make a first installation, with its guard")
+    scale(release, 4).check_returncode()
+    release.wait(lambda: len(release.pods()) == 4)
+    release.uninstall()
+    release.flags = []
+    check_refused(release, "fluxmq-3 may hold", "a list also finds a claim that the record lacks", listClaims="always")
+
+    release = install(plane, "single", old, RIGHTS_OF_0_2_0, voters=1, replicas=2, updateStrategy="OnDelete")
+    for attempt in ("first", "second"):
+        check_accepted(release, f"the {attempt} upgrade of a single voter that is down needs no Job")
+    plane.call("PATCH", f"{release.path}/pods/{release.name}-0/status",
+               {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
+    release.wait(lambda: release.stateful_set()["status"].get("readyReplicas"))
+    for attempt in ("first", "second"):
+        check_accepted(release, f"the {attempt} upgrade with a ready voter works")
+    done = release.helm("rollback", *release.flags, 1)
+    check(done.returncode == 0, "so does a rollback to chart 0.2.0", done.stderr)
+    release.uninstall()
+    check(release.has_formed(), "it has recorded for good that the cluster has formed")
 
 
 def check_own_passwords(plane):
@@ -103,4 +154,5 @@ def check_own_passwords(plane):
     check_refused(release, "semicolon", "files are refused for it", sasl={"enabled": True, "passwordsFrom": "files"})
 
 
-GUARDS = (check_rollback, check_scale_guard, check_persistence, check_kept_claims, check_own_passwords)
+GUARDS = (check_rollback, check_scale_guard, check_persistence, check_kept_claims, check_rights_of_0_2_0,
+          check_own_passwords)

@@ -12,11 +12,11 @@ from tests.support.harness.wait import patiently
 CHART = PACKAGING / "helm"
 
 
-def released_chart(directory):
-    """Returns an archive of the last release's chart."""
+def released_chart(directory, level=None):
+    """Returns an archive of the last release's chart, or of the last one with that highest feature level."""
     archive = directory / "released-chart.tgz"
     provision.run("git", "archive", "--prefix=fluxmq/", "-o", archive,
-                  f"{provision.release_commit()}:{CHART.relative_to(provision.ROOT)}")
+                  f"{provision.release_commit(level)}:{CHART.relative_to(provision.ROOT)}")
     return archive
 
 

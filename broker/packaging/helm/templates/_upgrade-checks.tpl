@@ -60,10 +60,25 @@
 {{- end }}
 {{- end }}
 
-{{/* A new StatefulSet continues the cluster on the claims that an earlier one has left. */}}
+{{/*
+A new StatefulSet continues the cluster on the claims that an earlier one has left. The claims are listed only if the
+values do not fit the known nodes, or if a kept Secret is the only trace of an earlier installation.
+*/}}
 {{- define "fluxmq.checkKeptClaims" -}}
-{{- $name := include "fluxmq.name" . }}
-{{- with $ids := include "fluxmq.claimedIds" . }}
+{{- $known := include "fluxmq.knownIds" . }}
+{{- $isUnknown := and (not $known) (not .Values.existingSecret) (lookup "v1" "Secret" .Release.Namespace (include "fluxmq.secretName" .)) }}
+{{- if or $isUnknown (include "fluxmq.harmToClaims" (list . $known)) (eq (toString .Values.listClaims) "always") }}
+{{- with include "fluxmq.harmToClaims" (list . (include "fluxmq.claimedIds" .)) }}
+{{- fail (splitList "\n" . | first) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* It takes the root context and the ids of the claims. Each line of the result is a reason to refuse the values. */}}
+{{- define "fluxmq.harmToClaims" -}}
+{{- $ := first . }}
+{{- $name := include "fluxmq.name" $ }}
+{{- with $ids := last . }}
 {{- $record := include "fluxmq.record" $ | fromJson }}
 {{- /* Chart 0.2.0 kept no record, but its Secret shows that SASL was on. */}}
 {{- if and (not $record) (not $.Values.existingSecret) (dig "data" "node-password" "" (lookup "v1" "Secret" $.Release.Namespace (include "fluxmq.secretName" $))) }}
@@ -71,12 +86,12 @@
 {{- end }}
 {{- range $key, $value := include "fluxmq.fixedValues" $ | fromYaml }}
 {{- if and (hasKey $record (base $key)) (ne (get $record (base $key)) $value) }}
-{{- fail (printf "%s cannot change from %s to %s, because the claims data-%s-* hold an earlier installation. Keep its value, or install under another name." (base $key) (get $record (base $key)) $value $name) }}
+{{- printf "%s cannot change from %s to %s, because the claims data-%s-* hold an earlier installation. Keep its value, or install under another name.\n" (base $key) (get $record (base $key)) $value $name }}
 {{- end }}
 {{- end }}
 {{- range $id := splitList "," $ids }}
 {{- if and (ge (int $id) (int $.Values.replicas)) (not (has $id (toStrings $.Values.decommissioned))) }}
-{{- fail (printf "The claim data-%s-%s may hold partitions, but node %s would not run. Raise replicas. If you have decommissioned the node, list its id in decommissioned." $name $id $id) }}
+{{- printf "The claim data-%s-%s may hold partitions, but node %s would not run. Raise replicas. If you have decommissioned the node, list its id in decommissioned.\n" $name $id $id }}
 {{- end }}
 {{- end }}
 {{- end }}

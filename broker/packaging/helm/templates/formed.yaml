@@ -19,16 +19,35 @@ metadata:
 {{- if and (eq (int .Values.voters) 1) (include "fluxmq.runsHooks" .) }}
 {{- $name := include "fluxmq.name" . }}
 {{- $running := include "fluxmq.running" . | fromJson }}
-{{- $isRecorded := (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-formed")).data }}
-{{- if and $isRecorded (not $running) (not (include "fluxmq.claimedIds" .)) }}
+{{- $stored := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-formed") }}
+{{- $isRecorded := $stored.data }}
+{{- if and $isRecorded (not $running) (ne (toString .Values.listClaims) "never") }}
+{{- $pod := (lookup "v1" "Pod" .Release.Namespace (print $name "-0")).metadata }}
+{{- if and $pod .Release.IsUpgrade }}{{/* An orphaned pod still has its claim. */}}
+{{- else if not (include "fluxmq.claimedIds" .) }}
 {{- $isRecorded = false }}
 ---
 # The earlier cluster's claims are deleted, so a new cluster may form.
 {{ include "fluxmq.formedHook" (list . "pre") }}
 {{- end }}
+{{- end }}
 
-{{- if and (not $isRecorded) (gt (int .Values.replicas) 1) }}
 {{- $hasFormed := gt (dig "status" "readyReplicas" 0 $running | int) 0 }}
+{{- if and (include "fluxmq.predatesRecord" .) (or (not $stored) (and $isRecorded (dig "metadata" "annotations" "helm.sh/resource-policy" "" $stored))) }}
+{{- /* Its account may lack the rights for hooks, so this release gets a kept object as soon as a pod is ready. */}}
+{{- if or $isRecorded (and $hasFormed (gt (int .Values.replicas) 1)) }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-formed
+  {{- include "fluxmq.metadata" . | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep
+data:
+  raft.founding.wait.ms: "2147483647"
+{{- end }}
+{{- else if and (not $isRecorded) (gt (int .Values.replicas) 1) }}
 ---
 {{ include "fluxmq.formedHook" (list . (ternary "pre" "post" $hasFormed)) }}
 data:

@@ -8,6 +8,9 @@ metadata:
     helm.sh/resource-policy: keep
 data:
   replicas: {{ int .Values.replicas | quote }}
+  {{- if include "fluxmq.predatesRecord" . }}
+  predatesRecord: "true"
+  {{- end }}
   {{- range $key, $value := include "fluxmq.fixedValues" . | fromYaml }}
   {{ base $key }}: {{ quote $value }}
   {{- end }}
