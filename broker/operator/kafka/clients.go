@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -100,7 +101,9 @@ func (c *Clients) Close() {
 func (c *Clients) connection(ctx context.Context, cluster *v1alpha1.FluxmqCluster) (to Connection, err error) {
 	to.Seeds, to.ClusterID = seeds(cluster), cluster.Status.ClusterID
 	if cluster.Spec.TLS.On() {
-		if to.Authority, err = c.read(ctx, cluster.Namespace, render.TLSSecret(cluster), render.KeyCA); err != nil {
+		// The spec may name a Secret that the nodes have not been given (O10).
+		name := cmp.Or(cluster.Status.TLSSecret, render.TLSSecret(cluster))
+		if to.Authority, err = c.read(ctx, cluster.Namespace, name, render.KeyCA); err != nil {
 			return to, err
 		}
 	}

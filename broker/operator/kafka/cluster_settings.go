@@ -14,6 +14,12 @@ const (
 	DefaultMinISR = "2"
 )
 
+const (
+	cordonKey    = "cordoned.log.dirs"
+	healingKey   = "cluster.healing"
+	healingLevel = 20
+)
+
 // SetClusterMinISR sets the min ISR of the topics that have none of their own, and reports whether it has changed.
 // Without mayRaise, it only lowers the value.
 func SetClusterMinISR(ctx context.Context, broker kmsg.Requestor, value string, mayRaise bool) (changed bool, err error) {
@@ -21,22 +27,78 @@ func SetClusterMinISR(ctx context.Context, broker kmsg.Requestor, value string, 
 	if err != nil || SameValue(current, value) || !mayRaise && !isLower(value, current) {
 		return false, err
 	}
-	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeBroker,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: MinISRKey, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value},
-		},
-	}}
-	response, err := request.RequestWith(ctx, broker)
-	if err != nil {
-		return false, err
-	}
-	result, err := Only(response.Resources)
-	if err == nil {
-		err = ErrorOf(result.ErrorCode, result.ErrorMessage)
+	err = SetClusterKeys(ctx, broker, map[string]*string{MinISRKey: &value})
+	return err == nil, err
+}
+
+// SetClusterKeys changes dynamic values of the whole cluster in one step. A nil value removes its key.
+func SetClusterKeys(ctx context.Context, broker kmsg.Requestor, values map[string]*string) error {
+	return alterBroker(ctx, broker, "", values, false)
+}
+
+// TakesClusterKey is false if the brokers' release or feature level refuses that dynamic value.
+func TakesClusterKey(ctx context.Context, broker kmsg.Requestor, key, value string) (bool, error) {
+	err := alterBroker(ctx, reader{broker}, "", map[string]*string{key: &value}, true)
+	if IsRefusal(err) {
+		return false, nil
 	}
 	return err == nil, err
+}
+
+// Uncordon lets a broker get new replicas.
+func Uncordon(ctx context.Context, brokers Brokers, id int32) error {
+	return alterBroker(ctx, reader{brokers.Broker(id)}, strconv.Itoa(int(id)), map[string]*string{cordonKey: nil}, false)
+}
+
+func alterBroker(ctx context.Context, broker kmsg.Requestor, name string, values map[string]*string, validateOnly bool) error {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name}
+	for key, value := range values {
+		config := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: value}
+		if value == nil {
+			config.Op = kmsg.IncrementalAlterConfigOpDelete
+		}
+		resource.Configs = append(resource.Configs, config)
+	}
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	request.Resources, request.ValidateOnly = append(request.Resources, resource), validateOnly
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return err
+	}
+	result, err := Only(response.Resources)
+	return cmp.Or(err, ErrorOf(result.ErrorCode, result.ErrorMessage))
+}
+
+// ClusterKeys returns the dynamic values of the whole cluster.
+func ClusterKeys(ctx context.Context, broker kmsg.Requestor) (map[string]string, error) {
+	return describeBroker(ctx, reader{broker}, "", nil)
+}
+
+func heals(ctx context.Context, broker kmsg.Requestor, id, level int32) (bool, error) {
+	if level < healingLevel {
+		return false, nil
+	}
+	values, err := describeBroker(ctx, broker, strconv.Itoa(int(id)), []string{healingKey})
+	return SameValue(values[healingKey], "on"), err
+}
+
+func describeBroker(ctx context.Context, broker kmsg.Requestor, name string, keys []string) (map[string]string, error) {
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name, ConfigNames: keys},
+	}
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	resource, err := Only(response.Resources)
+	values := map[string]string{}
+	for _, config := range resource.Configs {
+		if config.Value != nil {
+			values[config.Name] = *config.Value
+		}
+	}
+	return values, cmp.Or(err, ErrorOf(resource.ErrorCode, resource.ErrorMessage))
 }
 
 func isLower(a, b string) bool {

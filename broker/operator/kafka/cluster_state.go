@@ -46,6 +46,9 @@ func DescribeCluster(ctx context.Context, brokers Brokers, survey Survey) (*plan
 	if err = describeFeatureLevel(ctx, source, cluster); err != nil {
 		return nil, err
 	}
+	if cluster.Heals, err = heals(ctx, source, survey.Source, cluster.FeatureLevel); err != nil {
+		return nil, err
+	}
 	if cluster.Quorum, err = describeQuorum(ctx, source, survey.Source); err != nil {
 		return nil, err
 	}
@@ -88,7 +91,7 @@ func describeBrokers(ctx context.Context, broker kmsg.Requestor) (*plan.Cluster,
 	}
 	cluster := &plan.Cluster{ID: response.ClusterID}
 	for _, b := range response.Brokers {
-		cluster.Brokers = append(cluster.Brokers, plan.Broker{ID: b.NodeID, Fenced: b.IsFenced})
+		cluster.Brokers = append(cluster.Brokers, plan.Broker{ID: b.NodeID, Fenced: b.IsFenced, Cause: fencingCause(b)})
 	}
 	return cluster, nil
 }

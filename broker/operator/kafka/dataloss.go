@@ -168,7 +168,7 @@ func (s brokerSetting) inEffect(config map[string]string) (string, *string) {
 	for _, key := range s.Keys {
 		if value, ok := config[key.Name]; ok {
 			if count, err := strconv.ParseInt(canonical(value), 10, 32); err == nil && key.Unit > 1 {
-				value = strconv.FormatInt(count*key.Unit, 10)
+				value = strconv.FormatInt(max(count*key.Unit, -1), 10)
 			}
 			return key.Name, &value
 		}

@@ -12,13 +12,15 @@ import (
 const voterLagMax = 5 * time.Second
 
 // checkCurrent passes if the metadata came from a broker whose view the quorum has confirmed.
-func (v *view) checkCurrent() decision {
+func (v *view) checkCurrent() decision { return v.checkCurrentBy((*Pod).inSync) }
+
+func (v *view) checkCurrentBy(counts func(*Pod) bool) decision {
 	switch {
 	case v.Cluster == nil:
 		return decide(blocked, "ClusterUnknown", "the brokers cannot be asked%s", detail(v.ClusterError))
 	case v.Cluster.Quorum.Leader < 0:
 		return decide(blocked, "NoQuorum", "the metadata quorum has no leader")
-	case !slices.ContainsFunc(v.Cluster.Brokers, func(b Broker) bool { return v.podOf(b.ID).inSync() }):
+	case !slices.ContainsFunc(v.Cluster.Brokers, func(b Broker) bool { return counts(v.podOf(b.ID)) }):
 		return decide(blocked, "ClusterUnknown", "no broker is in sync, so the metadata may be out of date")
 	}
 	return decision{}
@@ -26,8 +28,10 @@ func (v *view) checkCurrent() decision {
 
 // checkNode passes if a node is in sync now, and its pod has been ready for the given time.
 func (v *view) checkNode(n node, readyFor time.Duration) decision {
-	p := v.pods[n]
+	p, s := v.pods[n], v.set(n.pool)
 	switch {
+	case p == nil && s != nil && s.Obstacle.exists():
+		return decide(blocked, s.Obstacle.Reason, "node %d has no pod, and %s", n.id, s.Obstacle.Clause)
 	case p == nil:
 		return decide(waiting, "NodeNotReady", "node %d has no pod", n.id)
 	case p.Deleting:
@@ -57,6 +61,9 @@ func (v *view) explainNotInSync(p *Pod) decision {
 	case p.Health == Joining:
 		return decide(s, "NodeNotReady", "node %d has not joined the cluster", p.Node)
 	}
+	if b := v.brokers[p.Node]; b != nil && b.Fenced {
+		return decide(s, "NodeNotInSync", "node %d is fenced%s", p.Node, detail(b.Cause))
+	}
 	for _, part := range v.hosted[p.Node] {
 		if part.Leader >= 0 && !slices.Contains(part.ISR, p.Node) {
 			return decide(s, "NodeNotInSync", "node %d is outside the ISR of partition %s", p.Node, part.name())
@@ -76,12 +83,19 @@ func (v *view) checkNodes(nodes []node, readyFor time.Duration) (d decision) {
 	return v.checkCurrent()
 }
 
-// checkStop is O2. A node that has been decommissioned does not count, because it is never in sync.
+func (o Obstacle) exists() bool { return o.Reason != "" }
+
+// checkStarts is O10. A pool without a StatefulSet gets no new pod.
+func (v *view) checkStarts(pool string) decision {
+	if s := v.set(pool); s != nil && s.Obstacle.exists() {
+		return decide(blocked, s.Obstacle.Reason, "%s", s.Obstacle.Clause)
+	}
+	return decision{}
+}
+
+// checkStop is O2.
 func (v *view) checkStop(id int32) decision {
-	others := slices.DeleteFunc(slices.Clone(v.nodes), func(n node) bool {
-		return n.id == id || v.decommissioned(n)
-	})
-	if d := worse(v.checkNodes(others, v.ReadyFor), v.checkRemovedStopped()); d.state != done {
+	if d := worse(v.checkNodes(v.nodesBeside(id), v.ReadyFor), v.checkRemovedStopped()); d.state != done {
 		return d
 	}
 	for _, p := range v.hosted[id] {
@@ -99,9 +113,13 @@ func (v *view) checkStop(id int32) decision {
 // checkOtherReplicas passes if a partition has enough in-sync replicas without one node. A dead
 // node stays in the ISR until it is fenced, so only nodes that respond are counted.
 func (v *view) checkOtherReplicas(p *Partition, without int32, need int) decision {
+	return v.checkOtherReplicasBy((*Pod).inSync, p, without, need)
+}
+
+func (v *view) checkOtherReplicasBy(counts func(*Pod) bool, p *Partition, without int32, need int) decision {
 	have := 0
 	for _, id := range p.ISR {
-		if id != without && v.podOf(id).inSync() {
+		if id != without && counts(v.podOf(id)) {
 			have++
 		}
 	}
@@ -144,7 +162,7 @@ func (v *view) checkOtherVoters(without int32, need int) decision {
 // if the leader is a dedicated controller, because a lag that another node has relayed is old.
 func (v *view) caughtUp(id int32) bool {
 	m := v.voters[id]
-	if m == nil || !v.podOf(id).inSync() {
+	if m == nil || !v.podOf(id).confirmed() {
 		return false
 	}
 	if q := v.Cluster.Quorum; !q.FromLeader {

@@ -124,7 +124,7 @@ func checkJob(pool, revision string, j Job) edit {
 }
 
 func moveJob(kind ActionKind, j Job, ids ...int32) edit {
-	return func(in *Input) { j.UID = "move"; in.MoveJob = &MoveJob{j, kind, ids} }
+	return func(in *Input) { j.UID = "move"; in.MoveJob = &MoveJob{Job: j, Kind: kind, Nodes: ids} }
 }
 
 func edited(in *Input)        { in.Spec.Pools[0].Revision = "new" }

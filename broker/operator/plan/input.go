@@ -44,10 +44,17 @@ type Pool struct {
 	Name                      string
 	FirstID, Replicas, Voters int32
 	Broker                    bool // false for dedicated controllers, which must all vote
-	// Revision changes exactly when the pool's pods must restart. It does not depend on the number
+	// Revision changes exactly when the pool needs a new template. It does not depend on the number
 	// of replicas, on the size of the volumes or on the operator's version.
 	Revision     string
 	StorageBytes int64
+	// Obstacle is that of the wanted pod template, while the StatefulSet has another one.
+	Obstacle Obstacle
+}
+
+// Obstacle says why no pod could start from a template (O10). The zero value means that one could.
+type Obstacle struct {
+	Reason, Clause string
 }
 
 // Replace asks for the deletion of one claim.
@@ -61,6 +68,8 @@ type Secret struct {
 	ClusterID string
 	// Formed says that every pod that starts from now on formats with --no-initial-controllers.
 	Formed bool
+	// Drained lists the nodes that a MoveJob may have cordoned (O12).
+	Drained []int32
 }
 
 // Set is a pool's StatefulSet. Its pool may have been removed from the Spec.
@@ -70,6 +79,8 @@ type Set struct {
 	Revision          string // the Pool.Revision of its pod template
 	Stale             bool   // status.observedGeneration is behind metadata.generation
 	Deleting          bool
+	Reverted          bool // its last update went back to an earlier revision
+	Obstacle          Obstacle
 }
 
 // Health is what a node's HTTP port responded during this observation.
@@ -88,12 +99,24 @@ type Pod struct {
 	Node     int32
 	UID      string
 	Revision string // the Pool.Revision of the template that it was made from
-	Deleting bool
+	// Adapted says that dynamic configs make up for all that the pod lacks of its template (O11).
+	Adapted bool
+	// RestartAsked says that the pod is older than a `kubectl rollout restart`.
+	RestartAsked bool
+	CreatedAt    time.Time
+	Deleting     bool
 	// RunningSince is when the node's container started, or zero if it is not running.
 	RunningSince time.Time
 	// ReadySince is when the condition Ready became true, or zero if it is not true.
 	ReadySince time.Time
 	Health     Health
+	// OnlyLags says that the node is Behind only because it is outside an ISR. So it is not fenced,
+	// and the quorum has confirmed its view.
+	OnlyLags bool
+	// Full says that the node refuses records for lack of space.
+	Full bool
+	// Finding is what `fluxmq status` says about the node's volume, or empty.
+	Finding string
 	// Problem says why the pod cannot run, such as ImagePullBackOff, Unschedulable or the last
 	// output of a container that failed. It is empty during a normal start.
 	Problem string
@@ -108,6 +131,8 @@ type Claim struct {
 	RequestedBytes int64
 	CapacityBytes  int64 // 0 if the claim is not bound
 	Deleting       bool
+	// GrownAt is set while the volume has grown and its file system has not. It says since when.
+	GrownAt time.Time
 }
 
 // JobState says how far a Job is.
@@ -140,9 +165,12 @@ type MoveJob struct {
 	Job
 	Kind  ActionKind // StartDecommission or StartRebalance
 	Nodes []int32    // the Action.Nodes that it was started with
+	// OldRate says that the resource asks for another rate than the Job has.
+	OldRate bool
 }
 
-// Cluster is what the brokers report. It comes from a broker that is InSync, if there is one.
+// Cluster is what the brokers report. It comes from a broker that is InSync or OnlyLags, if there
+// is one.
 type Cluster struct {
 	ID string
 	// Brokers lists the registered brokers, including the fenced ones (DescribeCluster version 2).
@@ -152,12 +180,15 @@ type Cluster struct {
 	// FeatureLevel is the level of fluxmq.version. MaxFeatureLevel is the highest level that the
 	// responding broker supports. Each is 0 if it is unknown.
 	FeatureLevel, MaxFeatureLevel int32
+	// Heals says that cluster.healing is on, so the cluster balances itself.
+	Heals bool
 }
 
 // Broker is a registered broker.
 type Broker struct {
 	ID     int32
 	Fenced bool
+	Cause  string // why it is fenced, or empty
 }
 
 // Quorum is a response to DescribeQuorum.

@@ -14,7 +14,7 @@ func (w *world) events() (chosen []func()) {
 	for _, event := range []func(){
 		w.injectFault, w.injectFault, w.injectHiddenFault, w.drain, w.createTopic, w.editRevision, w.editRevision,
 		w.revert, w.editReplicas, w.editReplicas, w.editPools, w.editOptions, w.loseVolume, w.editReplace,
-		w.makeMistake,
+		w.makeMistake, w.fillVolumes, w.editDynamicKey,
 	} {
 		if !w.one(3) {
 			chosen = append(chosen, event)
@@ -102,12 +102,39 @@ func (w *world) createTopic() {
 }
 
 func (w *world) editRevision() {
-	kind, only := []string{works, works, works, works, rejected, crashes, hangs}[w.IntN(7)], w.anyPool()
+	kind, only := []string{works, works, works, works, rejected, crashes, hangs, starves, refused}[w.IntN(9)], w.anyPool()
 	for i := range w.spec.Pools {
 		if p := &w.spec.Pools[i]; p == only || w.one(2) {
 			p.Revision = w.unique(kind)
 			w.log("pool %s wants %s", p.Name, p.Revision)
 		}
+	}
+}
+
+func (w *world) editDynamicKey() {
+	for i, p := range w.spec.Pools {
+		w.spec.Pools[i].Revision = staticPart(p.Revision) + w.unique("+")
+	}
+	w.log("a dynamic key changes")
+}
+
+// Replicas have the same size, so several volumes fill at about the same time.
+func (w *world) fillVolumes() {
+	for range w.IntN(3) {
+		if m := w.anyMachine(); m.serves() && w.isBroker(m.id) && w.statusID != "" {
+			m.full = true
+			w.log("the volume of node %d is full", m.id)
+		}
+	}
+	if w.one(2) {
+		w.enlargeFullVolumes()
+	}
+}
+
+func (w *world) enlargeFullVolumes() {
+	for _, id := range w.where(func(m *machine) bool { return m.full && w.wants(m) }) {
+		c := w.machines[id].claim
+		w.pool(c.Pool).StorageBytes = max(w.pool(c.Pool).StorageBytes, c.CapacityBytes+1)
 	}
 }
 
@@ -142,7 +169,7 @@ func (w *world) addPool(name string, firstID, replicas, voters int32) {
 }
 
 func (w *world) editOptions() {
-	switch w.IntN(4) {
+	switch w.IntN(7) {
 	case 0:
 		w.spec.Paused = true
 	case 1:
@@ -151,6 +178,17 @@ func (w *world) editOptions() {
 		w.spec.FeatureLevel = w.level - 1 + w.Int32N(8)
 	case 3:
 		w.anyPool().StorageBytes++
+	case 4:
+		w.lacksMount = true
+	case 5:
+		if w.move != nil {
+			w.move.OldRate = true
+		}
+	case 6:
+		pool := w.anyPool().Name
+		for _, id := range w.where(func(m *machine) bool { return m.pod != nil && m.pod.Pool == pool }) {
+			w.machines[id].pod.RestartAsked = true
+		}
 	}
 }
 
@@ -213,7 +251,7 @@ func (w *world) reapply() {
 }
 
 func (w *world) undoMistakes() {
-	w.spec.Paused, w.spec.Refusal = false, ""
+	w.spec.Paused, w.spec.Refusal, w.lacksMount = false, "", false
 	if w.mislaid != nil {
 		w.secret, w.mislaid = w.mislaid, nil
 	}
@@ -238,6 +276,8 @@ func (w *world) stopFaults() {
 
 // assist does what the operator must leave to the user, which is all that gives up records.
 func (w *world) assist() {
+	w.enlargeFullVolumes()
+	w.deleteTopics(w.needsOutage)
 	w.spec.Replace = nil
 	for _, m := range w.machines {
 		switch {
@@ -245,7 +285,7 @@ func (w *world) assist() {
 			w.spec.Replace = &plan.Replace{Node: m.id, ClaimUID: m.claim.UID}
 		case m.pod != nil || w.setOf(m.id) != nil || w.wants(m):
 		case m.claim != nil && m.id >= 20 && !w.needed(m):
-			m.claim, m.lost = nil, false
+			m.claim, m.lost, m.full = nil, false, false
 		case m.claim == nil: // Without its claim, the node is not the operator's.
 			m.registered = false
 			w.deleteTopics(func(p *plan.Partition) bool { return slices.Contains(p.Replicas, m.id) })
@@ -255,6 +295,23 @@ func (w *world) assist() {
 		replaced := w.spec.Replace != nil && slices.Contains(p.Replicas, w.spec.Replace.Node)
 		return replaced && slices.ContainsFunc(p.Replicas, w.abandoned) ||
 			!slices.ContainsFunc(p.ISR, func(id int32) bool { return !w.machines[id].doomed() && !w.abandoned(id) })
+	})
+}
+
+// needsOutage says that a partition depends on a node that needs a repair, and that no replica can catch up.
+func (w *world) needsOutage(p *plan.Partition) bool {
+	unwell := func(id int32) bool { return w.machines[id].starved() || w.machines[id].doomed() || w.abandoned(id) }
+	// O5 needs all other replicas in sync. O9 restarts no leaving node, and no voter that the quorum needs.
+	staysBehind := func(id int32) bool { return w.machines[id].starved() && (id < w.voters || !w.wants(w.machines[id])) }
+	if len(w.where((*machine).doomed)) > 0 && slices.ContainsFunc(p.Replicas, staysBehind) {
+		return true
+	}
+	return slices.ContainsFunc(p.ISR, func(id int32) bool {
+		m, healthy := w.machines[id], len(slices.DeleteFunc(without(p.Replicas, id), unwell))
+		if m.full {
+			return len(p.ISR) == 1 && len(p.Replicas) > 1 && healthy == 0
+		}
+		return m.starved() && healthy < min(int(p.MinISR), len(p.Replicas)-1)
 	})
 }
 

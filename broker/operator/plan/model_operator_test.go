@@ -30,17 +30,35 @@ func (w *world) probe(m *machine) plan.Health {
 	return w.health(m)
 }
 
+func (w *world) obstacle(revision string) plan.Obstacle {
+	if w.canStart(revision) {
+		return plan.Obstacle{}
+	}
+	return plan.Obstacle{Reason: "PodRefused", Clause: "no pod can start"}
+}
+
+func (w *world) adapted(m *machine) bool {
+	s, p := w.set(m.pod.Pool), w.pool(m.pod.Pool)
+	return s != nil && p != nil && s.Revision == p.Revision && staticPart(p.Revision) == staticPart(m.pod.Revision)
+}
+
 func (w *world) observe() plan.Input {
 	in := plan.Input{Now: w.now, ReadyFor: modelReadyFor, Spec: w.spec, Record: w.record, ClusterID: w.statusID,
 		Secret: clone(w.secret), CheckJob: clone(w.check), MoveJob: clone(w.move), Cluster: w.askBrokers()}
 	in.Spec.Pools = shuffled(w, w.spec.Pools)
 	for _, s := range shuffled(w, w.sets) {
+		s.Obstacle = w.obstacle(s.Revision)
 		in.Sets = append(in.Sets, s.Set)
+	}
+	for i, p := range in.Spec.Pools {
+		in.Spec.Pools[i].Obstacle = w.obstacle(p.Revision)
 	}
 	for _, m := range shuffled(w, w.machines) {
 		if m.pod != nil {
 			p := *m.pod
-			p.Health = w.probe(m)
+			p.Health, p.Adapted = w.probe(m), w.adapted(m)
+			p.OnlyLags = p.Health == plan.Behind && w.inTouch(m)
+			p.Full = m.full && m.joined && p.Health != plan.Unknown
 			in.Pods = append(in.Pods, p)
 		}
 		if m.claim != nil {
@@ -65,7 +83,7 @@ func (w *world) askBrokers() *plan.Cluster {
 		return c
 	case !anyBroker(plan.Behind):
 		return nil
-	case w.unlucky(2):
+	case w.unlucky(2) && !slices.ContainsFunc(w.machines, func(m *machine) bool { return w.isBroker(m.id) && w.inTouch(m) && !w.has(m, mute) }):
 		return w.old
 	}
 	return w.describe()
@@ -73,7 +91,7 @@ func (w *world) askBrokers() *plan.Cluster {
 
 // Whatever does not come from a leader looks better than it is.
 func (w *world) describe() *plan.Cluster {
-	c := &plan.Cluster{ID: w.id, FeatureLevel: w.level, MaxFeatureLevel: modelMaxLevel,
+	c := &plan.Cluster{ID: w.id, FeatureLevel: w.level, MaxFeatureLevel: modelMaxLevel, Heals: w.heals,
 		Quorum: plan.Quorum{Leader: w.leader, FromLeader: !w.dedicated && !w.unlucky(6)}}
 	for _, m := range w.machines {
 		late := w.probe(m) == plan.InSync && !w.wants(m) && w.setOf(m.id) != nil &&
@@ -128,11 +146,16 @@ func (w *world) perform(a plan.Action) {
 		m.claim.Deleting = m.claim.UID == a.UID
 	case plan.StartDecommission, plan.StartRebalance:
 		w.move = &plan.MoveJob{Job: plan.Job{UID: w.unique("job")}, Kind: a.Kind, Nodes: a.Nodes}
+		if a.Kind == plan.StartDecommission {
+			w.secret.Drained = slices.Concat(w.secret.Drained, a.Nodes)
+		}
 		if w.unlucky(15) {
 			w.move.Problem = "ImagePullBackOff"
 		}
 	case plan.DeleteMoveJob:
 		w.move.Deleting = w.move.UID == a.UID
+	case plan.Uncordon:
+		m.cordoned, w.secret.Drained = false, without(w.secret.Drained, m.id)
 	case plan.RaiseFeatureLevel:
 		w.level = a.Level
 	}
@@ -143,12 +166,13 @@ func (w *world) writeSet(a plan.Action) {
 	switch a.Kind {
 	case plan.CreateSet:
 		w.sets = append(w.sets, &modelSet{
-			plan.Set{Pool: p.Name, FirstID: p.FirstID, Replicas: a.Replicas, Revision: p.Revision}, p.Revision})
+			Set: plan.Set{Pool: p.Name, FirstID: p.FirstID, Replicas: a.Replicas, Revision: p.Revision}, creates: p.Revision})
 	case plan.UpdateSet:
+		s.Reverted, s.earlier = slices.Contains(s.earlier, p.Revision), append(s.earlier, s.Revision)
 		s.Revision, s.Stale = p.Revision, true
 	case plan.ScaleSet:
 		isNew := a.Replicas > s.Replicas && w.isBroker(s.FirstID) && w.machines[s.FirstID+a.Replicas-1].claim == nil
-		w.unbalanced = w.unbalanced || isNew && w.spec.RebalanceOnScaleUp && w.secret.Formed
+		w.unbalanced = w.unbalanced || isNew && !w.heals && w.spec.RebalanceOnScaleUp && w.secret.Formed
 		if a.Replicas < s.Replicas && w.unlucky(3) {
 			w.registerAgain(w.machines[s.FirstID+a.Replicas])
 		}

@@ -19,12 +19,14 @@ const (
 	modelIDs      = 26
 )
 
-// A revision behaves as its prefix says.
+// A revision behaves as its prefix says. What follows a plus sign stands for its dynamic keys.
 const (
 	works    = "works"
 	rejected = "rejected" // fails its check
 	crashes  = "crashes"  // passes its check, but exits
 	hangs    = "hangs"    // passes its check, but never joins
+	starves  = "starves"  // joins, but cannot fetch
+	refused  = "refused"  // passes its check, but Kubernetes creates no pod
 )
 
 type fault int
@@ -46,7 +48,9 @@ type machine struct {
 	pod                *plan.Pod   // its status lags behind the process
 	claim              *plan.Claim // nil if there is none
 	lost               bool        // the claim's volume is broken
-	started            time.Time   // zero if no process runs
+	full               bool        // until the volume grows
+	cordoned           bool
+	started            time.Time // zero if no process runs
 	joined             bool
 	registered, fenced bool
 	until              [faultKinds]time.Time
@@ -55,6 +59,7 @@ type machine struct {
 type modelSet struct {
 	plan.Set
 	creates string // the revision that the StatefulSet controller has seen
+	earlier []string
 }
 
 type world struct {
@@ -83,6 +88,9 @@ type world struct {
 	old           *plan.Cluster   // what a broker that is cut off reports
 	checked       map[string]bool // the revisions that have passed a check
 	unbalanced    bool            // a new broker is owed a rebalance
+	heals         bool
+	growsOnMount  bool // a file system grows only for a new pod
+	lacksMount    bool // a Secret that the pods mount is gone
 }
 
 func (w *world) one(in int) bool { return w.IntN(in) == 0 }
@@ -104,6 +112,23 @@ func (w *world) isBroker(id int32) bool       { return !w.dedicated || id >= w.v
 func (m *machine) runs() bool                 { return !m.started.IsZero() }
 func (m *machine) serves() bool               { return m.joined && m.registered }
 func (m *machine) kill()                      { m.started, m.joined = time.Time{}, false }
+
+func (m *machine) starved() bool {
+	return m.full || m.pod != nil && strings.HasPrefix(m.pod.Revision, starves)
+}
+
+func staticPart(revision string) string {
+	static, _, _ := strings.Cut(revision, "+")
+	return static
+}
+
+func (w *world) canStart(revision string) bool {
+	return !w.lacksMount && !strings.HasPrefix(revision, refused)
+}
+
+func (w *world) inTouch(m *machine) bool {
+	return m.serves() && !m.fenced && w.leader >= 0 && (w.isBroker(m.id) || !w.has(m, lagging))
+}
 
 func (w *world) votes(m *machine) bool {
 	return m.id < w.voters && m.runs() && !strings.HasPrefix(m.pod.Revision, hangs)
@@ -175,7 +200,7 @@ func (w *world) health(m *machine) plan.Health {
 		return plan.Unknown
 	case !m.joined:
 		return plan.Joining
-	case !m.registered || m.fenced || w.leader < 0 || !w.isBroker(m.id) && w.has(m, lagging):
+	case !w.inTouch(m):
 		return plan.Behind
 	}
 	for _, p := range w.partitionsOf(m.id) {
@@ -206,6 +231,7 @@ func (w *world) tick() {
 			w.replicate(p)
 		}
 	}
+	w.heal()
 	w.runCheckJob()
 	w.runMoveJob()
 }
@@ -214,11 +240,14 @@ func (w *world) runStatefulSet(m *machine) {
 	switch s := w.setOf(m.id); {
 	case s == nil && m.pod != nil:
 		m.pod.Deleting = true
-	case s != nil && m.pod == nil && (m.claim == nil || !m.claim.Deleting):
+	case s != nil && m.pod == nil && (m.claim == nil || !m.claim.Deleting) && w.canStart(s.creates):
 		if m.claim == nil {
 			m.claim = &plan.Claim{Pool: s.Pool, Node: m.id, UID: w.unique("claim"), ClusterID: w.id, RequestedBytes: 1}
 		}
-		m.pod = &plan.Pod{Pool: s.Pool, Node: m.id, UID: w.unique("pod"), Revision: s.creates}
+		m.pod = &plan.Pod{Pool: s.Pool, Node: m.id, UID: w.unique("pod"), Revision: s.creates, CreatedAt: w.now}
+		if !m.claim.GrownAt.IsZero() {
+			m.growFileSystem()
+		}
 	}
 }
 
@@ -252,13 +281,20 @@ func (w *world) runStorage(m *machine) {
 	switch {
 	case m.claim == nil || w.one(2):
 	case m.claim.Deleting && m.pod == nil:
-		m.claim, m.lost = nil, false
+		m.claim, m.lost, m.full = nil, false, false
 		for _, p := range w.partitionsOf(m.id) {
 			p.ISR = without(p.ISR, m.id)
 		}
-	default:
-		m.claim.CapacityBytes = m.claim.RequestedBytes
+	case m.claim.CapacityBytes == m.claim.RequestedBytes:
+	case m.claim.CapacityBytes == 0 || !w.growsOnMount:
+		m.growFileSystem()
+	case m.claim.GrownAt.IsZero():
+		m.claim.GrownAt = w.now
 	}
+}
+
+func (m *machine) growFileSystem() {
+	m.claim.CapacityBytes, m.claim.GrownAt, m.full = m.claim.RequestedBytes, time.Time{}, false
 }
 
 func (w *world) runQuorum() {
@@ -284,11 +320,16 @@ func (w *world) runMembership() {
 	}
 }
 
+// A follower with a full volume stays in the ISR while the leader takes no records either.
+func (w *world) isIdle(p *plan.Partition, m *machine) bool {
+	return m.full && p.Leader >= 0 && w.machines[p.Leader].full && slices.Contains(p.ISR, m.id)
+}
+
 // The last member of an ISR stays in it, because it has the only complete log.
 func (w *world) replicate(p *plan.Partition) {
 	for _, id := range p.Replicas {
 		m := w.machines[id]
-		out := m.fenced || id != p.Leader && (w.has(m, lagging) || w.has(m, unaware))
+		out := m.fenced || id != p.Leader && (w.has(m, lagging) || w.has(m, unaware) || m.starved() && !w.isIdle(p, m))
 		switch in := slices.Contains(p.ISR, id); {
 		case in && out && len(p.ISR) > 1:
 			p.ISR = without(p.ISR, id)
@@ -299,6 +340,14 @@ func (w *world) replicate(p *plan.Partition) {
 	p.Leader = -1
 	if i := slices.IndexFunc(p.ISR, func(id int32) bool { return !w.machines[id].fenced }); i >= 0 {
 		p.Leader = p.ISR[i]
+	}
+}
+
+// Healing may give a replica to any broker that is not cordoned, also to one that is about to leave.
+func (w *world) heal() {
+	if w.heals && w.leader >= 0 && len(w.partitions) > 0 && w.unlucky(10) {
+		p := w.partitions[w.IntN(len(w.partitions))]
+		w.moveReplica(p, p.Replicas[0], nil)
 	}
 }
 
@@ -341,6 +390,9 @@ func (w *world) runMoveJob() {
 
 func (w *world) decommission(j *plan.MoveJob) {
 	for _, id := range j.Nodes {
+		w.machines[id].cordoned = w.machines[id].cordoned || w.heals && w.machines[id].serves()
+	}
+	for _, id := range j.Nodes {
 		if left := w.partitionsOf(id); len(left) > 0 {
 			if !w.moveReplica(left[0], id, j.Nodes) {
 				w.finish(&j.Job, false)
@@ -353,7 +405,7 @@ func (w *world) decommission(j *plan.MoveJob) {
 		if len(w.partitions) > 0 && len(w.partitions[0].Replicas) < 3 && w.unlucky(3) {
 			w.partitions[0].Replicas = append(slices.Clone(w.partitions[0].Replicas), id)
 		}
-		w.machines[id].registered = false
+		w.machines[id].registered, w.machines[id].cordoned = false, false
 		if w.unlucky(2) { // It will register again, perhaps just before its pod is removed.
 			w.machines[id].kill()
 		}
@@ -363,7 +415,7 @@ func (w *world) decommission(j *plan.MoveJob) {
 
 func (w *world) moveReplica(p *plan.Partition, from int32, avoid []int32) bool {
 	targets := w.where(func(m *machine) bool {
-		return m.serves() && w.isBroker(m.id) && !slices.Contains(p.Replicas, m.id) && !slices.Contains(avoid, m.id)
+		return m.serves() && !m.cordoned && w.isBroker(m.id) && !slices.Contains(p.Replicas, m.id) && !slices.Contains(avoid, m.id)
 	})
 	if len(targets) == 0 || p.Leader < 0 || !w.machines[p.Leader].serves() {
 		return false

@@ -54,8 +54,10 @@ func (v *view) superviseMove() decision {
 			return remove("has failed")
 		}
 		return decision{}
-	case v.Record.Step.Kind != m.step.Kind || v.replacementIsUrgent():
+	case v.Record.Step.Kind != m.step.Kind || v.replacementIsUrgent() || v.remedyIsDue():
 		return remove("is cancelled").during(v.Record.Step)
+	case j.OldRate:
+		return remove("starts again with the new rate").during(v.Record.Step)
 	case j.Problem != "":
 		d := decide(blocked, "MoveFailed", "The Job that %s cannot start%s.", m.purpose, detail(j.Problem))
 		if v.overdue(v.Record.Step.StartedAt) {
@@ -66,10 +68,30 @@ func (v *view) superviseMove() decision {
 	return decide(waiting, m.reason, "A Job %s.", m.purpose).during(m.step)
 }
 
+// A move may be waiting for the very node that the remedy repairs (O9).
+func (v *view) remedyIsDue() bool {
+	return v.claimToReplace() == nil && first(v.awaitTemplates, v.remedy).state == acting
+}
+
+// rebalances is false if the cluster gives new brokers their share by itself (O12).
+func (v *view) rebalances() bool {
+	return v.Spec.RebalanceOnScaleUp && (v.Cluster == nil || !v.Cluster.Heals)
+}
+
+// uncordon undoes what a reverted shrink has left. Only the node itself can change its configs.
+func (v *view) uncordon() decision {
+	for _, n := range v.wantedNodes() {
+		if slices.Contains(v.Secret.Drained, n.id) && v.pods[n].inSync() && v.brokers[n.id] != nil {
+			return act(Action{Kind: Uncordon, Node: n.id}, "Rejoining", "Node %d stays, and may get replicas again.", n.id)
+		}
+	}
+	return decision{}
+}
+
 // reverted says that the Spec no longer asks for what a Job was started for.
 func (v *view) reverted(j *MoveJob) bool {
 	if j.Kind == StartRebalance {
-		return !v.Spec.RebalanceOnScaleUp || !slices.Equal(j.Nodes, v.wantedBrokers())
+		return !v.rebalances() || !slices.Equal(j.Nodes, v.wantedBrokers())
 	}
 	return slices.ContainsFunc(v.nodes, func(n node) bool { return v.wanted(n) && slices.Contains(j.Nodes, n.id) })
 }
@@ -82,6 +104,11 @@ func (v *view) rebalance() decision {
 	}
 	if d := v.checkNodes(v.wantedNodes(), v.ReadyFor); d.state != done {
 		return d.delays("The rebalance")
+	}
+	// A kept claim can be far smaller than its pool's volumes are by now.
+	empty := slices.DeleteFunc(v.wantedNodes(), func(n node) bool { return !v.pool(n.pool).Broker || len(v.hosted[n.id]) > 0 })
+	if d := v.awaitVolumes(empty); d.state != done {
+		return d
 	}
 	return v.startMove(StartRebalance, v.wantedBrokers())
 }

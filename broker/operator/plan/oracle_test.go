@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"fluxmq.io/operator/plan"
 )
@@ -43,6 +44,7 @@ func (o *oracle) conditions(p plan.Plan) {
 	}
 	o.require(o.move == nil || o.move.State != plan.JobRunning, "settled while a Job runs")
 	for _, m := range o.machines {
+		o.require(!o.wants(m) || !m.full && !m.cordoned, "settled while node %d is full or cordoned", m.id)
 		o.require(o.wants(m) == (m.pod != nil), "settled with or without a pod for node %d", m.id)
 		o.require(!o.wants(m) || o.current(m), "settled while node %d is outdated or behind", m.id)
 		o.require(o.wants(m) || m.claim == nil || !o.needed(m), "settled while node %d is still a member", m.id)
@@ -50,7 +52,7 @@ func (o *oracle) conditions(p plan.Plan) {
 }
 
 func (o *oracle) current(m *machine) bool {
-	return o.health(m) == plan.InSync && m.pod.Revision == o.pool(m.pod.Pool).Revision
+	return o.health(m) == plan.InSync && (m.pod.Revision == o.pool(m.pod.Pool).Revision || o.adapted(m)) && !m.pod.RestartAsked
 }
 
 func (o *oracle) claimSizes(p plan.Plan) {
@@ -85,6 +87,8 @@ func (o *oracle) action(a plan.Action) {
 		o.redundant(m)
 	case plan.StartDecommission, plan.StartRebalance:
 		o.moveStart(a)
+	case plan.Uncordon:
+		o.require(o.wants(m) && (o.move == nil || o.move.State != plan.JobRunning), "O12: node %d may be leaving", m.id)
 	case plan.RaiseFeatureLevel:
 		o.require(a.Level == o.spec.FeatureLevel && a.Level > o.level && a.Level <= modelMaxLevel, "a wrong level")
 		for _, id := range o.where(o.wants) {
@@ -106,6 +110,7 @@ func (o *oracle) moveStart(a plan.Action) {
 	if a.Kind == plan.StartRebalance {
 		o.alone(plan.StepRebalance, "")
 		o.require(o.spec.RebalanceOnScaleUp, "nobody asked for a rebalance")
+		o.require(!o.heals, "O12: a rebalance beside healing")
 		return
 	}
 	o.alone(plan.StepShrink, "")
@@ -124,6 +129,8 @@ func (o *oracle) setChange(a plan.Action) {
 		o.idsFree(a, p.FirstID)
 		next := o.machines[p.FirstID+a.Replicas]
 		o.require(next.claim == nil || next.claim.Pool != p.Name || !o.needed(next), "O4: node %d is left out", next.id)
+	case plan.UpdateSet:
+		o.require(o.canStart(p.Revision) || !o.canStart(s.Revision), "O10: a template from which no pod can start")
 	case plan.ScaleSet:
 		o.idsFree(a, s.FirstID)
 		for id := s.FirstID + a.Replicas; id < s.FirstID+s.Replicas; id++ {
@@ -158,15 +165,20 @@ func (o *oracle) podStop(a plan.Action, m *machine) {
 	}
 	s, p := o.set(a.Pool), o.pool(a.Pool)
 	o.require(s.creates == s.Revision && (p == nil || p.Revision == s.Revision), "the pod would return outdated")
-	o.require(m.pod.Revision != s.Revision || !m.registered, "a needless restart")
+	o.require(o.canStart(s.Revision), "O10: the pod would not return")
+	o.require(o.isOld(m) || m.pod.RestartAsked || !m.claim.GrownAt.IsZero() || !m.registered, "O11: a needless restart")
 	if !m.runs() {
 		return
 	}
 	o.alone(plan.StepRestart, a.UID)
 	switch {
 	case m.serves():
-		o.servingStop(a, m)
-		o.order(m)
+		if m.full || o.mayBeRepair(m) && slices.ContainsFunc(o.others(m), o.isUnwell) {
+			o.harmlessStop(a, m)
+		} else {
+			o.servingStop(a, m)
+			o.order(m)
+		}
 		o.require(o.spec.Replace == nil || o.spec.Replace.ClaimUID != m.claim.UID, "O5: a roll fences a node to replace")
 	case !m.joined:
 		o.require(o.now.Sub(m.pod.RunningSince) >= 10*modelReadyFor, "O3: the node may be recovering")
@@ -175,6 +187,54 @@ func (o *oracle) podStop(a plan.Action, m *machine) {
 			o.quorumSurvives(m)
 		}
 	}
+}
+
+func (o *oracle) isOld(m *machine) bool {
+	return m.pod.Revision != o.set(m.pod.Pool).Revision && !(o.adapted(m) && m.joined)
+}
+
+func (o *oracle) others(m *machine) []*machine {
+	return slices.DeleteFunc(slices.Clone(o.machines), func(other *machine) bool {
+		return other == m || o.setOf(other.id) == nil || !o.wants(other) && !o.needed(other)
+	})
+}
+
+func (o *oracle) isUnwell(m *machine) bool { return o.probe(m) != plan.InSync }
+
+func (o *oracle) mayBeRepair(m *machine) bool {
+	return o.isUnwell(m) || !m.claim.GrownAt.IsZero() || o.set(m.pod.Pool).Reverted && o.isOld(m)
+}
+
+// harmlessStop is O9.
+func (o *oracle) harmlessStop(a plan.Action, m *machine) {
+	o.noneLeaving()
+	o.require(a.Kind == plan.EvictPod || !o.budgetAllows(m), "O9: the pod could have been evicted")
+	for _, other := range o.others(m) {
+		if other.pod == nil || other.pod.Deleting {
+			o.require(false, "O9: node %d is restarting", other.id)
+			continue
+		}
+		revision := o.set(a.Pool).Revision
+		isReplaced := other.claim.Deleting || o.spec.Replace != nil && o.spec.Replace.Node == other.id
+		o.require(other.pod.Revision != revision || isReplaced ||
+			!strings.HasPrefix(revision, crashes) && !strings.HasPrefix(revision, hangs),
+			"O9: the template has failed on node %d", other.id)
+	}
+	for _, p := range o.partitionsOf(m.id) {
+		before, after := o.service(p, nil), o.service(p, m)
+		neverSpares := o.copiesWithout(p, m) == len(p.Replicas)-1 && int(p.MinISR) >= len(p.Replicas)
+		o.require(after >= before || neverSpares, "O9: %+v gets worse", *p)
+	}
+	o.quorumSurvives(m)
+}
+
+// service is 0 if a partition is offline without a node, 1 if it can be read, and 2 if it also takes writes.
+func (o *oracle) service(p *plan.Partition, gone *machine) int {
+	writers := o.where(func(m *machine) bool { return m != gone && m.serves() && !m.full && slices.Contains(p.ISR, m.id) })
+	if len(writers) >= min(int(p.MinISR), len(p.Replicas)) {
+		return 2
+	}
+	return min(o.copiesWithout(p, gone), 1)
 }
 
 func (o *oracle) steady(m *machine) bool {
@@ -190,10 +250,9 @@ func (o *oracle) noneLeaving() {
 func (o *oracle) servingStop(a plan.Action, m *machine) {
 	o.noneLeaving()
 	o.require(a.Kind == plan.EvictPod, "O3: a serving pod is deleted")
-	for _, other := range o.machines {
-		if other != m && o.setOf(other.id) != nil && (o.wants(other) || o.needed(other)) {
-			o.require(o.steady(other), "O2: node %d is not steady", other.id)
-		}
+	o.require(o.set(a.Pool) == nil || o.canStart(o.set(a.Pool).Revision), "O10: the pod would not return")
+	for _, other := range o.others(m) {
+		o.require(o.steady(other), "O2: node %d is not steady", other.id)
 	}
 	for _, p := range o.partitionsOf(m.id) {
 		left := o.copiesWithout(p, m)
@@ -203,12 +262,12 @@ func (o *oracle) servingStop(a plan.Action, m *machine) {
 }
 
 func (o *oracle) order(m *machine) {
-	if m.id != o.leader || o.probe(m) != plan.InSync || m.pod.ReadySince.IsZero() {
+	if m.id != o.leader || o.probe(m) != plan.InSync || m.pod.ReadySince.IsZero() || m.full {
 		return
 	}
 	for _, other := range o.machines {
 		if s := o.setOf(other.id); other != m && s != nil && o.wants(other) && other.pod != nil {
-			o.require(other.pod.Revision == s.Revision, "O3: the leader goes before node %d", other.id)
+			o.require(!o.isOld(other), "O3: the leader goes before node %d", other.id)
 		}
 	}
 }

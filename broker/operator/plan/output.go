@@ -85,17 +85,20 @@ const (
 	DeleteSet ActionKind = "DeleteSet"
 	// EvictPod evicts the pod with Pool, Node and UID. The disruption budget may refuse that.
 	EvictPod ActionKind = "EvictPod"
-	// DeletePod deletes the pod with Pool, Node and UID, which does not serve. The pod keeps its grace
+	// DeletePod deletes the pod with Pool, Node and UID, as O3 or O9 allows. The pod keeps its grace
 	// period. The observed resource version is a precondition, because the pod may have started since.
 	DeletePod ActionKind = "DeletePod"
 	// DeleteClaim deletes the claim with Pool, Node and UID.
 	DeleteClaim ActionKind = "DeleteClaim"
-	// StartDecommission creates the MoveJob that decommissions all Nodes with one command.
+	// StartDecommission creates the MoveJob that decommissions all Nodes with one command. It first
+	// adds them to Secret.Drained.
 	StartDecommission ActionKind = "StartDecommission"
 	// StartRebalance creates the MoveJob that rebalances. Nodes is only stored with the Job.
 	StartRebalance ActionKind = "StartRebalance"
 	// DeleteMoveJob deletes the MoveJob with UID in the foreground, so that it outlives its pod.
 	DeleteMoveJob ActionKind = "DeleteMoveJob"
+	// Uncordon lets Node get replicas again, and then removes it from Secret.Drained.
+	Uncordon ActionKind = "Uncordon"
 	// RaiseFeatureLevel raises fluxmq.version to Level.
 	RaiseFeatureLevel ActionKind = "RaiseFeatureLevel"
 )

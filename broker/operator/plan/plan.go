@@ -1,5 +1,5 @@
 // Package plan decides the operator's next step for one cluster. It does no I/O, reads no clock and
-// remembers only what it returns in a Record. docs/internals/operator.md has the invariants O1-O8.
+// remembers only what it returns in a Record. docs/internals/operator.md has the invariants O1-O12.
 package plan
 
 import (
@@ -30,6 +30,12 @@ func Next(in Input) Plan {
 	if p.Record == in.Record {
 		p.Action = d.action
 	}
+	if d.state == waiting || d.state == blocked {
+		d.message += v.finding()
+	}
+	if !p.Available.Status {
+		p.Available.Message += v.finding()
+	}
 	p.Progressing = Condition{d.state == acting || d.state == waiting, d.reason, d.message}
 	p.Blocked = Condition{Reason: "NotBlocked"}
 	if d.state == blocked {
@@ -40,7 +46,7 @@ func Next(in Input) Plan {
 
 // next prefers the actions that stop no serving node, so a blocked disruption cannot hold them (O8).
 func (v *view) next() decision {
-	if !v.Spec.RebalanceOnScaleUp {
+	if !v.rebalances() {
 		v.record.RebalancePending = false
 	}
 	d := choose(v.markFormed, v.applyRevisions, v.grow, v.bringBack, v.repair, v.disrupt)
@@ -64,7 +70,7 @@ func (v *view) disrupt() decision {
 	return d
 }
 
-// A shrink goes before a roll, so that no pod restarts only to be removed.
+// A shrink goes before a roll, so that no pod restarts only to be removed. A remedy goes before both.
 func (v *view) chooseDisruption() decision {
 	switch replace, templates := v.replace(), v.awaitTemplates(); {
 	case replace.state == blocked && templates.state == done:
@@ -77,7 +83,7 @@ func (v *view) chooseDisruption() decision {
 	case templates.state != done:
 		return templates
 	}
-	return choose(v.rejoin, v.shrink, v.roll, v.rebalance, v.raiseFeatureLevel)
+	return choose(v.rejoin, v.remedy, v.uncordon, v.shrink, v.roll, v.rebalance, v.raiseFeatureLevel)
 }
 
 // state orders decisions by how much they matter to the user.

@@ -13,6 +13,8 @@ func (v *view) applyRevisions() (d decision) {
 		switch taken := v.checkIDsFree(p); {
 		case s == nil && taken.state != done:
 			d = worse(d, taken)
+		case s != nil && p.Obstacle.exists() && !s.Obstacle.exists(): // O10: a drain must still get a new pod.
+			d = worse(d, decide(blocked, p.Obstacle.Reason, "%s", p.Obstacle.Clause).delays("The update of pool %s", p.Name))
 		case !v.proven(p):
 			unchecked = append(unchecked, p)
 		case s == nil:
@@ -117,7 +119,7 @@ func (v *view) noteNewBrokers(p Pool, from int32) {
 }
 
 func (v *view) wantRebalance() {
-	v.record.RebalancePending = v.Spec.RebalanceOnScaleUp && v.Secret.Formed
+	v.record.RebalancePending = v.rebalances() && v.Secret.Formed
 }
 
 // templateCurrent says that a pod that is deleted now returns with the wanted revision.

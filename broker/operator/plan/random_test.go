@@ -49,7 +49,7 @@ func newWorld(seed uint64) *world {
 		w.machines = append(w.machines, &machine{id: id})
 	}
 	w.voters, w.dedicated = []int32{1, 2, 3, 3, 3, 3, 5}[w.IntN(7)], w.one(3)
-	w.spec.RebalanceOnScaleUp = !w.one(4)
+	w.spec.RebalanceOnScaleUp, w.heals, w.growsOnMount = !w.one(4), w.one(4), w.one(2)
 	w.addPool("a", 0, w.voters, w.voters)
 	if w.dedicated || w.one(3) {
 		w.addPool("b", 10, 3, 0)
@@ -102,8 +102,8 @@ func (w *world) dump() string {
 	}
 	for _, m := range w.machines {
 		if m.claim != nil || m.registered {
-			fmt.Fprintf(&b, "node %d: health %d, registered %t, fenced %t, lost %t, claim %v", m.id, w.health(m),
-				m.registered, m.fenced, m.lost, m.claim)
+			fmt.Fprintf(&b, "node %d: health %d, registered %t, fenced %t, lost %t, full %t, claim %v", m.id, w.health(m),
+				m.registered, m.fenced, m.lost, m.full, m.claim)
 			if m.pod != nil {
 				fmt.Fprintf(&b, ", pod %s, deleting %t", m.pod.Revision, m.pod.Deleting)
 			}

@@ -11,10 +11,26 @@ func (p *Pod) action(kind ActionKind) Action {
 	return Action{Kind: kind, Pool: p.Pool, Node: p.Node, UID: p.UID}
 }
 
+// Dynamic configs do not help a node that its file keeps from joining.
+func (v *view) hasOldTemplate(p *Pod) bool {
+	return p.Revision != v.set(p.Pool).Revision && !(p.Adapted && p.running() && p.Health != Joining)
+}
+
+func (v *view) outdated(p *Pod) bool {
+	return v.hasOldTemplate(p) || p.RestartAsked || v.awaitsMount(p)
+}
+
+func (v *view) purpose(p *Pod) string {
+	if v.awaitsMount(p) {
+		return "so that its file system grows"
+	}
+	return "with the new pod template"
+}
+
 // outdatedPods returns the pods to restart, in the order of O3.
 func (v *view) outdatedPods() (pods []*Pod) {
 	for _, n := range slices.Backward(v.nodes) {
-		if p := v.pods[n]; p != nil && !p.Deleting && p.Revision != v.set(n.pool).Revision {
+		if p := v.pods[n]; p != nil && !p.Deleting && v.outdated(p) {
 			pods = append(pods, p)
 		}
 	}
@@ -26,7 +42,7 @@ func (v *view) outdatedPods() (pods []*Pod) {
 // observers, as docs/operate/upgrades.md asks.
 func (v *view) turn(p *Pod) int {
 	switch {
-	case !p.inSync() || p.ReadySince.IsZero():
+	case !p.inSync() || p.Full || p.ReadySince.IsZero():
 		return 0
 	case v.Cluster != nil && v.Cluster.Quorum.Leader == p.Node:
 		return 4
@@ -38,19 +54,20 @@ func (v *view) turn(p *Pod) int {
 	return 3
 }
 
-// checkClaimStays is part of O5: Kubernetes keeps a deleted claim only as long as its pod exists.
-func (v *view) checkClaimStays(n node) decision {
+// checkReturns passes if a node would get a new pod (O10) with its records. Kubernetes keeps a deleted
+// claim only as long as its pod exists (O5).
+func (v *view) checkReturns(n node) decision {
 	if c := v.claims[n]; c != nil && c.Deleting {
 		return decide(blocked, "ClaimDeleted", "the claim of node %d has been deleted, and its records would go "+
 			"with the pod; to accept that, name the claim in spec.replace", n.id)
 	}
-	return decision{}
+	return v.checkStarts(n.pool)
 }
 
 // repair deletes an outdated pod whose process is not running. That disrupts nothing (O3).
 func (v *view) repair() decision {
 	for _, p := range v.outdatedPods() {
-		if !p.running() && v.templateCurrent(v.set(p.Pool)) && v.checkClaimStays(p.node()).state == done {
+		if !p.running() && v.templateCurrent(v.set(p.Pool)) && v.checkReturns(p.node()).state == done {
 			return act(p.action(DeletePod), "Rolling",
 				"The pod of node %d is replaced, because it is outdated and not running.", p.Node)
 		}
@@ -92,7 +109,7 @@ func (v *view) restartUnjoined() (d decision) {
 }
 
 func (v *view) restart(p *Pod) decision {
-	kind, d := EvictPod, v.checkClaimStays(p.node())
+	kind, d := EvictPod, v.checkReturns(p.node())
 	switch {
 	case d.state != done:
 	case !p.joined() && !v.overdue(p.RunningSince):
@@ -109,7 +126,7 @@ func (v *view) restart(p *Pod) decision {
 	if d.state != done {
 		return d.delays("The restart of node %d", p.Node)
 	}
-	return act(p.action(kind), "Rolling", "Node %d restarts with the new pod template.", p.Node).during(restartOf(p))
+	return act(p.action(kind), "Rolling", "Node %d restarts %s.", p.Node, v.purpose(p)).during(restartOf(p))
 }
 
 // quorumIsDown needs evidence, because a voter may be voting although it has not joined as a broker.
@@ -131,7 +148,7 @@ func (v *view) rejoin() decision {
 			v.brokers[n.id] != nil || slices.Contains(v.allVoters(), n.id) {
 			continue
 		}
-		if d := v.checkClaimStays(n); d.state != done {
+		if d := v.checkReturns(n); d.state != done {
 			return d.delays("The restart of node %d", n.id)
 		}
 		v.wantRebalance()

@@ -1,9 +1,11 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // available is true if every partition accepts writes with acks=all.
@@ -23,9 +25,16 @@ func (v *view) available() Condition {
 	case v.countJoined(voters) < majority(voters):
 		return no("NoQuorum", "Only %d of the %d voters respond.", v.countJoined(voters), len(voters))
 	}
+	full := map[int32]bool{}
+	for _, p := range v.Pods {
+		full[p.Node] = p.Full
+	}
 	for _, p := range v.partitions {
 		if p.Leader < 0 {
 			return no("PartitionOffline", "Partition %s has no leader.", p.name())
+		}
+		if full[p.Leader] {
+			return no("VolumeFull", "The leader of partition %s has a full volume.", p.name())
 		}
 		if have, need := v.countJoined(p.ISR), min(max(int(p.MinISR), 1), len(p.Replicas)); have < need {
 			return no("UnderMinISR", "Partition %s needs %d in-sync replica(s), and has %d.", p.name(), need, have)
@@ -46,6 +55,9 @@ func (v *view) countJoined(ids []int32) (count int) {
 // settled describes a cluster for which no rule has a step.
 func (v *view) settled() decision {
 	nodes := v.wantedNodes()
+	if p := v.fullPod(); p != nil && v.awaitVolumes(nodes).state == done {
+		return decide(blocked, "VolumeFull", "The volume of node %d is full.", p.Node)
+	}
 	if d := v.checkNodes(nodes, 0); d.state != done {
 		d = d.delays("The cluster")
 		if d.state == blocked && v.Secret.Formed && v.quorumIsDown() {
@@ -56,16 +68,38 @@ func (v *view) settled() decision {
 	if p := find(v.Pods, func(p Pod) bool { return !v.wanted(p.node()) }); p != nil {
 		return decide(waiting, "Shrinking", "Node %d is stopping.", p.Node)
 	}
-	for _, n := range nodes {
-		if c, want := v.claims[n], v.pool(n.pool).StorageBytes; c != nil && !c.Deleting && c.CapacityBytes < want {
-			return decide(waiting, "GrowingVolumes", "The volume of node %d has %d of %d bytes. "+
-				"If its claim stays at FileSystemResizePending, change spec.restartedAt.", n.id, c.CapacityBytes, want)
+	if d := v.awaitVolumes(nodes); d.state != done {
+		return d
+	}
+	for _, s := range v.Sets {
+		if s.Obstacle.exists() {
+			return decide(blocked, s.Obstacle.Reason, "No pod of pool %s can restart, because %s.", s.Pool, s.Obstacle.Clause)
 		}
 	}
 	if c := v.available(); !c.Status {
 		return decide(idle, c.Reason, "%s", c.Message)
 	}
 	return decide(idle, "Settled", "All nodes are up to date and in sync.")
+}
+
+func (v *view) awaitVolumes(nodes []node) decision {
+	for _, n := range nodes {
+		if c, want := v.claims[n], v.pool(n.pool).StorageBytes; c != nil && !c.Deleting && c.CapacityBytes < want {
+			return decide(waiting, "GrowingVolumes", "The volume of node %d has %d of %d bytes.", n.id, c.CapacityBytes, want)
+		}
+	}
+	return decision{}
+}
+
+func (v *view) fullPod() *Pod { return find(v.Pods, func(p Pod) bool { return p.Full }) }
+
+// finding returns a space and a sentence with a cause that `fluxmq status` names, or nothing.
+func (v *view) finding() string {
+	p := cmp.Or(v.fullPod(), find(v.Pods, func(p Pod) bool { return p.Finding != "" }))
+	if p == nil {
+		return ""
+	}
+	return fmt.Sprintf(" Node %d%s.", p.Node, detail(p.Finding))
 }
 
 // warnings has at most one sentence of each kind, so the status stays small.
@@ -76,6 +110,9 @@ func (v *view) warnings() (list []string) {
 	}
 	if p := find(v.partitions, func(p Partition) bool { return len(p.Replicas) <= int(p.MinISR) }); p != nil {
 		warn("Partition %s cannot spare a replica, so it refuses writes with acks=all while one restarts.", p.name())
+	}
+	if text := v.finding(); text != "" {
+		warn("%s", strings.TrimSpace(text))
 	}
 	replacing := v.claimToReplace()
 	if r := v.Spec.Replace; r != nil && replacing == nil {

@@ -43,6 +43,11 @@ func (s *Set) end() int32   { return s.FirstID + s.Replicas }
 func (p *Pod) running() bool { return !p.RunningSince.IsZero() || p.Health != Unknown }
 func (p *Pod) joined() bool  { return p != nil && (p.Health == Behind || p.Health == InSync) }
 func (p *Pod) inSync() bool  { return p != nil && !p.Deleting && p.Health == InSync }
+func (p *Pod) ailing() bool  { return p.Health == Behind || p.Full }
+
+// confirmed says that a node is in touch with the quorum, and counts in each ISR that lists it.
+func (p *Pod) confirmed() bool    { return p.inSync() || p != nil && !p.Deleting && p.OnlyLags }
+func (p *Pod) takesRecords() bool { return p.confirmed() && !p.Full }
 
 func (p *Partition) name() string { return p.Topic + "-" + strconv.Itoa(int(p.Index)) }
 
@@ -166,6 +171,11 @@ func (v *view) member(id int32) bool {
 // If a node says that it is in sync, it has registered again and the metadata is late.
 func (v *view) decommissioned(n node) bool {
 	return !v.wanted(n) && !v.member(n.id) && (v.pods[n] == nil || v.pods[n].Health != InSync)
+}
+
+// nodesBeside leaves out the decommissioned nodes, because they are never in sync.
+func (v *view) nodesBeside(id int32) []node {
+	return slices.DeleteFunc(slices.Clone(v.nodes), func(n node) bool { return n.id == id || v.decommissioned(n) })
 }
 
 func (v *view) inSet(id int32) bool {

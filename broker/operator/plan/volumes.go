@@ -11,6 +11,13 @@ func (v *view) claimsToGrow() (sizes []ClaimSize) {
 	return sizes
 }
 
+// awaitsMount says that only a new pod will grow a file system. Most drivers grow a mounted one, so they
+// get the start time, unless the volume is full. A pod that was made after the growth has had its chance.
+func (v *view) awaitsMount(p *Pod) bool {
+	c := v.claims[p.node()]
+	return c != nil && !p.CreatedAt.After(c.GrownAt) && (v.overdue(c.GrownAt) || p.Full && v.lasted(c.GrownAt, v.pause()))
+}
+
 // claimToReplace matches the UID, so spec.replace acts once (O5). A deletion cannot be taken back,
 // so a recorded replacement whose claim has been deleted goes on without the field.
 func (v *view) claimToReplace() *Claim {
@@ -21,15 +28,20 @@ func (v *view) claimToReplace() *Claim {
 	return find(v.Claims, func(c Claim) bool { return r != nil && c.Node == r.Node && c.UID == r.ClaimUID })
 }
 
+func (v *view) isToBeReplaced(p *Pod) bool {
+	c := v.claimToReplace()
+	return c != nil && c.node() == p.node()
+}
+
 func (v *view) replacementIsUrgent() bool {
 	c := v.claimToReplace()
 	return c != nil && !v.pods[c.node()].inSync()
 }
 
-// unblockReplacement repairs or removes the nodes that a replacement may be waiting for. It rolls no
-// serving node, because that would fence a healthy node that spec.replace names by mistake.
+// unblockReplacement repairs or removes the nodes that a replacement may be waiting for. It does not
+// roll, because that would fence a healthy node that spec.replace names by mistake.
 func (v *view) unblockReplacement() decision {
-	d := choose(v.rejoin, v.restartUnjoined)
+	d := choose(v.rejoin, v.restartUnjoined, v.remedy)
 	if v.replacementIsUrgent() { // A Job would be cancelled at once.
 		return d
 	}
@@ -60,7 +72,7 @@ func (v *view) releaseClaim(c *Claim) decision {
 	}
 	kind, d := DeletePod, v.checkRedundant(c.Node)
 	if d.state == done && v.checkFenced(c.Node).state != done { // The node has come back meanwhile.
-		kind, d = EvictPod, v.checkStop(c.Node)
+		kind, d = EvictPod, worse(v.checkStarts(c.Pool), v.checkStop(c.Node))
 	}
 	if d.state != done {
 		return d.delays("The replacement of the volume of node %d", c.Node)

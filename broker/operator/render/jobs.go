@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -36,6 +37,28 @@ func (r *Renderer) DecommissionJob(ids []int32) *batchv1.Job {
 // RebalanceJob evens out the replicas and leaders of the brokers.
 func (r *Renderer) RebalanceJob() *batchv1.Job { return r.moveJob("cluster", "rebalance") }
 
+const throttleFlag = "--throttle="
+
+func (r *Renderer) throttle() []string {
+	if rate := r.spec.MoveBytesPerSecond; rate != nil {
+		return []string{fmt.Sprint(throttleFlag, *rate)}
+	}
+	return nil
+}
+
+// HasWantedRate says whether a Job moves replicas at the resource's present rate.
+func (r *Renderer) HasWantedRate(job *batchv1.Job) bool {
+	var given []string
+	for _, container := range job.Spec.Template.Spec.Containers {
+		for _, arg := range container.Args {
+			if container.Name == ContainerName && strings.HasPrefix(arg, throttleFlag) {
+				given = append(given, arg)
+			}
+		}
+	}
+	return slices.Equal(given, r.throttle())
+}
+
 func (r *Renderer) moveJob(args ...string) *batchv1.Job {
 	keys := []string{keyOperatorProperties}
 	if r.spec.SASL.On() {
@@ -46,9 +69,7 @@ func (r *Renderer) moveJob(args ...string) *batchv1.Job {
 		mounts = append(mounts, secretMount("tls", tlsDirectory, TLSSecret(r.cluster), KeyCA))
 	}
 	args = append(args, "--yes", "--command-config="+secretsDirectory+"/"+keyOperatorProperties)
-	if rate := r.spec.MoveBytesPerSecond; rate != nil {
-		args = append(args, fmt.Sprintf("--throttle=%d", *rate))
-	}
+	args = append(args, r.throttle()...)
 	// A pool with voters is never emptied, so machines that fit its template exist.
 	pool := slices.MaxFunc(r.spec.Pools, func(a, b v1alpha1.Pool) int { return cmp.Compare(a.Voters, b.Voters) })
 	return r.job(r.names.MoveJob(), pool, mounts, r.container(mounts, args...))

@@ -112,6 +112,23 @@ class Cluster:
         return Clients(bootstrap or [(f"{self.name}.{self.rig.namespace}.svc.cluster.local", 9092)],
                        lambda node: self.pod(node).volumes["data"] / "data", authority, password)
 
+    def command(self, *words):
+        """Runs `fluxmq` in the pod of node 0, and returns its output."""
+        done = self.pod(0).container.execute("fluxmq", *words, "--command-config=/etc/fluxmq/secrets/admin.properties")
+        assert done.returncode == 0, done
+        return done.stdout
+
+    def create_topic(self, name, replicas):
+        self.clients().ask(lambda conn: wire.create_topics(conn, [wire.Topic(name, replicas=replicas)]))
+
+    def produce(self, topic, count, size):
+        """Spreads the records over the partitions, and returns whether all were acknowledged."""
+        options = [*self.clients().options, "message.timeout.ms=15000", "sticky.partitioning.linger.ms=0"]
+        return subprocess.run(
+            ["kcat", "-P", "-t", topic, "-b", f"{self.name}-brokers.{self.rig.namespace}.svc.cluster.local:9092",
+             *(f"-X{option}" for option in options)],
+            input=(b"x" * size + b"\n") * count, capture_output=True, timeout=4 * PATIENCE, check=False).returncode == 0
+
     def start_load(self, topic="load", replication_factor=3, clients=None):
         """Creates the topic, and produces to it with acks=all until check_load()."""
         clients = clients or self.clients()

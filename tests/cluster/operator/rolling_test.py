@@ -30,7 +30,7 @@ def topic_config(cluster, key):
 def begin_with_lagging_node(rig, cluster):
     """The first node of the roll starts, but cannot fetch. Returns its id."""
     rig.kubelet.before_start = lambda pod: cluster.block_replication(node_id(pod.model))
-    cluster.patch(config={"message.max.bytes": "2000000", "min.insync.replicas": "1"})
+    cluster.patch(config={"message.max.bytes": "2000000", "min.insync.replicas": "1"}, restartedAt="now")
     (first,) = rig.wait(cluster.disrupted, "the roll begins")
     rig.wait(lambda: f"node {first} is outside the ISR of partition load-" in rig.kubectl("get", "fmq").stdout,
              "`kubectl get` names the node and the partition that the roll waits for")

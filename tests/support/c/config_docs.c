@@ -343,3 +343,35 @@ void config_docs_write_ignored(FILE *out)
                   "A subscription is validated and stored, but clients are not asked for metrics.",
                   config_metrics_keys, config_metrics_key_count);
 }
+
+static void write_synonyms(FILE *out, const struct config_synonyms *s)
+{
+    for (size_t n = 0; n < ARRAY_COUNT(s->broker) && s->broker[n] != NULL; n++) {
+        const char *by_default = config_key_find(str_from(s->broker[n]))->default_value;
+
+        fprintf(out, "%s{\"name\": \"%s\", \"unit\": %lld", n > 0 ? ", " : "", s->broker[n],
+                (long long)s->multiplier[n]);
+        if (by_default != NULL)
+            fprintf(out, ", \"default\": \"%s\"", by_default);
+        fputc('}', out);
+    }
+}
+
+void config_docs_write_dynamic(FILE *out)
+{
+    const char *separator = "{";
+
+    for (int i = 0; i < config_broker_key_count; i++) {
+        const struct config_key *k = &config_broker_keys[i];
+        const struct config_synonyms *s = config_broker_synonyms(k->name);
+        const struct config_synonyms alone = {.broker = {k->name}, .multiplier = {1}};
+
+        if (!k->dynamic || k->sensitive || k->effect != CONFIG_WORKS)
+            continue;
+        fprintf(out, "%s\n  \"%s\": {\"keys\": [", separator, k->name);
+        write_synonyms(out, s != NULL ? s : &alone);
+        fputs("]}", out);
+        separator = ",";
+    }
+    fputs("\n}\n", out);
+}

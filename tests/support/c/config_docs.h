@@ -10,5 +10,7 @@
 
 void config_docs_write(FILE *out);
 void config_docs_write_ignored(FILE *out);
+/* The dynamic broker keys as JSON, for broker/operator/kafka/cluster_dynamic.go. */
+void config_docs_write_dynamic(FILE *out);
 
 #endif

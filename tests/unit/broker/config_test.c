@@ -393,6 +393,7 @@ static void the_operators_table_is_up_to_date(void **state)
 {
     (void)state;
     free(expect_current_page("broker/operator/kafka/risky_keys.json", config_risk_write_table));
+    free(expect_current_page("broker/operator/kafka/dynamic_keys.json", config_docs_write_dynamic));
 }
 
 /* A change needs consent unless it is known to keep as many records. */
@@ -2146,6 +2147,10 @@ int main(int argc, char **argv)
     }
     if (argc > 1 && strcmp(argv[1], "--risky-keys") == 0) {
         config_risk_write_table(stdout);
+        return 0;
+    }
+    if (argc > 1 && strcmp(argv[1], "--dynamic-keys") == 0) {
+        config_docs_write_dynamic(stdout);
         return 0;
     }
     if (argc > 1 && strcmp(argv[1], "--ignored-keys") == 0) {

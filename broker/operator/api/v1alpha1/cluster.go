@@ -60,8 +60,8 @@ type FluxmqClusterSpec struct {
 	// +kubebuilder:validation:MaxItems=16
 	ImagePullSecrets []corev1.LocalObjectReference `json:"imagePullSecrets,omitempty"`
 
-	// Keys of `server.properties`, with quoted values. A change restarts the pods in turn. For a password, the value
-	// `${dir:/etc/fluxmq/mounts/SECRET:KEY}` reads a key of one of the `secretMounts`.
+	// Keys of `server.properties`, with quoted values. Unless a key is dynamic, a change restarts the pods in turn. For a
+	// password, the value `${dir:/etc/fluxmq/mounts/SECRET:KEY}` reads a key of one of the `secretMounts`.
 	// +kubebuilder:default={}
 	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['node.id', 'broker.id', 'broker.rack', 'process.roles', 'controller.quorum.voters', 'controller.quorum.bootstrap.servers', 'controller.quorum.auto.join.enable'])`,messageExpression=`'config cannot set %s, because the operator derives it from pools.'.format([self.filter(k, k in ['node.id', 'broker.id', 'broker.rack', 'process.roles', 'controller.quorum.voters', 'controller.quorum.bootstrap.servers', 'controller.quorum.auto.join.enable'])[0]])`
 	// +kubebuilder:validation:XValidation:rule=`!self.exists(k, k in ['log.dir', 'log.dirs', 'metadata.log.dir', 'adopt.log.dirs'])`,messageExpression=`'config cannot set %s, because the data must stay on the volume.'.format([self.filter(k, k in ['log.dir', 'log.dirs', 'metadata.log.dir', 'adopt.log.dirs'])[0]])`
@@ -131,12 +131,12 @@ type FluxmqClusterSpec struct {
 	// +kubebuilder:validation:MaxLength=64
 	RestartedAt string `json:"restartedAt,omitempty"`
 
-	// Whether replicas are moved to new brokers.
+	// Whether replicas are moved to new brokers. If `cluster.healing` is on, the cluster does that in any case.
 	// +kubebuilder:default=true
 	RebalanceOnScaleUp *bool `json:"rebalanceOnScaleUp,omitempty"`
 
 	// The bytes per second that each node may send and fetch while replicas are moved, or 0 for no limit. It must exceed
-	// what producers write. The default is 50 MiB.
+	// what producers write. The default is 50 MiB. A change starts the running moves again.
 	// +kubebuilder:validation:Minimum=0
 	MoveBytesPerSecond *int64 `json:"moveBytesPerSecond,omitempty"`
 

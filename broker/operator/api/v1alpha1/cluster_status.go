@@ -18,6 +18,9 @@ type FluxmqClusterStatus struct {
 	// When the nodes' certificate expires.
 	CertificateNotAfter *metav1.Time `json:"certificateNotAfter,omitempty"`
 
+	// The Secret with the certificate that new pods get. It follows the spec once that Secret has passed its checks.
+	TLSSecret string `json:"tlsSecret,omitempty"`
+
 	// The id of the cluster.
 	ClusterID string `json:"clusterId,omitempty"`
 

@@ -101,8 +101,8 @@ spec:
                     rule: '!self.matches(''[[:cntrl:]]'')'
                 default: {}
                 description: |-
-                  Keys of `server.properties`, with quoted values. A change restarts the pods in turn. For a password, the value
-                  `${dir:/etc/fluxmq/mounts/SECRET:KEY}` reads a key of one of the `secretMounts`.
+                  Keys of `server.properties`, with quoted values. Unless a key is dynamic, a change restarts the pods in turn. For a
+                  password, the value `${dir:/etc/fluxmq/mounts/SECRET:KEY}` reads a key of one of the `secretMounts`.
                 maxProperties: 256
                 type: object
                 x-kubernetes-validations:
@@ -332,7 +332,7 @@ spec:
               moveBytesPerSecond:
                 description: |-
                   The bytes per second that each node may send and fetch while replicas are moved, or 0 for no limit. It must exceed
-                  what producers write. The default is 50 MiB.
+                  what producers write. The default is 50 MiB. A change starts the running moves again.
                 format: int64
                 minimum: 0
                 type: integer
@@ -1082,7 +1082,8 @@ spec:
                   rule: self.all(a, a.voters == 0 || oldSelf.exists(b, b.name == a.name))
               rebalanceOnScaleUp:
                 default: true
-                description: Whether replicas are moved to new brokers.
+                description: Whether replicas are moved to new brokers. If `cluster.healing`
+                  is on, the cluster does that in any case.
                 type: boolean
               replace:
                 description: Deletes the claim of a node whose volume is lost, so
@@ -1331,6 +1332,10 @@ spec:
                 required:
                 - kind
                 type: object
+              tlsSecret:
+                description: The Secret with the certificate that new pods get. It
+                  follows the spec once that Secret has passed its checks.
+                type: string
               updatedNodes:
                 description: The number of nodes whose pod matches the spec.
                 format: int32

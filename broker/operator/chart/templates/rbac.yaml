@@ -32,9 +32,10 @@ rules:
   verbs: [update]
 # Some distributions demand this right for an owner reference.
 - {apiGroups: [fluxmq.io], resources: [fluxmqclusters/finalizers, fluxmqusers/finalizers], verbs: [update]}
-- {apiGroups: [""], resources: [pods], verbs: [get, list, watch, delete]}
+# The operator creates pods only in dry runs, to see whether they would be admitted.
+- {apiGroups: [""], resources: [pods], verbs: [get, list, watch, create, delete]}
 - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
-- {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, watch, patch, delete]}
+- {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, watch, create, patch, delete]}
 - {apiGroups: [""], resources: [secrets], verbs: [get, list, watch, create, update, patch, delete]}
 - {apiGroups: [""], resources: [services, configmaps], verbs: [get, list, watch, create, patch, delete]}
 - {apiGroups: [apps], resources: [statefulsets], verbs: [get, list, watch, create, patch, delete]}

@@ -66,11 +66,13 @@ func (p *pass) perform(ctx context.Context, a plan.Action) error {
 	case plan.DeleteClaim:
 		return p.removeUnchanged(ctx, p.claim(a.Pool, a.Node))
 	case plan.StartDecommission:
-		return p.startMove(ctx, p.render.DecommissionJob(a.Nodes), a)
+		return p.startDecommission(ctx, a)
 	case plan.StartRebalance:
 		return p.startMove(ctx, p.render.RebalanceJob(), a)
 	case plan.DeleteMoveJob: // The name stays taken until the pod has ended (O1).
 		return p.deleteJob(ctx, p.names.MoveJob(), metav1.DeletePropagationForeground)
+	case plan.Uncordon:
+		return p.uncordon(ctx, a.Node)
 	case plan.RaiseFeatureLevel:
 		return p.raiseFeatureLevel(ctx, a.Level)
 	}
@@ -127,7 +129,9 @@ func (p *pass) createSet(ctx context.Context, pool v1alpha1.Pool, replicas int32
 	if err := p.prepareTemplate(ctx, pool); err != nil {
 		return err
 	}
-	return p.create(ctx, p.render.StatefulSet(pool, replicas))
+	set := p.render.StatefulSet(pool, replicas)
+	historyOf(set).store(set)
+	return p.create(ctx, set)
 }
 
 // updateSet also restores the strategy. If somebody has changed it, Kubernetes would restart the pods without O2.
@@ -137,6 +141,7 @@ func (p *pass) updateSet(ctx context.Context, pool v1alpha1.Pool) error {
 	}
 	set, wanted := p.set(pool.Name), p.render.StatefulSet(pool, 0)
 	return p.change(ctx, set, func() {
+		noteUpdate(set, &wanted.Spec.Template)
 		metav1.SetMetaDataAnnotation(&set.ObjectMeta, render.AnnotationRevision, p.render.Revision(pool))
 		set.Spec.Template, set.Spec.UpdateStrategy = wanted.Spec.Template, wanted.Spec.UpdateStrategy
 	})
@@ -145,6 +150,9 @@ func (p *pass) updateSet(ctx context.Context, pool v1alpha1.Pool) error {
 func (p *pass) scaleSet(ctx context.Context, pool string, replicas int32) error {
 	set := p.set(pool)
 	if err := p.checkClaimsFree(ctx, pool, firstID(set)+*set.Spec.Replicas, firstID(set)+replicas); err != nil {
+		return err
+	}
+	if err := p.createClaims(ctx, pool, firstID(set)+*set.Spec.Replicas, firstID(set)+replicas); err != nil {
 		return err
 	}
 	return p.change(ctx, set, func() { set.Spec.Replicas = &replicas })

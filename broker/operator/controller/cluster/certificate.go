@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"strconv"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -16,18 +18,27 @@ import (
 
 const reasonCertificate = "CertificateUnusable"
 
-// keepCertificate issues and renews the nodes' certificate, unless the user supplies it. Nodes reload it by themselves.
-func (p *pass) keepCertificate(ctx context.Context) error {
+// renewCertificate issues and renews the nodes' certificate, unless the user supplies it. Nodes reload it by themselves.
+func (p *pass) renewCertificate(ctx context.Context) error {
+	if !p.cluster.Spec.TLS.On() || p.cluster.Spec.TLS.ExistingSecret != "" {
+		return nil
+	}
+	secret, err := p.readSecret(ctx, render.TLSSecret(p.cluster))
+	if err == nil {
+		err = p.issue(ctx, secret)
+	}
+	return cannot(err, reasonCertificate, "keep the certificate current")
+}
+
+// checkCertificate is for the Secret that the spec names. It also fills in the status.
+func (p *pass) checkCertificate(ctx context.Context) error {
 	if !p.cluster.Spec.TLS.On() {
 		return nil
 	}
 	name := render.TLSSecret(p.cluster)
 	secret, err := p.readSecret(ctx, name)
-	if err == nil && p.cluster.Spec.TLS.ExistingSecret == "" {
-		secret, err = p.issue(ctx, secret)
-	}
 	if err != nil {
-		return cannot(err, reasonCertificate, "keep the certificate current")
+		return cannot(err, reasonCertificate, "read the Secret %s", name)
 	}
 	if secret == nil || len(secret.Data[render.KeyCA]) == 0 || len(secret.Data[corev1.TLSPrivateKeyKey]) == 0 {
 		return blockedBy(reasonCertificate, "The Secret %s must exist, and have tls.crt, tls.key and ca.crt.", name)
@@ -40,24 +51,71 @@ func (p *pass) keepCertificate(ctx context.Context) error {
 	if p.input.Now.After(notAfter) {
 		return blockedBy(reasonCertificate, "The certificate in the Secret %s has expired. Renew it.", name)
 	}
-	leaf, err := verifyCertificate(secret, p.input.Now)
+	leaf, err := p.verifyForNodes(secret)
 	if err != nil {
 		return cannot(err, reasonCertificate, "use the certificate in the Secret %s", name)
 	}
-	if p.cluster.Spec.TLS.ExistingSecret != "" && notAfter.Sub(p.input.Now) < notAfter.Sub(leaf.NotBefore)/10 {
+	if p.cluster.Spec.TLS.ExistingSecret == "" {
+		return nil
+	}
+	if notAfter.Sub(p.input.Now) < notAfter.Sub(leaf.NotBefore)/10 {
 		p.warnings = append(p.warnings, "The certificate in the Secret "+name+" is in the last tenth of its lifetime. Renew it.")
+	}
+	if host := missingName(leaf, p.clientHosts()); host != "" {
+		p.warnings = append(p.warnings, "The certificate in the Secret "+name+" lacks the name "+host+", which clients use.")
 	}
 	return nil
 }
 
+// verifyForNodes also demands the names by which the nodes reach each other.
+func (p *pass) verifyForNodes(secret *corev1.Secret) (*x509.Certificate, error) {
+	leaf, err := verifyCertificate(secret, secret, p.input.Now)
+	if err != nil {
+		return nil, err
+	}
+	var hosts []string
+	for _, set := range p.input.Sets {
+		for i := range set.Replicas {
+			hosts = append(hosts, p.names.Host(set.Pool, set.FirstID+i))
+		}
+	}
+	if host := missingName(leaf, hosts); host != "" {
+		return nil, errors.New("it lacks the name " + host)
+	}
+	return leaf, nil
+}
+
+func (p *pass) clientHosts() (hosts []string) {
+	if p.plan.Serve {
+		hosts = []string{p.names.ServiceHost(p.names.BootstrapService()), p.names.ServiceHost(p.names.BrokersService())}
+	}
+	if external := p.cluster.Spec.External; external.Enabled {
+		hosts = append(hosts, external.BootstrapHost)
+		for _, node := range p.brokerNodes() {
+			hosts = append(hosts, strings.ReplaceAll(external.Host, "{id}", strconv.Itoa(int(node.ID))))
+		}
+	}
+	return hosts
+}
+
+func missingName(leaf *x509.Certificate, hosts []string) string {
+	for _, host := range hosts {
+		if host != "" && leaf.VerifyHostname(host) != nil {
+			return host
+		}
+	}
+	return ""
+}
+
 // verifyCertificate finds a bad renewal, which running nodes and open connections can hide until a pod restarts.
-func verifyCertificate(secret *corev1.Secret, now time.Time) (*x509.Certificate, error) {
+// The authorities are those of `peer`.
+func verifyCertificate(secret, peer *corev1.Secret, now time.Time) (*x509.Certificate, error) {
 	pair, err := tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
 	if err != nil {
 		return nil, err
 	}
 	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: now}
-	options.Roots.AppendCertsFromPEM(secret.Data[render.KeyCA])
+	options.Roots.AppendCertsFromPEM(peer.Data[render.KeyCA])
 	options.Intermediates.AppendCertsFromPEM(secret.Data[corev1.TLSCertKey])
 	_, err = pair.Leaf.Verify(options)
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
@@ -67,21 +125,20 @@ func verifyCertificate(secret *corev1.Secret, now time.Time) (*x509.Certificate,
 	return pair.Leaf, err
 }
 
-// issue returns the Secret as it is stored afterwards.
-func (p *pass) issue(ctx context.Context, current *corev1.Secret) (*corev1.Secret, error) {
+func (p *pass) issue(ctx context.Context, current *corev1.Secret) error {
 	if current != nil {
 		if err := p.checkOwn("Secret", current); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	authority, err := p.authority(ctx, current != nil || len(p.input.Sets) > 0)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var issued *corev1.Secret
 	switch issued, p.renewAt, err = p.render.Certificate(authority, current, p.brokerNodes(), time.Now()); {
 	case err != nil || issued == nil:
-		return current, err
+		return err
 	case current == nil:
 		err = p.create(ctx, issued)
 	default:
@@ -90,7 +147,7 @@ func (p *pass) issue(ctx context.Context, current *corev1.Secret) (*corev1.Secre
 	if err == nil {
 		p.announce(ctx, corev1.EventTypeNormal, "IssueCertificate", "The Secret "+issued.Name+" has a new certificate.")
 	}
-	return issued, err
+	return err
 }
 
 // authority never replaces an authority that is in use, because nodes and clients would not trust the new one.

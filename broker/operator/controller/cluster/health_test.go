@@ -22,7 +22,7 @@ func TestProbe(t *testing.T) {
 			w.Header().Set("Location", "/ready")
 			w.WriteHeader(map[string]int{"/in-sync": c.inSync, "/ready": c.ready}[r.URL.Path])
 		}))
-		if got := probe(t.Context(), web, node.Listener.Addr().String()); got != c.want {
+		if got, _ := probe(t.Context(), web, node.Listener.Addr().String()); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 		node.Close()

@@ -34,12 +34,13 @@ func (p *pass) inputAt(now time.Time) plan.Input {
 		Sets:      p.setInputs(),
 	}
 	if p.identity.ClusterID != "" {
-		in.Secret = &plan.Secret{ClusterID: p.identity.ClusterID, Formed: p.identity.Formed}
+		in.Secret = &plan.Secret{ClusterID: p.identity.ClusterID, Formed: p.identity.Formed, Drained: p.drainedNodes()}
 	}
 	for _, pod := range p.pods.Items {
 		if node, ok := nodeOf(&pod, p.names.Pod); ok {
 			observed := podInput(&pod, node, now)
 			observed.Problem = withUnboundClaim(observed.Problem, p.claim(node.Pool, node.ID))
+			observed.RestartAsked = isRestartAsked(p.set(node.Pool), &pod)
 			in.Pods = append(in.Pods, observed)
 		}
 	}
@@ -55,7 +56,8 @@ func (p *pass) inputAt(now time.Time) plan.Input {
 	if job := named(p.jobs.Items, p.names.MoveJob()); job != nil {
 		var m move
 		_ = json.Unmarshal([]byte(job.Annotations[annotationMove]), &m) // Without it, the Job still holds other steps.
-		in.MoveJob = &plan.MoveJob{Job: p.jobInput(job, now), Kind: m.Kind, Nodes: m.Nodes}
+		in.MoveJob = &plan.MoveJob{Job: p.jobInput(job, now), Kind: m.Kind, Nodes: m.Nodes,
+			OldRate: !p.render.HasWantedRate(job)}
 	}
 	return in
 }
@@ -87,6 +89,7 @@ func (p *pass) setInputs() (sets []plan.Set) {
 				// `kubectl rollout undo` changes only the template, so the StatefulSet's own annotation proves nothing.
 				Revision: set.Spec.Template.Annotations[render.AnnotationRevision],
 				Stale:    set.Status.ObservedGeneration < set.Generation, Deleting: p.isLeaving(&set),
+				Reverted: historyOf(&set).Reverted,
 			})
 		}
 	}
@@ -96,7 +99,7 @@ func (p *pass) setInputs() (sets []plan.Set) {
 func podInput(pod *corev1.Pod, node render.Node, now time.Time) plan.Pod {
 	in := plan.Pod{
 		Pool: node.Pool, Node: node.ID, UID: string(pod.UID), Revision: pod.Annotations[render.AnnotationRevision],
-		Deleting: isDeleting(pod), Problem: podProblem(pod, now),
+		CreatedAt: pod.CreationTimestamp.Time, Deleting: isDeleting(pod), Problem: podProblem(pod, now),
 	}
 	for _, container := range pod.Status.ContainerStatuses {
 		if container.Name == render.ContainerName && container.State.Running != nil {
@@ -116,6 +119,7 @@ func claimInput(claim *corev1.PersistentVolumeClaim, node render.Node) plan.Clai
 		ClusterID:      claim.Annotations[render.AnnotationClusterID],
 		RequestedBytes: claim.Spec.Resources.Requests.Storage().Value(),
 		CapacityBytes:  claim.Status.Capacity.Storage().Value(),
+		GrownAt:        resizePendingSince(claim),
 	}
 }
 

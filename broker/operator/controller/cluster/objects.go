@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"strconv"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"fluxmq.io/operator/render"
@@ -108,3 +110,19 @@ func firstID(set *appsv1.StatefulSet) int32 {
 }
 
 func isDeleting(object metav1.Object) bool { return object.GetDeletionTimestamp() != nil }
+
+// getJSON returns the zero value if the annotation is missing or damaged.
+func getJSON[T any](object metav1.Object, annotation string) (value T, found bool) {
+	if json.Unmarshal([]byte(object.GetAnnotations()[annotation]), &value) != nil {
+		return *new(T), false
+	}
+	return value, true
+}
+
+func setJSON(object metav1.Object, annotation string, value any) {
+	encoded, err := json.Marshal(value)
+	if err != nil {
+		panic(err) // Only a type without a JSON form can fail.
+	}
+	object.SetAnnotations(labels.Merge(object.GetAnnotations(), labels.Set{annotation: string(encoded)}))
+}

@@ -31,10 +31,11 @@ func (p *pass) observe(ctx context.Context) error {
 	p.render = render.New(p.cluster, p.identity.ClusterID)
 	p.input = p.inputAt(time.Now())
 	p.probePods(ctx)
-	if err := p.askBrokers(ctx); err != nil {
-		p.input.ClusterError = oneLine(steady(err.Error()), outputBytes)
+	p.compareFiles()
+	if p.askError = p.askBrokers(ctx); p.askError != nil {
+		p.input.ClusterError = oneLine(steady(p.askError.Error()), outputBytes)
 	}
-	return nil
+	return p.findObstacles(ctx)
 }
 
 func (p *pass) readIdentity() (err error) {
@@ -57,7 +58,7 @@ func (p *pass) probePods(ctx context.Context) {
 		status := p.pod(pod.Pool, pod.Node).Status
 		if status.PodIP != "" && status.Phase != corev1.PodFailed && status.Phase != corev1.PodSucceeded {
 			address := net.JoinHostPort(status.PodIP, strconv.Itoa(render.PortHTTP))
-			probes.Go(func() { p.input.Pods[i].Health = probe(ctx, p.web, address) })
+			probes.Go(func() { p.input.Pods[i].Health, p.input.Pods[i].OnlyLags = probe(ctx, p.web, address) })
 		}
 	}
 	probes.Wait()
@@ -66,8 +67,13 @@ func (p *pass) probePods(ctx context.Context) {
 func (p *pass) askBrokers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, surveyDeadline)
 	defer cancel()
-	// The planner trusts the metadata if any broker is in sync, so no other broker may stand in for those.
+	// The planner trusts the metadata if the quorum has confirmed any broker's view, so no other broker may stand in.
 	sources := p.brokersThatAre(plan.InSync)
+	for _, pod := range p.input.Pods {
+		if pod.OnlyLags {
+			sources = append(sources, pod.Node)
+		}
+	}
 	if len(sources) == 0 {
 		sources = p.brokersThatAre(plan.Behind)
 	}
@@ -81,14 +87,19 @@ func (p *pass) askBrokers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var leaders []int32
-	if p.mayDisrupt() {
-		leaders = append(p.brokersThatAre(plan.InSync), p.brokersThatAre(plan.Behind)...)
-	}
+	joined := append(p.brokersThatAre(plan.InSync), p.brokersThatAre(plan.Behind)...)
+	p.noteVolumes(kafka.DescribeVolumes(ctx, brokers, joined))
 	var firstErr error
 	for _, p.source = range sources[:min(len(sources), sourcesTried)] {
 		if p.risks, err = kafka.AskRisks(ctx, brokers.Broker(p.source)); err == nil {
 			p.input.Spec = p.specInput()
+			err = p.planDynamicConfig(ctx, brokers.Broker(p.source))
+		}
+		if err == nil {
+			var leaders []int32
+			if p.mayDisrupt() {
+				leaders = joined
+			}
 			p.input.Cluster, err = kafka.DescribeCluster(ctx, brokers, kafka.Survey{Source: p.source, Leaders: leaders})
 		}
 		if err == nil {
@@ -113,7 +124,17 @@ func (p *pass) brokersThatAre(health plan.Health) (ids []int32) {
 // would be unconfirmed and the planner would wait.
 func (p *pass) mayDisrupt() bool {
 	return p.cluster.Status.Step != nil || p.cluster.Spec.Replace != nil ||
-		slices.ContainsFunc(p.input.Pods, func(pod plan.Pod) bool { return !p.isUpdated(pod.Pool, pod.Revision) })
+		slices.ContainsFunc(p.input.Pods, p.mayRestart)
+}
+
+func (p *pass) mayRestart(pod plan.Pod) bool {
+	return !p.isPodUpdated(pod) || slices.ContainsFunc(p.input.Claims, func(claim plan.Claim) bool {
+		return claim.Node == pod.Node && !claim.GrownAt.IsZero()
+	})
+}
+
+func (p *pass) isPodUpdated(pod plan.Pod) bool {
+	return (pod.Adapted || p.isUpdated(pod.Pool, pod.Revision)) && !pod.RestartAsked
 }
 
 func (p *pass) isUpdated(pool, revision string) bool {

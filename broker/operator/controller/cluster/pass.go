@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"fluxmq.io/operator/api/v1alpha1"
@@ -45,7 +46,7 @@ type pass struct {
 
 	objects
 	identity render.Identity
-	// misfit says why the credentials are not those of this resource. Nothing but the status is written then.
+	// misfit says why the credentials are not those of this resource. Only the status and the budget change then.
 	misfit error
 	render *render.Renderer
 
@@ -54,6 +55,11 @@ type pass struct {
 	source  int32       // the broker that described input.Cluster
 	risks   kafka.Risks // that broker's, or else the built-in ones
 	renewAt time.Time   // of the certificate, or zero
+
+	askError    error // why input.Cluster is nil
+	dynamic     dynamicConfig
+	secrets     map[string]*corev1.Secret // those that findObstacles has read; nil for a missing one
+	lacksSecret bool                      // A Secret that new pods need is gone or unusable (O10).
 
 	warnings []string // They block nothing, and are shown after those of the planner.
 }
@@ -66,7 +72,7 @@ type outcome struct {
 
 func newPass(r *reconciler, cluster *v1alpha1.FluxmqCluster) *pass {
 	return &pass{reconciler: r, cluster: cluster, names: render.NamesOf(cluster), status: cluster.Status.DeepCopy(),
-		risks: kafka.BuiltInRisks()}
+		risks: kafka.BuiltInRisks(), secrets: map[string]*corev1.Secret{}}
 }
 
 // run returns the pause before the next pass.
@@ -92,7 +98,11 @@ func (p *pass) run(ctx context.Context) (time.Duration, error) {
 func (p *pass) write(ctx context.Context) (result outcome) {
 	ctx, cancel := context.WithTimeout(ctx, upkeepDeadline)
 	defer cancel()
-	if p.plan.Blocked.Reason == reasonSecretMissing && len(p.input.Pods) > 0 {
+	if (!p.ownsCluster() || p.cluster.Spec.Paused) && len(p.input.Sets) > 0 {
+		budget := failures(p.keepExistingBudget(ctx))
+		defer func() { result.upkeep = append(result.upkeep, budget...) }()
+	}
+	if p.credentials == nil && p.plan.Blocked.Reason == reasonSecretMissing && len(p.input.Pods) > 0 {
 		return outcome{action: blockedBy(reasonSecretMissing, "The Secret %s is gone. Running nodes go on, "+
 			"but no new pod can start. Restore it.", p.names.CredentialsSecret())}
 	}
@@ -100,16 +110,21 @@ func (p *pass) write(ctx context.Context) (result outcome) {
 		return outcome{action: p.act(ctx)}
 	}
 	if p.cluster.Spec.Paused { // An expired certificate would stop a paused cluster too.
-		return outcome{upkeep: failures(p.keepCertificate(ctx))}
+		return outcome{upkeep: failures(p.renewCertificate(ctx), p.checkCertificate(ctx))}
 	}
-	result.upkeep = failures(p.keepCertificate(ctx), p.apply(ctx, p.render.HeadlessService()),
-		p.apply(ctx, p.render.DisruptionBudget()), p.reclaimOrphans(ctx))
+	renewal, certificate := p.renewCertificate(ctx), p.checkCertificate(ctx)
+	if renewal != nil && certificate != nil { // A failed renewal stops a step only if the certificate is unusable.
+		renewal, certificate = nil, renewal
+	}
+	result.upkeep = failures(certificate, p.apply(ctx, p.render.HeadlessService()),
+		p.apply(ctx, p.budget()), p.reclaimOrphans(ctx))
 	if len(result.upkeep) > 0 && needsFoundation(p.plan.Action.Kind) {
 		result.action, result.upkeep = result.upkeep[0], result.upkeep[1:]
 	} else {
 		result.action = p.act(ctx)
 	}
-	result.upkeep = append(result.upkeep, failures(p.growClaims(ctx), p.keepClientServices(ctx),
+	result.upkeep = append(result.upkeep, failures(renewal, p.growClaims(ctx), p.keepClientServices(ctx),
+		p.keepDynamicConfig(ctx), p.beginHistories(ctx),
 		p.keepConfigMaps(ctx), p.keepPodMonitor(ctx), p.keepConfig(ctx), p.warnOfUnknownKeys(ctx))...)
 	return result
 }

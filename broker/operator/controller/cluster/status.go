@@ -14,6 +14,7 @@ import (
 
 	"fluxmq.io/operator/api/v1alpha1"
 	"fluxmq.io/operator/plan"
+	"fluxmq.io/operator/render"
 )
 
 // describe fills the status from the plan and from the failures of the pass. It does no I/O.
@@ -26,6 +27,9 @@ func (p *pass) describe(result outcome) {
 	}
 	if p.input.Cluster != nil {
 		s.FeatureLevel = p.input.Cluster.FeatureLevel
+	}
+	if p.isApplied() && p.cluster.Spec.TLS.On() {
+		s.TLSSecret = render.TLSSecret(p.cluster)
 	}
 	p.countNodes()
 
@@ -71,7 +75,7 @@ func (p *pass) countNodes() {
 		if !pod.Deleting && !pod.ReadySince.IsZero() {
 			s.ReadyNodes++
 		}
-		if !pod.Deleting && p.isUpdated(pod.Pool, pod.Revision) {
+		if !pod.Deleting && p.isPodUpdated(pod) {
 			s.UpdatedNodes++
 		}
 	}

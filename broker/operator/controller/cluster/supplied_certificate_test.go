@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"fluxmq.io/operator/pki"
+	"fluxmq.io/operator/plan"
 )
 
 type oneSecret struct {
@@ -60,14 +63,29 @@ func TestSuppliedCertificateIsChecked(t *testing.T) {
 		p := examplePass()
 		p.cluster.Spec.TLS.ExistingSecret, p.input.Now = "own", issued.Add(c.age)
 		p.reader = oneSecret{data: map[string][]byte{"tls.crt": pair.Certificate, "tls.key": c.key, "ca.crt": c.ca}}
-		err := p.keepCertificate(t.Context())
+		err := p.checkCertificate(t.Context())
 		p.describe(outcome{})
 		if reasonOf(err) != c.reason || len(p.status.Warnings) != c.warnings {
 			t.Errorf("%s: got %v and %q", name, err, p.status.Warnings)
 		}
 		p.input.Now = p.input.Now.Add(time.Minute)
-		if later := p.keepCertificate(t.Context()); err != nil && later.Error() != err.Error() {
+		if later := p.checkCertificate(t.Context()); err != nil && later.Error() != err.Error() {
 			t.Errorf("%s: the message changes, so each pass would write the status: %v", name, later)
 		}
+	}
+}
+
+func TestCertificateMustFitTheRunningNodes(t *testing.T) {
+	p := examplePass()
+	pair, ca := pairFor100Hours(t, p.input.Now)
+	secret := &corev1.Secret{Data: map[string][]byte{"tls.crt": pair.Certificate, "tls.key": pair.Key, "ca.crt": ca}}
+	if err := p.checkFitsPeers(secret); err != nil {
+		t.Error(err)
+	}
+	if p.askError = (&tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}); p.checkFitsPeers(secret) == nil {
+		t.Error("it passes while the nodes serve another authority's certificate")
+	}
+	if p.askError, p.input.Sets = nil, []plan.Set{{Pool: "a", Replicas: 1}}; p.checkFitsPeers(secret) == nil {
+		t.Error("it passes without the pod's name")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -21,7 +22,10 @@ import (
 func (p *pass) growClaims(ctx context.Context) (firstErr error) {
 	for _, size := range p.plan.GrowClaims {
 		claim, wanted := p.claim(size.Pool, size.Node), resource.NewQuantity(size.Bytes, resource.BinarySI)
-		err := p.change(ctx, claim, func() { claim.Spec.Resources.Requests[corev1.ResourceStorage] = *wanted })
+		err := p.change(ctx, claim, func() {
+			setJSON(claim, annotationGrowth, growth{metav1.NewTime(p.input.Now), claim.Status.Capacity.Storage().Value()})
+			claim.Spec.Resources.Requests[corev1.ResourceStorage] = *wanted
+		})
 		if err == nil {
 			p.announce(ctx, corev1.EventTypeNormal, "GrowClaim", "The claim "+claim.Name+" grows to "+wanted.String()+".")
 		}
