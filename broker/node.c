@@ -45,6 +45,7 @@
 #include "broker/cluster/marker_writer.h"
 #include "broker/cluster/initial_users.h"
 #include "broker/cluster/membership.h"
+#include "broker/cluster/name_wait.h"
 #include "broker/cluster/offset_export.h"
 #include "broker/cluster/peer_names.h"
 #include "broker/cluster/unknown_txns.h"
@@ -84,6 +85,7 @@ struct node_private {
     struct node *node;
     struct acceptor *acceptor;
     struct membership *membership;
+    struct name_wait name_wait;
     struct cluster_metrics *cluster_metrics;
     struct partition_metrics *partition_metrics;
     struct load_metrics *load_metrics;
@@ -147,17 +149,26 @@ static void start_failed(void *ctx, enum err e, const char *why)
 
 /* Image and logs are there: folders that the image does not know make way before one of the same
  * name is made [H19]; those that are to be adopted it comes to know first. */
+static void join(struct node *n)
+{
+    struct node_private *p = n->private;
+
+    dir_rules_settle_copies(n);
+    if (!n->config->adopt_log_dirs)
+        log_manager_set_aside_strays(n->logs, claim_folder, n);
+    transitions_begin(n->transitions);
+    membership_join(p->membership);
+}
+
 static void join_when_loaded(struct node *n)
 {
     struct node_private *p = n->private;
 
     if (!p->raft_is_ready || !p->logs_are_ready)
         return;
-    dir_rules_settle_copies(n);
-    if (!n->config->adopt_log_dirs)
-        log_manager_set_aside_strays(n->logs, claim_folder, n);
-    transitions_begin(n->transitions);
-    membership_join(p->membership);
+    name_wait_begin(&p->name_wait);
+    if (atomic_load(&n->awaits_name) && !p->name_wait.has_joined)
+        acceptor_turn_away(p->acceptor);
 }
 
 static void report_metadata(struct node *n)
@@ -686,6 +697,7 @@ static void start_fetchers(struct node *n)
         .request_bytes_max = (size_t)c->socket_request_max_bytes,
         .connect_timeout_ns = CONNECT_TIMEOUT_NS,
         .lost_links = &n->lost_links,
+        .reserved_port = c->reserved_port,
         .layer = n->inter_broker_layer,
         .login = n->sasl_login,
     });
@@ -730,6 +742,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     p->raft_ready.run = on_raft_ready;
     p->logs_ready.run = on_logs_ready;
     p->listening.run = on_listening;
+    p->name_wait =
+        (struct name_wait){.node = n, .started_ns = env_now_ns(n->env), .may_join = join};
     p->acceptor = acceptor_new(n, o->descriptors);
 
     p->membership = membership_new(n, &(struct membership_options){.on_joined = on_joined,
@@ -985,6 +999,7 @@ static void on_left(void *ctx)
     loop_timer_stop(&p->tick);
     node_watch_stop_ticks(p->watch);
     dir_refill_end(n->dir_refill);
+    name_wait_end(&p->name_wait);
     membership_end(p->membership);
     marker_writer_end(p->markers);
     unknown_txns_end(p->unknown_txns);

@@ -1,11 +1,25 @@
 #include "broker/cli/target.h"
 
+#include <stdlib.h>
+
 #include "broker/cli/output.h"
 #include "broker/cli/profiles.h"
 
 static bool refuse(struct admin *a, const char *source, const struct errmsg *why)
 {
     admin_fail(a, EXIT_USAGE, "%s%s%s", source, source[0] != '\0' ? ": " : "", why->text);
+    return false;
+}
+
+/* It is a variable, so that one command line serves older versions too. */
+static bool read_reserved_port(struct admin *a)
+{
+    const char *text = getenv("FLUXMQ_RESERVED_PORT");
+    int32_t *port = &a->security.reserved_port;
+
+    if (text == NULL || (parse_int32(str_from(text), port) && *port >= 0 && *port <= UINT16_MAX))
+        return true;
+    admin_fail(a, EXIT_USAGE, "FLUXMQ_RESERVED_PORT: expected a port, or 0 for none");
     return false;
 }
 
@@ -94,6 +108,8 @@ bool target_choose(struct cli *cli)
     if (!client_settings_resolve(s, &why) ||
         client_security_load(&a->security, s, &why) != ERR_NONE)
         return refuse(a, place, &why);
+    if (!read_reserved_port(a))
+        return false;
 
     struct str listed = client_settings_value(s, "bootstrap.servers");
 

@@ -557,8 +557,8 @@ static void give_up_with_hint(struct connection_opening *o)
     give_up(o);
 }
 
-void connections_open(const struct client_security *security, struct connection_opening *v,
-                      int count, int grace_ms, int answer_ms)
+static void open_all(const struct client_security *security, struct connection_opening *v,
+                     int count, int grace_ms, int answer_ms)
 {
     struct pollfd waiting[NODE_ADDRESSES_MAX + 1]; /* poll() skips an entry whose fd is negative */
     int left = 0;
@@ -609,6 +609,35 @@ void connections_open(const struct client_security *security, struct connection_
                               "majority of the voters; it may also have no free file descriptor");
         give_up(&v[i]);
     }
+}
+
+/* An older node lacks the reserved port, and a firewall may close it. */
+void connections_open(const struct client_security *security, struct connection_opening *v,
+                      int count, int grace_ms, int answer_ms)
+{
+    if (security->reserved_port == 0 || count == 0) {
+        open_all(security, v, count, grace_ms, answer_ms);
+        return;
+    }
+
+    struct connection_opening *again = xcalloc((size_t)count, sizeof *again);
+    int left = 0;
+
+    for (int i = 0; i < count; i++) {
+        again[i] = v[i];
+        v[i].address.port = security->reserved_port;
+    }
+    open_all(security, v, count, grace_ms, answer_ms);
+    for (int i = 0; i < count; i++) {
+        v[i].address = again[i].address;
+        if (v[i].client == NULL)
+            again[left++] = again[i];
+    }
+    open_all(security, again, left, grace_ms, answer_ms);
+    for (int i = 0, k = 0; i < count; i++)
+        if (v[i].client == NULL)
+            v[i] = again[k++];
+    free(again);
 }
 
 void connection_set_timeout(struct connection *c, int answer_ms)

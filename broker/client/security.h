@@ -35,6 +35,7 @@ struct client_token {
 struct client_security {
     const struct client_settings *settings; /* borrowed; NULL inside a node */
     enum security_protocol protocol;
+    int32_t reserved_port;   /* the nodes' inter.broker.reserved.port, to try first; 0: none */
     struct tls_context *tls; /* NULL: the protocol has no TLS */
     /* If the protocol has SASL: */
     struct sasl_login_settings login;

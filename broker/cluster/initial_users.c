@@ -161,20 +161,29 @@ enum err initial_users_add(struct initial_users *u, struct env *env, struct str 
     return ERR_CONFIG;
 }
 
+enum err initial_users_add_password(struct initial_users *u, struct env *env, int32_t mechanism,
+                                    struct str name, struct str password, struct errmsg *why)
+{
+    struct fields f = {name, password, STR_NULL, STR_NULL, STR_NULL};
+    struct scram_credential c = {.mechanism = mechanism};
+    struct scram_keys keys;
+
+    CHECK(derive(u, env, &f, &c, &keys) == NULL); /* the password is not empty */
+    return add(u, c, why) ? ERR_NONE : ERR_CONFIG;
+}
+
 enum err initial_users_add_configured(struct initial_users *u, struct env *env,
                                       const struct config_scram_user *user, struct errmsg *why)
 {
-    struct fields f = {str_from(user->name), str_from(user->password), STR_NULL, STR_NULL,
-                       STR_NULL};
-    struct scram_credential c = {.mechanism = (int32_t)user->mechanism};
-    struct scram_keys keys;
+    int32_t mechanism = (int32_t)user->mechanism;
+    struct str name = str_from(user->name);
     struct errmsg reason;
 
     for (int i = 0; i < u->count; i++)
-        if (u->v[i].mechanism == c.mechanism && str_eq(u->v[i].user, f.name))
+        if (u->v[i].mechanism == mechanism && str_eq(u->v[i].user, name))
             return ERR_NONE;
-    CHECK(derive(u, env, &f, &c, &keys) == NULL); /* the password is not empty */
-    if (add(u, c, &reason))
+    if (initial_users_add_password(u, env, mechanism, name, str_from(user->password), &reason) ==
+        ERR_NONE)
         return ERR_NONE;
     errmsg_set(why, "KAFKA_CLIENT_USERS or KAFKA_INTER_BROKER_USER: %.300s", reason.text);
     return ERR_CONFIG;

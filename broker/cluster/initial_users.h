@@ -32,6 +32,10 @@ void initial_users_free(struct initial_users *u);
  * are salt, iterations and saltedpassword. Error: ERR_CONFIG. */
 MUST_USE enum err initial_users_add(struct initial_users *u, struct env *env, struct str argument,
                                     struct errmsg *why);
+/* The password must not be empty. Error: ERR_CONFIG. */
+MUST_USE enum err initial_users_add_password(struct initial_users *u, struct env *env,
+                                             int32_t mechanism, struct str name,
+                                             struct str password, struct errmsg *why);
 /* Adds a user of the configuration, unless `u` has it already. Error: ERR_CONFIG. */
 struct config_scram_user;
 MUST_USE enum err initial_users_add_configured(struct initial_users *u, struct env *env,

@@ -12,23 +12,27 @@
 #include "broker/cluster/initial_voters.h"
 #include "broker/commands/files.h"
 #include "broker/config/config_keys.h"
+#include "broker/os/cli_machine.h"
 #include "broker/os/env_uv.h"
 #include "storage/dir/log_manager.h"
 #include "storage/format/checkpoint.h"
 #include "broker/commands/commands.h"
 #include "broker/commands/server_process.h"
 
-#define OVERRIDES_MAX  64
-#define PATH_BYTES_MAX 4096
-#define META_BYTES_MAX ((size_t)64 << 10)
-#define ID_CHARACTERS  "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+#define OVERRIDES_MAX      64
+#define PATH_BYTES_MAX     4096
+#define META_BYTES_MAX     ((size_t)64 << 10)
+#define PASSWORD_BYTES_MAX 4096
+#define ID_CHARACTERS      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 
 struct arguments {
     const char *file, *cluster_id, *initial_controllers, *release_version;
     bool standalone, no_initial_controllers, ignore_formatted, random_uuid;
     const char *overrides[OVERRIDES_MAX];
     int override_count;
-    const char *users[INITIAL_USERS_MAX]; /* of --add-scram */
+    const char *users[INITIAL_USERS_MAX];      /* of --add-scram */
+    const char *user_files[INITIAL_USERS_MAX]; /* of --add-scram-file */
+    int user_file_count;
     int user_count;
 };
 
@@ -89,7 +93,8 @@ static int read_arguments(const struct cli *cli, struct arguments *a)
         return usage("at most 64 --override options are allowed; put the settings into the "
                      "properties file",
                      "");
-    if (!collect(cli, "--add-scram", a->users, INITIAL_USERS_MAX, &a->user_count))
+    if (!collect(cli, "--add-scram", a->users, INITIAL_USERS_MAX, &a->user_count) ||
+        !collect(cli, "--add-scram-file", a->user_files, INITIAL_USERS_MAX, &a->user_file_count))
         return usage("at most 256 --add-scram options are allowed; add more users with `fluxmq "
                      "user create`",
                      "");
@@ -448,6 +453,32 @@ static int format_directories(struct format *f)
     return ok ? EXIT_OK : EXIT_FINDING;
 }
 
+static bool read_user_file(struct format *f, const char *argument, struct errmsg *why)
+{
+    const char *equals = strchr(argument, '=');
+    char *bytes = NULL;
+    size_t size = 0;
+
+    if (equals == NULL || equals == argument) {
+        errmsg_set(why, "expected NAME=FILE");
+        return false;
+    }
+    if (cli_read_file(equals + 1, PASSWORD_BYTES_MAX, &bytes, &size, why) != ERR_NONE)
+        return false;
+
+    struct str name = {argument, (int32_t)(equals - argument)};
+    struct str password = config_trim((struct str){bytes, (int32_t)size});
+    bool ok = password.len > 0 && size <= PASSWORD_BYTES_MAX;
+
+    if (!ok)
+        errmsg_set(why, "%.300s: expected a password of 1 to %d bytes", equals + 1,
+                   PASSWORD_BYTES_MAX);
+    ok = ok && initial_users_add_password(f->users, f->env, SASL_SCRAM_SHA_512, name, password,
+                                          why) == ERR_NONE;
+    free(bytes);
+    return ok;
+}
+
 static int read_users(struct format *f)
 {
     struct errmsg why;
@@ -455,6 +486,10 @@ static int read_users(struct format *f)
     for (int i = 0; i < f->a.user_count; i++) {
         if (initial_users_add(f->users, f->env, str_from(f->a.users[i]), &why) != ERR_NONE)
             return usage("--add-scram: ", why.text);
+    }
+    for (int i = 0; i < f->a.user_file_count; i++) {
+        if (!read_user_file(f, f->a.user_files[i], &why))
+            return usage("--add-scram-file: ", why.text);
     }
     return EXIT_OK;
 }
@@ -534,6 +569,10 @@ static const struct cli_flag flags[] = {
      .help = "a SCRAM user of the new cluster, as 'SCRAM-SHA-256=[name=admin,password=SECRET]'; "
              "give the same ones on each voter",
      .aliases = "-S",
+     .repeats = true},
+    {.name = "--add-scram-file",
+     .value = "NAME=FILE",
+     .help = "the same for SCRAM-SHA-512, with the password in a file of at most 4096 bytes",
      .repeats = true},
     {.name = "--ignore-formatted",
      .help = "skip directories that are formatted, instead of failing",

@@ -17,6 +17,7 @@
 #include <strings.h>
 
 #include "broker/os/cli_machine.h"
+#include "broker/security/ip_address.h"
 #include "broker/config/config_registry.h"
 #include "broker/config/config_tier_store.h"
 #include "broker/config/config_tls.h"
@@ -361,6 +362,7 @@ static void resolve_numbers(struct config *c)
         {"broker.session.timeout.ms", &c->broker_session_timeout_ms},
         {"broker.heartbeat.interval.ms", &c->broker_heartbeat_interval_ms},
         {"socket.listen.backlog.size", &c->listen_backlog},
+        {"inter.broker.reserved.port", &c->reserved_port},
     };
     const struct {
         const char *key;
@@ -483,6 +485,16 @@ static enum err judge_pairs(const struct config *c, struct errmsg *why)
     return ERR_NONE;
 }
 
+static bool has_only_addresses(struct str list)
+{
+    char text[IP_ADDRESS_SIZE];
+
+    for (struct str item; list.len > 0 && config_list_next(&list, &item);)
+        if (str_is_null(ip_address_canonical(item, text)))
+            return false;
+    return true;
+}
+
 /* Rules beyond the table's, most of them KafkaConfig's. */
 static enum err judge_together(const struct config *c, struct errmsg *why)
 {
@@ -493,6 +505,8 @@ static enum err judge_together(const struct config *c, struct errmsg *why)
         if (expected != NULL)
             return bad(c, key, why, expected);
     }
+    if (!has_only_addresses(config_static_text(c, "advertised.host.addresses")))
+        return bad(c, "advertised.host.addresses", why, "IP addresses");
     if (config_static_text(c, "maintenance.nodes").len > 0)
         return bad(c, "maintenance.nodes", why, "no value; use `fluxmq node maintenance` instead");
     if (config_static_policy_key(c) != NULL)

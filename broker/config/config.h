@@ -145,6 +145,7 @@ struct config {
     int32_t election_timeout_ms, heartbeat_ms; /* raft */
     int32_t broker_session_timeout_ms, broker_heartbeat_interval_ms;
     int32_t listen_backlog;
+    int32_t reserved_port;                        /* inter.broker.reserved.port; 0: none */
     const char *cluster_secret, *previous_secret; /* NULL: none */
     /* NULL if the inter-broker listener has no SASL, or if no other node can join this one. */
     const struct sasl_login_settings *inter_broker_login;

@@ -19,6 +19,14 @@ const struct config_key config_broker_keys[] = {
     WORKS("adopt.log.dirs", BOOLEAN, "false", "", NULL, OURS,
           "Takes over a cleanly stopped Kafka data directory of a single node. The flag "
           "--adopt-log-dirs sets it for one start."),
+    WORKS("advertised.host.addresses", LIST, NULL, "", NULL, OURS | UNLISTED,
+          "This node's IP addresses, if they can change at a restart. The node then joins its "
+          "cluster only when the DNS resolves the full name that it advertises to other nodes to "
+          "one of them, and advertised.host.cache.ms has passed. If a partition cannot take "
+          "writes without the node, one of the two is enough, but /in-sync waits for both."),
+    WORKS("advertised.host.cache.ms", INT, "30000", "[0,]", NULL, OURS | UNLISTED,
+          "How long after this node's start other machines may have its former address in a DNS "
+          "cache. It counts only with advertised.host.addresses, and 0 turns that key off."),
     WORKS("advertised.listeners", LIST, NULL, "", NULL, 0,
           "The addresses that clients connect to, one NAME://host:port for each listener. A "
           "listener that is left out is advertised as it is bound, with this machine's name in "
@@ -339,10 +347,16 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("inter.broker.protocol.version", STRING, "4.4-IV2", "", NULL, OURS,
              "A key of Kafka 3, from which UIs read a cluster's Kafka version. DescribeConfigs "
              "always reports the default."),
+    WORKS("inter.broker.reserved.port", INT, "0", "[0,65535]", NULL, OURS | UNLISTED,
+          "A second port of the inter-broker listener, or 0 for none. It is not advertised, and "
+          "the limits of connections and their rates do not apply to it. A node tries this port "
+          "of another node first, and then the advertised one. So all nodes need the same value, "
+          "and each needs its own host."),
     WORKS("io.uring.enable", BOOLEAN, "false", "", NULL, OURS | UNLISTED,
           "Lets each worker receive and send on many plaintext connections with one system call. "
           "This saves CPU time when many clients send small requests. If the kernel does not "
-          "permit io_uring, the node logs a warning and runs without it."),
+          "permit io_uring, the node logs a warning and runs without it. An empty host stands for "
+          "all addresses of both IP families."),
     ACCEPTED("kafka.metrics.polling.interval.secs", INT, "10", "[1,]", NULL, 0,
              "Polling interval of Java metrics reporters."),
     ACCEPTED("kafka.metrics.reporters", LIST, "", "", NULL, 0,

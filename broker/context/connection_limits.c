@@ -186,12 +186,19 @@ int connection_limits_for_registry(const struct config *c, int64_t descriptors)
     return c->registry.is_on ? (int)MIN(MAX(all / 4, 1), REGISTRY_CONNECTIONS_MAX) : 0;
 }
 
-static int64_t descriptor_share(const struct config *c, int64_t descriptors)
+int64_t connection_limits_max_reserved(const struct config *c, int64_t descriptors)
 {
     if (descriptors <= 0)
         return INT64_MAX;
     return descriptors_for_connections(descriptors, c->workers) -
            connection_limits_for_registry(c, descriptors);
+}
+
+static int64_t descriptor_share(const struct config *c, int64_t descriptors)
+{
+    int64_t all = connection_limits_max_reserved(c, descriptors);
+
+    return c->reserved_port != 0 ? all - all / 16 : all;
 }
 
 int64_t connection_limits_max(const struct config *c, const struct image *i,

@@ -35,6 +35,8 @@ int64_t connection_limits_max(const struct config *c, const struct image *i,
 int64_t connection_limits_max_for_nodes(const struct config *c, const struct image *i,
                                         const struct listener_config *listener,
                                         int64_t descriptors);
+/* The same for inter.broker.reserved.port, to which all other ports leave a sixteenth. */
+int64_t connection_limits_max_reserved(const struct config *c, int64_t descriptors);
 /* How many connections the schema registry's listener may have. They take at most a quarter of the
  * descriptors for connections, and the other listeners get the rest. */
 int connection_limits_for_registry(const struct config *c, int64_t descriptors);

@@ -78,6 +78,11 @@ bool in_sync_now(struct node *n, struct errmsg *why)
 {
     struct quorum_view quorum;
 
+    if (atomic_load(&n->awaits_name)) {
+        errmsg_set(why, "node %d waits until the DNS and its caches have its address",
+                   n->config->node_id);
+        return false;
+    }
     if (!node_is_ready(n)) {
         errmsg_set(why, "node %d has not joined its cluster yet", n->config->node_id);
         return false;

@@ -101,6 +101,7 @@ struct node {
     /* TLS for each client listener and for connections between nodes. NULL means plaintext. */
     struct stream_layer *listener_layers[CONFIG_LISTENERS_MAX];
     struct stream_layer *inter_broker_layer, *controller_layer;
+    struct stream_layer *reserved_layer; /* for inter.broker.reserved.port */
     struct offences offences;
     struct sasl_listener *sasl;    /* one for each listener; NULL if none has SASL */
     struct sasl_login *sasl_login; /* at other brokers; NULL: none is needed */
@@ -113,6 +114,7 @@ struct node {
     size_t group_part_bytes; /* see node_options */
     /* Each has one writer. Any thread reads them through the functions below. */
     _Atomic bool ready;                      /* written by node.c */
+    _Atomic bool awaits_name;                /* written by name_wait.c */
     _Atomic int64_t broker_epoch;            /* written by membership.c */
     _Atomic int ports[CONFIG_LISTENERS_MAX]; /* written when the listeners are opened */
     /* When the next barrier for schema validation begins, and when the last successful one began.

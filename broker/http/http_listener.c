@@ -98,21 +98,44 @@ static enum err fail(const struct http_listener *l, const char *reason, struct e
     return ERR_IO;
 }
 
+/* One socket takes both families, whatever net.ipv6.bindv6only says. */
+static struct evconnlistener *listen_on_both_families(const struct http_listener *l)
+{
+    const struct sockaddr_in6 any = {.sin6_family = AF_INET6,
+                                     .sin6_port = htons((uint16_t)l->options.port)};
+    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    struct evconnlistener *listener = NULL;
+
+    if (fd < 0)
+        return NULL;
+    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
+    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
+    if (setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &(int){0}, sizeof(int)) == 0 &&
+        bind(fd, (const struct sockaddr *)&any, sizeof any) == 0)
+        listener = evconnlistener_new(l->base, NULL, NULL,
+                                      LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC, BACKLOG, fd);
+    if (listener == NULL)
+        (void)close(fd);
+    return listener;
+}
+
 static struct evconnlistener *listen_on(const struct http_listener *l, struct errmsg *why)
 {
     const struct http_listener_options *o = &l->options;
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
     struct addrinfo *found = NULL;
+    struct evconnlistener *listener = o->host[0] == '\0' ? listen_on_both_families(l) : NULL;
     char service[16];
 
+    if (listener != NULL)
+        return listener;
     (void)snprintf(service, sizeof service, "%d", o->port);
-    if (getaddrinfo(o->host[0] != '\0' ? o->host : NULL, service, &hints, &found) != 0) {
+    if (getaddrinfo(o->host[0] != '\0' ? o->host : "0.0.0.0", service, &hints, &found) != 0) {
         errmsg_set(why, "%s %s:%d: cannot resolve the host; check %s", o->title, o->host, o->port,
                    o->key);
         return NULL;
     }
-
-    struct evconnlistener *listener = evconnlistener_new_bind(
+    listener = evconnlistener_new_bind(
         l->base, NULL, NULL, LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE,
         BACKLOG, found->ai_addr, (int)found->ai_addrlen);
 

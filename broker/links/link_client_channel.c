@@ -560,6 +560,7 @@ static struct link_channel *channel_new(struct link_client *c, const struct link
                                   .loop = c->loop,
                                   .part = "link",
                                   .connect_timeout_ns = ns_of_ms(CONNECT_MS),
+                                  .reserved_port = c->is_local ? c->node->config->reserved_port : 0,
                                   .layer = &ch->layer,
                                   .login = c->is_local ? c->node->sasl_login : NULL,
                                   .on_change = on_change,

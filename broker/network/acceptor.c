@@ -9,11 +9,15 @@
 #include "broker/network/worker.h"
 #include "protocol/base/stream_layer.h"
 
+/* The index of inter.broker.reserved.port, after those of the configured listeners. */
+#define RESERVED CONFIG_LISTENERS_MAX
+
 struct acceptor {
     struct node *node;
-    struct listener *listeners[CONFIG_LISTENERS_MAX];
-    struct listener_context *contexts[CONFIG_LISTENERS_MAX];
-    struct message open_listeners, accept_listeners, close_listeners;
+    struct listener *listeners[RESERVED + 1];
+    struct listener_context *contexts[RESERVED + 1];
+    struct message open_listeners, turn_away, accept_listeners, close_listeners;
+    bool is_serving;
     struct message *opened;
     struct connection_rate rate;
     struct errmsg listen_error;
@@ -48,7 +52,7 @@ struct listener_context {
     struct acceptor *acceptor;
     struct node *node;
     const struct listener_config *listener;
-    int index;                /* of the listener in the configuration */
+    int index;                /* of the listener in the configuration, or RESERVED */
     struct loop_timer resume; /* set while a max.connection.creation.rate has paused the listener */
     uint64_t paused_until_ns;
 };
@@ -158,7 +162,13 @@ static void on_accept(void *ctx, struct stream *s)
     int64_t max = connection_limits_max(n->config, image, a->listener, n->connections.descriptors);
     int64_t max_per_ip = config_number(n->config, image, "max.connections.per.ip");
 
-    if (!listener_has_room(a, s) || !is_within_rates(a, s))
+    if (!a->acceptor->is_serving) {
+        stream_close(s);
+        return;
+    }
+    if (a->index == RESERVED)
+        max = max_per_ip = connection_limits_max_reserved(n->config, n->connections.descriptors);
+    else if (!listener_has_room(a, s) || !is_within_rates(a, s))
         return;
 
     bool is_over = !connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip);
@@ -188,54 +198,75 @@ static void on_accept(void *ctx, struct stream *s)
 
     struct handover *h = xcalloc(1, sizeof *h);
 
-    s = stream_layer_wrap(n->listener_layers[a->listener - n->config->listeners], s, NULL);
+    s = stream_layer_wrap(a->index == RESERVED ? n->reserved_layer : n->listener_layers[a->index],
+                          s, NULL);
     *h = (struct handover){
         .worker = w, .stream = s, .listener = a->listener, .on_probation = is_over};
     h->message.run = on_handover;
     loop_post(w->loop, &h->message);
 }
 
+static bool open_port(struct acceptor *p, const struct listener_config *c, int index, int port)
+{
+    struct node *n = p->node;
+    struct listener_context *a = xcalloc(1, sizeof *a);
+    struct listen_options o = {.host = c->host,
+                               .port = port,
+                               .backlog = n->config->listen_backlog,
+                               .for_clients =
+                                   index != RESERVED && !connection_limits_spare(n->config, c),
+                               .on_accept = on_accept,
+                               .ctx = a};
+
+    *a = (struct listener_context){.acceptor = p, .node = n, .listener = c, .index = index};
+    loop_timer_init(&a->resume, n->workers[0]->loop, on_resume);
+    if (env_listen(n->workers[0]->loop, &o, &p->listeners[index], &p->listen_error) != ERR_NONE) {
+        free(a);
+        return false;
+    }
+    p->contexts[index] = a;
+    listener_pause(p->listeners[index], true);
+    return true;
+}
+
 static void on_open_listeners(struct message *m)
 {
     struct acceptor *p = CONTAINER_OF(m, struct acceptor, open_listeners);
     struct node *n = p->node;
+    int reserved_port = n->config->reserved_port;
 
     connection_rate_init(&p->rate, n->workers[0]);
     for (int i = 0; i < n->config->listener_count; i++) {
         const struct listener_config *c = &n->config->listeners[i];
-        struct listener_context *a;
 
         if (c->controller)
             continue; /* raft_node's, on the meta thread */
-        a = xcalloc(1, sizeof *a);
-        *a = (struct listener_context){.acceptor = p, .node = n, .listener = c, .index = i};
-        loop_timer_init(&a->resume, n->workers[0]->loop, on_resume);
-
-        struct listen_options o = {.host = c->host,
-                                   .port = c->port,
-                                   .backlog = n->config->listen_backlog,
-                                   .for_clients = !connection_limits_spare(n->config, c),
-                                   .on_accept = on_accept,
-                                   .ctx = a};
-
-        if (env_listen(n->workers[0]->loop, &o, &p->listeners[i], &p->listen_error) != ERR_NONE) {
-            free(a);
+        if (!open_port(p, c, i, c->port) ||
+            (c->inter_broker && reserved_port != 0 && !open_port(p, c, RESERVED, reserved_port)))
             break;
-        }
-        p->contexts[i] = a;
-        listener_pause(p->listeners[i], true);
         atomic_store(&n->ports[i], listener_port(p->listeners[i]));
     }
     loop_post(n->meta_loop, p->opened);
+}
+
+static void resume_all(struct acceptor *p)
+{
+    for (int i = 0; i <= RESERVED; i++)
+        if (p->listeners[i] != NULL)
+            listener_pause(p->listeners[i], false);
+}
+
+static void on_turn_away(struct message *m)
+{
+    resume_all(CONTAINER_OF(m, struct acceptor, turn_away));
 }
 
 static void on_accept_listeners(struct message *m)
 {
     struct acceptor *p = CONTAINER_OF(m, struct acceptor, accept_listeners);
 
-    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
-        if (p->listeners[i] != NULL)
-            listener_pause(p->listeners[i], false);
+    p->is_serving = true;
+    resume_all(p);
 }
 
 static void on_close_listeners(struct message *m)
@@ -243,7 +274,7 @@ static void on_close_listeners(struct message *m)
     struct acceptor *p = CONTAINER_OF(m, struct acceptor, close_listeners);
 
     connection_rate_deinit(&p->rate);
-    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++) {
+    for (int i = 0; i <= RESERVED; i++) {
         if (p->listeners[i] == NULL)
             continue;
         loop_timer_stop(&p->contexts[i]->resume);
@@ -259,6 +290,7 @@ struct acceptor *acceptor_new(struct node *n, int64_t descriptors)
     p->node = n;
     n->connections.descriptors = descriptors;
     p->open_listeners.run = on_open_listeners;
+    p->turn_away.run = on_turn_away;
     p->accept_listeners.run = on_accept_listeners;
     p->close_listeners.run = on_close_listeners;
     return p;
@@ -266,7 +298,7 @@ struct acceptor *acceptor_new(struct node *n, int64_t descriptors)
 
 void acceptor_free(struct acceptor *p)
 {
-    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
+    for (int i = 0; i <= RESERVED; i++)
         free(p->contexts[i]);
     free(p);
 }
@@ -280,6 +312,11 @@ void acceptor_open(struct acceptor *p, struct message *opened)
 const char *acceptor_error(const struct acceptor *p)
 {
     return p->listen_error.text[0] != '\0' ? p->listen_error.text : NULL;
+}
+
+void acceptor_turn_away(struct acceptor *p)
+{
+    loop_post(p->node->workers[0]->loop, &p->turn_away);
 }
 
 void acceptor_start(struct acceptor *p)

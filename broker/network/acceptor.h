@@ -22,6 +22,8 @@ void acceptor_free(struct acceptor *p);
 void acceptor_open(struct acceptor *p, struct message *opened);
 /* After `opened` has run: why a port could not be bound, or NULL. */
 const char *acceptor_error(const struct acceptor *p);
+/* Closes each new connection until acceptor_start(), so that clients try another node at once. */
+void acceptor_turn_away(struct acceptor *p);
 void acceptor_start(struct acceptor *p);
 void acceptor_close(struct acceptor *p);
 

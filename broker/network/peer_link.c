@@ -12,6 +12,7 @@
 #define LOGIN_TIMEOUT_MS 10000
 #define LOGIN_POLL_MS    5  /* while the login's secret is not there yet */
 #define SESSION_PERCENT  85 /* as Kafka's clients */
+#define RESERVED_DIAL_MS 500
 
 void peer_link_init(struct peer_link *l, const struct peer_link_options *o)
 {
@@ -225,6 +226,7 @@ static void on_readable(struct peer_link *l)
 
         bool filled = n == l->in_capacity - l->in_have;
 
+        l->doubts_reserved_port = false;
         l->in_have += n;
         if (!take_frames(l) || !filled || is_buffer_shared(l))
             return;
@@ -244,6 +246,7 @@ static bool receive(struct peer_link *l, uint8_t *to, size_t size)
         lose(l);
         return false;
     }
+    l->doubts_reserved_port = false;
     l->in_have += n;
     return l->in_have == size;
 }
@@ -310,10 +313,26 @@ static void on_event(struct stream *s, unsigned events)
     l->options.on_turn(l->options.ctx);
 }
 
+static void connect_to_next_port(struct peer_link *l)
+{
+    bool is_reserved = l->options.reserved_port != 0 && !l->doubts_reserved_port;
+
+    l->doubts_reserved_port = is_reserved;
+    l->connecting.port = is_reserved ? l->options.reserved_port : l->port;
+    l->connecting.deadline_ns =
+        env_now_ns(l->options.env) +
+        (is_reserved ? ns_of_ms(RESERVED_DIAL_MS) : l->options.connect_timeout_ns);
+    loop_connect(l->options.loop, &l->connecting);
+}
+
 static void on_connected(struct connecting *c, enum err err, struct stream *s)
 {
     struct peer_link *l = CONTAINER_OF(c, struct peer_link, connecting);
 
+    if (err != ERR_NONE && l->doubts_reserved_port) {
+        connect_to_next_port(l);
+        return;
+    }
     if (err == ERR_NONE) {
         s = stream_layer_wrap(l->options.layer, s, l->host);
         l->stream = s;
@@ -341,11 +360,6 @@ void peer_link_dial(struct peer_link *l, int32_t peer, const char *host, int por
         l->options.on_change(l->options.ctx, false);
         return;
     }
-    l->connecting = (struct connecting){
-        .host = l->host,
-        .port = port,
-        .deadline_ns = env_now_ns(l->options.env) + l->options.connect_timeout_ns,
-        .done = on_connected,
-    };
-    loop_connect(l->options.loop, &l->connecting);
+    l->connecting = (struct connecting){.host = l->host, .done = on_connected};
+    connect_to_next_port(l);
 }

@@ -1,6 +1,9 @@
 /* broker/network/peer_link.h -- a connection that this node makes to another one's inter-broker
  * listener: whole frames in both directions.
  *
+ * A dial tries the reserved port first. An older node lacks that port, and a firewall may close it,
+ * so the advertised port comes next. Only a failure there is reported.
+ *
  * With SASL, the link is up only when it has logged in. If most of its session has passed at a
  * send, it logs in again (KIP-368), and holds the caller's frames back until that is done.
  *
@@ -24,6 +27,7 @@ struct peer_link_options {
     const char *part;        /* that logs: "fetcher" */
     size_t answer_bytes_max; /* a longer one ends the connection */
     uint64_t connect_timeout_ns;
+    int reserved_port;          /* inter.broker.reserved.port; 0: none */
     struct stream_layer *layer; /* NULL: plaintext */
     struct sasl_login *login;   /* NULL: no SASL */
     /* It is there; or it could not be made, or has been lost. */
@@ -45,6 +49,9 @@ struct peer_link {
     char host[256];
     int port;
     struct connecting connecting;
+    /* The reserved port was dialed last, and has sent nothing. A proxy accepts connections for a
+     * closed port too, so the next dial takes the advertised port. */
+    bool doubts_reserved_port;
     struct stream *stream; /* NULL: none */
     struct ioqueue out;    /* the caller appends whole frames, and sends */
     uint8_t *in;           /* bytes received, from the beginning of a frame on */

@@ -170,6 +170,7 @@ static struct peer_fetch *new_shard(struct fetchers *f, const struct peer *p, in
         .answer_bytes_max = (size_t)MAX(o->fetch.response_bytes_max, 0) + o->request_bytes_max +
                             ANSWER_OVERHEAD_MAX,
         .connect_timeout_ns = o->connect_timeout_ns,
+        .reserved_port = o->reserved_port,
         .layer = o->layer,
         .login = o->login,
         .lost_links = o->lost_links,

@@ -30,6 +30,7 @@ struct fetchers_options {
     struct replica_fetcher_config fetch; /* replica.fetch.*, replica.socket.timeout.ms */
     size_t request_bytes_max; /* socket.request.max.bytes: no batch of a leader's log is larger */
     uint64_t connect_timeout_ns;
+    int reserved_port;             /* see peer_link.h */
     struct stream_layer *layer;    /* NULL: plaintext */
     struct sasl_login *login;      /* NULL: no SASL */
     struct lost_links *lost_links; /* learns of lost connections to leaders; may be NULL */

@@ -1023,6 +1023,7 @@ struct peer_fetch *peer_fetch_new(const struct peer_fetch_options *o)
                                  .part = "fetcher",
                                  .answer_bytes_max = o->answer_bytes_max,
                                  .connect_timeout_ns = o->connect_timeout_ns,
+                                 .reserved_port = o->reserved_port,
                                  .layer = o->layer,
                                  .login = o->login,
                                  .on_change = on_link,

@@ -35,6 +35,7 @@ struct peer_fetch_options {
     struct replica_fetcher_config fetch;
     size_t answer_bytes_max; /* a longer one ends the connection */
     uint64_t connect_timeout_ns;
+    int reserved_port;             /* see peer_link.h */
     struct stream_layer *layer;    /* NULL: plaintext */
     struct sasl_login *login;      /* NULL: no SASL */
     struct lost_links *lost_links; /* may be NULL */

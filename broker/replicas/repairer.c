@@ -626,6 +626,7 @@ struct repairer *repairer_new(struct node *n, struct loop *loop)
                                                          .part = "repair",
                                                          .answer_bytes_max = FRAME_BYTES_MAX,
                                                          .connect_timeout_ns = ns_of_ms(CONNECT_MS),
+                                                         .reserved_port = n->config->reserved_port,
                                                          .layer = n->inter_broker_layer,
                                                          .login = n->sasl_login,
                                                          .on_change = on_link,

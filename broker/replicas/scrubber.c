@@ -824,6 +824,7 @@ struct scrubber *scrubber_new(struct node *n, struct loop *loop)
                                  .part = "scrub",
                                  .answer_bytes_max = ANSWER_BYTES_MAX,
                                  .connect_timeout_ns = CONNECT_NS,
+                                 .reserved_port = n->config->reserved_port,
                                  .layer = n->inter_broker_layer,
                                  .login = n->sasl_login,
                                  .on_change = on_link,

@@ -199,6 +199,7 @@ struct share_peer *share_peer_new(const struct share_peer_options *o)
                                  .part = "share",
                                  .answer_bytes_max = MESSAGE_BYTES_MAX,
                                  .connect_timeout_ns = ns_of_ms(CONNECT_TIMEOUT_MS),
+                                 .reserved_port = n->config->reserved_port,
                                  .layer = n->inter_broker_layer,
                                  .login = n->sasl_login,
                                  .on_change = on_change,

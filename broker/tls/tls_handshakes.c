@@ -160,7 +160,7 @@ static struct tls_stream *next_fresh(const struct tls_handshakes *h)
 
 static void queue_next_step(struct tls_stream *t)
 {
-    if (t->dialed_host != NULL || t->owner->is_for_nodes)
+    if (t->dialed_host != NULL || t->is_for_nodes)
         list_push_front(&t->handshakes->continuing, &t->queue_node);
     else
         list_push_back(&t->handshakes->continuing, &t->queue_node);
@@ -246,8 +246,7 @@ static void on_first_byte(struct tls_stream *t)
         wait_for_peer(t);
     } else if (t->in[0] == SSL3_RT_HANDSHAKE) {
         stream_want(t->inner, 0);
-        list_push_front(t->owner->is_for_nodes ? &t->handshakes->fresh_peers
-                                               : &t->handshakes->fresh,
+        list_push_front(t->is_for_nodes ? &t->handshakes->fresh_peers : &t->handshakes->fresh,
                         &t->queue_node);
     } else if (t->owner->accepts_plaintext) {
         end(t, TLS_PASSING_THROUGH);

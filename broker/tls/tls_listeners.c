@@ -44,6 +44,14 @@ static struct stream *wrap(struct stream_layer *layer, struct stream *s, const c
     return tls_stream_new(&l->owner, tls_listener_context(l), s, dialed_host);
 }
 
+static struct stream *wrap_reserved(struct stream_layer *layer, struct stream *s,
+                                    const char *dialed_host)
+{
+    s = wrap(&CONTAINER_OF(layer, struct tls_listener, reserved_layer)->layer, s, dialed_host);
+    tls_stream_prefer(s);
+    return s;
+}
+
 static struct tls_handshakes *handshakes_of(struct tls_owner *o, struct loop *loop)
 {
     struct tls_listeners *all = CONTAINER_OF(o, struct tls_listener, owner)->all;
@@ -221,6 +229,7 @@ static struct stream_layer *add(struct tls_listeners *all, const char *name, int
         return NULL;
     all->count++;
     l->layer.wrap = wrap;
+    l->reserved_layer.wrap = wrap_reserved;
     l->owner = (struct tls_owner){
         .handshakes_of = handshakes_of,
         .admit = admit,
@@ -249,6 +258,9 @@ static void add_all(struct tls_listeners *all, struct node *n)
         if (l->inter_broker)
             n->inter_broker_layer = n->listener_layers[i];
     }
+    if (n->inter_broker_layer != NULL)
+        n->reserved_layer =
+            &CONTAINER_OF(n->inter_broker_layer, struct tls_listener, layer)->reserved_layer;
     n->controller_layer = add(all, config_controller_name(c), config_controller_protocol(c),
                               FOR_CONTROLLERS, config_controller_listener(c));
     if (config_metrics_uses_tls(c))

@@ -11,7 +11,7 @@
 enum listener_use { FOR_CLIENTS, FOR_CONTROLLERS, FOR_METRICS, FOR_REGISTRY };
 
 struct tls_listener {
-    struct stream_layer layer;
+    struct stream_layer layer, reserved_layer;
     struct tls_owner owner;
     struct tls_listeners *all;
     const char *name;

@@ -457,9 +457,15 @@ struct stream *tls_stream_new(struct tls_owner *owner, struct tls_context *conte
     t->stream.ops = &tls_ops;
     t->inner = inner;
     t->owner = owner;
+    t->is_for_nodes = owner->is_for_nodes;
     t->context = context;
     t->dialed_host = dialed_host != NULL ? xstrdup(dialed_host) : NULL;
     t->notice.run = on_notice;
     ioqueue_init(&t->out);
     return &t->stream;
+}
+
+void tls_stream_prefer(struct stream *s)
+{
+    CONTAINER_OF(s, struct tls_stream, stream)->is_for_nodes = true;
 }

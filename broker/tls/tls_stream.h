@@ -48,5 +48,7 @@ struct tls_owner {
 /* Takes over `inner` and the reference to `context`. */
 struct stream *tls_stream_new(struct tls_owner *owner, struct tls_context *context,
                               struct stream *inner, const char *dialed_host);
+/* The handshake of this new stream goes before those of clients. */
+void tls_stream_prefer(struct stream *s);
 
 #endif

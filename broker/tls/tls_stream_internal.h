@@ -26,6 +26,7 @@ struct tls_stream {
     struct tls_handshakes *handshakes;
     char *dialed_host;
     enum tls_state state;
+    bool is_for_nodes; /* as in struct tls_owner */
     unsigned wanted;
     struct message notice; /* delivers an event that the socket will not report */
     bool notice_is_posted;
