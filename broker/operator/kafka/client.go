@@ -31,6 +31,8 @@ const (
 // Connection is all that a client needs to reach a cluster.
 type Connection struct {
 	Seeds []string
+	// If ReservedPort is set, each connection tries that port of its host first.
+	ReservedPort int
 	// If ClusterID is set, Controller refuses a cluster with another id.
 	ClusterID string
 	// Authority has the trusted certificates in PEM. If it is empty, the client does not use TLS.
@@ -41,17 +43,17 @@ type Connection struct {
 
 func (c Connection) equal(other Connection) bool {
 	return slices.Equal(c.Seeds, other.Seeds) && c.ClusterID == other.ClusterID && c.Authority == other.Authority &&
-		c.Username == other.Username && c.Password == other.Password
+		c.Username == other.Username && c.Password == other.Password && c.ReservedPort == other.ReservedPort
 }
 
-func (c Connection) options() ([]kgo.Opt, error) {
+func (c Connection) options(d *dialer) ([]kgo.Opt, error) {
 	if len(c.Seeds) == 0 { // franz-go would use localhost.
 		return nil, errors.New("the cluster has no brokers")
 	}
 	options := []kgo.Opt{
 		kgo.SeedBrokers(c.Seeds...),
 		kgo.ClientID("fluxmq-operator"),
-		kgo.DialTimeout(dialTimeout),
+		kgo.Dialer(d.dial),
 		kgo.RequestRetries(3),
 		kgo.RetryTimeout(requestDeadline),
 		kgo.DisableClientMetrics(),
@@ -61,7 +63,7 @@ func (c Connection) options() ([]kgo.Opt, error) {
 		if !roots.AppendCertsFromPEM([]byte(c.Authority)) {
 			return nil, errors.New("the cluster's certificate authority is not a PEM certificate")
 		}
-		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}))
+		d.tls = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
 	if c.Username != "" {
 		options = append(options, kgo.SASL(scram.Auth{User: c.Username, Pass: c.Password}.AsSha512Mechanism()))
@@ -75,6 +77,7 @@ type Client struct {
 	Admin *kadm.Client
 
 	raw        *kgo.Client
+	dialer     *dialer
 	connection Connection
 	lookup     struct { // the last result of Controller
 		sync.Mutex
@@ -86,7 +89,8 @@ type Client struct {
 
 // NewClient returns a client that connects with its first request. The caller must close it.
 func NewClient(connection Connection) (*Client, error) {
-	options, err := connection.options()
+	d := &dialer{reservedPort: connection.ReservedPort}
+	options, err := connection.options(d)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +100,7 @@ func NewClient(connection Connection) (*Client, error) {
 	}
 	admin := kadm.NewClient(raw)
 	admin.SetTimeoutMillis(TimeoutMillis)
-	return &Client{Admin: admin, raw: raw, connection: connection}, nil
+	return &Client{Admin: admin, raw: raw, dialer: d, connection: connection}, nil
 }
 
 // Close ends the connections, and fails the requests that still run.
@@ -104,6 +108,9 @@ func (c *Client) Close() { c.raw.Close() }
 
 // Authority returns the certificates that the client trusts, or "" without TLS.
 func (c *Client) Authority() string { return c.connection.Authority }
+
+// ReservedPortIsBlocked reports whether a firewall seems to keep this client from the reserved port.
+func (c *Client) ReservedPortIsBlocked() bool { return c.dialer.drops.Load() >= dropsOfFirewall }
 
 // Request sends a request to a suitable broker, and retries it until its deadline.
 func (c *Client) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {

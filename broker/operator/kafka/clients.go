@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -99,7 +98,7 @@ func (c *Clients) Close() {
 }
 
 func (c *Clients) connection(ctx context.Context, cluster *v1alpha1.FluxmqCluster) (to Connection, err error) {
-	to.Seeds, to.ClusterID = seeds(cluster), cluster.Status.ClusterID
+	to.Seeds, to.ClusterID, to.ReservedPort = seeds(cluster), cluster.Status.ClusterID, render.PortReserved
 	if cluster.Spec.TLS.On() {
 		// The spec may name a Secret that the nodes have not been given (O10).
 		name := cmp.Or(cluster.Status.TLSSecret, render.TLSSecret(cluster))
@@ -119,7 +118,8 @@ func (c *Clients) connection(ctx context.Context, cluster *v1alpha1.FluxmqCluste
 func seeds(cluster *v1alpha1.FluxmqCluster) []string {
 	var addresses []string
 	if cluster.Status.BootstrapServers != "" {
-		addresses = strings.Split(render.NamesOf(cluster).BootstrapServers(), ",")
+		names := render.NamesOf(cluster) // Only a headless Service leads to the reserved port.
+		addresses = []string{fmt.Sprintf("%s:%d", names.ServiceHost(names.BrokersService()), render.PortInternal)}
 	}
 	for _, pool := range cluster.Spec.Pools {
 		if pool.HasRole(v1alpha1.RoleBroker) {

@@ -50,7 +50,7 @@ func (r *Renderer) serverProperties(pool v1alpha1.Pool) properties {
 
 // defaultProperties are those that spec.config may replace.
 func (r *Renderer) defaultProperties() properties {
-	p := properties{}
+	p := properties{"inter.broker.reserved.port": fmt.Sprint(PortReserved)}
 	var brokers int32
 	for _, pool := range r.spec.Pools {
 		if isBroker(pool) {
@@ -134,13 +134,13 @@ func (r *Renderer) listenerProperties(pool v1alpha1.Pool) properties {
 		"listeners":                      strings.Join(bound, ","),
 		"listener.security.protocol.map": strings.Join(protocols, ","),
 		"controller.listener.names":      controllerListener.name,
-		"metrics.listener":               address("0.0.0.0", PortHTTP),
+		"metrics.listener":               address("", PortHTTP),
 	}
 	if isBroker(pool) {
 		p["inter.broker.listener.name"] = internalListener.name
 	}
 	if r.hasRegistry(pool) {
-		p["schema.registry.listener"] = address("0.0.0.0", PortRegistry)
+		p["schema.registry.listener"] = address("", PortRegistry)
 		p["schema.registry.security.protocol"] = protocol
 	}
 	return p

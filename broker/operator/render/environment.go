@@ -34,6 +34,8 @@ func (r *Renderer) environment(pool v1alpha1.Pool, nodeID corev1.EnvVar) []corev
 	env := []corev1.EnvVar{
 		nodeID,
 		fromField(hostIPVariable, "status.hostIP"),
+		// The node is not ready, and leads nothing that another can, until its name leads to this pod.
+		fromField("KAFKA_ADVERTISED_HOST_ADDRESSES", "status.podIPs"),
 		{Name: "KAFKA_NODE_ID", Value: reference(nodeIDVariable)},
 		{Name: "KAFKA_ADVERTISED_LISTENERS", Value: r.advertisedListeners(pool)},
 		// O6: a container restarts without the init container. If its volume is empty by then, a single voter would form

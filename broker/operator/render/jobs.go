@@ -72,7 +72,9 @@ func (r *Renderer) moveJob(args ...string) *batchv1.Job {
 	args = append(args, r.throttle()...)
 	// A pool with voters is never emptied, so machines that fit its template exist.
 	pool := slices.MaxFunc(r.spec.Pools, func(a, b v1alpha1.Pool) int { return cmp.Compare(a.Voters, b.Voters) })
-	return r.job(r.names.MoveJob(), pool, mounts, r.container(mounts, args...))
+	container := r.container(mounts, args...)
+	container.Env = []corev1.EnvVar{{Name: "FLUXMQ_RESERVED_PORT", Value: fmt.Sprint(PortReserved)}}
+	return r.job(r.names.MoveJob(), pool, mounts, container)
 }
 
 func (r *Renderer) job(name string, pool v1alpha1.Pool, mounts []mount, container corev1.Container) *batchv1.Job {

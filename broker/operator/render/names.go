@@ -8,6 +8,8 @@ import (
 
 // The ports of a node.
 const (
+	// PortReserved serves as PortInternal does, but only the nodes, the operator and its Jobs use it.
+	PortReserved   = 9091
 	PortInternal   = 9092
 	PortController = 9093
 	PortExternal   = 9094

@@ -14,7 +14,8 @@ import (
 // HeadlessService gives each pod a name, ready or not, because the nodes must reach each other to become ready.
 func (r *Renderer) HeadlessService() *corev1.Service {
 	return headless(r.service(r.names.HeadlessService(), r.names.NodeSelector(),
-		servicePort("internal", PortInternal), servicePort("controller", PortController), servicePort("http", PortHTTP)))
+		servicePort("internal", PortInternal), servicePort("controller", PortController), servicePort("http", PortHTTP),
+		servicePort("reserved", PortReserved)))
 }
 
 // ClientServices may be created only after MarkFormed (O6). The brokers must include those that are being emptied.

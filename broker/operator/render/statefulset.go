@@ -119,6 +119,9 @@ func (r *Renderer) serverContainer(pool v1alpha1.Pool, mounts []mount) corev1.Co
 	for _, l := range r.listeners(pool) {
 		container.Ports = append(container.Ports, containerPort(strings.ToLower(l.name), l.port))
 	}
+	if isBroker(pool) {
+		container.Ports = append(container.Ports, containerPort("reserved", PortReserved))
+	}
 	if r.hasRegistry(pool) {
 		container.Ports = append(container.Ports, containerPort("registry", PortRegistry))
 	}

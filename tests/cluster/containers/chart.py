@@ -30,7 +30,7 @@ def check_notes(release, notes):
 
 def block_replication(release, pod, verb):
     subprocess.run([*release.kubelet.network.bridge.wrapper(pod.number), "ip", "rule", verb, "ipproto", "tcp", "dport",
-                    "9092", "unreachable"], check=True)
+                    "9091-9092", "unreachable"], check=True)
 
 
 def roll(release, clients, meanwhile=lambda: None, **changes):
@@ -163,7 +163,7 @@ def check_secured(kubelet, tools):
 
 def check_single(kubelet, tools):
     """One node with the user's own Secrets."""
-    release = Release(kubelet, "single", {"replicas": 1, "voters": 1, "existingSecret": "own",
+    release = Release(kubelet, "single", {"replicas": 1, "voters": 1, "existingSecret": "own", "image": {"tag": "0.4.0"},
                                           "sasl": {"enabled": True}, "tls": {"enabled": True, "existingSecret": "own"}})
     authority, password = Authority(kubelet.directory), "p4ss/w+rd=="
     node = authority.issue("/CN=node", [f"*.{release.internal_addresses()[1][0]}", release.internal_addresses()[0][0]])

@@ -144,7 +144,7 @@ def check_rights_of_0_2_0(plane):
 
 
 def check_own_passwords(plane):
-    release = install(plane, "passwords", existingSecret="own", sasl={"enabled": True})
+    release = install(plane, "passwords", existingSecret="own", sasl={"enabled": True}, image={"tag": "0.3.0"})
     plane.call("POST", f"{release.path}/secrets", {"metadata": {"name": "own"}})
     for password, needs_arguments in (("p4ss/w+rd==", False), ("semi;colon", True)):
         plane.call("PATCH", f"{release.path}/secrets/own", {"stringData": {"admin-password": password}})

@@ -114,9 +114,11 @@ def check_passwords(plane):
     for settings, in_arguments in (("replicas=3", False), ("existingSecret=own,sasl.passwordsFrom=files", False),
                                    ("existingSecret=own", True), ("extraEnv[0].name=KAFKA_CLIENT_USERS", True),
                                    ("config.sasl.enabled.mechanisms={PLAIN,SCRAM-SHA-512}", True)):
-        pod = str(pod_of(render(plane, f"sasl.enabled=true,{settings}")))
+        pod = str(pod_of(render(plane, f"sasl.enabled=true,image.tag=0.3.0,{settings}")))
         check(("--add-scram" in pod) == ("secretKeyRef" in pod) == ("PASSWORDS_FILE" not in pod) == in_arguments,
               f"with {settings}, the passwords are in {'arguments' if in_arguments else 'files'}", pod)
+        pod = str(pod_of(render(plane, f"sasl.enabled=true,image.tag=0.4.0,{settings}")))
+        check("--add-scram-file" in pod and "PASSWORD" not in pod, "from 0.4.0, they are always in files", pod)
 
 
 def check_external_services(plane):

@@ -62,7 +62,8 @@ class Inputs:
         if found := re.fullmatch(r"metadata\.(\w+)\['(.*)'\]", path):
             return self.pod.model["metadata"].get(found[1], {}).get(found[2], "")
         part, name = path.split(".")
-        return {**self.pod.model, "status": {"hostIP": HOST, "podIP": self.pod.address}}[part][name]
+        status = {"hostIP": HOST, "podIP": self.pod.address, "podIPs": self.pod.address}
+        return {**self.pod.model, "status": status}[part][name]
 
     def variables(self, container):
         variables = {}

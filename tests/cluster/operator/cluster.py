@@ -155,7 +155,8 @@ class Cluster:
     def block_replication(self, node, blocked=True):
         """The node's latest pod serves but cannot fetch. For its next pod, call this in `kubelet.before_start`."""
         subprocess.run([*self.kubelet.network.bridge.wrapper(self.pod(node).number), "ip", "rule",
-                        "add" if blocked else "del", "ipproto", "tcp", "dport", "9092", "unreachable"], check=True)
+                        "add" if blocked else "del", "ipproto", "tcp", "dport", "9091-9092", "unreachable"],
+                       check=True)
 
     def keep_down(self, node):
         """Kills the node. Until bring_up(), neither this pod nor a later one starts it."""

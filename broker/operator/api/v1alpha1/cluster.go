@@ -111,6 +111,9 @@ type FluxmqClusterSpec struct {
 	// How Prometheus finds the nodes, which always serve their metrics on port 9644.
 	Monitoring Monitoring `json:"monitoring,omitempty"`
 
+	// Which pods may connect to the nodes.
+	NetworkPolicy NetworkPolicy `json:"networkPolicy,omitempty,omitzero"`
+
 	// The DNS domain of the Kubernetes cluster. It cannot change.
 	// +kubebuilder:default=cluster.local
 	// +kubebuilder:validation:MaxLength=63

@@ -2,6 +2,7 @@ package v1alpha1
 
 import (
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -106,4 +107,19 @@ type External struct {
 
 	// Permits the listener although SASL is off. Anyone who reaches the port can then read and delete all topics.
 	AllowWithoutSASL bool `json:"allowWithoutSasl,omitempty"`
+}
+
+// NetworkPolicy configures the cluster's NetworkPolicy.
+type NetworkPolicy struct {
+	// Whether the operator creates a NetworkPolicy. It admits the nodes, the Jobs, the operator, the peers below, and
+	// anyone to the external listener. It does not restrict outgoing connections.
+	Enabled bool `json:"enabled,omitempty"`
+
+	// The `from` entries for port 9092 and the schema registry. The default is the pods of the namespace.
+	// +kubebuilder:validation:MaxItems=64
+	Clients []networkingv1.NetworkPolicyPeer `json:"clients,omitempty"`
+
+	// The `from` entries for port 9644. The default is the pods of the namespace.
+	// +kubebuilder:validation:MaxItems=64
+	Monitoring []networkingv1.NetworkPolicyPeer `json:"monitoring,omitempty"`
 }

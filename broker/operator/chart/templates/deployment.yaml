@@ -43,6 +43,8 @@ spec:
         {{- range .Values.watchNamespaces }}
         - --namespace={{ . }}
         {{- end }}
+        env:
+        - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
         ports:
         - {name: metrics, containerPort: 8080}
         - {name: health, containerPort: 8081}

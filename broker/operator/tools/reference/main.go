@@ -66,7 +66,7 @@ func printFields(path string, object crd.JSONSchemaProps) {
 		required := strings.HasPrefix(path, "spec") && slices.Contains(object.Required, name)
 		description := strings.Join(strings.Fields(field.Description), " ")
 		fmt.Printf("| `%s.%s` | %s | %s | %s |\n", path, name, typeOf(field), defaultOf(field, required), description)
-		if !slices.Contains(opaque, name) {
+		if !slices.Contains(opaque, name) && path != "spec.networkPolicy" {
 			printFields(path+"."+name, field)
 		}
 	}

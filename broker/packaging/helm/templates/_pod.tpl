@@ -60,6 +60,8 @@ env:
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
 - name: HOST_IP
   valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+- name: KAFKA_ADVERTISED_HOST_ADDRESSES
+  valueFrom: {fieldRef: {fieldPath: status.podIPs}}
 - name: KAFKA_NODE_ID
   value: $(NODE_ID)
 - name: KAFKA_ADVERTISED_LISTENERS
@@ -121,6 +123,9 @@ spec:
     {{- if eq $passwordsFrom "arguments" }}
     - --add-scram=SCRAM-SHA-512=[name=node,password=$(NODE_PASSWORD)]
     - --add-scram=SCRAM-SHA-512=[name=admin,password=$(ADMIN_PASSWORD)]
+    {{- else if eq $passwordsFrom "format" }}
+    - --add-scram-file=node=/etc/fluxmq/secrets/node-password
+    - --add-scram-file=admin=/etc/fluxmq/secrets/admin-password
     {{- end }}
     {{- include "fluxmq.container" . | nindent 4 }}
     {{- if eq $passwordsFrom "arguments" }}
@@ -135,6 +140,7 @@ spec:
     ports:
     - {name: internal, containerPort: 9092}
     - {name: controller, containerPort: 9093}
+    - {name: reserved, containerPort: 9091}
     {{- if .Values.external.enabled }}
     - {name: external, containerPort: 9094}
     {{- end }}

@@ -13,9 +13,9 @@ inter.broker.listener.name=INTERNAL
 listeners=INTERNAL://:9092,CONTROLLER://:9093{{ if .Values.external.enabled }},EXTERNAL://:9094{{ end }}
 listener.security.protocol.map=INTERNAL:{{ $protocol }},CONTROLLER:{{ trimPrefix "SASL_" $protocol }}
 {{- if .Values.external.enabled }},EXTERNAL:{{ $protocol }}{{ end }}
-metrics.listener=0.0.0.0:9644
+metrics.listener=:9644
 {{- if (.Values.schemaRegistry).enabled }}
-schema.registry.listener=0.0.0.0:8081
+schema.registry.listener=:8081
 schema.registry.security.protocol={{ $protocol }}
 {{- end }}
 log.dirs=/var/lib/fluxmq/data
@@ -69,6 +69,7 @@ super.users={{ concat (list "User:node" "User:admin") .Values.sasl.superUsers | 
 {{- $reserved := list "node.id" "broker.id" "advertised.listeners" "log.dir" "metadata.log.dir" "metrics.security.protocol"
     "controller.quorum.bootstrap.servers" "security.inter.broker.protocol" }}
 {{- $config := ternary (dict "sasl.enabled.mechanisms" "SCRAM-SHA-512") (dict) .Values.sasl.enabled }}
+{{- $_ := set $config "inter.broker.reserved.port" "9091" }}
 {{- /* A node counts only the voters and the brokers that have registered, so an early topic would get one replica. */}}
 {{- if and (eq (int .Values.voters) 1) (gt (int .Values.replicas) 1) }}
 {{- $_ := set $config "default.replication.factor" (min 3 .Values.replicas | toString) }}

@@ -25,3 +25,4 @@ spec:
   - {name: internal, port: 9092, targetPort: internal}
   - {name: controller, port: 9093, targetPort: controller}
   - {name: http, port: 9644, targetPort: http}
+  - {name: reserved, port: 9091, targetPort: reserved}
