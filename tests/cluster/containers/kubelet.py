@@ -57,6 +57,7 @@ class Kubelet:
             pod.kill()
         for thread in self.threads:
             thread.join(PATIENCE)
+        self.storage.close()
 
     def note_crash(self, text):
         if not self.allows_crashes:

@@ -1,5 +1,7 @@
 """The stand-in for the kubelet shows the faults that the tests of the chart and of the operator rely on. Needs root."""
 
+import shutil
+
 import pytest
 
 from tests.cluster.containers.control_plane import ControlPlane, find_programs
@@ -73,8 +75,10 @@ def start_server(kubelet):
 def check_volumes(kubelet, pod):
     kubelet.plane.call("PATCH", f"{CORE}/secrets/files", {"stringData": {"key": "new"}})
     expect(kubelet, lambda: (pod.volumes["files"] / "key").read_text() == "new", "a mounted Secret is refreshed")
+    check(shutil.disk_usage(pod.volumes["data"]).total == 1 << 30, "a volume has the size of its claim")
     kubelet.plane.call("PATCH", CLAIM, {"spec": {"resources": {"requests": {"storage": "2Gi"}}}})
     expect(kubelet, lambda: kubelet.plane.find(CLAIM)["status"]["capacity"]["storage"] == "2Gi", "a claim grows")
+    check(shutil.disk_usage(pod.volumes["data"]).total == 2 << 30, "and so does its volume")
     kubelet.storage.lost.add(pod.volumes["data"].name)
     expect(kubelet, lambda: not status(kubelet, "server")["ready"], "a lost volume stops its pod")
     kubelet.storage.lost.clear()
@@ -86,10 +90,20 @@ def check_volumes(kubelet, pod):
     expect(kubelet, lambda: not pod.volumes["data"].exists(), "deleting a claim deletes its files")
 
 
+def check_cache(network):
+    network.cache_seconds, network.names = 3600, {"old": ["1"]}
+    first = [network.answer(name, []) for name in ("old", "new")]
+    network.names = {"old": ["2"], "new": ["3"]}
+    check([network.answer(name, []) for name in ("old", "new")] == first == [["1"], []], "the DNS keeps its answers")
+    network.cache_seconds = 0
+    check(network.answer("new", []) == ["3"], "until they expire")
+
+
 def test_faults(fluxmq, tmp_path):
     programs = find_programs()
     namespaces.enter(["mount", "net"])
     network = Network(tmp_path)
+    check_cache(network)
     kubelet = Kubelet(ControlPlane(programs, tmp_path), Image(fluxmq, tmp_path), network, tmp_path)
     check_jobs(kubelet)
     check_volumes(kubelet, start_server(kubelet))

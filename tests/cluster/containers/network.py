@@ -8,6 +8,8 @@ import select
 import socket
 import subprocess
 import threading
+import time
+from types import SimpleNamespace
 
 from tests.support.harness import netns
 from tests.support.harness.name_server import NameServer
@@ -15,6 +17,7 @@ from tests.support.harness.name_server import NameServer
 HOST = netns.Network.address(netns.CLIENTS)
 SERVICE_RANGE = "10.77.0.224/27"  # above the containers' addresses
 CONTAINERS_MAX = 213
+CACHE_SECONDS = 30  # as CoreDNS with `ttl 30` and `cache 30`
 
 
 def in_background(function, *arguments):
@@ -24,12 +27,29 @@ def in_background(function, *arguments):
 
 
 class Network(NameServer):
+    """The DNS keeps each answer for `cache_seconds`, also "no such name"."""
+
     def __init__(self, directory):
+        self.cache_seconds, self.answers = CACHE_SECONDS, {}
         self.bridge, self.made = netns.Network(0), 0
         # Otherwise the bridge would take the address of one of its ports, which come and go.
         subprocess.run(["ip", "link", "set", "br0", "address", "02:00:00:00:00:01"], check=True)
         super().__init__(directory, HOST)
         self.resolv_conf.write_text(self.resolver("default"))
+
+    @property
+    def names(self):
+        return SimpleNamespace(get=self.answer)
+
+    @names.setter
+    def names(self, published):
+        vars(self)["names"] = published
+
+    def answer(self, name, default):
+        now = time.monotonic()
+        if name not in self.answers or now >= self.answers[name][0] + self.cache_seconds:
+            self.answers[name] = now, vars(self)["names"].get(name, default)
+        return self.answers[name][1]
 
     @staticmethod
     def resolver(namespace):

@@ -140,7 +140,8 @@ class Pod:
         message.write_text("")
         message.chmod(0o666)
         paths = {mount["mountPath"]: self.volumes[mount["name"]] / mount.get("subPath", "") for mount in mounts}
-        paths.update({spec["terminationMessagePath"]: message, "/etc/resolv.conf": self.directory / "resolv.conf"})
+        paths.update({spec["terminationMessagePath"]: message, "/etc/resolv.conf": self.directory / "resolv.conf",
+                      "/etc/hosts": self.directory / "hosts"})
         return Container(image, self.kubelet.network, self.number, self.name, arguments, variables, paths,
                          (context.get("runAsUser", image.user[0]), context.get("runAsGroup", image.user[1])),
                          command, [mount["mountPath"] for mount in mounts if mount.get("readOnly")])
@@ -219,14 +220,23 @@ class Pod:
             self.pause(1)
         if self.is_server and not self.status.address:
             self.kubelet.before_start(self)
+        for path in self.volumes.values():
+            self.kubelet.storage.mount(path)
         self.status.address = self.address
         self.report()
         for spec in [*self.spec.get("initContainers", []), main]:
             if not self.run_with_restarts(spec):
                 return
 
+    def write_hosts(self):
+        """As under a real kubelet, a pod finds its own full name without the DNS."""
+        subdomain, namespace = self.spec.get("subdomain"), self.model["metadata"]["namespace"]
+        full = f"{self.name}.{subdomain}.{namespace}.svc.cluster.local " if subdomain else ""
+        (self.directory / "hosts").write_text(f"127.0.0.1 localhost\n{self.address} {full}{self.name}\n")
+
     def run(self):
         self.directory.mkdir()
+        self.write_hosts()
         (self.directory / "resolv.conf").write_text(self.kubelet.network.resolver(self.model["metadata"]["namespace"]))
         try:
             while not self.has_ended:
