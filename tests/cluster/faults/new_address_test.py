@@ -50,6 +50,7 @@ def formed(fluxmq, dns, count=3):
 
 def move_first_node(c, cache_ms):
     assert c.stop(1) == 0
+    patiently(lambda: all(1 not in c.partitions(["t"], by=i)["t", 0].isr for i in c.running()), what="it leaves the ISR")
     place(c, 1, NEW_ADDRESS)
     c.nodes[1].properties.update({"advertised.host.addresses": NEW_ADDRESS, "advertised.host.cache.ms": cache_ms})
     c.launch([1])

@@ -1,5 +1,7 @@
 """A port without a host takes both IP families, or IPv4 alone if the kernel has no IPv6."""
 
+import contextlib
+import functools
 import socket
 from pathlib import Path
 
@@ -14,6 +16,11 @@ pytestmark = [pytest.mark.namespaces("net"), pytest.mark.light]
 ONLY_IPV6 = Path("/proc/sys/net/ipv6/bindv6only")  # Each network namespace has its own.
 
 
+def accepts(host, port):
+    with contextlib.suppress(ConnectionRefusedError), socket.create_connection((host, port)):
+        return True
+
+
 def assert_listens(fluxmq, hosts, environment=None):
     with Broker(fluxmq, environment=environment, metrics_host="[]") as node:  # That is the empty host.
         node.properties = {"listeners": f"PLAINTEXT://:{node.port},CONTROLLER://{node.host}:{node.controller_port}",
@@ -22,7 +29,7 @@ def assert_listens(fluxmq, hosts, environment=None):
         node.start()
         for host in hosts:
             for port in (node.port, 9091, node.metrics_port, 8081):
-                patiently(lambda address=(host, port): socket.create_connection(address), 20, what=f"{host} {port}").close()
+                patiently(functools.partial(accepts, host, port), what=f"{host} has the port {port}")
 
 
 @pytest.mark.skipif(not ONLY_IPV6.exists(), reason="it needs IPv6")
