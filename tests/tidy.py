@@ -39,7 +39,7 @@ SYSTEM_FILES = {
     "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/commands/server_process.c",
     "broker/http/http_connections.c", "broker/os/http_connection.c", "broker/os/audit_file.c",
     "broker/os/s3_client.c", "broker/os/s3_credentials.c", "broker/os/s3_key_source.c", "broker/os/s3_store.c",
-    "broker/security/ip_address.c", "broker/os/process_metrics.c", "broker/cli/terminal.c", "broker/text/units.c",
+    "broker/config/ip_address.c", "broker/os/process_metrics.c", "broker/cli/terminal.c", "broker/text/units.c",
     "broker/os/clock.c", "broker/os/interrupt.c", "broker/client/connection.c", "broker/client/security.c",
     "broker/client/settings.c", "broker/cli/profiles.c", "broker/tls/system_trust.c", "broker/packaging/old_glibc.c",
     # These three use the calendar of <time.h>, and not its clocks.

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "broker/config/config_keys.h"
-#include "broker/security/ip_address.h"
+#include "broker/config/ip_address.h"
 #include "protocol/base/elapsed.h"
 
 #define POLL_MS 250

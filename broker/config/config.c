@@ -17,7 +17,7 @@
 #include <strings.h>
 
 #include "broker/os/cli_machine.h"
-#include "broker/security/ip_address.h"
+#include "broker/config/ip_address.h"
 #include "broker/config/config_registry.h"
 #include "broker/config/config_tier_store.h"
 #include "broker/config/config_tls.h"

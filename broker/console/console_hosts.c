@@ -6,7 +6,7 @@
 
 #include "broker/config/config_authorizer.h"
 #include "broker/config/config_keys.h"
-#include "broker/security/ip_address.h"
+#include "broker/config/ip_address.h"
 #include "broker/security/sasl_server.h"
 
 #define HOST_NAME_SIZE 256

@@ -6,7 +6,7 @@
 #define FLUXMQ_BROKER_CONSOLE_SESSIONS_H
 
 #include "broker/config/sasl_settings.h"
-#include "broker/security/ip_address.h"
+#include "broker/config/ip_address.h"
 
 #define CONSOLE_SESSIONS_MAX          64
 #define CONSOLE_SESSIONS_PER_USER_MAX 8

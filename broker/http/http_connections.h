@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "broker/security/ip_address.h"
+#include "broker/config/ip_address.h"
 #include "protocol/base/metrics.h"
 
 #define HTTP_CONNECTIONS_MAX 64 /* of the metrics listener */

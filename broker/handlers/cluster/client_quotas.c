@@ -11,7 +11,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
 #include "broker/network/request_audit.h"
-#include "broker/security/ip_address.h"
+#include "broker/config/ip_address.h"
 #include "broker/security/quota_entity.h"
 
 #define ALTER_TIMEOUT_MS 30000

@@ -1,4 +1,4 @@
-#include "broker/security/ip_address.h"
+#include "broker/config/ip_address.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* broker/security/ip_address.h -- IP addresses as text.
+/* broker/config/ip_address.h -- IP addresses as text.
  *
  * Thread: any; nothing here has state.
  */
