@@ -1,9 +1,8 @@
 #include "broker/cli/target.h"
 
-#include <stdlib.h>
-
 #include "broker/cli/output.h"
 #include "broker/cli/profiles.h"
+#include "broker/os/cli_machine.h"
 
 static bool refuse(struct admin *a, const char *source, const struct errmsg *why)
 {
@@ -14,7 +13,7 @@ static bool refuse(struct admin *a, const char *source, const struct errmsg *why
 /* It is a variable, so that one command line serves older versions too. */
 static bool read_reserved_port(struct admin *a)
 {
-    const char *text = getenv("FLUXMQ_RESERVED_PORT");
+    const char *text = cli_variable("FLUXMQ_RESERVED_PORT");
     int32_t *port = &a->security.reserved_port;
 
     if (text == NULL || (parse_int32(str_from(text), port) && *port >= 0 && *port <= UINT16_MAX))

@@ -131,3 +131,8 @@ int64_t cli_memory_limit(void)
 {
     return cgroup_memory_limit(read_kernel_file, NULL);
 }
+
+const char *cli_variable(const char *name)
+{
+    return getenv(name);
+}

@@ -34,6 +34,9 @@ struct config_files {
 
 extern const struct config_files cli_config_files;
 
+/* A variable of the environment, or NULL. */
+const char *cli_variable(const char *name);
+
 /* Cores that this process may run on, at least 1. */
 int cli_core_count(void);
 /* The limits of this process's container or service (cgroup.h). INT64_MAX: there is none. */

@@ -6,6 +6,7 @@ import socket
 from tests.cluster.operator import process
 from tests.cluster.operator.cluster import pool
 from tests.cluster.operator.marks import SCENARIO
+from tests.cluster.operator.upgrade_test import close_reserved_port
 from tests.support.harness.checks import check
 from tests.support.harness.wire import kafka as wire
 
@@ -48,6 +49,14 @@ def test_clients_at_their_limit(rig):
         cluster.patch_pool(replicas=2)
         rig.wait(lambda: any(list(p.replicas) == [1] for p in wire.metadata(held[0], ["orders"]).topics[0].partitions),
                  "the operator, its Job and a follower get through, and move a replica")
+
+
+def test_a_job_behind_a_closed_reserved_port(rig):
+    rig.kubelet.before_start = close_reserved_port
+    cluster = rig.cluster(pools=[pool(replicas=2, voters=1)]).wait_settled()
+    load = cluster.start_load(replication_factor=1)
+    cluster.patch_pool(replicas=1)
+    cluster.wait_settled().check_load(load)
 
 
 def test_network_policy(rig):

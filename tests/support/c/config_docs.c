@@ -49,7 +49,7 @@ static const struct subject working_subjects[] = {
      "node.id,broker.*,process.roles,controller.quorum.*,raft.*,workers,maintenance.nodes,"
      "config.providers,cluster.healing*"},
     {"Listeners and connections", "[Limits](limits.md#connections-and-requests) has the errors.",
-     "listener*,advertised.listeners,host,port,controller.listener.names,inter.broker.*,"
+     "listener*,advertised.*,host,port,controller.listener.names,inter.broker.*,"
      "security.inter.broker.*,connection*,max.connection*,socket.*,queued.*,io.uring.*,fetch.*,"
      "max.incremental.*,max.request.*"},
     {"Storage", "See [Disks](../operate/disks.md).",
