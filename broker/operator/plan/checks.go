@@ -48,7 +48,7 @@ func (v *view) checkNode(n node, readyFor time.Duration) decision {
 
 func (v *view) explainNotInSync(p *Pod) decision {
 	s := waiting
-	if v.overdue(p.RunningSince) {
+	if v.startIsOverdue(p) {
 		s = blocked
 	}
 	switch {

@@ -140,6 +140,7 @@ func noClaims(in *Input)      { in.Claims = nil }
 func unformed(in *Input)      { in.Secret.Formed = false }
 func reapplied(in *Input)     { in.Sets, in.Pods, in.Cluster, in.ClusterID = nil, nil, nil, "" }
 func paused(in *Input)        { in.Spec.Paused = true }
+func longNameWait(in *Input)  { in.NameWait = time.Hour }
 func larger(in *Input)        { in.Spec.Pools[0].StorageBytes = 20 }
 func unbalanced(in *Input)    { in.Record.RebalancePending = true }
 func noRebalance(in *Input)   { in.Spec.RebalanceOnScaleUp = false }

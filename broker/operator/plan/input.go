@@ -9,6 +9,8 @@ type Input struct {
 	// ReadyFor is how long the other pods must have been ready before a pod stops (O2). It is also
 	// the pause before a failed MoveJob runs again. A pod has ten times as long to start.
 	ReadyFor time.Duration
+	// NameWait is how long a restarted node waits for DNS caches. A pod has at least twice as long to start.
+	NameWait time.Duration
 
 	Spec   Spec
 	Record Record

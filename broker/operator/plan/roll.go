@@ -112,7 +112,7 @@ func (v *view) restart(p *Pod) decision {
 	kind, d := EvictPod, v.checkReturns(p.node())
 	switch {
 	case d.state != done:
-	case !p.joined() && !v.overdue(p.RunningSince):
+	case !p.joined() && !v.startIsOverdue(p):
 		d = decide(waiting, "NodeNotReady", "node %d is starting, and may be recovering its logs", p.Node)
 	case p.Health == Joining:
 		// It serves no partition. If several pods are like this, O2 and the budget would never let one go.

@@ -117,6 +117,8 @@ func TestRepair(t *testing.T) {
 			"blocked ClaimDeleted", ""},
 		{"a recovering pod is left alone", given(rolling, health(Joining, 2), justStarted(2)),
 			"waiting NodeNotReady", "recovering"},
+		{"so is one that waits for the DNS", given(rolling, health(Joining, 2), longNameWait),
+			"waiting NodeNotReady", "recovering"},
 		{"two pods never join", given(rolling, health(Joining, 2, 3)), "DeletePod a pod3 in Restart", ""},
 		{"a pod that has not joined may vote", given(rolling, health(Joining, 1, 2)), "blocked QuorumAtRisk", ""},
 		{"no pod joins", given(rolling, health(Joining, 0, 1, 2, 3), unreachable), "DeletePod a pod3 in Restart", ""},

@@ -190,6 +190,10 @@ func (v *view) lasted(since time.Time, d time.Duration) bool {
 func (v *view) overdue(since time.Time) bool { return v.lasted(since, startFactor*v.pause()) }
 func (v *view) pause() time.Duration         { return max(v.ReadyFor, pauseMin) }
 
+func (v *view) startIsOverdue(p *Pod) bool {
+	return v.overdue(p.RunningSince) && v.lasted(p.RunningSince, 2*v.NameWait)
+}
+
 // nameNodes returns "node 3" or "nodes 3, 4".
 func nameNodes(ids []int32) string {
 	words := make([]string, len(ids))

@@ -2,7 +2,9 @@ package render
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -66,6 +68,15 @@ func (r *Renderer) defaultProperties() properties {
 		p[mechanismsKey] = Mechanism
 	}
 	return p
+}
+
+// NameWait is how long a restarted node waits for DNS caches before it joins.
+func NameWait(c *v1alpha1.FluxmqCluster) time.Duration {
+	ms, err := strconv.ParseInt(strings.TrimSpace(string(c.Spec.Config["advertised.host.cache.ms"])), 10, 32)
+	if err != nil {
+		ms = 30_000 // the node's default
+	}
+	return time.Duration(ms) * time.Millisecond
 }
 
 func (r *Renderer) nodeProperties(pool v1alpha1.Pool) properties {

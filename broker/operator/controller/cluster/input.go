@@ -28,6 +28,7 @@ func (p *pass) inputAt(now time.Time) plan.Input {
 	in := plan.Input{
 		Now:       now,
 		ReadyFor:  time.Duration(*p.cluster.Spec.MinReadySeconds) * time.Second,
+		NameWait:  render.NameWait(p.cluster),
 		Spec:      p.specInput(),
 		Record:    recordOf(p.cluster.Status),
 		ClusterID: p.cluster.Status.ClusterID,
