@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
@@ -39,6 +40,7 @@ type Connection struct {
 	Authority string
 	// If Username is empty, the client does not use SASL. The mechanism is SCRAM-SHA-512.
 	Username, Password string
+	usesPlain          bool // in place of SCRAM
 }
 
 func (c Connection) equal(other Connection) bool {
@@ -65,7 +67,9 @@ func (c Connection) options(d *dialer) ([]kgo.Opt, error) {
 		}
 		d.tls = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
-	if c.Username != "" {
+	if c.usesPlain {
+		options = append(options, kgo.SASL(plain.Auth{User: c.Username, Pass: c.Password}.AsMechanism()))
+	} else if c.Username != "" {
 		options = append(options, kgo.SASL(scram.Auth{User: c.Username, Pass: c.Password}.AsSha512Mechanism()))
 	}
 	return options, nil

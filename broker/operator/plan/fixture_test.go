@@ -195,3 +195,5 @@ func checkRules(t *testing.T, rules []rule) {
 		})
 	}
 }
+
+func existing(id string) func(*Input) { return func(in *Input) { in.Spec.ExistingClusterID = id } }

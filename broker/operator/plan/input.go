@@ -31,6 +31,9 @@ type Input struct {
 
 // Spec is the part of a FluxmqCluster that decisions depend on.
 type Spec struct {
+	// ExistingClusterID, if set, is the only id that the cluster may have. It allows a new Secret for kept claims.
+	ExistingClusterID string
+
 	Pools              []Pool
 	Paused             bool
 	RebalanceOnScaleUp bool

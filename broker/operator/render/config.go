@@ -47,7 +47,7 @@ func (r *Renderer) ConfigMap(pool v1alpha1.Pool) *corev1.ConfigMap {
 // serverProperties lacks node.id and advertised.listeners, which each pod has in its variables.
 func (r *Renderer) serverProperties(pool v1alpha1.Pool) properties {
 	return merged(r.defaultProperties(), r.spec.Config.Strings(),
-		r.nodeProperties(pool), r.listenerProperties(pool), r.securityProperties(pool))
+		r.nodeProperties(pool), r.listenerProperties(pool), r.securityProperties(pool), r.recoveryProperties(pool))
 }
 
 // defaultProperties are those that spec.config may replace.

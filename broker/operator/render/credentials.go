@@ -52,6 +52,8 @@ type Identity struct {
 	ClusterID string
 	// Formed says that an empty volume can only join the cluster.
 	Formed bool
+	// Recovering says that the passwords replace lost ones, and that the cluster may not have them yet.
+	Recovering bool
 }
 
 // SecretError means that a kept Secret cannot be used.
@@ -71,7 +73,7 @@ func SuperUsers(c *v1alpha1.FluxmqCluster) []string {
 	return slices.Compact(users)
 }
 
-// NewCredentials returns the Secret of a new cluster, with a random id and random passwords.
+// NewCredentials returns a Secret with random passwords. Its cluster id is random too, unless the resource names one.
 func NewCredentials(c *v1alpha1.FluxmqCluster) *corev1.Secret {
 	names := NamesOf(c)
 	var initial []string
@@ -86,6 +88,9 @@ func NewCredentials(c *v1alpha1.FluxmqCluster) *corev1.Secret {
 	if c.Spec.SASL.On() {
 		data[KeyAdminPassword], data[KeyOperatorPassword], data[keyNodePassword] = rand.Text(), rand.Text(), rand.Text()
 		data[keyInitialPasswords] = data[KeyAdminPassword] + "," + data[KeyOperatorPassword]
+	}
+	if c.Spec.ExistingClusterID != "" {
+		adoptVolumes(c, data)
 	}
 	data[keyAdminProperties] = commandConfig(c, AdminUser, KeyAdminPassword)
 	data[keyOperatorProperties] = commandConfig(c, OperatorUser, KeyOperatorPassword)
@@ -107,7 +112,7 @@ func ReadIdentity(secret *corev1.Secret) (Identity, error) {
 	case flag != joinFlag && !strings.HasPrefix(flag, formFlag):
 		invalid = keyFormatFlag
 	default:
-		return Identity{ClusterID: id, Formed: flag == joinFlag}, nil
+		return Identity{ClusterID: id, Formed: flag == joinFlag, Recovering: secret.Data[keyRecovering] != nil}, nil
 	}
 	return Identity{}, &SecretError{secret.Name, "has no valid " + invalid +
 		"; restore it from a backup, or choose another name for the cluster if it belongs to something else"}
@@ -127,7 +132,27 @@ func CheckFixed(c *v1alpha1.FluxmqCluster, secret *corev1.Secret) error {
 				"delete the resource and apply it with the earlier value", fields[field], secret.Name, kept)}
 		}
 	}
+	for _, pool := range c.Spec.Pools {
+		if !isBroker(pool) && slices.Contains(strings.Split(secret.Annotations[AnnotationBrokerPools], ","), pool.Name) {
+			return &FieldError{"spec.pools.roles", fmt.Sprintf("lacks broker in the pool %s, whose nodes are brokers; "+
+				"delete the resource with --cascade=orphan, and apply it with the earlier value", pool.Name)}
+		}
+	}
 	return nil
+}
+
+// AnnotationBrokerPools is on the credentials, and has the BrokerPools with which the cluster has run.
+const AnnotationBrokerPools = "fluxmq.io/broker-pools"
+
+// BrokerPools names the pools whose voters are brokers too. Such a node refuses to start as a dedicated controller.
+func BrokerPools(c *v1alpha1.FluxmqCluster) string {
+	var names []string
+	for _, pool := range c.Spec.Pools {
+		if isBroker(pool) && pool.Voters > 0 {
+			names = append(names, pool.Name)
+		}
+	}
+	return strings.Join(names, ",")
 }
 
 func fixedFields(c *v1alpha1.FluxmqCluster) map[string]string {

@@ -21,7 +21,7 @@ func TestAClusterFormsOnce(t *testing.T) {
 
 	MarkFormed(secret)
 	after, _ := ReadIdentity(secret)
-	equal(t, "identity", after, Identity{before.ClusterID, true})
+	equal(t, "identity", after, Identity{ClusterID: before.ClusterID, Formed: true})
 	for _, pool := range c.Spec.Pools {
 		set := New(c, testID).StatefulSet(pool, 3)
 		equal(t, "the template can form a cluster", strings.Contains(set.String(), formFlag), false)

@@ -16,6 +16,9 @@ import (
 
 // Renderer makes the objects of one cluster.
 type Renderer struct {
+	// Recovering is that of the Identity.
+	Recovering bool
+
 	cluster   *v1alpha1.FluxmqCluster
 	spec      *v1alpha1.FluxmqClusterSpec
 	names     Names

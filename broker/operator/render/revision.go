@@ -32,6 +32,7 @@ type restartInputs struct {
 	External    *externalInputs               `json:",omitempty"`
 	Resources   corev1.ResourceRequirements
 	PodTemplate v1alpha1.PodTemplate
+	Recovering  bool `json:",omitempty"`
 }
 
 type externalInputs struct {
@@ -87,6 +88,7 @@ func (r *Renderer) revisionWith(pool v1alpha1.Pool, config v1alpha1.Config) stri
 		Resources:   pool.Resources.Requirements(),
 		TLSSecret:   r.spec.TLS.ExistingSecret,
 		PodTemplate: pool.PodTemplate,
+		Recovering:  r.hasRecoveryLogin(pool),
 	}
 	if external := r.spec.External; r.hasExternal(pool) {
 		inputs.External = &externalInputs{external.Type, external.Host, external.Port}

@@ -213,3 +213,17 @@ def test_with_promtool(tmp_path):
     run_case("FluxmqSalvageEvicted", Case(before_first_scrape, 0, NODE), tmp_path)
     new_series = {'fluxmq_sharegroup_lost_records_total{group="g"}': (None, 9)}
     run_case("FluxmqShareRecordsLost", Case(new_series, 0, GROUP), tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("monitoring_programs")
+@pytest.mark.parametrize(("name", "samples", "due"), [
+    ("FluxmqClusterStalled", "1x2 0x16 1x4 stale _ 1x20", 30),  # a short stall, and then a long one with a restart
+    ("FluxmqOperatorSilent", "0x4 stale _ 0x12 stale _x20", 24)], ids=["stalled", "silent"])
+def test_rules_of_the_operator(tmp_path, name, samples, due):
+    series = 'fluxmq_operator_cluster_condition{cluster_namespace="kafka",cluster_name="main",condition="Stalled"}'
+    fires = {"expr": f'count(ALERTS{{alertname="{name}",alertstate="firing"}})', "eval_time": f"{due}m",
+             "exp_samples": [{"labels": "{}", "value": 1}]}
+    run_promtool([{"interval": "1m", "input_series": [{"series": series, "values": samples}],
+                   "promql_expr_test": [expectation(name, due - 1), fires]}],
+                 tmp_path, f"{name} fires after {due} minutes", rules=ROOT / "broker/operator/alerts.yml")

@@ -58,3 +58,12 @@ def test_smaller_resource(rig):
     check(cluster.claim_uids() == claims, "all four claims are kept")
     for load in loads:
         cluster.check_load(load)
+
+
+def test_other_roles(rig):
+    cluster = rig.cluster(pools=[pool(replicas=1, voters=1)]).wait_settled()
+    pods = cluster.uids()
+    assert rig.kubectl("delete", "fluxmqcluster", "main", "--cascade=orphan").returncode == 0
+    rig.cluster(pools=[pool(replicas=1, voters=1, roles=["controller"]), pool("b", firstId=10, replicas=1, voters=0)])
+    cluster.wait_condition("Blocked", words="spec.pools.roles")
+    rig.check_stays(lambda: cluster.uids() == pods, "no pod is stopped or added")

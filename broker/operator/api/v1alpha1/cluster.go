@@ -25,7 +25,9 @@ type FluxmqCluster struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	Spec   FluxmqClusterSpec   `json:"spec"`
+	Spec FluxmqClusterSpec `json:"spec"`
+	// The default keeps deployment tools waiting until the operator has seen the resource.
+	// +kubebuilder:default={observedGeneration:-1}
 	Status FluxmqClusterStatus `json:"status,omitempty"`
 }
 
@@ -120,6 +122,10 @@ type FluxmqClusterSpec struct {
 	// +kubebuilder:validation:XValidation:rule=`!format.dns1123Subdomain().validate(self).hasValue()`,message="clusterDomain must be a DNS name."
 	// +kubebuilder:validation:XValidation:rule=`self == oldSelf`,message="clusterDomain cannot change, because the voters' addresses contain it."
 	ClusterDomain string `json:"clusterDomain,omitempty"`
+
+	// The id of the cluster that the volumes hold. If its credentials are lost, the operator makes new ones.
+	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9_-]{22}$`
+	ExistingClusterID string `json:"existingClusterId,omitempty"`
 
 	// The level to which the feature `fluxmq.version` is raised once all pods are updated. That cannot be undone. If the
 	// field is not set, the level stays as it is.

@@ -7,7 +7,7 @@ type FluxmqClusterStatus struct {
 	// The generation of the resource that this status describes.
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 
-	// Available, Progressing and Blocked.
+	// Available, Progressing and Blocked, and for deployment tools Ready, Reconciling and Stalled.
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`

@@ -26,16 +26,12 @@ const (
 	ClusterLabel = "fluxmq.io/cluster"
 )
 
-// The types of conditions. A cluster has the first three, and a topic or a user has the last.
+// The types of conditions. Only a cluster has the first three. Deployment tools read the others.
 const (
 	ConditionAvailable   = "Available"
 	ConditionProgressing = "Progressing"
 	ConditionBlocked     = "Blocked"
 	ConditionReady       = "Ready"
-)
-
-// Deployment tools read these conditions of a resource that is not ready.
-const (
 	ConditionReconciling = "Reconciling"
 	ConditionStalled     = "Stalled"
 )

@@ -161,6 +161,11 @@ spec:
                     lower-case letters, digits, dots, dashes and underscores.''.format([self.filter(k,
                     !k.matches(''^[a-z0-9][a-z0-9._-]{0,248}$''))[0]])'
                   rule: '!self.exists(k, !k.matches(''^[a-z0-9][a-z0-9._-]{0,248}$''))'
+              existingClusterId:
+                description: The id of the cluster that the volumes hold. If its credentials
+                  are lost, the operator makes new ones.
+                pattern: ^[A-Za-z0-9_-]{22}$
+                type: string
               external:
                 default:
                   enabled: false
@@ -1496,8 +1501,10 @@ spec:
                 || self.pools.all(p, !(''broker'' in p.roles) || self.external.nodePort
                 + p.firstId + p.replicas <= 65535)'
           status:
-            description: FluxmqClusterStatus is what the operator has observed, and
-              the step that it has begun.
+            default:
+              observedGeneration: -1
+            description: The default keeps deployment tools waiting until the operator
+              has seen the resource.
             properties:
               bootstrapServers:
                 description: The address for clients inside Kubernetes. It is set
@@ -1511,7 +1518,8 @@ spec:
                 description: The id of the cluster.
                 type: string
               conditions:
-                description: Available, Progressing and Blocked.
+                description: Available, Progressing and Blocked, and for deployment
+                  tools Ready, Reconciling and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.

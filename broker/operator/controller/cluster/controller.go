@@ -88,6 +88,9 @@ func clusterOf(_ context.Context, object client.Object) []ctrl.Request {
 func (r *reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Result, error) {
 	cluster := &v1alpha1.FluxmqCluster{}
 	err := r.reader.Get(ctx, request.NamespacedName, cluster)
+	if err != nil || isDeleting(cluster) {
+		forgetConditions(request.NamespacedName)
+	}
 	if client.IgnoreNotFound(err) != nil {
 		return ctrl.Result{}, err
 	}

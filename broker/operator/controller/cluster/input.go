@@ -73,6 +73,7 @@ func (p *pass) specInput() plan.Spec {
 			StorageBytes: pool.Storage.Size.Value(),
 		})
 	}
+	spec.ExistingClusterID = given.ExistingClusterID
 	if given.Replace != nil {
 		spec.Replace = &plan.Replace{Node: given.Replace.Node, ClaimUID: string(given.Replace.ClaimUID)}
 	}

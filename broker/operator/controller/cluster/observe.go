@@ -29,6 +29,7 @@ func (p *pass) observe(ctx context.Context) error {
 	}
 	p.misfit = p.readIdentity()
 	p.render = render.New(p.cluster, p.identity.ClusterID)
+	p.render.Recovering = p.identity.Recovering
 	p.input = p.inputAt(time.Now())
 	p.probePods(ctx)
 	p.compareFiles()

@@ -104,7 +104,8 @@ func (p *pass) write(ctx context.Context) (result outcome) {
 	}
 	if p.credentials == nil && p.plan.Blocked.Reason == reasonSecretMissing && len(p.input.Pods) > 0 {
 		return outcome{action: blockedBy(reasonSecretMissing, "The Secret %s is gone. Running nodes go on, "+
-			"but no new pod can start. Restore it.", p.names.CredentialsSecret())}
+			"but no new pod can start. Restore it. If it is lost, delete this resource, which stops the nodes, "+
+			"and apply it with spec.existingClusterId.", p.names.CredentialsSecret())}
 	}
 	if !p.ownsCluster() {
 		return outcome{action: p.act(ctx)}
@@ -127,6 +128,7 @@ func (p *pass) write(ctx context.Context) (result outcome) {
 		p.keepDynamicConfig(ctx), p.beginHistories(ctx),
 		p.keepConfigMaps(ctx), p.keepPodMonitor(ctx), p.keepConfig(ctx), p.warnOfUnknownKeys(ctx))...)
 	result.upkeep = append(result.upkeep, failures(p.keepNetworkPolicy(ctx), p.warnOfBlockedPort(ctx))...)
+	result.upkeep = append(result.upkeep, failures(p.storePasswords(ctx), p.recordRoles(ctx))...)
 	return result
 }
 

@@ -127,6 +127,7 @@ func (p *pass) reportUnobserved(ctx context.Context, err error) error {
 
 // writeStatus carries the resource version that the pass began with, so only one operator can record a step (O1).
 func (p *pass) writeStatus(ctx context.Context) error {
+	p.summarize()
 	before := p.cluster.Status.DeepCopy()
 	if equality.Semantic.DeepEqual(before, p.status) {
 		return nil

@@ -17,8 +17,6 @@ import (
 	"fluxmq.io/operator/kafka"
 )
 
-const scramIterations = 4096 // Kafka's default
-
 type brokerAdmin struct {
 	client *kafka.Client
 	broker kmsg.Requestor
@@ -64,13 +62,14 @@ func (a brokerAdmin) acceptsPassword(ctx context.Context, password string) (bool
 
 func (a brokerAdmin) setPassword(ctx context.Context, password string) error {
 	salt := []byte(rand.Text())
-	salted, err := pbkdf2.Key(sha512.New, password, salt, scramIterations, sha512.Size)
+	salted, err := pbkdf2.Key(sha512.New, password, salt, kafka.ScramIterations, sha512.Size)
 	if err != nil {
 		return err
 	}
 	request := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	request.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
-		{Name: a.name, Mechanism: int8(kadm.ScramSha512), Iterations: scramIterations, Salt: salt, SaltedPassword: salted},
+		{Name: a.name, Mechanism: int8(kadm.ScramSha512), Iterations: kafka.ScramIterations,
+			Salt: salt, SaltedPassword: salted},
 	}
 	return a.alterCredential(ctx, request)
 }
