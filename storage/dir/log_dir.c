@@ -9,7 +9,6 @@
 #include "storage/dir/log_dir_kept.h"
 #include "storage/dir/log_manager.h"
 #include "storage/dir/log_order.h"
-#include "storage/dir/log_placement.h"
 #include "storage/dir/start_watch.h"
 #include "storage/log/log_locks.h"
 #include "storage/salvage/salvage_catalog.h"
@@ -406,7 +405,7 @@ void log_manager_insert(struct log_manager *m, struct log *l)
     mutex_unlock(&m->lock);
 }
 
-static int by_name_and_id(const struct log *x, const struct log *y)
+int log_compare_identities(const struct log *x, const struct log *y)
 {
     int c = strcmp(x->id.topic, y->id.topic);
 
@@ -481,61 +480,7 @@ void log_dir_each(struct log_dir *d, void (*fn)(void *ctx, struct log *l), void 
     free(all);
 }
 
-/* ---- creating and deleting ---- */
-
-void log_placement_cordon(struct log_manager *m, int index, bool is_cordoned)
-{
-    atomic_store(&m->clocks[index].is_cordoned, is_cordoned);
-}
-
-static int64_t rank_for_new_log(const struct log_dir *d)
-{
-    return (int64_t)atomic_load(&d->manager->clocks[d->index].is_cordoned) * INT32_MAX +
-           atomic_load(&d->log_count);
-}
-
-static struct log_dir *emptiest(struct log_manager *m)
-{
-    struct log_dir *best = NULL;
-
-    for (int i = 0; i < m->dir_count; i++) {
-        struct log_dir *d = &m->dirs[i];
-
-        if (atomic_load(&d->offline) == NULL &&
-            (best == NULL || rank_for_new_log(d) < rank_for_new_log(best)))
-            best = d;
-    }
-    return best;
-}
-
-struct placement_view log_placement_view(struct log_manager *m, int index)
-{
-    struct log_dir *d = &m->dirs[index];
-
-    return (struct placement_view){.dir = d,
-                                   .id = d->meta.directory_id,
-                                   .is_offline = atomic_load(&d->offline) != NULL,
-                                   .is_cordoned = atomic_load(&m->clocks[index].is_cordoned),
-                                   .log_count = atomic_load(&d->log_count),
-                                   .stall_ns = log_dir_stall_ns(d)};
-}
-
-struct placement_space log_placement_space(struct log_manager *m, int index)
-{
-    const struct log_dir *d = &m->dirs[index];
-    int64_t capacity = (int64_t)MIN(atomic_load(&d->budget->capacity_bytes), UINT64_C(1) << 55);
-    int64_t usable = (int64_t)MIN(atomic_load(&d->budget->usable_bytes), (uint64_t)capacity);
-    struct placement_space s = {
-        .file_system = d->budget->first_dir != NULL ? d->budget->first_dir->index : index,
-        .capacity_bytes = capacity,
-        .used_bytes = MAX(capacity - usable - (int64_t)log_dir_kept_bytes(d), INT64_C(0)),
-        .margin_bytes = (int64_t)log_dir_margin_bytes((uint64_t)capacity)};
-
-    s.spare_bytes = capacity > 0 ? usable - s.margin_bytes : INT64_MAX / 2;
-    if (atomic_load(&d->below_reserve) || atomic_load(&d->quota.is_used_up))
-        s.spare_bytes = MIN(s.spare_bytes, INT64_C(-1));
-    return s;
-}
+/* ---- setting aside, reopening and deleting ---- */
 
 void log_dir_name_left(struct log_dir *d, const char *folder)
 {
@@ -581,31 +526,6 @@ bool log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char 
     return e == ERR_NONE;
 }
 
-/* D3: the folder is ours alone once partition.metadata could be made in it. */
-static enum err make_folder(struct log_dir *d, const struct log_identity *id, struct errmsg *why)
-{
-    char folder[300], path[LOG_PATH_MAX], metadata[LOG_PATH_MAX];
-    struct text t = {.ptr = NULL};
-    struct file *f;
-
-    (void)snprintf(folder, sizeof folder, "%s-%d", id->topic, id->partition);
-    (void)log_dir_path(d, folder, path);
-    (void)snprintf(folder, sizeof folder, "%s-%d/partition.metadata", id->topic, id->partition);
-    (void)log_dir_path(d, folder, metadata);
-
-    enum err e = disk_mkdir(d->env, path, why);
-
-    if (e == ERR_NONE)
-        e = file_open(d->env, metadata, FILE_CREATE | FILE_EXCLUSIVE, &f, why);
-    if (e != ERR_NONE)
-        return e;
-    partition_metadata_format(&t, &id->topic_id);
-    e = file_write(f, 0, t.ptr, t.size, why);
-    file_unref(f);
-    text_deinit(&t);
-    return e;
-}
-
 /* Nobody appends to it any more, and nobody shall miss it. */
 static void give_up_witness(struct log *l)
 {
@@ -646,8 +566,8 @@ static void let_go(struct log *l)
 
 /* A log in the table that stands for a folder which is not to be touched: offline, with a reason.
  */
-static struct log *stand_in(struct log_dir *d, const struct log_identity *id, int64_t start_offset,
-                            int64_t end_offset, const char *why)
+struct log *log_dir_stand_in(struct log_dir *d, const struct log_identity *id, int64_t start_offset,
+                             int64_t end_offset, const char *why)
 {
     struct log *l = log_new(d, id, &d->manager->options.default_config);
 
@@ -659,35 +579,9 @@ static struct log *stand_in(struct log_dir *d, const struct log_identity *id, in
     return l;
 }
 
-/* The folder is there, under this name, and held records: never is an empty log made instead. */
-static struct log *claim_unnamed(struct log_manager *m, const struct log_identity *id)
-{
-    struct unnamed *found = NULL;
-
-    mutex_lock(&m->lock);
-    list_for_each_safe (n, &m->unnamed) {
-        struct unnamed *u = list_entry(n, struct unnamed, node);
-
-        if (found != NULL || !u->held_records || u->id.partition != id->partition ||
-            strcmp(u->id.topic, id->topic) != 0)
-            continue;
-        list_remove(n);
-        found = u;
-    }
-    mutex_unlock(&m->lock);
-    if (found == NULL)
-        return NULL;
-
-    struct log *l =
-        stand_in(found->dir, id, found->start_offset, found->recovery_point, found->why.text);
-
-    free(found);
-    return log_ref(l);
-}
-
 /* The image does not know the log. Its folder is kept as a salvage entry (SV3): the image may be
  * the one that is wrong (a repaired quorum), and what was acknowledged is never dropped for it. */
-static void set_aside_because(struct log_manager *m, struct log *l, const char *reason)
+void log_manager_set_aside_because(struct log_manager *m, struct log *l, const char *reason)
 {
     char name[288];
 
@@ -702,104 +596,13 @@ static void set_aside_because(struct log_manager *m, struct log *l, const char *
     let_go(l);
 }
 
-static void set_aside(struct log_manager *m, struct log *l)
+void log_manager_set_aside(struct log_manager *m, struct log *l)
 {
-    set_aside_because(m, l, "the cluster metadata does not assign it to this node");
-}
-
-/* Folders of this name that belong to nobody, or to an earlier topic, make way. */
-static void clear_name(struct log_manager *m, const struct log_identity *id)
-{
-    char folder[300];
-    size_t count;
-    struct log **all = log_manager_all(m, &count);
-
-    (void)snprintf(folder, sizeof folder, "%s-%d", id->topic, id->partition);
-    for (size_t i = 0; i < count; i++) {
-        if (strcmp(all[i]->id.topic, id->topic) == 0 && all[i]->id.partition == id->partition)
-            set_aside(m, all[i]);
-        log_unref(all[i]);
-    }
-    free(all);
-    for (int i = 0; i < m->dir_count; i++) {
-        if (atomic_load(&m->dirs[i].offline) == NULL)
-            log_dir_set_folder_aside(&m->dirs[i], folder, "-stray", FOLDER_KEPT);
-    }
-}
-
-static bool has_left_name(struct log_dir *d, const struct log_identity *id)
-{
-    char folder[300];
-
-    (void)snprintf(folder, sizeof folder, "%s-%d", id->topic, id->partition);
-    mutex_lock(&d->lock);
-    bool has = hmap_find_text(&d->names_left, str_from(folder)) != NULL;
-
-    mutex_unlock(&d->lock);
-    return has;
-}
-
-/* A recovery point that an earlier topic of the same name left behind must not be taken for the
- * new one's: the checkpoints are written anew before there is a folder that it could be held
- * against. */
-static enum err forget_deleted(struct log_dir *d, const struct log_identity *id, struct errmsg *why)
-{
-    return has_left_name(d, id) ? log_dir_write_checkpoints(d, why) : ERR_NONE;
-}
-
-int log_placement_find_name(struct log_manager *m, const struct log_identity *id)
-{
-    for (int i = 0; i < m->dir_count; i++)
-        if (atomic_load(&m->dirs[i].offline) == NULL && has_left_name(&m->dirs[i], id))
-            return i;
-    return -1;
-}
-
-enum err log_placement_forget_name(struct log_manager *m, int index, const struct log_identity *id,
-                                   struct errmsg *why)
-{
-    struct log_dir *d = &m->dirs[index];
-    enum err e = atomic_load(&d->offline) == NULL ? forget_deleted(d, id, why) : ERR_NONE;
-
-    if (e == ERR_IO)
-        log_dir_set_offline(d, why->text);
-    return e == ERR_IO ? ERR_NONE : e;
-}
-
-/* Nor may a power failure bring back the folder that the partition had in another directory: it
- * would lie in two, and be offline (D3). */
-static enum err forget_elsewhere(struct log_manager *m, const struct log_dir *d,
-                                 const struct log_identity *id, struct errmsg *why)
-{
-    enum err e = ERR_NONE;
-
-    for (int i = 0; i < m->dir_count && e == ERR_NONE; i++)
-        if (i != d->index)
-            e = log_placement_forget_name(m, i, id, why);
-    return e;
-}
-
-/* The folder is new, and nothing that is written down says otherwise. */
-static enum err take_name(struct log_manager *m, struct log_dir *d, const struct log_identity *id,
-                          struct errmsg *why)
-{
-    enum err e = forget_elsewhere(m, d, id, why);
-
-    if (e == ERR_NONE)
-        e = forget_deleted(d, id, why);
-    if (e == ERR_NONE)
-        e = make_folder(d, id, why);
-    if (e != ERR_EXISTS)
-        return e;
-    if (MUTANT(34))
-        return ERR_NONE;
-    clear_name(m, id);
-    e = forget_deleted(d, id, why);
-    return e == ERR_NONE ? make_folder(d, id, why) : e;
+    log_manager_set_aside_because(m, l, "the cluster metadata does not assign it to this node");
 }
 
 /* Without one its records are in doubt after a crash, and the next start says so. */
-static void witness(struct log *l)
+void log_add_witness(struct log *l)
 {
     struct published_entry e = {
         .topic_id = l->id.topic_id, .partition = l->id.partition, .end_offset = log_end_offset(l)};
@@ -810,64 +613,8 @@ static void witness(struct log *l)
         log_warn(l->logger, "storage", "%s", why.text);
 }
 
-static struct log *find_or_claim(struct log_manager *m, const struct log_identity *id)
-{
-    struct log *l = log_manager_find(m, &id->topic_id, id->partition);
-
-    return l != NULL ? l : claim_unnamed(m, id);
-}
-
-enum err log_manager_create(struct log_manager *m, const struct log_identity *id,
-                            const struct log_config *config, struct log **out, struct errmsg *why)
-{
-    *out = find_or_claim(m, id);
-    if (*out != NULL)
-        return ERR_NONE;
-    for (const struct log_dir *d; (d = emptiest(m)) != NULL;) {
-        enum err e = log_placement_create(m, d->index, id, config, out, why);
-
-        if (e != ERR_AGAIN)
-            return e;
-    }
-    errmsg_set(why, "every log directory is offline");
-    return ERR_KAFKA_STORAGE_ERROR;
-}
-
-enum err log_placement_create(struct log_manager *m, int index, const struct log_identity *id,
-                              const struct log_config *config, struct log **out, struct errmsg *why)
-{
-    struct log_dir *d = &m->dirs[index];
-
-    *out = find_or_claim(m, id);
-    if (*out != NULL)
-        return ERR_NONE;
-    if (atomic_load(&d->offline) != NULL)
-        return ERR_AGAIN;
-
-    enum err e = take_name(m, d, id, why);
-
-    if (e == ERR_IO) {
-        log_dir_set_offline(d, why->text);
-        return ERR_AGAIN;
-    }
-    if (e == ERR_NO_SPACE)
-        log_dir_no_space(d);
-    if (e != ERR_NONE)
-        return e == ERR_NO_SPACE ? e : ERR_KAFKA_STORAGE_ERROR;
-
-    struct log *l = log_new(d, id, config);
-
-    witness(l);
-    l->written_max = 0; /* take_name() has seen to that */
-    l->metadata_dirty = l->directory_dirty = true;
-    l->name_change = atomic_fetch_add(&d->names_changed, 1) + 1;
-    *out = log_ref(l);
-    log_manager_insert(m, l);
-    return ERR_NONE;
-}
-
-static void recover_while_running(struct log *l, const struct salvage_manifest *known,
-                                  struct errmsg *why)
+void log_recover_while_running(struct log *l, const struct salvage_manifest *known,
+                               struct errmsg *why)
 {
     struct log_dir *d = l->dir;
 
@@ -880,33 +627,7 @@ static void recover_while_running(struct log *l, const struct salvage_manifest *
     l->metadata_dirty = l->directory_dirty = true;
     mutex_unlock(&l->lock);
     log_failed(l, log_dir_sync_names(d, l->name_change, why), why); /* D3 */
-    witness(l);
-}
-
-enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
-                              const struct salvage_entry *stray, struct errmsg *why)
-{
-    struct log *l = log_new(d, id, &d->manager->options.default_config);
-    char path[LOG_PATH_MAX];
-    enum err e = forget_elsewhere(d->manager, d, id, why);
-
-    (void)log_dir_path(d, stray->name, path);
-    if (e == ERR_NONE)
-        e = forget_deleted(d, id, why);
-    if (e == ERR_NONE)
-        e = disk_rename(d->env, path, log_folder(l).text, why);
-    if (e != ERR_NONE) {
-        log_unref(l);
-        return e;
-    }
-    log_path(l, FILE_SALVAGE, path);
-    (void)!disk_unlink(d->env, path, why);
-    recover_while_running(l, &stray->manifest, why);
-    log_manager_insert(d->manager, l);
-    log_dir_start_moved(d);
-    if (!log_descriptors_keep_recovered(l))
-        log_close_files(l);
-    return ERR_NONE;
+    log_add_witness(l);
 }
 
 int log_unlink_from_lists(struct log *l)
@@ -963,7 +684,7 @@ void log_dir_recover_again(struct log *old, const struct salvage_manifest *known
     log_lock_files(old); /* this waits for whatever still changes them */
     log_wait_for_openers(old);
     log_unlock_files(old);
-    recover_while_running(l, known, &why);
+    log_recover_while_running(l, known, &why);
     mutex_lock(&m->lock);
     log_manager_unlist(m, old);
     hmap_insert(&m->by_id, &l->by_id, hash_id(m, &l->id.topic_id, l->id.partition));
@@ -1046,112 +767,13 @@ static void leave_behind(struct log_manager *m, struct log *l)
     let_go(l);
 }
 
-enum err log_placement_remake(struct log_manager *m, int index, const struct log_identity *id,
-                              struct errmsg *why)
+void log_manager_drop_offline(struct log_manager *m, struct log *l)
 {
-    struct log *l = log_manager_find(m, &id->topic_id, id->partition);
-
-    if (l != NULL) {
-        CHECK(log_offline_reason(l) != NULL);
-        if (atomic_load(&l->dir->offline) != NULL)
-            leave_behind(m, l);
-        else
-            remove_log(m, l, FATE_DELETED_NOW, 0);
-        log_unref(l);
-    }
-
-    enum err e = log_placement_create(m, index, id, &m->options.default_config, &l, why);
-
-    if (e == ERR_NONE) {
-        atomic_store(&l->is_remade, true);
-        log_unref(l);
-    }
-    if (e == ERR_AGAIN)
-        (void)stand_in(&m->dirs[index], id, 0, 0, "its log directory has failed");
-    return e == ERR_AGAIN ? ERR_NONE : e;
-}
-
-/* Positive if `a` has the later records. */
-static int compare_ends(struct log *a, struct log *b)
-{
-    int64_t x = log_end_offset(a), y = log_end_offset(b);
-    int32_t x_epoch = log_leader_epoch_at(a, x - 1), y_epoch = log_leader_epoch_at(b, y - 1);
-
-    if (x_epoch != y_epoch && x_epoch >= 0 && y_epoch >= 0)
-        return x_epoch > y_epoch ? 1 : -1;
-    return (x > y) - (x < y);
-}
-
-static bool has_left_a_copy(const struct log *l)
-{
-    char path[LOG_PATH_MAX];
-    struct errmsg ignored;
-    struct file *f;
-
-    log_path(l, FILE_MOVED, path);
-    if (file_open(l->env, path, FILE_READ_ONLY, &f, &ignored) != ERR_NONE)
-        return false;
-    file_unref(f);
-    return true;
-}
-
-/* Returns NULL if an operator must decide. */
-static struct log *valid_copy(struct log *a, struct log *b, const struct log_home *home)
-{
-    struct log *first = uuid_eq(&b->dir->meta.directory_id, &home->directory) ? b : a;
-    struct log *other = first == a ? b : a;
-    bool is_assigned = uuid_eq(&first->dir->meta.directory_id, &home->directory);
-
-    if (MUTANT(492))
-        return other;
-    if (log_offline_reason(first) != NULL)
-        return NULL;
-    if (home->is_only_replica && !uuid_is_zero(&home->directory))
-        return is_assigned && has_left_a_copy(first) ? first : NULL;
-    if (log_offline_reason(other) != NULL)
-        return is_assigned ? first : NULL;
-    return (is_assigned && home->is_electable) || compare_ends(first, other) >= 0 ? first : other;
-}
-
-void log_placement_settle_copies(struct log_manager *m,
-                                 bool (*find)(void *ctx, const struct log_identity *id,
-                                              struct log_home *out),
-                                 void *ctx)
-{
-    size_t count;
-    struct log **all = log_manager_all(m, &count), *last = NULL;
-
-    for (size_t i = 0; i < count; i++) {
-        struct log *l = all[i], *valid = NULL;
-        struct log_home home;
-        struct errmsg why;
-
-        if (last != NULL && by_name_and_id(last, l) == 0 && find(ctx, &l->id, &home))
-            valid = valid_copy(last, l, &home);
-        if (valid != NULL) {
-            struct log *outdated = valid == l ? last : l;
-
-            errmsg_set(&why, "its copy in %s is replaced by the one in %s", outdated->dir->path,
-                       valid->dir->path);
-            set_aside_because(m, outdated, why.text);
-        }
-        last = valid != NULL ? valid : l;
-    }
-    for (size_t i = 0; i < count; i++)
-        log_unref(all[i]);
-    free(all);
-}
-
-void log_placement_give_up(struct log *l)
-{
-    log_set_offline(l, "it does not fit into %s, where it was being made again", l->dir->path);
-    mutex_lock(&l->lock);
-    struct log_observer observer = l->observer;
-
-    mutex_unlock(&l->lock);
-    log_kick(l);
-    if (observer.on_offline != NULL)
-        observer.on_offline(observer.ctx, l, log_offline_reason(l));
+    CHECK(log_offline_reason(l) != NULL);
+    if (atomic_load(&l->dir->offline) != NULL)
+        leave_behind(m, l);
+    else
+        remove_log(m, l, FATE_DELETED_NOW, 0);
 }
 
 /* partition.metadata names another topic than the folder does, and the folder is right: a topic
@@ -1169,7 +791,7 @@ static void reject_id(struct log_manager *m, struct log *l, const struct uuid *r
                found, expected);
     take_out_of_table(m, l);
     id.topic_id = *right_id;
-    (void)stand_in(l->dir, &id, log_start_offset(l), log_end_offset(l), why.text);
+    (void)log_dir_stand_in(l->dir, &id, log_start_offset(l), log_end_offset(l), why.text);
     let_go(l);
 }
 
@@ -1177,7 +799,7 @@ static void reject_id(struct log_manager *m, struct log *l, const struct uuid *r
  * records by their topic id and missed nothing, but the replica is about to begin empty (L3). */
 static void set_misnamed_aside(struct log_manager *m, struct log *l)
 {
-    set_aside(m, l);
+    log_manager_set_aside(m, l);
 
     struct log *own = log_manager_find(m, &l->id.topic_id, l->id.partition);
 
@@ -1217,12 +839,12 @@ void log_manager_set_aside_strays(struct log_manager *m,
         enum log_claim c = claim(ctx, &l->id, &right_id);
 
         if (c == LOG_STRAY || (c == LOG_WRONG_ID && log_end_offset(l) == 0)) {
-            set_aside(m, l);
+            log_manager_set_aside(m, l);
         } else if (c == LOG_MISNAMED) {
             set_misnamed_aside(m, l);
         } else if (c == LOG_WRONG_ID) {
             reject_id(m, l, &right_id);
-        } else if (before != NULL && by_name_and_id(before, l) == 0) {
+        } else if (before != NULL && log_compare_identities(before, l) == 0) {
             reject_both(m, before, l);
         } else {
             if (before != NULL)

@@ -244,9 +244,6 @@ void log_manager_unlist(struct log_manager *m, struct log *l) REQUIRES(m->lock);
 #define FOLDER_KEPT INT64_C(-1) /* instead of a delay */
 bool log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
                               int64_t delay_ms);
-/* Gives a stray the name of its partition, and recovers it as a log. [pool] */
-MUST_USE enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
-                                       const struct salvage_entry *stray, struct errmsg *why);
 /* The tree is removed by the clock, after `delay_ms`. */
 void log_manager_remove_later(struct log_manager *m, const char *path, int64_t delay_ms);
 /* Starts to remove the trees that are due, without waiting for the clock. No lock is held. */
@@ -262,6 +259,29 @@ bool folder_name_parse(const char *name, struct log_identity *out, char topic[LO
 bool log_dir_read_aside(struct log_dir *d, const char *folder, struct log_identity *out,
                         char topic[LOG_TOPIC_SIZE]);
 bool topic_is_internal(const struct log_identity *id); /* one of Kafka's own coordinators */
+
+/* ---- for log_placement.c ---- */
+
+/* Compares the topic names, then the partitions, and then the topic ids. */
+int log_compare_identities(const struct log *x, const struct log *y);
+/* Lists an offline placeholder. The result is borrowed from the table. */
+struct log *log_dir_stand_in(struct log_dir *d, const struct log_identity *id, int64_t start_offset,
+                             int64_t end_offset, const char *why);
+/* From now on, the directory records the log's end offset (published.h). */
+void log_add_witness(struct log *l);
+void log_recover_while_running(struct log *l, const struct salvage_manifest *known,
+                               struct errmsg *why);
+/* These make a salvage entry of a log that has no replica. */
+void log_manager_set_aside(struct log_manager *m, struct log *l);
+void log_manager_set_aside_because(struct log_manager *m, struct log *l, const char *reason);
+/* Removes the log from the table. Its files are deleted, unless its directory has failed. */
+void log_manager_drop_offline(struct log_manager *m, struct log *l);
+
+/* ---- log_placement.c ---- */
+
+/* Gives a stray the name of its partition, and recovers it as a log. [pool] */
+MUST_USE enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
+                                       const struct salvage_entry *stray, struct errmsg *why);
 
 /* ---- for log_dir_reopen.c ---- */
 
