@@ -159,17 +159,9 @@ static void review_moves(struct healing_round *r, struct healing_survey *s)
 
 static struct healing_move move_of(struct healing_round *r, const struct plan_step *step)
 {
-    static const enum move_reason reasons[] = {[PLAN_FOR_GONE_BROKER] = MOVE_FOR_GONE_BROKER,
-                                               [PLAN_FOR_LOST_REPLICA] = MOVE_FOR_LOST_REPLICA,
-                                               [PLAN_FOR_RACKS] = MOVE_FOR_RACKS,
-                                               [PLAN_FOR_FULL_DISK] = MOVE_FOR_FULL_DISK,
-                                               [PLAN_FOR_BYTES] = MOVE_FOR_BYTES,
-                                               [PLAN_FOR_TRAFFIC] = MOVE_FOR_TRAFFIC,
-                                               [PLAN_FOR_COUNTS] = MOVE_FOR_COUNTS};
-
     return (struct healing_move){
         .partition = step->partition,
-        .reason = reasons[step->reason],
+        .reason = step->reason,
         .from = step->partition->replicas,
         .to = healing_ids_without(r, step->replicas, (struct int32_array){0}),
         .copying = healing_ids_without(r, step->replicas, step->partition->replicas)};

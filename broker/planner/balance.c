@@ -376,7 +376,7 @@ static bool spread_once(struct balance *b, int32_t p)
 
 void balance_racks(struct balance *b)
 {
-    b->reason = PLAN_FOR_RACKS;
+    b->reason = MOVE_FOR_RACKS;
     for (int32_t p = 0; p < b->layout->partition_count; p++)
         while (spread_once(b, p))
             continue;

@@ -40,7 +40,7 @@ struct balance_kin {
 /* The first change of a partition. */
 struct balance_change {
     int64_t number; /* counted from 1; 0: there was none */
-    enum plan_reason reason;
+    enum move_reason reason;
 };
 
 struct balance {
@@ -59,7 +59,7 @@ struct balance {
     /* The plan is the controller's. A change then closes its partition, so that the first steps of
      * the plan are also its first decisions. */
     bool is_unattended;
-    enum plan_reason reason;        /* of the next changes */
+    enum move_reason reason;        /* of the next changes */
     struct balance_change *changes; /* by partition */
     int64_t change_count;
 };

@@ -228,9 +228,9 @@ static bool make_offer(const struct evening *e, struct offer *o)
 {
     const struct balance *b = e->b;
 
-    if (b->reason == PLAN_FOR_FULL_DISK)
+    if (b->reason == MOVE_FOR_FULL_DISK)
         return offer_relief(e, o) && o->least <= o->most;
-    if (!(b->reason == PLAN_FOR_COUNTS ? offer_count(e, o) : offer_weight(e, o)))
+    if (!(b->reason == MOVE_FOR_COUNTS ? offer_count(e, o) : offer_weight(e, o)))
         return false;
     if (!e->leaders && headroom_safely(&b->headroom[o->to], 0) < 0)
         return false;
@@ -297,7 +297,7 @@ static struct merit merit_of(const struct evening *e, const struct offer *o, str
     int grade = 1 + !item.serves + 4 * item.is_new;
 
     /* A heavy partition saves moves, but a node must not get all of the heaviest topic. */
-    if (b->reason != PLAN_FOR_COUNTS)
+    if (b->reason != MOVE_FOR_COUNTS)
         return weight <= o->ideal
                    ? (struct merit){grade + 2, weight * (here - there + 0.5) / (here + there)}
                    : (struct merit){grade, -weight};
@@ -346,9 +346,9 @@ static int32_t choose(struct evening *e, const struct offer *o)
 
 static double load_of(const struct evening *e, int32_t node)
 {
-    if (e->b->reason == PLAN_FOR_FULL_DISK)
+    if (e->b->reason == MOVE_FOR_FULL_DISK)
         return -headroom_share(&e->b->headroom[node]);
-    return e->b->reason == PLAN_FOR_COUNTS ? e->tally->of_node[node] : level_of(e, node);
+    return e->b->reason == MOVE_FOR_COUNTS ? e->tally->of_node[node] : level_of(e, node);
 }
 
 static void hand_over(struct evening *e, int32_t from, int32_t position, int32_t to)
@@ -429,7 +429,7 @@ static bool move_directly(struct evening *e)
 }
 
 /* A move may open a way that was blocked, so this repeats until nothing moves. */
-static void run_pass(struct evening *e, enum plan_reason reason)
+static void run_pass(struct evening *e, enum move_reason reason)
 {
     size_t nodes = (size_t)e->b->layout->node_count;
 
@@ -529,9 +529,9 @@ static void even_out(struct balance *b, bool leaders)
         int64_t changes = b->change_count;
 
         if (e.tally->is_weighed)
-            run_pass(&e, leaders ? PLAN_FOR_TRAFFIC : PLAN_FOR_BYTES);
+            run_pass(&e, leaders ? MOVE_FOR_TRAFFIC : MOVE_FOR_BYTES);
         if (!b->is_unattended || b->change_count == 0)
-            run_pass(&e, PLAN_FOR_COUNTS);
+            run_pass(&e, MOVE_FOR_COUNTS);
         if (leaders && !b->is_unattended)
             move_along_chains(&e);
         if (b->change_count == changes)
@@ -545,7 +545,7 @@ void evening_relieve(struct balance *b)
     struct evening e;
 
     evening_init(&e, b, false);
-    run_pass(&e, PLAN_FOR_FULL_DISK);
+    run_pass(&e, MOVE_FOR_FULL_DISK);
     evening_deinit(&e);
 }
 

@@ -125,7 +125,7 @@ static void add_step(struct planning *g, int32_t partition)
     struct plan_step s = {.partition = p,
                           .reason = g->b.changes[partition].number > 0
                                         ? g->b.changes[partition].reason
-                                        : PLAN_FOR_COUNTS,
+                                        : MOVE_FOR_COUNTS,
                           .elects = g->elects[partition] && !node_of(g, first)->maintenance &&
                                     (g->elects_demoted || !node_of(g, first)->demoted)};
 
@@ -473,7 +473,7 @@ static void replace_replicas(struct planning *g, int32_t partition)
     } else if (leader->free_bytes < 0) {
         find(g, PLAN_REPLICA_DOWN, leader->id, p);
     } else if (check_targets(g, partition, needed, replaced->id)) {
-        g->b.reason = replaced->gone ? PLAN_FOR_GONE_BROKER : PLAN_FOR_LOST_REPLICA;
+        g->b.reason = replaced->gone ? MOVE_FOR_GONE_BROKER : MOVE_FOR_LOST_REPLICA;
         for (int32_t s = first; s < end; s++)
             if (needs_replacing(p, node_of(g, s)))
                 balance_assign(&g->b, s, balance_best_node(&g->b, s));

@@ -13,6 +13,7 @@
 #define FLUXMQ_BROKER_PLANNER_PLAN_H
 
 #include "broker/planner/layout.h"
+#include "protocol/base/move_reason.h"
 
 enum plan_action {
     PLAN_MOVE,    /* a reassignment that copies data */
@@ -21,19 +22,9 @@ enum plan_action {
     PLAN_ELECT,   /* the replicas stay, and the preferred one becomes the leader */
 };
 
-enum plan_reason {
-    PLAN_FOR_GONE_BROKER,
-    PLAN_FOR_LOST_REPLICA,
-    PLAN_FOR_RACKS,
-    PLAN_FOR_FULL_DISK,
-    PLAN_FOR_BYTES,
-    PLAN_FOR_TRAFFIC,
-    PLAN_FOR_COUNTS,
-};
-
 struct plan_step {
     enum plan_action action;
-    enum plan_reason reason; /* of a move or reordering by plan_heal() or plan_rebalance() */
+    enum move_reason reason; /* of a move or reordering by plan_heal() or plan_rebalance() */
     const struct layout_partition *partition;
     struct int32_array replicas;
     bool elects; /* afterwards the first replica must lead */

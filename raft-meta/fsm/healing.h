@@ -18,6 +18,7 @@
 #define FLUXMQ_RAFT_META_HEALING_H
 
 #include "meta_command.pb-c.h"
+#include "protocol/base/move_reason.h"
 #include "raft-meta/image/image.h"
 
 #define HEALING_KEY          "cluster.healing"
@@ -27,23 +28,6 @@
 
 enum healing_mode { HEALING_OFF, HEALING_REPORT, HEALING_ON };
 
-/* The most urgent first. Commands, snapshots and reports store these numbers. */
-enum move_reason {
-    MOVE_BY_OPERATOR = 0,
-    MOVE_FOR_GONE_BROKER = 1,
-    MOVE_FOR_LOST_REPLICA = 2,
-    MOVE_FOR_FULL_DISK = 3,
-    MOVE_FOR_RACKS = 4,
-    MOVE_FOR_BYTES = 5,
-    MOVE_FOR_TRAFFIC = 6,
-    MOVE_FOR_COUNTS = 7,
-    MOVE_REASONS
-};
-
-static inline bool move_reason_is_urgent(int reason)
-{
-    return reason >= MOVE_FOR_GONE_BROKER && reason <= MOVE_FOR_FULL_DISK;
-}
 /* As in "gone_broker", and in "to replace a broker that is gone". Any number is allowed. */
 const char *move_reason_name(int reason);
 const char *move_reason_text(int reason);

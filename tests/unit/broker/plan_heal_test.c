@@ -161,7 +161,7 @@ static void check_step(const struct fixture *f, const struct plan_step *s)
         assert_false(layout_holds(p->lost, n->id) && !n->maintenance);
         if (!layout_holds(p->replicas, n->id))
             assert_true(n->up);
-        else if (s->reason > PLAN_FOR_LOST_REPLICA)
+        else if (s->reason > MOVE_FOR_LOST_REPLICA)
             assert_true(n->up && layout_holds(p->isr, n->id));
         if (!layout_holds(p->replicas, n->id) || (i == 0 && n->id != p->replicas.v[0]))
             assert_false(n->maintenance || n->demoted || n->cordoned);
@@ -392,14 +392,14 @@ static void no_fault_makes_a_plan_break_its_rules(void **state)
             is_complete =
                 is_complete && !f->nodes[n].maintenance && (f->nodes[n].up || f->held[n] == 0);
         for (int32_t i = 0; i < f->plan.step_count; i++) {
-            enum plan_reason reason = f->plan.steps[i].reason;
+            enum move_reason reason = f->plan.steps[i].reason;
 
-            assert_true(is_complete || reason <= PLAN_FOR_LOST_REPLICA ||
-                        reason == PLAN_FOR_FULL_DISK);
+            assert_true(is_complete || reason <= MOVE_FOR_LOST_REPLICA ||
+                        reason == MOVE_FOR_FULL_DISK);
             reasons |= 1U << reason;
         }
     }
-    assert_int_equal(reasons, (2U << PLAN_FOR_COUNTS) - 1);
+    assert_int_equal(reasons, (1U << MOVE_REASONS) - (1U << MOVE_FOR_GONE_BROKER));
 }
 
 /* ---- cases ---- */
@@ -420,7 +420,7 @@ static void the_fewest_copies_are_replaced_first_and_the_rest_is_explained(void 
     f->foreign[2] = f->foreign[3] = 500 * GIB;
     assert_int_equal(heal(f), 3);
     assert_int_equal(f->plan.steps[0].partition->index, 1);
-    assert_int_equal(f->plan.steps[1].reason, PLAN_FOR_GONE_BROKER);
+    assert_int_equal(f->plan.steps[1].reason, MOVE_FOR_GONE_BROKER);
     assert_int_equal(f->plan.steps[1].partition->index, 2); /* although node 1 is behind */
     assert_ptr_equal(f->plan.findings[PLAN_NO_LEADER].partition, &f->partitions[3]);
     assert_ptr_equal(f->plan.findings[PLAN_NO_SPACE].partition, &f->partitions[4]);
@@ -455,7 +455,7 @@ static void a_disk_is_relieved_earlier_if_it_is_written_fast(void **state)
     for (int p = 0; p < 40; p++)
         f->partitions[p].write_rate = 10 * MIB;
     assert_int_equal(heal(f), 7);
-    assert_int_equal(f->plan.steps[0].reason, PLAN_FOR_FULL_DISK);
+    assert_int_equal(f->plan.steps[0].reason, MOVE_FOR_FULL_DISK);
     f->nodes[1].cordoned = true;
     assert_int_equal(heal(f), 0);
     assert_int_equal(f->plan.findings[PLAN_DISK_FILLS].count, 1);
@@ -490,7 +490,7 @@ static void busy_leaders_are_spread_without_a_copy(void **state)
     for (int p = 0; p < 18; p++)
         add(f, IDS(p % 3, (p + 1) % 3, (p + 2) % 3), GIB)->read_rate = p % 3 == 0 ? 10 * MIB : 0;
     assert_true(heal(f) > 0);
-    assert_int_equal(f->plan.steps[0].reason, PLAN_FOR_TRAFFIC);
+    assert_int_equal(f->plan.steps[0].reason, MOVE_FOR_TRAFFIC);
     measure(f);
     plan_rebalance(&f->plan, &f->l, false);
     assert_int_equal(f->plan.moves, 0);
