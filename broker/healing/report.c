@@ -43,6 +43,8 @@ void healing_report_running(struct healing_round *r, const struct healing_survey
     for (int32_t n = 0; n < s->layout.node_count; n++) {
         int64_t rate = pace_throttle(s, n);
 
+        if (rate == 0 && s->awaits_leader[n])
+            rate = PACE_RATE_LEAST; /* a leader may return before the next round */
         if (rate > 0)
             out->throttles.v[out->throttles.n++] = (struct peer_healing_throttle){
                 .node_id = s->layout.nodes[n].id, .bytes_per_second = rate};
@@ -102,6 +104,10 @@ static void note_node(struct healing_round *r, const struct healing_survey *s, i
     else if (n->up && s->disk_wait_ms[node] < 0)
         note(r, arena_printf(&r->arena,
                              "balancing waits, because node %d has not reported its load", n->id));
+    else if (n->up && n->free_bytes < 0)
+        note(r,
+             arena_printf(&r->arena,
+                          "balancing waits, because the free space of node %d is unknown", n->id));
     else if (n->up && n->cordoned)
         note(
             r,

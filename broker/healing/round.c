@@ -178,20 +178,8 @@ static void count_as_running(struct healing_survey *s, const struct healing_move
     s->move_count = MAX(s->move_count, at + 1);
 }
 
-/* Keeps replicas off the brokers whose space is unknown (HL6). Returns whether there are any. */
-static bool cordon_silent_brokers(struct layout *l)
-{
-    bool any = false;
-
-    for (int32_t n = 0; n < l->node_count; n++)
-        if (l->nodes[n].up && l->nodes[n].free_bytes < 0)
-            any = l->nodes[n].cordoned = true;
-    return any;
-}
-
 static void plan_moves(struct healing_round *r, struct healing_survey *s)
 {
-    bool only_urgent = cordon_silent_brokers(&s->layout) || s->has_operator_move;
     struct errmsg why;
     struct plan plan;
     int32_t later_count = 0;
@@ -209,7 +197,7 @@ static void plan_moves(struct healing_round *r, struct healing_survey *s)
 
         struct healing_move m = move_of(r, step);
 
-        if (only_urgent && !move_reason_is_urgent((int)m.reason))
+        if (s->has_operator_move && !move_reason_is_urgent((int)m.reason))
             continue;
         if (!starts || !pace_admits(s, &m) || !add_item(r, &s->layout, &m, false))
             later[later_count++] = m;
@@ -223,15 +211,31 @@ static void plan_moves(struct healing_round *r, struct healing_survey *s)
     plan_deinit(&plan);
 }
 
-void healing_round_decide(struct healing_round *r, struct healing_memory *memory)
+static bool has_healing_move(const struct image *i)
 {
-    struct healing_survey *s = healing_survey_new(r, memory);
+    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
+         t = image_topic_next(i, t->name))
+        for (int32_t index = 0; index < t->partition_count; index++)
+            if (topic_partition(t, index)->move_reason != MOVE_BY_OPERATOR)
+                return true;
+    return false;
+}
 
-    healing_report_begin(r);
+static void review_and_plan(struct healing_round *r, struct healing_survey *s)
+{
     review_moves(r, s);
     if (r->settings.mode == HEALING_OFF)
         healing_report_running(r, s);
     else
         plan_moves(r, s);
+}
+
+void healing_round_decide(struct healing_round *r, struct healing_memory *memory)
+{
+    healing_report_begin(r);
+    if (r->settings.mode != HEALING_OFF || has_healing_move(r->image))
+        review_and_plan(r, healing_survey_new(r, memory));
+    else
+        healing_memory_clear(memory); /* a replica may return and fail again unseen */
     r->encoded_report = healing_encode(&r->arena, &peer_healing_desc, &r->report);
 }

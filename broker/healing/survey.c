@@ -142,6 +142,18 @@ static void read_image(struct healing_round *r, struct healing_survey *s)
     arena_hold(&r->arena, l->nodes, free);
 }
 
+static bool *targets_without_leader(struct healing_round *r, const struct layout *l)
+{
+    bool *is_target = healing_array(r, l->node_count, sizeof *is_target);
+
+    for (const struct layout_partition *p = l->partitions; p < l->partitions + l->partition_count;
+         p++)
+        for (int32_t k = 0; p->leader < 0 && k < p->adding.n; k++)
+            if (healing_survey_state(r, l, p)->move_reason != MOVE_BY_OPERATOR)
+                is_target[layout_find(l, p->adding.v[k])] = true;
+    return is_target;
+}
+
 /* ---- offline replicas ---- */
 
 void healing_memory_clear(struct healing_memory *m)
@@ -285,6 +297,7 @@ struct healing_survey *healing_survey_new(struct healing_round *r, struct healin
     struct layout *l = &s->layout;
 
     read_image(r, s);
+    s->awaits_leader = targets_without_leader(r, l);
     keep_lost_for_good(r, l, memory);
     s->disk_wait_ms = healing_array(r, l->node_count, sizeof *s->disk_wait_ms);
     for (int32_t n = 0; n < l->node_count; n++)

@@ -20,6 +20,7 @@ struct healing_move {
 struct healing_survey {
     struct layout layout;
     int32_t *disk_wait_ms; /* as the layout's nodes; -1: the node has sent no valid load */
+    bool *awaits_leader;   /* likewise: it is the target of a move whose partition has no leader */
     struct healing_move moves[HEALING_MOVES_MAX];
     int32_t move_count;
     /* Moves that copy nothing and wait for a replica that stays. They hold up no other move. */

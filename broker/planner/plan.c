@@ -507,8 +507,8 @@ static bool is_complete(const struct planning *g)
     for (int32_t i = 0; i < g->layout->node_count; i++) {
         const struct layout_node *n = &g->layout->nodes[i];
 
-        if (n->maintenance ||
-            (g->plan->nodes[i].replicas_before > 0 && (!n->up || n->gone || n->free_bytes < 0)))
+        if (n->maintenance || (n->broker && n->up && n->free_bytes < 0) ||
+            (g->plan->nodes[i].replicas_before > 0 && (!n->up || n->gone)))
             return false;
     }
     return true;

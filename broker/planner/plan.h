@@ -92,9 +92,9 @@ void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node
  * replacements, those with the fewest copies leading, then relief, racks and the rest. Any
  * subset of them is safe. Run the first few and plan again, which ends in a plan without steps.
  *
- * It replaces gone and lost replicas, and relieves disks. If every broker with replicas is up and
- * has reported its load, and no node is in maintenance, it also spreads over the racks and evens
- * out. It reorders leaders only if it has no replica to move.
+ * It replaces gone and lost replicas, and relieves disks. If every broker with replicas is up,
+ * every running broker has reported its space, and no node is in maintenance, it also spreads over
+ * the racks and evens out. It reorders leaders only if it has no replica to move.
  *
  * PH1  It leaves alone pinned topics, frozen and moving partitions, and nodes in maintenance.
  * PH2  It gives nothing to a node that is demoted or cordoned, or whose space is unknown.

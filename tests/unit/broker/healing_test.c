@@ -16,6 +16,7 @@ struct fixture {
     enum healing_mode mode;
     int64_t free_bytes[NODES + 1], write_rate; /* a broker with -1 free bytes does not respond */
     int32_t disk_wait_ms;
+    int32_t unmeasured; /* this broker does not know the size of its disk */
     bool is_suspect;
 };
 
@@ -84,6 +85,8 @@ static void send_load(struct fixture *f, int32_t node)
                              .dirs = {&dir, 1},
                              .topics = {&topic, replica_directory(now(f), node) != NULL}};
 
+    if (node == f->unmeasured)
+        dir.total_bytes = dir.usable_bytes = 0;
     if (f->free_bytes[node] >= 0)
         assert_true(healing_round_take_load(&f->round, node,
                                             healing_encode(&f->round.arena, &peer_load_desc, &load),
@@ -292,6 +295,50 @@ static void an_offline_replica_gets_time_for_its_repair(void **state)
     assert_int_equal(now(f)->move_reason, MOVE_FOR_LOST_REPLICA);
 }
 
+static void off_watches_nothing_but_its_remaining_moves(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(meta_do(f->m, replica_offline(f->m, 3, true)), ERR_NONE);
+    assert_false(decide(f));
+    f->m->now_ms += TIMEOUT_MS;
+    step(f);
+    f->mode = HEALING_OFF; /* as by a file, so the state machine has cancelled nothing */
+    step(f);
+    assert_int_equal(now(f)->adding_count, 0);
+    assert_false(decide(f));
+    assert_int_equal(f->memory.count, 0);
+    assert_true(f->round.encoded_report.len > 0);
+}
+
+static void unknown_space_delays_balancing_and_is_no_cordon(void **state)
+{
+    struct fixture *f = *state;
+    MetaCommand *c = create_topic("u", -1, -1);
+
+    for (int32_t p = 0; p < 4; p++)
+        add_manual(c, p, 3, 1, 2, 3);
+    assert_int_equal(meta_do(f->m, c), ERR_NONE);
+    assert_true(decide(f));
+    f->unmeasured = 6;
+    assert_false(decide(f));
+    assert_int_equal(f->round.report.notes.n, 1);
+    assert_true(says(f->round.report.notes.v[0], "free space of node 6 is unknown"));
+}
+
+static void a_move_without_a_leader_stays_throttled(void **state)
+{
+    struct fixture *f = *state;
+    int32_t added = replace_3(f);
+
+    for (int32_t node = 1; node <= 2; node++)
+        assert_int_equal(meta_do(f->m, fence(f->m, node)), ERR_NONE);
+    assert_int_equal(now(f)->leader, -1);
+    assert_false(decide(f));
+    assert_int_equal(f->round.report.throttles.n, 1);
+    assert_int_equal(f->round.report.throttles.v[0].node_id, added);
+}
+
 static void a_damaged_partition_stays(void **state)
 {
     struct fixture *f = *state;
@@ -359,6 +406,9 @@ int main(void)
         TEST(a_second_loss_gives_the_move_another_target),
         TEST(a_broker_that_returns_keeps_its_replica),
         TEST(an_offline_replica_gets_time_for_its_repair),
+        TEST(off_watches_nothing_but_its_remaining_moves),
+        TEST(unknown_space_delays_balancing_and_is_no_cordon),
+        TEST(a_move_without_a_leader_stays_throttled),
         TEST(a_damaged_partition_stays),
         TEST(a_stopped_node_in_maintenance_prevents_no_replacement),
         TEST(a_cordon_ends_with_the_registration),
