@@ -7,6 +7,7 @@
 #include "broker/client/router.h"
 #include "broker/moves/survey.h"
 #include "broker/os/clock.h"
+#include "broker/text/paths.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
 
@@ -142,11 +143,20 @@ int node_disks(struct cli *cli)
 
 /* ---- the plan ---- */
 
-static struct str without_slashes(struct str path)
+/* A broker reports absolute paths, so a relative one must be the end of exactly one of them. */
+static int32_t find_dir(const struct disks *d, struct str path)
 {
-    while (path.len > 1 && path.ptr[path.len - 1] == '/')
-        path.len--;
-    return path;
+    int32_t found = -1, count = 0;
+    struct str base;
+
+    for (int32_t k = 0; k < d->dir_count; k++) {
+        if (paths_equal(d->dirs[k].log_dir, path) ||
+            paths_ends_with(d->dirs[k].log_dir, path, &base)) {
+            found = k;
+            count++;
+        }
+    }
+    return count == 1 ? found : -1;
 }
 
 /* `*out` is -1 without the flag. */
@@ -157,9 +167,7 @@ static bool read_dir(struct cli *cli, const struct disks *d, const char *flag, i
     *out = -1;
     if (path == NULL)
         return true;
-    for (int32_t k = 0; k < d->dir_count; k++)
-        if (str_eq(without_slashes(d->dirs[k].log_dir), without_slashes(str_from(path))))
-            *out = k;
+    *out = find_dir(d, str_from(path));
     if (*out >= 0 && d->dirs[*out].error_code == 0)
         return true;
     admin_fail(

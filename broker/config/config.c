@@ -294,6 +294,18 @@ static enum err resolve_node_id(struct config *c, struct errmsg *why)
     return ERR_NONE;
 }
 
+static void resolve_working_dir(struct config *c, const struct config_files *files)
+{
+    struct errmsg ignored;
+    char *path;
+
+    if (files == NULL || files->real_path == NULL ||
+        files->real_path(".", &path, &ignored) != ERR_NONE)
+        return;
+    c->store->working_dir = config_keep(c->store, str_from(path));
+    free(path);
+}
+
 static enum err resolve_dirs(struct config *c, struct errmsg *why)
 {
     const char *key = config_is_set(c, "log.dirs") ? "log.dirs" : "log.dir";
@@ -544,6 +556,7 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
         return err;
     resolve_numbers(c);
     resolve_words(c);
+    resolve_working_dir(c, a->files);
     if ((err = judge_together(c, why)) != ERR_NONE || (err = resolve_dirs(c, why)) != ERR_NONE ||
         (err = resolve_metrics(c, why)) != ERR_NONE ||
         (err = check_export_topic(c, why)) != ERR_NONE ||

@@ -1,19 +1,33 @@
 #include "broker/config/config_cordon.h"
 
 #include "broker/config/config_keys.h"
+#include "broker/text/paths.h"
 #include "raft-meta/fsm/feature_levels.h"
 
-static struct str without_slashes(struct str path)
+struct str config_absolute_path(const struct config *c, struct arena *a, const char *path)
 {
-    while (path.len > 1 && path.ptr[path.len - 1] == '/')
-        path.len--;
-    return path;
+    if (path[0] == '/' || c->store->working_dir == NULL)
+        return str_from(path);
+
+    const char *base = c->store->working_dir;
+
+    return arena_printf(a, "%s/%s", strcmp(base, "/") == 0 ? "" : base,
+                        strncmp(path, "./", 2) == 0 ? path + 2 : path);
+}
+
+static bool names_entry(const struct config *c, struct str path, struct str entry)
+{
+    struct str base;
+
+    return paths_equal(path, entry) ||
+           (paths_ends_with(path, entry, &base) && c->store->working_dir != NULL &&
+            paths_equal(base, str_from(c->store->working_dir)));
 }
 
 int config_log_dir_index(const struct config *c, struct str path)
 {
     for (int k = 0; k < c->log_dir_count; k++)
-        if (str_eq(without_slashes(path), without_slashes(str_from(c->log_dirs[k]))))
+        if (names_entry(c, path, str_from(c->log_dirs[k])))
             return k;
     return -1;
 }

@@ -11,7 +11,10 @@
 #define CORDON_KEY      "cordoned.log.dirs"
 #define CORDON_EXPECTED "* or a list of entries of log.dirs"
 
-/* The index of a path in log.dirs, or -1. Slashes at the end of a path do not count. */
+/* The name of a log directory for clients. It stays relative if the working directory is unknown.
+ */
+struct str config_absolute_path(const struct config *c, struct arena *a, const char *path);
+/* The index of a path in log.dirs, or -1. A relative entry also has its absolute path as a name. */
 int config_log_dir_index(const struct config *c, struct str path);
 /* Below DIRECTORY_MOVES_LEVEL, no directory is cordoned. */
 bool config_is_cordoned(const struct config *c, const struct image *i, int index);

@@ -163,7 +163,8 @@ struct config_store {
     int controller_protocol;
     bool after_secret; /* the last setting was a secret, so the next line may be the rest of it */
     const char *file;  /* NULL: none */
-    const char *hostname; /* never NULL */
+    const char *hostname;    /* never NULL */
+    const char *working_dir; /* NULL: unknown */
     struct config_warning *warnings, **warnings_end;
 };
 

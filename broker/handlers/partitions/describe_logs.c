@@ -315,8 +315,8 @@ static bool fill_log_dirs(struct request *r, const struct image *i)
         struct describe_log_dirs_response_describe_log_dirs_result *dir = &out->results.v[n];
         struct dir_survey *d = &s.dirs[n];
 
-        dir->log_dir = str_from(d->view.path);
-        if (!tell_dir_state(r, i, d, dir))
+        dir->log_dir = config_absolute_path(r->home->config, &r->arena, d->view.path);
+        if (dir->log_dir.len <= 0 || !tell_dir_state(r, i, d, dir))
             return false;
         if (d->view.offline_reason != NULL) {
             dir->error_code = err_to_wire(ERR_KAFKA_STORAGE_ERROR);

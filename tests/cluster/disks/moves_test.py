@@ -192,6 +192,27 @@ def test_a_static_cordon(fluxmq):
         pass
 
 
+def test_relative_directories_have_two_names(fluxmq, tmp_path):
+    home = tmp_path.resolve()
+    a, b = f"{home}/a/data", f"{home}/b/data"
+    settings = {"log.dirs": "./a/data,b/data", CORDON: a}
+    with two_dirs(1, settings, [a, b], fluxmq=fluxmq, wrapper=["env", f"--chdir={home}"]) as c:
+        node = c.nodes[1]
+        assert [(d["LogDir"], d["IsCordoned"]) for d in described(node)] == [(a, True), (b, False)]
+        for path, wanted in ((b, [False, True]), ("./a/data", [True, False]), ("", [False, False])):
+            assert configure(node, CORDON, path) == 0
+            assert [d["IsCordoned"] for d in described(node)] == wanted
+        create_in(c, 1, "t")
+        for path, target in ((a, 0), ("b/data", 1), (f"{home}/./a//data/", 0)):
+            assert alter(node, path) == 0
+            arrives(node, target)
+        for path in ("", ".", "/", "data", "/b/data", b[1:], f"/x{b}", f"{home}b/data", str(home)):
+            assert alter(node, path) == LOG_DIR_NOT_FOUND, path
+        assert "no working log directory" in command(node, "node move-replicas 1 --from data", 1)
+        assert command(node, f"node move-replicas 1 --from ./a/data --to {b} --yes")["done"]
+        assert place(node) == (1, None)
+
+
 def test_commands(fluxmq):
     with two_dirs(1, fluxmq=fluxmq) as c:
         node = c.nodes[1]
