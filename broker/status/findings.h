@@ -53,6 +53,13 @@ struct status_trouble {
     struct str text;
 };
 
+/* The replicas that are moving to a log directory from the other ones of its node. */
+struct status_disk_move {
+    int32_t node, replicas;
+    struct str directory;
+    int64_t bytes, copied_bytes;
+};
+
 struct status_partition {
     struct str topic;
     int32_t index, leader; /* leader -1: none */
@@ -126,7 +133,9 @@ struct cluster_status {
     int32_t foreign_count;
     struct status_trouble *troubles;
     int32_t trouble_count;
-    int64_t more_troubles; /* that were not listed */
+    int64_t more_troubles;               /* that were not listed */
+    struct status_disk_move *disk_moves; /* the cluster still counts as well */
+    int32_t disk_move_count;
     /* Compacted partitions that cannot be cleaned, or whose tombstones wait for a replica. */
     struct status_trouble *cleaning;
     int32_t cleaning_count;

@@ -577,6 +577,21 @@ static void take_cleaning(struct gathering *g, const struct status_trouble *dire
         };
 }
 
+static void take_arrivals(struct cluster_status *s, int32_t node, struct str directory,
+                          const struct peer_log_dir_state *state)
+{
+    if (state->arriving_replicas <= 0)
+        return;
+    s->disk_moves =
+        xrealloc(s->disk_moves, ((size_t)s->disk_move_count + 1) * sizeof *s->disk_moves);
+    s->disk_moves[s->disk_move_count++] =
+        (struct status_disk_move){.node = node,
+                                  .replicas = state->arriving_replicas,
+                                  .directory = directory,
+                                  .bytes = state->arriving_bytes,
+                                  .copied_bytes = state->copied_bytes};
+}
+
 static void take_directory(struct gathering *g, int32_t node,
                            const struct describe_log_dirs_response_describe_log_dirs_result *d)
 {
@@ -598,6 +613,7 @@ static void take_directory(struct gathering *g, int32_t node,
     }
     g->s.more_troubles += s.more;
     take_cleaning(g, &t, &s);
+    take_arrivals(&g->s, node, d->log_dir, &s);
 }
 
 static void take_certificates(struct gathering *g, int32_t node, const struct peer_members *m)
@@ -888,6 +904,7 @@ void status_free(struct cluster_status *s)
 
     free(s->partitions);
     free(s->troubles);
+    free(s->disk_moves);
     free(s->problems);
     free(s->unreplicated);
     free(s->unready_groups);

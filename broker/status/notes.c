@@ -5,6 +5,7 @@
 #include "broker/client/view.h"
 #include "broker/status/healing.h"
 #include "broker/text/rows.h"
+#include "broker/text/units.h"
 #include "broker/text/words.h"
 
 static const char single_replica_advice[] =
@@ -55,11 +56,43 @@ static json_t *list_missing(const struct cluster_status *s)
     return parts;
 }
 
+static void print_disk_moves(const struct cluster_status *s, int limit, struct text *t)
+{
+    char copied[UNITS_TEXT_SIZE], all[UNITS_TEXT_SIZE];
+
+    if (s->disk_move_count > 0)
+        text_add(t, "moves between disks:\n");
+    for (int32_t i = 0; i < MIN(s->disk_move_count, limit); i++) {
+        const struct status_disk_move *m = &s->disk_moves[i];
+
+        text_add(t, "  node %d is moving %d replica%s to %.*s: %s of %s copied\n", m->node,
+                 m->replicas, words_plural(m->replicas), STR_ARG(m->directory),
+                 units_format_bytes(m->copied_bytes, copied), units_format_bytes(m->bytes, all));
+    }
+    if (s->disk_move_count > limit)
+        text_add(t, "  and %d more\n", s->disk_move_count - limit);
+}
+
+static json_t *list_disk_moves(const struct cluster_status *s, int limit)
+{
+    json_t *rows = json_array();
+
+    for (int32_t i = 0; i < MIN(s->disk_move_count, limit); i++) {
+        const struct status_disk_move *m = &s->disk_moves[i];
+
+        rows_add(rows, "{si so si so so}", "node", m->node, "directory", json_of_text(m->directory),
+                 "replicas", m->replicas, "bytes", json_of_count(m->bytes), "copied_bytes",
+                 json_of_count(m->copied_bytes));
+    }
+    return rows;
+}
+
 void status_notes_print(const struct cluster_status *s, int limit, struct text *t)
 {
     json_t *missing = list_missing(s);
 
     status_healing_print(s->healing, limit, t);
+    print_disk_moves(s, limit, t);
     if (s->unreplicated_count > 0) {
         text_add(t, "note: %d topic%s only one replica", s->unreplicated_count,
                  s->unreplicated_count == 1 ? " has" : "s have");
@@ -92,6 +125,7 @@ void status_notes_put(const struct cluster_status *s, int limit, json_t *report)
     json_object_set_new(report, "missing", list_missing(s));
     json_object_set_new(report, "node_problems", problems);
     json_object_set_new(report, "partitions_with_silent_leader", json_integer(s->silent_leaders));
+    json_object_set_new(report, "disk_moves", list_disk_moves(s, limit));
     json_object_set_new(report, "healing", status_healing_json(s->healing, limit));
     json_object_set_new(report, "single_replica_topics",
                         json_pack("{si so ss?}", "count", s->unreplicated_count, "topics", topics,

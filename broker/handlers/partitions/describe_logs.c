@@ -42,6 +42,8 @@ struct dir_survey {
     int32_t cleaning_count;
     int64_t more_cleaning;
     bool has_compacted;
+    int32_t arriving_replicas;
+    int64_t arriving_bytes, copied_bytes;
 };
 
 struct log_survey {
@@ -159,6 +161,13 @@ static void list_log(struct dir_survey *d, struct listed_log l)
     d->logs[d->count++] = l;
 }
 
+static void count_arrival(struct dir_survey *d, int64_t size_bytes, int64_t copied_bytes)
+{
+    d->arriving_replicas++;
+    d->arriving_bytes += size_bytes;
+    d->copied_bytes += MIN(copied_bytes, size_bytes);
+}
+
 static void survey_log(void *ctx, struct log *l)
 {
     struct log_survey *s = ctx;
@@ -171,6 +180,8 @@ static void survey_log(void *ctx, struct log *l)
         return;
     look_for_findings(s->request, d, l);
     look_at_cleaning(s->request, d, id);
+    if (place.future >= 0)
+        count_arrival(&s->dirs[place.future], log_size_bytes(l), place.future_bytes);
     if (s->wanted != NULL && !target_set_has(s->wanted, str_from(id->topic), &none, id->partition))
         return;
     list_log(d, (struct listed_log){.log = log_ref(l)});
@@ -257,7 +268,7 @@ static bool tell_dir_state(struct request *r, const struct image *i, struct dir_
 
     if (r->version < r->api->flexible_from ||
         (d->view.offline_reason == NULL && !d->view.below_reserve && d->finding_count == 0 &&
-         d->cleaning_count == 0 && !below_level))
+         d->cleaning_count == 0 && d->arriving_replicas == 0 && !below_level))
         return true;
     codec_init(&peer_log_dir_state_desc, &s);
     if (d->view.offline_reason != NULL)
@@ -282,6 +293,9 @@ static bool tell_dir_state(struct request *r, const struct image *i, struct dir_
     s.cleaning.n = d->cleaning_count;
     s.more_cleaning = d->more_cleaning;
     s.below_cleaning_level = below_level;
+    s.arriving_replicas = d->arriving_replicas;
+    s.arriving_bytes = d->arriving_bytes;
+    s.copied_bytes = d->copied_bytes;
     return own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_LOG_DIR_STATE,
                        &peer_log_dir_state_desc, &s);
 }

@@ -55,6 +55,9 @@ data PeerLogDirState 0 flexible 0+
         Text       string        0+
     MoreCleaning  int64          0+  tag 1
     BelowCleaningLevel  bool     0+  tag 2          # it has a compacted partition, and fluxmq.version is too low
+    ArrivingReplicas  int32      0+  tag 3          # that are moving here from the node's other directories
+    ArrivingBytes     int64      0+  tag 4          # their size
+    CopiedBytes       int64      0+  tag 5
 
 # Beside a partition in OffsetForLeaderEpoch: a follower asks what a piece of the log is, and
 # CurrentLeaderEpoch is the epoch in which it is in sync (replication/scrub.h).

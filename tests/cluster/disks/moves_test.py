@@ -229,8 +229,14 @@ def test_commands(fluxmq):
         assert configure(node, RATE, 1) == alter(node, 0) == 0
         dirs = command(node, "node disks 1")["directories"]
         assert [(d["replicas"], d["arriving"]) for d in dirs] == [(1, 1), (5, 0)]
+        (move,) = command(node, "status")["disk_moves"]
+        assert (move["node"], move["directory"], move["replicas"]) == (1, a, 1)
+        assert move["copied_bytes"] <= 1 << 20 < move["bytes"]
+        text = subprocess.check_output([fluxmq, "status", "-b", node.bootstrap], text=True)
+        assert f"node 1 is moving 1 replica to {a}: " in text
         assert len(command(node, "node move-replicas 1 --cancel --yes")["moves"]) == 1
         assert place(node) == (1, None)
+        assert command(node, "status")["disk_moves"] == []
         assert configure(node, CORDON, a) == 0
         assert "not cordoned" in command(node, f"node move-replicas 1 --from {b} --yes", 1)
 
