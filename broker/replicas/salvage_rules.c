@@ -21,6 +21,16 @@ static bool is_continued(const struct partition_image *p, const struct salvage_m
     return p != NULL && p->recovering_epoch <= m->last_epoch && m->last_epoch < p->leader_epoch;
 }
 
+/* If a follower is made again in another directory, no new epoch begins. The leader of the old
+ * copy's last epoch then still leads, and has all its records. */
+static bool is_replaced(const struct image *i, const struct salvage_manifest *m)
+{
+    const struct partition_image *p = partition_of(i, m);
+
+    return is_continued(p, m) || (p != NULL && p->leader >= 0 && p->leader_epoch == m->last_epoch &&
+                                  image_feature(i, "fluxmq.version") >= DIRECTORY_MOVES_LEVEL);
+}
+
 /* RP3: the leader after a later unclean election may lack what a repair has truncated. */
 static bool may_have_more(const struct partition_image *p, const struct salvage_manifest *m)
 {
@@ -42,6 +52,8 @@ enum salvage_cause salvage_rules_stray_cause(const struct image *i, int32_t node
 {
     const struct partition_image *p = partition_of(i, m);
 
+    if (m->cause == SALVAGE_MOVED && is_replaced(i, m))
+        return SALVAGE_MOVED;
     if (is_continued(p, m) && replica_directory(p, node_id) == NULL)
         return SALVAGE_MOVED;
     if (image_topic_by_id(i, &m->topic_id) != NULL)
@@ -111,7 +123,7 @@ enum salvage_review salvage_rules_review(const struct image *before, const struc
         return SALVAGE_IS_KEPT_TOPIC;
     if (goes_with_topic(before, after, m))
         return SALVAGE_TOPIC_DELETED;
-    if (m->cause == SALVAGE_MOVED && !is_continued(partition_of(after, m), m))
+    if (m->cause == SALVAGE_MOVED && !is_replaced(after, m))
         return SALVAGE_MAY_BE_LAST_COPY;
     if (m->cause == SALVAGE_DAMAGED && may_have_more(partition_of(after, m), m))
         return SALVAGE_MAY_BE_LAST_COPY;

@@ -9,7 +9,8 @@
 #include "raft-meta/image/image.h"
 #include "storage/dir/log_dir_salvage.h"
 
-/* Why the replica that `m` describes is a stray on this node. */
+/* Why the replica that `m` describes is a stray on this node. If another directory has the valid
+ * copy, the cause of `m` is SALVAGE_MOVED. */
 enum salvage_cause salvage_rules_stray_cause(const struct image *i, int32_t node_id,
                                              const struct salvage_manifest *m);
 

@@ -581,7 +581,8 @@ struct log *log_dir_stand_in(struct log_dir *d, const struct log_identity *id, i
 
 /* The image does not know the log. Its folder is kept as a salvage entry (SV3): the image may be
  * the one that is wrong (a repaired quorum), and what was acknowledged is never dropped for it. */
-void log_manager_set_aside_because(struct log_manager *m, struct log *l, const char *reason)
+void log_manager_set_aside_because(struct log_manager *m, struct log *l, enum salvage_cause cause,
+                                   const char *reason)
 {
     char name[288];
 
@@ -590,7 +591,7 @@ void log_manager_set_aside_because(struct log_manager *m, struct log *l, const c
     take_out_of_table(m, l);
     log_lock_files(l);
     log_wait_for_openers(l);
-    log_note_stray(l);
+    log_note_stray(l, cause);
     log_dir_set_folder_aside(l->dir, name, "-stray", FOLDER_KEPT);
     log_unlock_files(l);
     let_go(l);
@@ -598,7 +599,8 @@ void log_manager_set_aside_because(struct log_manager *m, struct log *l, const c
 
 void log_manager_set_aside(struct log_manager *m, struct log *l)
 {
-    log_manager_set_aside_because(m, l, "the cluster metadata does not assign it to this node");
+    log_manager_set_aside_because(m, l, SALVAGE_STRAY,
+                                  "the cluster metadata does not assign it to this node");
 }
 
 /* Without one its records are in doubt after a crash, and the next start says so. */
@@ -717,7 +719,7 @@ static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
     log_lock_files(l); /* nobody makes files in it any more */
     log_wait_for_openers(l);
     if (fate == FATE_STRAY)
-        log_note_stray(l);
+        log_note_stray(l, SALVAGE_STRAY);
     else if (fate == FATE_KEPT)
         log_note_kept(l, high_watermark);
     else if (fate == FATE_DAMAGED)

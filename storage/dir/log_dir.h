@@ -60,7 +60,9 @@ struct log_manager_options {
     struct log_config default_config; /* until log_configure(); it never compacts a log */
     /* The high watermark, for retention and for the checkpoint; pool thread. */
     int64_t (*high_watermark)(void *ctx, struct log *l);
-    /* Why a replica is a stray; any thread. If it is NULL, the cause is SALVAGE_STRAY. */
+    /* Why a replica is a stray; any thread. If it is NULL, the cause of `m` stays. That is
+     * SALVAGE_MOVED if a copy in another directory replaces the log, and otherwise SALVAGE_STRAY.
+     */
     enum salvage_cause (*stray_cause)(void *ctx, const struct salvage_manifest *m);
     void *ctx;
 };

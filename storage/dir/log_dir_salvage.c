@@ -90,10 +90,10 @@ void log_note_damaged(struct log *l)
 
 /* The manifest is not synced, because a start may set thousands of replicas aside. Without it, the
  * entry is only kept longer (SV4). */
-void log_note_stray(struct log *l)
+void log_note_stray(struct log *l, enum salvage_cause cause)
 {
     const struct log_manager_options *o = &l->dir->manager->options;
-    struct salvage_manifest m = manifest_of_replica(l, SALVAGE_STRAY);
+    struct salvage_manifest m = manifest_of_replica(l, cause);
     char path[LOG_PATH_MAX];
     struct errmsg why = {""};
 

@@ -193,8 +193,9 @@ void log_dir_tell_starts(struct log_dir *d);
 /* Makes the directory `name` a salvage entry, if it may hold records. Returns true if it is a
  * kept one. */
 bool log_dir_find_salvage(struct log_dir *d, const char *name);
-/* Writes the manifest of a log that is about to be renamed to -stray. */
-void log_note_stray(struct log *l);
+/* Writes the manifest of a log that is about to be renamed to -stray. The option `stray_cause` may
+ * replace the cause. */
+void log_note_stray(struct log *l, enum salvage_cause cause);
 /* The same for a replica of a deleted topic that is kept. */
 void log_note_kept(struct log *l, int64_t high_watermark);
 /* Ends the caller's claim, and deletes the entry. `reason` ends the line in the node's log. */
@@ -273,7 +274,8 @@ void log_recover_while_running(struct log *l, const struct salvage_manifest *kno
                                struct errmsg *why);
 /* These make a salvage entry of a log that has no replica. */
 void log_manager_set_aside(struct log_manager *m, struct log *l);
-void log_manager_set_aside_because(struct log_manager *m, struct log *l, const char *reason);
+void log_manager_set_aside_because(struct log_manager *m, struct log *l, enum salvage_cause cause,
+                                   const char *reason);
 /* Removes the log from the table. Its files are deleted, unless its directory has failed. */
 void log_manager_drop_offline(struct log_manager *m, struct log *l);
 

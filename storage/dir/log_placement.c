@@ -376,7 +376,7 @@ void log_placement_settle_copies(struct log_manager *m,
 
             errmsg_set(&why, "its copy in %s is replaced by the one in %s", outdated->dir->path,
                        valid->dir->path);
-            log_manager_set_aside_because(m, outdated, why.text);
+            log_manager_set_aside_because(m, outdated, SALVAGE_MOVED, why.text);
         }
         last = valid != NULL ? valid : l;
     }

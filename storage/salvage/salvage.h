@@ -34,7 +34,7 @@ enum salvage_cause {
     SALVAGE_ELECTION, /* truncated after an unclean election or a recovery of the metadata */
     SALVAGE_LINK,     /* truncated by `link reverse --truncate` */
     SALVAGE_STRAY,    /* a replica that the metadata lacks, or that may have more than the leader */
-    SALVAGE_MOVED,    /* a replica that a reassignment replaced while this node was down */
+    SALVAGE_MOVED,    /* a replica that was replaced while its node or directory was down */
     SALVAGE_DELETED,  /* a replica of a topic that was deleted while this node was down */
     SALVAGE_DAMAGED,  /* a replica as it was before a repair truncated it */
     SALVAGE_KEPT_TOPIC,   /* a replica of a deleted topic that can be restored */

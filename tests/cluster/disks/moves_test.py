@@ -299,6 +299,25 @@ def test_a_failed_directory_and_its_return(disk_cluster):
     assert list(Path(node.log_dirs[1]).glob("t-0.*-stray"))
 
 
+def test_the_old_copy_of_a_remade_replica_needs_no_attention(fluxmq):
+    with two_dirs(3, fluxmq=fluxmq) as c:
+        node = c.nodes[1]
+        for topic, replicas in (("led", (1, 2, 3)), ("followed", (2, 3, 1))):
+            create_in(c, 1, topic, replicas)
+            fill(c, 1, topic)
+        lock = Path(node.log_dirs[1], ".lock")
+        c.stop(1)
+        lock.unlink()
+        lock.mkdir()
+        c.start([1])
+        c.wait_in_sync()
+        c.stop(1)
+        lock.rmdir()
+        c.start([1])
+        assert [e["cause"] for e in command(node, "salvage list")["entries"]] == ["moved"] * 2
+        patiently(lambda: subprocess.call([fluxmq, "status", "-b", node.bootstrap]) == 0, pause=0.2, what="exit code 0")
+
+
 @pytest.mark.namespaces("mount")
 def test_a_replica_of_unknown_size_does_not_fill_its_target(fluxmq, tmp_path):
     with volume("tmpfs", 32) as small, two_dirs(3, dirs=[small + "/a", str(tmp_path / "b")], fluxmq=fluxmq) as c:

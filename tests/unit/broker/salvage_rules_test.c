@@ -108,6 +108,28 @@ static void a_harmless_stray_needs_attention_after_a_recovery(void **state)
     assert_int_equal(review(SALVAGE_DELETED, NULL, with_partition(9, 9)), SALVAGE_MAY_BE_LAST_COPY);
 }
 
+static void a_replaced_copy_is_harmless_until_an_unclean_election(void **state)
+{
+    static const struct {
+        int32_t leader_epoch, recovering_epoch;
+        bool is_harmless;
+    } cases[] = {{4, 0, true}, {5, 4, true}, {5, 5, false}, {3, 0, false}};
+    struct salvage_manifest copy = replica;
+
+    (void)state;
+    copy.cause = SALVAGE_MOVED;
+    for (size_t k = 0; k < ARRAY_COUNT(cases); k++) {
+        struct image *i = with_partition(cases[k].leader_epoch, cases[k].recovering_epoch);
+
+        image_put_feature(i, STR_LIT("fluxmq.version"), DIRECTORY_MOVES_LEVEL);
+        assert_int_equal(salvage_rules_stray_cause(i, 1, &replica), SALVAGE_STRAY);
+        assert_int_equal(salvage_rules_stray_cause(i, 1, &copy),
+                         cases[k].is_harmless ? SALVAGE_MOVED : SALVAGE_STRAY);
+        assert_int_equal(review(SALVAGE_MOVED, NULL, i),
+                         cases[k].is_harmless ? SALVAGE_UNCHANGED : SALVAGE_MAY_BE_LAST_COPY);
+    }
+}
+
 static void a_stray_is_superseded_if_its_epochs_are_used_again(void **state)
 {
     (void)state;
@@ -122,6 +144,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stray_is_harmless_only_if_the_metadata_proves_it),
         cmocka_unit_test(an_entry_goes_with_a_deleted_topic_but_not_with_a_forgotten_one),
+        cmocka_unit_test(a_replaced_copy_is_harmless_until_an_unclean_election),
         cmocka_unit_test(a_harmless_stray_needs_attention_after_a_recovery),
         cmocka_unit_test(a_stray_is_superseded_if_its_epochs_are_used_again),
     };
