@@ -1,4 +1,5 @@
-"""The processes that write or open one archive: three voters, the source of a link, and a bucket."""
+"""The processes that write or open one archive: three voters, the source of a link, a bucket, and a cluster
+that heals."""
 
 import contextlib
 import json
@@ -8,6 +9,7 @@ import subprocess
 import time
 from pathlib import Path
 
+from tests.cluster.operations.racks import SLOW
 from tests.cluster.tier import tiered_cluster
 from tests.cluster.tier.mock_store import MockStore
 from tests.cluster.tier.scripted_server import Reply
@@ -23,7 +25,7 @@ DAY_MS = 86_400_000
 NOT_READY = {3, 5, 6, 19}  # errors of Produce after which nothing was appended
 EXPORT_TOPIC = "exported-offsets"
 SECURITY, REGISTRY, LINKS, SHARES, STREAMS, TIERS, DROPS = 10, 12, 13, 17, 18, 19, 20  # feature levels
-LINKED_SHARES = 20
+LINKED_SHARES = HEALING = 20
 
 
 def long_sessions(protocol):
@@ -45,6 +47,7 @@ PROPERTIES = {
     TIERS: tiered_cluster.SHORT_INTERVALS,
 }
 SOURCE_PROPERTIES = {"log.dirs": "data", "authorizer.class.name": acls.AUTHORIZER, "super.users": "User:ANONYMOUS"}
+HEALED_PROPERTIES = {"log.dirs": "first", "cluster.healing.interval.ms": 200, **SLOW}
 
 
 class Deployment(contextlib.ExitStack):
@@ -73,7 +76,8 @@ class Deployment(contextlib.ExitStack):
         if level >= SECURITY:
             self._add_secured_listeners()
         self.source = self._add_cluster("source", 1, SOURCE_PROPERTIES) if level >= LINKS else None
-        self.clusters = [c for c in (self.cluster, self.source) if c]
+        self.healed = self._add_cluster("healed", 3, HEALED_PROPERTIES) if level >= HEALING else None
+        self.clusters = [c for c in (self.cluster, self.source, self.healed) if c]
 
     def _add_cluster(self, name, nodes, properties):
         def place(i):
@@ -125,7 +129,8 @@ class Deployment(contextlib.ExitStack):
             for node in cluster.nodes.values():
                 node.wait_ready()
             cluster.wait_members()
-            cluster.wait_in_sync()
+            if cluster is not self.healed:  # Its moves do not end.
+                cluster.wait_in_sync()
 
     def stop(self):
         for cluster in self.clusters:
@@ -196,25 +201,30 @@ class Deployment(contextlib.ExitStack):
             return checked(answer) if answer.error in NOT_READY else answer
         return self.ask_leader(topic, question, partition)
 
-    def snapshots(self):
+    def snapshots(self, name="*"):
         """The names of each voter's Raft snapshots."""
-        return [{path.name for path in self.folder.glob(f"node-{i}/first/fluxmq-raft/snapshot-*.meta")}
-                for i in self.cluster.nodes]
+        return [{path.name for path in raft.glob("snapshot-*.meta")}
+                for raft in sorted(self.folder.glob(f"{name}-?/first/fluxmq-raft"))]
 
     def take_snapshot(self):
+        self._fill_raft_log(self.cluster, "node")
+        if self.healed:
+            self._fill_raft_log(self.healed, "healed")
+
+    def _fill_raft_log(self, cluster, name):
         """No request asks for a snapshot, but one is due after 1 MiB of log. Offsets with long metadata fill that."""
-        self.cluster.create("filler", 16, 1)
-        before, commits = self.snapshots(), iter(range(1000))
+        cluster.create("filler", 16, 1)
+        before, commits = self.snapshots(name), iter(range(1000))
+        assert len(before) == len(cluster.nodes)
 
         def is_taken():
             """a new snapshot on each voter"""
             offsets = dict.fromkeys((("filler", p) for p in range(16)), next(commits))
-            self.ask_coordinator("filler", lambda conn: no_errors(
-                groups.commit(conn, "filler", offsets, metadata="x" * 4000)))
-            return all(now - earlier for now, earlier in zip(self.snapshots(), before, strict=True))
+            cluster.ask(lambda conn: no_errors(groups.commit(conn, "filler", offsets, metadata="x" * 4000)))
+            return all(now - earlier for now, earlier in zip(self.snapshots(name), before, strict=True))
         patiently(is_taken)
-        self.ask_coordinator("filler", lambda conn: no_error(groups.delete(conn, "filler")))
-        self.ask(lambda conn: no_errors(wire.delete_topics(conn, ["filler"])))
+        cluster.ask(lambda conn: no_error(groups.delete(conn, "filler")))
+        cluster.ask(lambda conn: no_errors(wire.delete_topics(conn, ["filler"])))
 
 
 def no_error(code):
