@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/config/config_cordon.h"
 #include "broker/config/config.h"
 #include "broker/os/cli_machine.h"
 
@@ -71,6 +72,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(fclose(out) == 0);
         CHECK(names_canary || strstr(printed, "7canary7") == NULL);
         free(printed);
+        CHECK(config_log_dir_index(c, str_from(c->log_dirs[0])) == 0);
+        CHECK(config_log_dir_index(c, str_from(text)) < c->log_dir_count);
         config_free(c);
     } else {
         CHECK(why.text[0] != '\0');
