@@ -1,6 +1,9 @@
 """`fluxmq cluster rebalance` weighs what real brokers report."""
 
+import pytest
+
 from tests.cluster.operations.racks import TOPIC_TYPE, Site
+from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -29,6 +32,32 @@ def test_bytes_are_spread_unless_they_are_pinned(fluxmq, cluster):
     assert done["copy_bytes"] == 2 * each
     assert planned(site, "size_bytes") == [each] * 3
     assert planned(site, "replicas") == [3] * 3
+
+
+def check_without_load_reports(fluxmq, program):
+    with Cluster(**program) as cluster:
+        cluster.start()
+        site, each = Site(fluxmq, cluster), 6 * len(BATCH)
+        cluster.create("large", replicas=[[1]] * 3)
+        cluster.create("small", replicas=[[2], [3]] * 3)
+        for partition in range(3):
+            write(cluster, "large", partition, 6)
+        assert planned(site, "size_bytes") == [3 * each, 0, 0]
+        assert site.succeeds("the rebalance", "cluster", "rebalance", "--yes")["copy_bytes"] == 2 * each
+        patiently(lambda: planned(site, "size_bytes") == [each] * 3, what="even disks")
+        assert planned(site, "replicas") == [3] * 3
+
+
+@pytest.mark.slow
+@pytest.mark.kafka
+def test_bytes_are_spread_in_kafka(fluxmq, kafka):
+    check_without_load_reports(fluxmq, {"kafka": kafka})
+
+
+@pytest.mark.slow
+@pytest.mark.old_release
+def test_bytes_are_spread_in_the_last_release(fluxmq, old_fluxmq):
+    check_without_load_reports(fluxmq, {"fluxmq": old_fluxmq})
 
 
 def test_a_follower_knows_the_write_rate_of_a_lost_leader(fluxmq, cluster):
