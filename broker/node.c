@@ -742,8 +742,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     p->raft_ready.run = on_raft_ready;
     p->logs_ready.run = on_logs_ready;
     p->listening.run = on_listening;
-    p->name_wait =
-        (struct name_wait){.node = n, .started_ns = env_now_ns(n->env), .may_join = join};
+    name_wait_init(&p->name_wait, n, join);
     p->acceptor = acceptor_new(n, o->descriptors);
 
     p->membership = membership_new(n, &(struct membership_options){.on_joined = on_joined,

@@ -113,6 +113,13 @@ static void on_timer(struct loop_timer *t)
     }
 }
 
+void name_wait_init(struct name_wait *w, struct node *n, void (*may_join)(struct node *))
+{
+    *w = (struct name_wait){.node = n, .may_join = may_join};
+    if (addresses_of(n->config).len > 0)
+        w->started_ns = env_now_ns(n->env);
+}
+
 void name_wait_begin(struct name_wait *w)
 {
     struct node *n = w->node;

@@ -16,7 +16,7 @@
 
 #include "broker/context/node_context.h"
 
-/* Set the first three fields, and zero the rest. It must outlive the meta loop. */
+/* It must outlive the meta loop. */
 struct name_wait {
     struct node *node;
     uint64_t started_ns;             /* of the process */
@@ -28,6 +28,8 @@ struct name_wait {
     uint64_t warn_ns;
 };
 
+/* Call it when the process starts, because recovering the logs counts towards the wait. */
+void name_wait_init(struct name_wait *w, struct node *n, void (*may_join)(struct node *));
 /* Call it when the image is loaded. It sets the node's `awaits_name` until the wait is over, which
  * can be after may_join(). If there is nothing to wait for, may_join() runs inside the call. */
 void name_wait_begin(struct name_wait *w);

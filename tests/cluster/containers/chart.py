@@ -163,7 +163,8 @@ def check_secured(kubelet, tools):
 
 def check_single(kubelet, tools):
     """One node with the user's own Secrets."""
-    release = Release(kubelet, "single", {"replicas": 1, "voters": 1, "existingSecret": "own", "image": {"tag": "0.4.0"},
+    release = Release(kubelet, "single", {"replicas": 1, "voters": 1, "existingSecret": "own",
+                                          "image": {"tag": "0.4.0"},
                                           "sasl": {"enabled": True}, "tls": {"enabled": True, "existingSecret": "own"}})
     authority, password = Authority(kubelet.directory), "p4ss/w+rd=="
     node = authority.issue("/CN=node", [f"*.{release.internal_addresses()[1][0]}", release.internal_addresses()[0][0]])

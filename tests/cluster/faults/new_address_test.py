@@ -40,7 +40,8 @@ def formed(fluxmq, dns, count=3):
     """New nodes do not wait for caches."""
     with named_cluster(fluxmq, dns, count, count) as c:
         for i, node in c.nodes.items():
-            node.properties.update({"advertised.host.addresses": f"::1,127.0.1.{i}", "advertised.host.cache.ms": NEVER_MS})
+            node.properties.update({"advertised.host.addresses": f"::1,127.0.1.{i}",
+                                    "advertised.host.cache.ms": NEVER_MS})
         c.start()
         for node in c.nodes.values():
             wait_for_answer(node, "in sync")
@@ -50,7 +51,7 @@ def formed(fluxmq, dns, count=3):
 
 def move_first_node(c, cache_ms):
     assert c.stop(1) == 0
-    patiently(lambda: all(1 not in c.partitions(["t"], by=i)["t", 0].isr for i in c.running()), what="it leaves the ISR")
+    patiently(lambda: all(1 not in c.partitions(["t"], by=i)["t", 0].isr for i in c.running()), what="a smaller ISR")
     place(c, 1, NEW_ADDRESS)
     c.nodes[1].properties.update({"advertised.host.addresses": NEW_ADDRESS, "advertised.host.cache.ms": cache_ms})
     c.launch([1])

@@ -100,7 +100,8 @@ def test_takeover(old_operator, rig, old_fluxmq, monkeypatch):
     install_operator(rig, monkeypatch, old_operator / "chart", old_operator / "operator")
     rig.add_image(OLD, old_fluxmq)
     rig.kubelet.before_start = close_reserved_port
-    cluster = rig.cluster(image=OLD, config={"log.retention.hours": "100", "message.max.bytes": "2000000"}).wait_settled()
+    cluster = rig.cluster(image=OLD, config={"log.retention.hours": "100", "message.max.bytes": "2000000"})
+    cluster.wait_settled()
     entities = {"Topic": {"partitions": 2}, "User": {}}
     for kind, spec in entities.items():
         rig.create(f"Fluxmq{kind}", "shop", {"cluster": cluster.name, **spec})

@@ -18,12 +18,14 @@ def test_a_password_in_a_file(fluxmq, tmp_path):
     with Broker(fluxmq) as node:
         listeners = f"PLAINTEXT://{node.bootstrap},SECURE://{node.host}:{port}"
         node.properties = {
-            "listeners": f"{listeners},CONTROLLER://{node.host}:{node.controller_port}", "advertised.listeners": listeners,
+            "listeners": f"{listeners},CONTROLLER://{node.host}:{node.controller_port}",
+            "advertised.listeners": listeners,
             "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SECURE:SASL_PLAINTEXT",
             "sasl.enabled.mechanisms": MECHANISM}
         node.write_config()
         for argument, content, refusal in [("admin", "", "NAME=FILE"), (f"admin={file}s", "", "No such file"),
-                                           (f"admin={file}", "\n", "1 to 4096"), (f"admin={file}", "x" * 4097, "1 to 4096"),
+                                           (f"admin={file}", "\n", "1 to 4096"),
+                                           (f"admin={file}", "x" * 4097, "1 to 4096"),
                                            (f"admin={file}", PASSWORD + "\n", "")]:
             file.write_text(content)
             done = subprocess.run([fluxmq, "format", "-t", CLUSTER_ID, "-c", node.config, "--add-scram-file", argument],
