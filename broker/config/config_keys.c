@@ -355,8 +355,7 @@ const struct config_key config_broker_keys[] = {
     WORKS("io.uring.enable", BOOLEAN, "false", "", NULL, OURS | UNLISTED,
           "Lets each worker receive and send on many plaintext connections with one system call. "
           "This saves CPU time when many clients send small requests. If the kernel does not "
-          "permit io_uring, the node logs a warning and runs without it. An empty host stands for "
-          "all addresses of both IP families."),
+          "permit io_uring, the node logs a warning and runs without it."),
     ACCEPTED("kafka.metrics.polling.interval.secs", INT, "10", "[1,]", NULL, 0,
              "Polling interval of Java metrics reporters."),
     ACCEPTED("kafka.metrics.reporters", LIST, "", "", NULL, 0,
@@ -557,7 +556,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("metrics.listener", STRING, "127.0.0.1:9644", "", NULL, OURS,
           "The host:port of the HTTP listener, which serves /metrics, /live, /ready, /in-sync and "
           "the web console. The value none turns it off. If the key is not set and the default "
-          "port is taken, the node logs a warning and runs without it."),
+          "port is taken, the node logs a warning and runs without it. An empty host stands for "
+          "all addresses of both IP families."),
     ACCEPTED("metrics.num.samples", INT, "2", "[1,]", NULL, 0, "Samples of Kafka's rates."),
     WORKS("metrics.partition.series.max", INT, "2000", "[0,]", NULL, OURS | UNLISTED,
           "Maximum number of replicas on a node that have metric series with a partition label."),
