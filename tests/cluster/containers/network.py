@@ -4,7 +4,7 @@ It lives in the test's own network namespace. The test is a client in it, and us
 """
 
 import contextlib
-import select
+import selectors
 import socket
 import subprocess
 import threading
@@ -80,9 +80,11 @@ def publish(address, target):
                 return
             with socket.create_connection(to, timeout=10) as server:
                 other = {client: server, server: client}
+                readable = selectors.PollSelector()  # select() refuses descriptors above 1023.
                 for end in other:
+                    readable.register(end, selectors.EVENT_READ)
                     end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                while data := (end := select.select(list(other), [], [])[0][0]).recv(1 << 16):
+                while data := (end := readable.select()[0][0].fileobj).recv(1 << 16):
                     other[end].sendall(data)
 
     def accept(listener):
