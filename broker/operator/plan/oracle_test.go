@@ -173,7 +173,7 @@ func (o *oracle) podStop(a plan.Action, m *machine) {
 	o.alone(plan.StepRestart, a.UID)
 	switch {
 	case m.serves():
-		if m.full || o.mayBeRepair(m) && slices.ContainsFunc(o.others(m), o.isUnwell) {
+		if m.full || o.probe(m) == plan.Behind || o.mayBeRepair(m) && slices.ContainsFunc(o.others(m), o.isUnwell) {
 			o.harmlessStop(a, m)
 		} else {
 			o.servingStop(a, m)
@@ -216,7 +216,7 @@ func (o *oracle) harmlessStop(a plan.Action, m *machine) {
 		}
 		revision := o.set(a.Pool).Revision
 		isReplaced := other.claim.Deleting || o.spec.Replace != nil && o.spec.Replace.Node == other.id
-		o.require(other.pod.Revision != revision || isReplaced ||
+		o.require(other.pod.Revision != revision || isReplaced || !o.wants(other) ||
 			!strings.HasPrefix(revision, crashes) && !strings.HasPrefix(revision, hangs),
 			"O9: the template has failed on node %d", other.id)
 	}

@@ -9,12 +9,15 @@ func (v *view) remedy() (d decision) {
 		if !v.mayRepair(p) {
 			continue
 		}
-		next, inTurn := v.restart(p), i == 0 || v.turn(p) == 0
+		// The pod of a decommissioned node is never ready, so it uses up the disruption budget.
+		next := v.restart(p)
 		switch {
-		case next.state == acting && (!inTurn || slices.ContainsFunc(v.nodes, v.decommissioned)):
-			return decision{} // A roll will do. First a decommissioned pod must go, which uses up the disruption budget.
-		case next.state != acting && v.checkReturns(p.node()).state == done && (p.Full || v.othersAreUnwell(p)):
+		case next.state == acting && (i == 0 || v.turn(p) == 0) && !slices.ContainsFunc(v.nodes, v.decommissioned):
+		case v.checkReturns(p.node()).state != done:
+		case p.ailing() || v.othersAreUnwell(p):
 			next = v.restartHarmlessly(p)
+		default:
+			continue // All nodes are healthy, so the roll will get to it.
 		}
 		if d = worse(d, next); d.state == acting || v.turn(p) > 0 && next.state == waiting {
 			break // The order of O3 yields only to an obstacle that will not pass.
@@ -69,8 +72,9 @@ func (v *view) checkAtRest(n node, next *Pod) decision {
 }
 
 // discreditsTemplate says that an unhealthy pod has its pool's template, and no healthy one has.
+// A node that the user removes or replaces does not count, because that step may wait for the repair.
 func (v *view) discreditsTemplate(p *Pod) bool {
-	if v.pool(p.Pool) == nil || v.isToBeReplaced(p) {
+	if !v.wanted(p.node()) || v.isToBeReplaced(p) {
 		return false
 	}
 	return !v.hasOldTemplate(p) && !slices.ContainsFunc(v.Pods, func(other Pod) bool {
