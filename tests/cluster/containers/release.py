@@ -5,6 +5,7 @@ import json
 
 from tests.cluster.containers.clients import Clients
 from tests.cluster.containers.image import PACKAGING
+from tests.cluster.containers.network import CACHE_SECONDS
 from tests.support.harness import provision
 from tests.support.harness.cluster import PATIENCE
 from tests.support.harness.wait import patiently
@@ -60,12 +61,13 @@ class Release:
         self.helm("uninstall").check_returncode()
         self.wait(lambda: not self.pods())
 
-    def wait(self, condition):
+    def wait(self, condition, restarts=0):
+        """Each restart of a pod waits for the DNS."""
         def holds():
             if self.kubelet.failures:
                 raise RuntimeError(self.kubelet.failures[0])
             return condition()
-        return patiently(holds, 3 * PATIENCE, 0.2)
+        return patiently(holds, 3 * PATIENCE + restarts * CACHE_SECONDS, 0.2)
 
     def wait_rolled_out(self):
         def rolled_out():
@@ -75,7 +77,7 @@ class Release:
                     and len(pods) == model["spec"]["replicas"] and all(self.is_ready(pod) for pod in pods.values())
                     and all(pod["metadata"]["labels"]["controller-revision-hash"] == status["updateRevision"]
                             for pod in pods.values()))
-        self.wait(rolled_out)
+        self.wait(rolled_out, self.stateful_set()["spec"]["replicas"])
 
     @staticmethod
     def is_ready(pod):

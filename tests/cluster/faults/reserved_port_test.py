@@ -50,6 +50,10 @@ def test_clients_at_their_limit(cluster, fluxmq, limit):
 
         for node in cluster.nodes.values():
             patiently(lambda node=node: is_refused(node), PATIENCE, 0, "clients reach their limit")
+            for _ in range(40):  # Until these send a request, they could be followers.
+                held.enter_context(socket.create_connection((node.host, node.port)))
+            with wire.Connection(node.host, PORT) as conn:
+                assert PORT not in [broker.port for broker in wire.metadata(conn).brokers]
         assert_replicates(Tool(fluxmq, cluster.bootstrap))
 
 
