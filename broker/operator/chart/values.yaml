@@ -11,6 +11,9 @@ watchNamespaces: []
 # If one of those namespaces is deleted while the operator is down, the finalizers of its topics and users hold it.
 # This lets the operator remove them later. It needs a ClusterRole that can change topics and users in all namespaces.
 clusterWideCleanup: false
+# The rights that 0.3.0 lacked: to try a pod in a dry run before a restart, and to create claims and NetworkPolicies.
+# You can grant them only if you have them. With auto, a role from 0.3.0 stays as it is. Or always, or never.
+newRights: auto
 
 # One pod acts, and the others wait for its lease. The brokers keep running without any.
 replicas: 1

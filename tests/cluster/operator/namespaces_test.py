@@ -90,3 +90,7 @@ def test_upgrade_with_released_rights(rig):
             "verbs": ["get", "list", "create", "update", "patch", "delete"]}])
     done = rig.plane.run(*upgrade, CHART, "--reuse-values", "--kube-as-user=installer")
     check(done.returncode == 0, "the rights that installed the released chart are enough for this one", done.stderr)
+    check("newRights=always" in done.stdout, "the notes say how to grant the new rights", done.stdout)
+    for choice in ("always", "auto"):
+        rig.plane.run(*upgrade, CHART, "--set", f"newRights={choice}").check_returncode()
+        rig.wait(lambda: may(rig, "kafka", "create", "pods"), f"the operator has them with {choice}")

@@ -74,7 +74,8 @@ def install_operator(rig, monkeypatch, chart, binary):
     rig.kubectl("apply", "--server-side", "--force-conflicts", "-f", chart / "crds").check_returncode()
     monkeypatch.setattr(process, "CHART", chart)
     rig.operator.binary = binary
-    rig.operator.install()
+    has_choice = "newRights" in (chart / "values.yaml").read_text()
+    rig.operator.install(*(["--set", "newRights=always"] if has_choice else ["--reset-values"]))
 
 
 def in_network_of(pod, *command):

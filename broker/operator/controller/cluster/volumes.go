@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -58,7 +59,8 @@ func (p *pass) createClaims(ctx context.Context, pool string, from, to int32) er
 		claim.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolumeClaim"}
 		claim.Namespace, claim.Name = p.cluster.Namespace, p.names.Claim(pool, id)
 		claim.Spec.Resources.Requests[corev1.ResourceStorage] = size
-		if err := p.create(ctx, claim); err != nil {
+		// With the rights of an older chart, the StatefulSet creates the claim, which then grows.
+		if err := p.create(ctx, claim); err != nil && !strings.Contains(err.Error(), "cannot create resource") {
 			return err
 		}
 	}
