@@ -20,6 +20,8 @@ from tests.support.harness import checks
 SOURCE_FILE = re.compile(r"[\w./*-]*[\w*]\.(c|h|cc|py|md|proto|sh|java|go|js|cmake|txt)")
 CONFIG_KEY = re.compile(r"[a-z]{2,}(\.([a-z][a-z0-9]+|\*))+")
 METRIC = re.compile(r"(fluxmq|kafka)_[a-z0-9_*]+")
+OPERATOR_METRICS = {name for file in (ROOT / "broker/operator").rglob("*.go")
+                    for name in re.findall(r'Name: +"(fluxmq_operator_\w+)"', file.read_text())}
 CODE_SPAN = re.compile(r"`([^`]+)`")
 INDEX = "docs/README.md"
 
@@ -186,7 +188,7 @@ class Checker:
                     yield "file", name
             elif METRIC.fullmatch(name):
                 kind, _ = self.product.metrics.get(name.removesuffix("_bucket"), (None, None))
-                if kind != "histogram" and not self.is_among(name, self.product.metrics):
+                if kind != "histogram" and not self.is_among(name, self.product.metrics.keys() | OPERATOR_METRICS):
                     yield "metric", name
             elif CONFIG_KEY.fullmatch(name) and (is_span or assigned) and not self.is_known_dotted(name):
                 yield "config key", name

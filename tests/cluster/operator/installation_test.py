@@ -12,7 +12,8 @@ from tests.support.harness.cluster import PATIENCE
 pytestmark = SCENARIO
 
 LEASES = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases"
-NEVER = [("create", "pods"), ("create", "pods/exec"), ("create", "serviceaccounts/token"), ("delete", "namespaces"),
+# A dry run needs the right to create pods. Every scenario fails if the operator really creates one.
+NEVER = [("create", "pods/exec"), ("create", "serviceaccounts/token"), ("delete", "namespaces"),
          ("delete", "persistentvolumes"), ("patch", "nodes"), ("patch", "fluxmqclusters", "fluxmq.io"),
          ("delete", "fluxmqtopics", "fluxmq.io"), ("create", "rolebindings", "rbac.authorization.k8s.io")]
 

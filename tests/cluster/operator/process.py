@@ -93,6 +93,8 @@ class Operator:
         process = self.process
         has_exited = process and process.poll() is not None and process is self.process
         return [*self.proxy.denials, *self.disruptions.violations,
+                *(f"the operator has created a pod: {write}" for write in list(self.writes)
+                  if (write.method, write.resource, write.name) == ("POST", "pods", "")),
                 *([f"the operator has exited with {process.returncode}"] if has_exited else [])]
 
     def on_write(self, write, forward):
