@@ -1,7 +1,10 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -179,3 +182,17 @@ func (r *Renderer) securityProperties(pool v1alpha1.Pool) properties {
 }
 
 func secretPlaceholder(key string) string { return "${dir:" + secretsDirectory + ":" + key + "}" }
+
+var secretReference = regexp.MustCompile(
+	`\$\{dir:(?:` + secretsDirectory + `|` + v1alpha1.MountsDirectory + `/([\w.-]+)):([\w.-]+)\}`)
+
+// SecretKeys yields the name of the Secret and the key for each placeholder that a node resolves when it starts.
+func (r *Renderer) SecretKeys(configMap *corev1.ConfigMap) iter.Seq2[string, string] {
+	return func(yield func(secret, key string) bool) {
+		for _, match := range secretReference.FindAllStringSubmatch(configMap.Data[KeyServerProperties], -1) {
+			if !yield(cmp.Or(match[1], r.names.CredentialsSecret()), match[2]) {
+				return
+			}
+		}
+	}
+}

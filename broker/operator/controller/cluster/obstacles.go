@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -65,7 +66,7 @@ func (p *pass) obstacleTo(ctx context.Context, set plan.Set, template corev1.Pod
 	if err := p.readMountedSecrets(ctx, template.Spec); err != nil {
 		return plan.Obstacle{}, err
 	}
-	if o := p.secretObstacle(template.Spec); o.Reason != "" || !asksAdmission {
+	if o := cmp.Or(p.secretObstacle(template.Spec), p.keyObstacle(set.Pool, template.Spec)); o.Reason != "" || !asksAdmission {
 		return o, nil
 	}
 	return p.admissionObstacle(ctx, set, template), nil
@@ -101,6 +102,24 @@ func (p *pass) secretObstacle(pod corev1.PodSpec) plan.Obstacle {
 	if secret := p.tlsSecretOf(pod); secret != nil {
 		if err := p.checkFitsPeers(secret); err != nil {
 			return because(reasonCertificate, "the certificate in the Secret %s is unusable: %v", secret.Name, err)
+		}
+	}
+	return plan.Obstacle{}
+}
+
+// keyObstacle finds a key that a Secret has lost since the check Job ran. A new ConfigMap is left to that Job.
+func (p *pass) keyObstacle(pool string, pod corev1.PodSpec) plan.Obstacle {
+	for _, name := range p.configMapsOf(pool, pod) {
+		configMap := named(p.configMaps.Items, name)
+		if configMap == nil {
+			continue
+		}
+		for secretName, key := range p.render.SecretKeys(configMap) {
+			if secret := p.secrets[secretName]; secret != nil {
+				if _, has := secret.Data[key]; !has {
+					return because(reasonSecretMissing, "the Secret %s lacks the key %s", secretName, key)
+				}
+			}
 		}
 	}
 	return plan.Obstacle{}
