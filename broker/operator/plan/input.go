@@ -138,6 +138,13 @@ type Claim struct {
 	Deleting       bool
 	// GrownAt is set while the volume has grown and its file system has not. It says since when.
 	GrownAt time.Time
+	Resize  Resize
+}
+
+// Resize is a growth that the storage driver is working on, or has failed at. It is zero if there is none.
+type Resize struct {
+	Since time.Time
+	Error string
 }
 
 // JobState says how far a Job is.

@@ -1,6 +1,9 @@
 package plan
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // Strimzi #7484.
 func TestFullDisksGrowWhileAllNodesAreDown(t *testing.T) {
@@ -26,4 +29,16 @@ func TestRemovedPoolStaysUntilItIsKnownToBeEmpty(t *testing.T) {
 			t.Errorf("%s: got %s", name, summary(p))
 		}
 	}
+}
+
+// Strimzi #5234.
+func TestStuckGrowthIsBlocked(t *testing.T) {
+	resizing := func(ago time.Duration, text string) edit {
+		return func(in *Input) { in.Claims[2].Resize = Resize{now.Add(-ago), text} }
+	}
+	checkRules(t, []rule{
+		{"a driver may try again", given(larger, resizing(time.Minute, "busy")), "waiting GrowingVolumes", ""},
+		{"it keeps failing", given(larger, resizing(time.Hour, "no space")), "blocked VolumeCannotGrow", "node 2: no space"},
+		{"it names no cause", given(larger, resizing(time.Hour, "")), "blocked VolumeCannotGrow", "node 2. Read"},
+	})
 }

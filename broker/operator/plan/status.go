@@ -82,13 +82,18 @@ func (v *view) settled() decision {
 	return decide(idle, "Settled", "All nodes are up to date and in sync.")
 }
 
-func (v *view) awaitVolumes(nodes []node) decision {
+func (v *view) awaitVolumes(nodes []node) (d decision) {
 	for _, n := range nodes {
-		if c, want := v.claims[n], v.pool(n.pool).StorageBytes; c != nil && !c.Deleting && c.CapacityBytes < want {
-			return decide(waiting, "GrowingVolumes", "The volume of node %d has %d of %d bytes.", n.id, c.CapacityBytes, want)
+		switch c, want := v.claims[n], v.pool(n.pool).StorageBytes; {
+		case c == nil || c.Deleting || c.CapacityBytes >= want:
+		case v.overdue(c.Resize.Since):
+			return decide(blocked, "VolumeCannotGrow", "The storage driver has not grown the volume of node %d%s. "+
+				"Read the events of its claim.", n.id, detail(c.Resize.Error))
+		default:
+			d = worse(d, decide(waiting, "GrowingVolumes", "The volume of node %d has %d of %d bytes.", n.id, c.CapacityBytes, want))
 		}
 	}
-	return decision{}
+	return d
 }
 
 func (v *view) fullPod() *Pod { return find(v.Pods, func(p Pod) bool { return p.Full }) }

@@ -122,6 +122,7 @@ func claimInput(claim *corev1.PersistentVolumeClaim, node render.Node) plan.Clai
 		RequestedBytes: claim.Spec.Resources.Requests.Storage().Value(),
 		CapacityBytes:  claim.Status.Capacity.Storage().Value(),
 		GrownAt:        resizePendingSince(claim),
+		Resize:         resizeOf(claim),
 	}
 }
 

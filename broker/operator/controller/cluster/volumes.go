@@ -30,6 +30,25 @@ func resizePendingSince(claim *corev1.PersistentVolumeClaim) time.Time {
 	return time.Time{}
 }
 
+// resizeOf does not count the wait for a new mount, which the operator ends by itself.
+func resizeOf(claim *corev1.PersistentVolumeClaim) (resize plan.Resize) {
+	for _, condition := range claim.Status.Conditions {
+		hasFailed := condition.Type == corev1.PersistentVolumeClaimControllerResizeError ||
+			condition.Type == corev1.PersistentVolumeClaimNodeResizeError
+		isRunning := condition.Type == corev1.PersistentVolumeClaimResizing && resizePendingSince(claim).IsZero()
+		if condition.Status != corev1.ConditionTrue || !hasFailed && !isRunning {
+			continue
+		}
+		if since := condition.LastTransitionTime.Time; resize.Since.IsZero() || since.Before(resize.Since) {
+			resize.Since = since
+		}
+		if hasFailed {
+			resize.Error = oneLine(steady(condition.Message), outputBytes)
+		}
+	}
+	return resize
+}
+
 // noteVolumes also finds a full file system that has kept its size, although its driver reports the growth as done.
 func (p *pass) noteVolumes(volumes map[int32]kafka.Volume) {
 	for i, pod := range p.input.Pods {
