@@ -1,11 +1,15 @@
 package kafka
 
 import (
+	"context"
 	_ "embed" // for the table
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // `./dev docs` writes this file from the broker's table of keys.
@@ -55,6 +59,28 @@ func Overrides(wanted map[string]string, files []map[string]string) map[string]O
 		all[name] = o
 	}
 	return all
+}
+
+// HiddenKeys returns the stated keys for which a broker has another value of its own, which wins over the cluster's.
+func HiddenKeys(ctx context.Context, broker kmsg.Requestor, id int32, overrides map[string]Override) (hidden []string, err error) {
+	var stated []string
+	for key, override := range overrides {
+		if override.Stated {
+			stated = append(stated, key)
+		}
+	}
+	if len(stated) == 0 {
+		return nil, nil
+	}
+	resource, err := describeKeys(ctx, reader{broker}, strconv.Itoa(int(id)), stated)
+	for _, config := range resource.Configs {
+		if config.Source == kmsg.ConfigSourceDynamicBrokerConfig && config.Value != nil &&
+			!SameValue(*config.Value, overrides[config.Name].Value) {
+			hidden = append(hidden, config.Name)
+		}
+	}
+	slices.Sort(hidden)
+	return hidden, err
 }
 
 func (s brokerSetting) valueIn(file map[string]string) string {

@@ -83,22 +83,27 @@ func heals(ctx context.Context, broker kmsg.Requestor, id, level int32) (bool, e
 }
 
 func describeBroker(ctx context.Context, broker kmsg.Requestor, name string, keys []string) (map[string]string, error) {
-	request := kmsg.NewPtrDescribeConfigsRequest()
-	request.Resources = []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name, ConfigNames: keys},
-	}
-	response, err := request.RequestWith(ctx, broker)
-	if err != nil {
-		return nil, err
-	}
-	resource, err := Only(response.Resources)
+	resource, err := describeKeys(ctx, broker, name, keys)
 	values := map[string]string{}
 	for _, config := range resource.Configs {
 		if config.Value != nil {
 			values[config.Name] = *config.Value
 		}
 	}
-	return values, cmp.Or(err, ErrorOf(resource.ErrorCode, resource.ErrorMessage))
+	return values, err
+}
+
+func describeKeys(ctx context.Context, broker kmsg.Requestor, name string, keys []string) (kmsg.DescribeConfigsResponseResource, error) {
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name, ConfigNames: keys},
+	}
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return kmsg.DescribeConfigsResponseResource{}, err
+	}
+	resource, err := Only(response.Resources)
+	return resource, cmp.Or(err, ErrorOf(resource.ErrorCode, resource.ErrorMessage))
 }
 
 func isLower(a, b string) bool {
@@ -122,21 +127,13 @@ func clusterMinISR(ctx context.Context, broker kmsg.Requestor) (string, error) {
 // UnknownKeys returns those of the keys that a broker has found in its file and does not know. It describes them
 // without a type.
 func UnknownKeys(ctx context.Context, brokers Brokers, id int32, keys []string) (unknown []string, err error) {
-	request := kmsg.NewPtrDescribeConfigsRequest()
-	request.Resources = []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: keys},
-	}
-	response, err := request.RequestWith(ctx, reader{brokers.Broker(id)})
-	if err != nil {
-		return nil, err
-	}
-	resource, err := Only(response.Resources)
+	resource, err := describeKeys(ctx, reader{brokers.Broker(id)}, strconv.Itoa(int(id)), keys)
 	for _, config := range resource.Configs {
 		if config.ConfigType == kmsg.ConfigTypeUnknown {
 			unknown = append(unknown, config.Name)
 		}
 	}
-	return unknown, cmp.Or(err, ErrorOf(resource.ErrorCode, resource.ErrorMessage))
+	return unknown, err
 }
 
 // RaiseFeatureLevel raises fluxmq.version. The cluster refuses a level that one of its nodes does not support.

@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	corev1 "k8s.io/api/core/v1"
@@ -16,6 +18,9 @@ import (
 
 // annotationOverrides holds ownValues on the credentials, which outlive the resource and its status.
 const annotationOverrides = "fluxmq.io/dynamic-config"
+
+// hiddenKeysDeadline keeps a warning from holding up the pass.
+const hiddenKeysDeadline = 3 * time.Second
 
 // ownValues has, for each key, the dynamic values that may be the operator's. A value is stored before it is set.
 type ownValues map[string][]string
@@ -174,6 +179,29 @@ func (p *pass) keepDynamicConfig(ctx context.Context) error {
 	}
 	p.announce(ctx, corev1.EventTypeNormal, "SetConfig", "The running cluster follows spec.config in "+keys+".")
 	return p.storeOwnValues(ctx, c.after())
+}
+
+// warnOfHiddenKeys names the first such broker. It also asks full ones, because the key may be the retention that would
+// free them. A broker that does not respond is the planner's to report.
+func (p *pass) warnOfHiddenKeys(ctx context.Context) error {
+	if p.input.Cluster == nil {
+		return nil
+	}
+	brokers, err := p.clients.For(ctx, p.cluster)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, hiddenKeysDeadline)
+	defer cancel()
+	for _, id := range append(p.brokersThatAre(plan.InSync), p.brokersThatAre(plan.Behind)...) {
+		if keys, err := kafka.HiddenKeys(ctx, brokers.Broker(id), id, p.dynamic.overrides); err == nil && len(keys) > 0 {
+			p.warnings = append(p.warnings, oneLine(fmt.Sprintf("spec.config has no effect on %s of node %d, because somebody "+
+				"has set a dynamic value for that broker. Remove that with `fluxmq config delete --broker %[2]d`.",
+				strings.Join(keys, ", "), id), messageBytes))
+			break
+		}
+	}
+	return nil
 }
 
 func (p *pass) storeOwnValues(ctx context.Context, values ownValues) error {

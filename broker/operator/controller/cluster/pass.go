@@ -125,7 +125,7 @@ func (p *pass) write(ctx context.Context) (result outcome) {
 		result.action = p.act(ctx)
 	}
 	result.upkeep = append(result.upkeep, failures(renewal, p.growClaims(ctx), p.keepClientServices(ctx),
-		p.keepDynamicConfig(ctx), p.beginHistories(ctx),
+		p.keepDynamicConfig(ctx), p.warnOfHiddenKeys(ctx), p.beginHistories(ctx),
 		p.keepConfigMaps(ctx), p.keepPodMonitor(ctx), p.keepConfig(ctx), p.warnOfUnknownKeys(ctx))...)
 	result.upkeep = append(result.upkeep, failures(p.keepNetworkPolicy(ctx), p.warnOfBlockedPort(ctx))...)
 	result.upkeep = append(result.upkeep, failures(p.storePasswords(ctx), p.recordRoles(ctx))...)
