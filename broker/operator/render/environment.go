@@ -70,7 +70,8 @@ func (r *Renderer) advertisedListeners(pool v1alpha1.Pool) string {
 
 func (r *Renderer) externalAddress() string {
 	id := reference(nodeIDVariable)
-	host := cmp.Or(withID(literal(r.spec.External.Host), id), reference(hostIPVariable))
+	// An IPv6 address needs the brackets, and a node also takes them off an IPv4 address.
+	host := cmp.Or(withID(literal(r.spec.External.Host), id), "["+reference(hostIPVariable)+"]")
 	if r.usesNodePorts() {
 		return host + ":${file:" + configDirectory + "/" + keyNodePorts + ":" + id + "}"
 	}

@@ -1,6 +1,6 @@
 {{/* The external address of the pod. Kubernetes replaces $(NAME), and the node replaces ${dir:...}. */}}
 {{- define "fluxmq.externalAddress" -}}
-{{ .Values.external.host | replace "{id}" "$(NODE_ID)" | default "$(HOST_IP)" }}:
+{{ .Values.external.host | replace "{id}" "$(NODE_ID)" | default "[$(HOST_IP)]" }}:
 {{- if eq .Values.external.type "NodePort" }}${dir:/etc/fluxmq/config:node-port-$(NODE_ID)}
 {{- else }}{{ int .Values.external.port }}
 {{- end }}
