@@ -318,6 +318,9 @@ func (w *world) needsOutage(p *plan.Partition) bool {
 // abandoned says that the user has left no way to start an unwanted node.
 func (w *world) abandoned(id int32) bool {
 	m := w.machines[id]
+	if s := w.setOf(id); s != nil && m.claim == nil { // Its claim was replaced, and only a pod gets a new one.
+		return w.pool(s.Pool) == nil && !w.canStart(s.Revision)
+	}
 	if w.wants(m) || m.claim == nil {
 		return false
 	}

@@ -171,7 +171,8 @@ func (w *world) writeSet(a plan.Action) {
 		s.Reverted, s.earlier = slices.Contains(s.earlier, p.Revision), append(s.earlier, s.Revision)
 		s.Revision, s.Stale = p.Revision, true
 	case plan.ScaleSet:
-		isNew := a.Replicas > s.Replicas && w.isBroker(s.FirstID) && w.machines[s.FirstID+a.Replicas-1].claim == nil
+		isNew := a.Replicas > s.Replicas && w.isBroker(s.FirstID) && w.machines[s.FirstID+a.Replicas-1].claim == nil &&
+			!w.machines[s.FirstID+a.Replicas-1].registered // A member lacks a claim while that is replaced.
 		w.unbalanced = w.unbalanced || isNew && !w.heals && w.spec.RebalanceOnScaleUp && w.secret.Formed
 		if a.Replicas < s.Replicas && w.unlucky(3) {
 			w.registerAgain(w.machines[s.FirstID+a.Replicas])

@@ -46,9 +46,10 @@ func (v *view) restartHarmlessly(p *Pod) decision {
 	if d.state != done {
 		return d.delays("The restart of node %d", p.Node)
 	}
-	// The disruption budget allows no eviction while another pod is not ready.
+	// The disruption budget allows no eviction while another pod is missing or not ready.
 	kind := EvictPod
-	if slices.ContainsFunc(v.Pods, func(other Pod) bool { return other.UID != p.UID && other.ReadySince.IsZero() }) {
+	isUnready := func(n node) bool { return n.id != p.Node && (v.pods[n] == nil || v.pods[n].ReadySince.IsZero()) }
+	if slices.ContainsFunc(v.nodes, isUnready) {
 		kind = DeletePod
 	}
 	return act(p.action(kind), "Repairing", "Node %d restarts %s. The cluster is not healthy, "+

@@ -46,6 +46,8 @@ func TestRemedy(t *testing.T) {
 		{"a dead node that leaves proves nothing", given(reverting, dead, replicas(3)), "DeletePod a pod2 in Restart", ""},
 		{"a decommissioned pod uses up the budget", given(rolling, runPool("b", 10, 2), decommissioned(10), lagging(2), isr(0, 1)),
 			"DeletePod a pod2 in Restart", ""},
+		{"so does its absence", given(rolling, runPool("b", 10, 2), decommissioned(10), noPod(10), lagging(2), isr(0, 1)),
+			"DeletePod a pod2 in Restart", ""},
 		{"a replica has no pod at all", given(rolling, placed(1, 2, 9), lagging(2), isr(1)), "EvictPod a pod2 in Restart", ""},
 		{"a revert cancels a move", given(reverting, rebalancing), "DeleteMoveJob move in Rebalance unbalanced", ""},
 		{"no write needs a full node", given(grown(2, time.Minute), two, full(2, 3), isr(1, 2)),

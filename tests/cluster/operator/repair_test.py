@@ -97,7 +97,7 @@ def mounts(rig):
 
 
 def fill(rig, cluster):
-    rig.wait(lambda: not cluster.produce("orders", 30, 500_000) and not cluster.ready() & {0, 1}, "two volumes are full")
+    rig.wait(lambda: not cluster.produce("orders", 30, 500_000) and not cluster.ready() & {0, 1}, "two volumes fill")
     cluster.wait_condition("Blocked", words="shorten a retention")
     cluster.wait_condition("Available", "False", words="the disk is nearly full")
 
