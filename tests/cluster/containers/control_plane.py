@@ -5,6 +5,7 @@ Every helm and kubectl call goes through this class, which names its own kubecon
 
 import contextlib
 import http.client
+import ipaddress
 import json
 import secrets
 import shutil
@@ -20,9 +21,11 @@ from tests.support.harness.wait import patiently
 PROGRAMS = ("helm", "kubectl", "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 PACKAGES = ("kubernetes-helm", "kubernetes-server=1.34", "kubernetes-client=1.34", "etcd")
 PORT = 6443
+SERVICE_ADDRESS = str(ipaddress.ip_network(SERVICE_RANGE)[1])  # of the Service `kubernetes`
 ETCD = "http://127.0.0.1:2379"
 CONTROLLERS = ("statefulset,job,ttl-after-finished,disruption,endpointslice,serviceaccount,garbagecollector,namespace,"
                "persistentvolume-binder,pvc-protection,pv-protection")
+GUEST_CONTROLLERS = f"{CONTROLLERS},deployment,replicaset,root-ca-cert-publisher"
 MERGE, STRATEGIC_MERGE = "application/merge-patch+json", "application/strategic-merge-patch+json"
 IDLE_SECONDS_MAX = 30  # The API server closes a connection that has been idle for 90 seconds.
 # With one thread and rare collections, a Go program needs more memory and much less CPU time.
@@ -42,11 +45,11 @@ class ApiError(RuntimeError):
 
 
 class ControlPlane:
-    def __init__(self, programs, directory):
+    def __init__(self, programs, directory, controllers=CONTROLLERS):
         self.programs, self.directory, self.processes = programs, directory, {}
         self.environment = {"HOME": str(directory), **LEAN_GO}
         self.token, self.authority = secrets.token_hex(16), Authority(directory)
-        self.identity = server = self.authority.issue("/CN=apiserver", ["127.0.0.1"])
+        self.identity = server = self.authority.issue("/CN=apiserver", ["127.0.0.1", SERVICE_ADDRESS])
         self.tls, self.idle = self.authority.client(), []  # connections, with the time of their last use
         (directory / "tokens.csv").write_text(f"{self.token},test,test,system:masters\n")
         self.kubeconfig = self.write_kubeconfig("kubeconfig", self.token)
@@ -59,10 +62,12 @@ class ControlPlane:
                    "--service-account-issuer=test", f"--service-account-key-file={server.certificate}",
                    f"--service-account-signing-key-file={server.key}", "--authorization-mode=RBAC",
                    "--disable-admission-plugins=TaintNodesByCondition", "--enable-priority-and-fairness=false",
-                   "--profiling=false")
+                   f"--kubelet-client-certificate={server.certificate}", f"--kubelet-client-key={server.key}",
+                   "--kubelet-preferred-address-types=InternalIP", "--profiling=false")
         patiently(self.is_ready, 5 * PATIENCE, 0.5)
         common = (f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0")
-        self.start("kube-controller-manager", *common, f"--controllers={CONTROLLERS}", "--pvclaimbinder-sync-period=2s")
+        self.start("kube-controller-manager", *common, f"--controllers={controllers}", "--pvclaimbinder-sync-period=2s",
+                   f"--root-ca-file={self.authority.certificate}")
         self.start("kube-scheduler", *common)
 
     def write_kubeconfig(self, name, token, port=PORT, namespace="default"):

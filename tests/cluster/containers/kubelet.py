@@ -24,7 +24,8 @@ class Kubelet:
     A server is a pod with `restartPolicy: Always`. The pod of a Job or of a Helm hook may fail.
     """
 
-    def __init__(self, plane, image, network, directory):
+    def __init__(self, plane, image, network, directory, machines=MACHINES):
+        self.machines = machines
         self.plane, self.image, self.network, self.directory = plane, image, network, directory
         self.pods = {}  # the latest pod of each name
         self.history = {}  # every pod, by its UID
@@ -41,7 +42,7 @@ class Kubelet:
         self.publishes_names.set()
         self.aliases = {}  # a name in an outside DNS -> the name of a Service
 
-        for name, zone in MACHINES.items():
+        for name, zone in machines.items():
             plane.call("POST", "/api/v1/nodes", {
                 "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, ZONE: zone}},
                 "status": {"allocatable": {"cpu": "8", "memory": "8Gi", "pods": "20"},
@@ -98,7 +99,7 @@ class Kubelet:
         for uid, pod in self.history.items():
             pod.model, pod.is_gone = models.get(uid, pod.model), uid not in models
         for uid, model in models.items():
-            if uid not in self.history and "nodeName" in model["spec"]:
+            if uid not in self.history and model["spec"].get("nodeName") in self.machines:
                 pod = Pod(self, model, self.network.attach())
                 self.pods[pod.name] = self.history[uid] = pod
                 self.threads.append(in_background(self.noting_failure, pod.run))

@@ -30,6 +30,8 @@ def is_ready(pod):
 
 
 class Cluster:
+    load_interval_ms, producer_options = LOAD_INTERVAL_MS, PATIENT_PRODUCER
+
     def __init__(self, rig, name):
         self.rig, self.kubelet, self.name, self.selector = rig, rig.kubelet, name, f"{CLUSTER_LABEL}={name}"
 
@@ -133,8 +135,8 @@ class Cluster:
         """Creates the topic, and produces to it with acks=all until check_load()."""
         clients = clients or self.clients()
         clients.ask(lambda conn: wire.create_topics(conn, [wire.Topic(topic, PARTITIONS, None, replication_factor)]))
-        load = NotedLoad(self.rig.tools, "librdkafka", clients, topic, PARTITIONS, LOAD_INTERVAL_MS,
-                         clients.options + PATIENT_PRODUCER)
+        load = NotedLoad(self.rig.tools, "librdkafka", clients, topic, PARTITIONS, self.load_interval_ms,
+                         clients.options + self.producer_options)
         self.rig.loads.append(load)
         load.wait_ready(3 * PATIENCE)
         return load

@@ -8,9 +8,9 @@ import os
 import time
 from pathlib import Path
 
-from tests.cluster.containers.control_plane import ControlPlane, find_programs
+from tests.cluster.containers.control_plane import CONTROLLERS, ControlPlane, find_programs
 from tests.cluster.containers.image import Image
-from tests.cluster.containers.kubelet import Kubelet
+from tests.cluster.containers.kubelet import MACHINES, Kubelet
 from tests.cluster.containers.network import Network
 from tests.cluster.operator import process
 from tests.cluster.operator.cluster import Cluster, default_spec
@@ -142,22 +142,29 @@ def check_nothing_left(directory):
 
 
 @contextlib.contextmanager
-def open_rig(fluxmq, directory):
-    """The calling process stays in the new namespaces."""
-    programs, binary = find_programs(), process.build()
+def open_kubernetes(fluxmq, directory, controllers=CONTROLLERS, machines=MACHINES):
+    """Yields the stand-in for the machines. The calling process stays in the new namespaces."""
+    programs = find_programs()
     namespaces.enter(["mount", "net"])
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # Orphans become children of this process.
     with contextlib.ExitStack() as stack:
         network = stack.enter_context(contextlib.closing(Network(directory)))
-        plane = stack.enter_context(contextlib.closing(ControlPlane(programs, directory)))
-        kubelet = stack.enter_context(contextlib.closing(Kubelet(plane, Image(fluxmq, directory), network, directory)))
+        plane = stack.enter_context(contextlib.closing(ControlPlane(programs, directory, controllers)))
+        image = Image(fluxmq, directory)
+        yield stack.enter_context(contextlib.closing(Kubelet(plane, image, network, directory, machines)))
+    check_nothing_left(directory)
+
+
+@contextlib.contextmanager
+def open_rig(fluxmq, directory):
+    binary = process.build()
+    with open_kubernetes(fluxmq, directory) as kubelet, contextlib.ExitStack() as stack:
         rig = Rig(kubelet, process.Operator(kubelet, binary))
         stack.callback(rig.operator.stop)
         stack.callback(lambda: [load.kill() for load in rig.loads])
         for name in (process.NAMESPACE, NAMESPACE):
             rig.add_namespace(name)
         rig.operator.install()
-        rig.wait(lambda: plane.find(rig.path("fluxmqclusters")), "the API server serves the operator's resources")
+        rig.wait(lambda: rig.plane.find(rig.path("fluxmqclusters")), "the API server serves the operator's resources")
         rig.say(f"the rig's logs are in {directory}")
         yield rig
-    check_nothing_left(directory)
