@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/go-logr/logr"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -81,5 +82,9 @@ func newManager(given options) (ctrl.Manager, error) {
 		LeaderElectionID:              given.leaseName,
 		LeaderElectionNamespace:       given.leaseNamespace,
 		LeaderElectionReleaseOnCancel: true,
+		// The operator exits if it cannot renew the lease. A busy machine or API server outlasts the default of 10 s.
+		LeaseDuration: new(60 * time.Second),
+		RenewDeadline: new(45 * time.Second),
+		RetryPeriod:   new(5 * time.Second),
 	})
 }

@@ -1,6 +1,7 @@
 """Tests the operator's chart and process: rights, namespaces, the lease, probes, metrics and uninstalling."""
 
 import contextlib
+import signal
 import urllib.request
 
 from tests.cluster.operator.marks import SCENARIO
@@ -51,7 +52,7 @@ def check_standby(rig):
     rig.operator.arguments = []
     rig.operator.install("--set", f"watchNamespaces={{{SERVED},second}}")
     rig.wait(lambda: not may(rig, "default", "get", "secrets"), "the operator has lost its rights in other namespaces")
-    for probe in (rig.operator.container[name]["httpGet"] for name in ("livenessProbe", "readinessProbe")):
+    for probe in (rig.operator.container[f"{kind}Probe"]["httpGet"] for kind in ("startup", "liveness", "readiness")):
         rig.wait(lambda probe=probe: fetch(rig, probe["port"], probe["path"]), f"{probe['path']} answers")
     for namespace in ("default", "second", SERVED):
         rig.namespace = namespace
@@ -66,6 +67,12 @@ def check_leader(rig):
         rig.wait_condition("fluxmqtopics", "orders", "Ready", "False", "missing")
     check(not any("/default/" in write.path for write in rig.operator.writes), "another namespace is left alone")
     check("controller_runtime_reconcile_total" in fetch(rig, "metrics", "/metrics"), "the operator serves metrics")
+    rig.plane.processes["kube-apiserver"].send_signal(signal.SIGSTOP)
+    try:
+        rig.check_stays(lambda: "Failed to renew lease" not in rig.operator.log.read_text(),
+                        "the operator keeps its lease while the API server stalls", 15)
+    finally:
+        rig.plane.processes["kube-apiserver"].send_signal(signal.SIGCONT)
     rig.kubelet.can_pull = lambda *_: False  # No node needs to run.
     rig.cluster()
     rig.wait(lambda: rig.list("secrets") and rig.list("jobs"), "the operator begins to form a cluster")

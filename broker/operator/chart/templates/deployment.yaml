@@ -48,6 +48,12 @@ spec:
         ports:
         - {name: metrics, containerPort: 8080}
         - {name: health, containerPort: 8081}
+        # On a busy machine, the start can take longer than the liveness probe allows.
+        startupProbe:
+          httpGet: {path: /healthz, port: health}
+          timeoutSeconds: 5
+          periodSeconds: 5
+          failureThreshold: 120
         livenessProbe:
           httpGet: {path: /healthz, port: health}
           timeoutSeconds: 5
