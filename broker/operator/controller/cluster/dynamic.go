@@ -128,6 +128,9 @@ func (d *dynamicConfig) decide(live map[string]string, own ownValues) dynamicCha
 		switch {
 		case isWanted && needed: // Also if the record was lost, or the resource has caught up with a change by hand.
 			c.before[key] = []string{wanted.Value}
+		case isWanted && wanted.Stated && !own.has(key, value):
+			// The record may have been lost with the credentials. The value would then hide each later change.
+			c.before[key] = []string{wanted.Value}
 		case isSet && !own.has(key, value):
 			if !isWanted && (wanted.Stated || needed) {
 				c.foreign = append(c.foreign, key)

@@ -49,3 +49,18 @@ func TestDynamicValues(t *testing.T) {
 		}
 	}
 }
+
+func TestDynamicValueWhoseRecordWasLost(t *testing.T) {
+	const key = "message.max.bytes"
+	old := map[string]string{key: "5"}
+	files := []map[string]string{old}
+	d := dynamicConfig{overrides: kafka.Overrides(old, files)}
+	own := d.decide(old, nil).after()
+	if value, isWritten := d.decide(old, own).writes[key]; !isWritten || value != nil {
+		t.Errorf("the value stays, although the file has it; the record is %v", own)
+	}
+	d.overrides = kafka.Overrides(map[string]string{key: "7"}, files)
+	if changes := d.decide(old, own); changes.writes[key] == nil || *changes.writes[key] != "7" {
+		t.Errorf("the next change has no effect: %+v", changes)
+	}
+}
