@@ -12,12 +12,16 @@ func (v *view) identity() decision {
 	}
 	id := v.Secret.ClusterID
 	if given := v.Spec.ExistingClusterID; given != "" && given != id {
+		if v.Cluster != nil && v.Cluster.ID == id {
+			return decide(blocked, "WrongCluster", "spec.existingClusterId is %q, but the Secret and the brokers have %q. "+
+				"Correct or remove the field.", given, id)
+		}
 		return decide(blocked, "WrongCluster", "spec.existingClusterId is %q, but the Secret has %q. If the Secret is the "+
 			"wrong one, delete it and this resource, and apply the resource again.", given, id)
 	}
 	if v.ClusterID != "" && v.ClusterID != id {
 		return decide(blocked, "WrongCluster", "The Secret has the cluster id %q, but this cluster is %q. "+
-			"Restore the Secret.", id, v.ClusterID)
+			"Restore the Secret. If it is the right one, delete this resource and apply it again.", id, v.ClusterID)
 	}
 	for _, c := range v.Claims {
 		if c.ClusterID != "" && c.ClusterID != id {
@@ -27,6 +31,12 @@ func (v *view) identity() decision {
 	}
 	if v.Cluster != nil && v.Cluster.ID != id {
 		return decide(blocked, "WrongCluster", "The brokers belong to cluster %q, but the Secret has %q.", v.Cluster.ID, id)
+	}
+	for _, s := range v.Sets {
+		if s.ClusterID != "" && s.ClusterID != id && !s.Deleting {
+			return decide(blocked, "WrongCluster", "Pool %s was started for cluster %q, but the Secret has %q. If the Secret "+
+				"is the right one, delete this resource, which keeps the volumes, and apply it again.", s.Pool, s.ClusterID, id)
+		}
 	}
 	return decision{}
 }

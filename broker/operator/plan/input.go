@@ -82,6 +82,7 @@ type Set struct {
 	Pool              string
 	FirstID, Replicas int32
 	Revision          string // the Pool.Revision of its pod template
+	ClusterID         string // that of its claim template, which cannot change
 	Stale             bool   // status.observedGeneration is behind metadata.generation
 	Deleting          bool
 	Reverted          bool // its last update went back to an earlier revision

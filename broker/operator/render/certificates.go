@@ -39,7 +39,8 @@ func (r *Renderer) Certificate(
 	ca, trusted := pairOf(authority).Certificate, current.Data[KeyCA]
 	if len(trusted) > 0 && !bytes.Equal(trusted, ca) {
 		return nil, time.Time{}, &SecretError{authority.Name, fmt.Sprintf(
-			"does not hold the authority that clients trust, which is %s of %s; restore it from a backup",
+			"does not hold the authority that clients trust, which is %s of %s; restore it from a backup. "+
+				"To change to its authority instead, delete this resource and %[2]s, and apply the resource again",
 			KeyCA, current.Name)}
 	}
 	request := pki.Request{Name: r.names.Cluster, Hosts: r.hosts(brokers), Lifetime: r.spec.TLS.CertificateLifetime.Duration}

@@ -8,9 +8,9 @@ pytestmark = SCENARIO
 QUIET_SECONDS = 40  # longer than the pause between two passes
 FOREIGN = [
     ("secrets", "main-credentials", {"stringData": {"cluster-secret": "of a release"}}),
-    ("services", "main-nodes", {"spec": {"clusterIP": "None"}}),
     ("persistentvolumeclaims", "data-main-a-1",
      {"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}),
+    ("services", "main-nodes", {"spec": {"clusterIP": "None"}}),
 ]
 
 

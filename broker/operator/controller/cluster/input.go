@@ -91,7 +91,7 @@ func (p *pass) setInputs() (sets []plan.Set) {
 				// `kubectl rollout undo` changes only the template, so the StatefulSet's own annotation proves nothing.
 				Revision: set.Spec.Template.Annotations[render.AnnotationRevision],
 				Stale:    set.Status.ObservedGeneration < set.Generation, Deleting: p.isLeaving(&set),
-				Reverted: historyOf(&set).Reverted,
+				Reverted: historyOf(&set).Reverted, ClusterID: clusterIDOf(&set),
 			})
 		}
 	}

@@ -109,6 +109,13 @@ func firstID(set *appsv1.StatefulSet) int32 {
 	return set.Spec.Ordinals.Start
 }
 
+func clusterIDOf(set *appsv1.StatefulSet) string {
+	if len(set.Spec.VolumeClaimTemplates) == 0 {
+		return ""
+	}
+	return set.Spec.VolumeClaimTemplates[0].Annotations[render.AnnotationClusterID]
+}
+
 func isDeleting(object metav1.Object) bool { return object.GetDeletionTimestamp() != nil }
 
 // getJSON returns the zero value if the annotation is missing or damaged.

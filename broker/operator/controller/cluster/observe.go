@@ -34,7 +34,7 @@ func (p *pass) observe(ctx context.Context) error {
 	p.probePods(ctx)
 	p.compareFiles()
 	if p.askError = p.askBrokers(ctx); p.askError != nil {
-		p.input.ClusterError = oneLine(steady(p.askError.Error()), outputBytes)
+		p.input.ClusterError = oneLine(steady(p.explainAskError()), outputBytes)
 	}
 	return p.findObstacles(ctx)
 }

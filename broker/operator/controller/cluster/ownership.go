@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -27,12 +28,15 @@ func (p *pass) checkOwn(kind string, object metav1.Object) error {
 	case !labelled || owner != nil && (owner.Kind != clusterKind || owner.Name != p.cluster.Name):
 		return blockedBy(reasonNameTaken, "The %s %s belongs to something else, and is left alone. Give the cluster "+
 			"another name. If the object has been restored for this cluster, give it the labels %s and no owner.",
-			kind, object.GetName(), labels.Set(p.names.Selector()))
+			kind, object.GetName(), asArguments(p.names.Selector()))
 	case p.isLeaving(object):
 		return waitingFor("Terminating", "The previous %s %s is being deleted.", kind, object.GetName())
 	}
 	return nil
 }
+
+// asArguments is for `kubectl label`, which takes no commas.
+func asArguments(set labels.Set) string { return strings.ReplaceAll(set.String(), ",", " ") }
 
 // isLeaving also holds for an object of a deleted resource of the same name, which Kubernetes is about to delete.
 func (p *pass) isLeaving(object metav1.Object) bool {
@@ -52,9 +56,9 @@ func (p *pass) checkClaimsFree(ctx context.Context, pool string, from, to int32)
 			return err
 		}
 		if found {
-			return blockedBy(reasonNameTaken, "The claim %s belongs to something else, and is left alone. Give the pool "+
-				"another name. If the claim has been restored for this cluster, give it the labels %s.",
-				name, labels.Merge(p.names.NodeSelector(), labels.Set{render.LabelPool: pool}))
+			return blockedBy(reasonNameTaken, "The claim %s belongs to something else, and is left alone. If you "+
+				"have restored it, run `kubectl -n %s label pvc %[1]s %[3]s`. Otherwise give the pool another name.", name,
+				p.cluster.Namespace, asArguments(labels.Merge(p.names.NodeSelector(), labels.Set{render.LabelPool: pool})))
 		}
 	}
 	return nil

@@ -32,6 +32,7 @@ const (
 const (
 	reasonSettled        = "Settled"
 	reasonSecretMissing  = "SecretMissing"
+	reasonClaimsMissing  = "ClaimsMissing"
 	reasonClusterUnknown = "ClusterUnknown"
 	reasonWrongCluster   = "WrongCluster"
 	reasonGrowingVolumes = "GrowingVolumes"
@@ -106,6 +107,9 @@ func (p *pass) write(ctx context.Context) (result outcome) {
 		return outcome{action: blockedBy(reasonSecretMissing, "The Secret %s is gone. Running nodes go on, "+
 			"but no new pod can start. Restore it. If it is lost, delete this resource, which stops the nodes, "+
 			"and apply it with spec.existingClusterId.", p.names.CredentialsSecret())}
+	}
+	if err := p.checkUnlabelledClaims(ctx); err != nil {
+		return outcome{action: err}
 	}
 	if !p.ownsCluster() {
 		return outcome{action: p.act(ctx)}
