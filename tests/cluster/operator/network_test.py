@@ -2,11 +2,11 @@
 
 import contextlib
 import socket
+import subprocess
 
 from tests.cluster.operator import process
 from tests.cluster.operator.cluster import pool
 from tests.cluster.operator.marks import SCENARIO
-from tests.cluster.operator.upgrade_test import close_reserved_port
 from tests.support.harness.checks import check
 from tests.support.harness.wire import kafka as wire
 
@@ -20,6 +20,15 @@ def host_of(cluster, node):
 def resolves(cluster, node):
     with contextlib.suppress(OSError):
         return socket.gethostbyname(host_of(cluster, node)) == cluster.pod(node).address
+
+
+def in_network_of(pod, *command):
+    return subprocess.check_output([*pod.kubelet.network.bridge.wrapper(pod.number), *command], text=True)
+
+
+def close_reserved_port(pod):
+    """As a NetworkPolicy for the ports of 0.3.0 does, it drops packets silently."""
+    in_network_of(pod, "ip", "rule", "add", "ipproto", "tcp", "sport", "9091", "blackhole")
 
 
 def test_a_drain_waits_for_the_dns(rig):

@@ -1,12 +1,12 @@
 """The operator upgrades a cluster from the last release under load, and raises its feature level only on request."""
 
 import re
-import subprocess
 
 import pytest
 
 from tests.cluster.operator import process
 from tests.cluster.operator.marks import SCENARIO, also_killed
+from tests.cluster.operator.network_test import close_reserved_port, in_network_of, resolves
 from tests.support.harness import go, provision
 from tests.support.harness.checks import check
 from tests.support.harness.wire import kafka as wire
@@ -50,6 +50,7 @@ def test_from_the_last_release(rig, old_fluxmq):
     ((new_level, finalized),) = levels(clients)
     check(finalized == old_level == cluster.status()["featureLevel"], "a new image alone keeps the level", finalized)
     roll_to(cluster, OLD)
+    rig.wait(lambda: all(resolves(cluster, node) for node in range(3)), "the DNS follows, which 0.3.0 does not await")
     check(levels(clients) == {(old_level, old_level)}, "so the cluster can go back to the old release")
 
     cluster.patch(image=NEW, featureLevel=new_level)
@@ -76,15 +77,6 @@ def install_operator(rig, monkeypatch, chart, binary):
     rig.operator.binary = binary
     has_choice = "newRights" in (chart / "values.yaml").read_text()
     rig.operator.install(*(["--set", "newRights=always"] if has_choice else ["--reset-values"]))
-
-
-def in_network_of(pod, *command):
-    return subprocess.check_output([*pod.kubelet.network.bridge.wrapper(pod.number), *command], text=True)
-
-
-def close_reserved_port(pod):
-    """As a NetworkPolicy for the ports of 0.3.0 does, it drops packets silently."""
-    in_network_of(pod, "ip", "rule", "add", "ipproto", "tcp", "sport", "9091", "blackhole")
 
 
 def has_followers(cluster, port):
