@@ -43,6 +43,9 @@ def test_lost_credentials(rig, pools):
     cluster.patch(existingClusterId="A" * 22)
     cluster.wait_condition("Stalled", words="WrongCluster")
     cluster.patch(existingClusterId=lost["cluster-id"])
+    cluster.wait_condition("Stalled", words="log.retention.hours")
+    check(not cluster.pods(), "no node starts with a retention that nobody has stated")
+    cluster.patch(config={"log.retention.hours": "720", "log.cleanup.policy": "delete"})
     cluster.wait_settled()
 
     assert fluxmq(cluster, "produce", "orders", stdin="after\n").returncode == 0

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"fluxmq.io/operator/api/v1alpha1"
 	"fluxmq.io/operator/kafka"
 	"fluxmq.io/operator/plan"
 )
@@ -32,11 +34,20 @@ func (p *pass) checkDataLoss() error {
 		return blockedBy("Refused", "The annotation %s of the Secret %s is damaged. Check the retention in spec.config, "+
 			"and then remove the annotation.", annotationGuardedConfig, p.credentials.Name)
 	}
+	if applied == nil && p.cluster.Spec.ExistingClusterID != "" && !statesRetention(p.cluster.Spec.Config) {
+		return blockedBy("Refused", "The earlier config was lost with the credentials, and the defaults delete records after "+
+			"a week. State log.retention.hours and log.cleanup.policy in spec.config. The defaults are 168 and delete.")
+	}
 	if keys := p.risks.DataLossKeys(applied, p.cluster.Spec.Config.Strings(), p.cluster.Spec.AllowDataLoss); len(keys) > 0 {
 		return blockedBy("Refused", "The change of %s in spec.config can delete records. "+
 			"Revert it, or name the key in spec.allowDataLoss.", strings.Join(keys, " and "))
 	}
 	return nil
+}
+
+func statesRetention(config v1alpha1.Config) bool {
+	return config["log.cleanup.policy"] != "" &&
+		cmp.Or(config["log.retention.ms"], config["log.retention.minutes"], config["log.retention.hours"]) != ""
 }
 
 // recordConfig must succeed before the spec's config can take effect.
