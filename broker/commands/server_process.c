@@ -339,7 +339,8 @@ static int run(struct process *p, const struct config_arguments *a)
     }
     if (p->http != NULL)
         log_info(&p->logger, "main", "metrics on %s://%s:%d/metrics",
-                 config_metrics_uses_tls(p->config) ? "https" : "http", p->config->metrics_host,
+                 config_metrics_uses_tls(p->config) ? "https" : "http",
+                 p->config->metrics_host[0] != '\0' ? p->config->metrics_host : "localhost",
                  http_server_port(p->http));
 
     wait_for_signal(p, &signals, a);
