@@ -5,6 +5,7 @@
 
 #include "broker/config/config_keys.h"
 #include "broker/config/ip_address.h"
+#include "broker/context/in_sync.h"
 #include "protocol/base/elapsed.h"
 
 #define POLL_MS 250
@@ -26,31 +27,6 @@ static const char *host_for_nodes(const struct config *c)
         if (c->listeners[i].inter_broker || c->controller_only)
             return c->listeners[i].advertised_host;
     return "";
-}
-
-static bool lists(const int32_t *ids, int16_t count, int32_t id)
-{
-    for (int16_t k = 0; k < count; k++)
-        if (ids[k] == id)
-            return true;
-    return false;
-}
-
-/* An ISR that still lists the node waits for its previous process, until the node registers. */
-static bool is_needed(const struct image *i, int32_t id)
-{
-    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
-         t = image_topic_next(i, t->name)) {
-        for (int32_t k = 0; k < t->partition_count; k++) {
-            const struct partition_image *p = topic_partition(t, k);
-
-            if (lists(p->replicas, p->replica_count, id) &&
-                (p->leader < 0 || p->isr_count < p->effective_min_isr ||
-                 lists(p->isr, p->isr_count, id)))
-                return true;
-        }
-    }
-    return false;
 }
 
 static bool is_alone(const struct image *i, int32_t id)
@@ -98,8 +74,8 @@ static void on_timer(struct loop_timer *t)
     bool is_likely = w->is_resolved || has_expired, alone = is_alone(i, n->config->node_id);
     /* No cache has a former address of a new node, and no other node can serve for a lone one. */
     bool is_over = alone ? is_likely : w->is_resolved && (has_expired || w->is_new);
-    bool joins =
-        !w->has_joined && (is_over || alone || (is_likely && is_needed(i, n->config->node_id)));
+    bool joins = !w->has_joined &&
+                 (is_over || alone || (is_likely && in_sync_is_needed(i, n->config->node_id)));
 
     image_unref(i);
     atomic_store(&n->awaits_name, !is_over);

@@ -102,3 +102,20 @@ bool in_sync_now(struct node *n, struct errmsg *why)
     image_unref(i);
     return in_sync;
 }
+
+/* An ISR that still lists the node waits for its previous process, until the node registers. */
+bool in_sync_is_needed(const struct image *i, int32_t id)
+{
+    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
+         t = image_topic_next(i, t->name)) {
+        for (int32_t k = 0; k < t->partition_count; k++) {
+            const struct partition_image *p = topic_partition(t, k);
+
+            if (lists(p->replicas, p->replica_count, id) &&
+                (p->leader < 0 || p->isr_count < p->effective_min_isr ||
+                 lists(p->isr, p->isr_count, id)))
+                return true;
+        }
+    }
+    return false;
+}
