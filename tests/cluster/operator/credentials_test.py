@@ -44,7 +44,7 @@ def test_lost_credentials(rig, pools):
     cluster.wait_condition("Stalled", words="WrongCluster")
     cluster.patch(existingClusterId=lost["cluster-id"])
     cluster.wait_condition("Stalled", words="log.retention.hours")
-    check(not cluster.pods(), "no node starts with a retention that nobody has stated")
+    check(not cluster.pods(), "no node starts until spec.config states the retention")
     cluster.patch(config={"log.retention.hours": "720", "log.cleanup.policy": "delete"})
     cluster.wait_settled()
 

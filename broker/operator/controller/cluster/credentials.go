@@ -27,7 +27,7 @@ func (p *pass) checkUnlabelledClaims(ctx context.Context) error {
 
 // storePasswords gives the cluster the passwords that replace lost ones. Until then, no follower can log in.
 func (p *pass) storePasswords(ctx context.Context) error {
-	if !p.identity.Recovering || len(p.brokersThatAre(plan.InSync))+len(p.brokersThatAre(plan.Behind)) == 0 {
+	if !p.identity.Recovering || len(p.joinedBrokers()) == 0 {
 		return nil
 	}
 	brokers, err := p.clients.For(ctx, p.cluster)

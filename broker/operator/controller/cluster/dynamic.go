@@ -196,7 +196,7 @@ func (p *pass) warnOfHiddenKeys(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, hiddenKeysDeadline)
 	defer cancel()
-	for _, id := range append(p.brokersThatAre(plan.InSync), p.brokersThatAre(plan.Behind)...) {
+	for _, id := range p.joinedBrokers() {
 		if keys, err := kafka.HiddenKeys(ctx, brokers.Broker(id), id, p.dynamic.overrides); err == nil && len(keys) > 0 {
 			p.warnings = append(p.warnings, oneLine(fmt.Sprintf("spec.config has no effect on %s of node %d, because somebody "+
 				"has set a dynamic value for that broker. Remove that with `fluxmq config delete --broker %[2]d`.",

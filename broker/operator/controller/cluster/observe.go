@@ -88,7 +88,7 @@ func (p *pass) askBrokers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	joined := append(p.brokersThatAre(plan.InSync), p.brokersThatAre(plan.Behind)...)
+	joined := p.joinedBrokers()
 	p.noteVolumes(kafka.DescribeVolumes(ctx, brokers, joined))
 	var firstErr error
 	for _, p.source = range sources[:min(len(sources), sourcesTried)] {
@@ -109,6 +109,10 @@ func (p *pass) askBrokers(ctx context.Context) error {
 		firstErr = cmp.Or(firstErr, err)
 	}
 	return firstErr
+}
+
+func (p *pass) joinedBrokers() []int32 {
+	return append(p.brokersThatAre(plan.InSync), p.brokersThatAre(plan.Behind)...)
 }
 
 func (p *pass) brokersThatAre(health plan.Health) (ids []int32) {

@@ -130,9 +130,8 @@ func (p *pass) write(ctx context.Context) (result outcome) {
 	}
 	result.upkeep = append(result.upkeep, failures(renewal, p.growClaims(ctx), p.keepClientServices(ctx),
 		p.keepDynamicConfig(ctx), p.warnOfHiddenKeys(ctx), p.beginHistories(ctx),
-		p.keepConfigMaps(ctx), p.keepPodMonitor(ctx), p.keepConfig(ctx), p.warnOfUnknownKeys(ctx))...)
-	result.upkeep = append(result.upkeep, failures(p.keepNetworkPolicy(ctx), p.warnOfBlockedPort(ctx))...)
-	result.upkeep = append(result.upkeep, failures(p.storePasswords(ctx), p.recordRoles(ctx))...)
+		p.keepConfigMaps(ctx), p.keepPodMonitor(ctx), p.keepConfig(ctx), p.warnOfUnknownKeys(ctx),
+		p.keepNetworkPolicy(ctx), p.warnOfBlockedPort(ctx), p.storePasswords(ctx), p.recordRoles(ctx))...)
 	return result
 }
 
