@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "broker/config/config_authorizer.h"
+#include "broker/config/sasl_settings.h"
 #include "broker/os/cli_machine.h"
 #include "broker/security/acl_file.h"
 
@@ -59,4 +60,27 @@ enum err security_load_authorizer(struct security_setup *s, const struct config 
         errmsg_set(why, "acl.config.file: %s", problem.text);
     free(text);
     return e;
+}
+
+static bool find_group(void *ctx, const struct acl *a)
+{
+    *(bool *)ctx = principal_names_group(a->principal);
+    return !*(bool *)ctx;
+}
+
+void security_warn_of_groups(const struct security_setup *s, const struct config *c,
+                             struct logger *logger)
+{
+    struct str list = s->authorizer.super_users, entry;
+    bool has_group = false;
+
+    if (config_has_groups_claim(c))
+        return;
+    acl_table_visit_by_principal(&s->authorizer.file_acls, find_group, &has_group);
+    while (config_next_super_user(&list, &entry))
+        has_group |= principal_names_group(entry);
+    if (has_group)
+        log_warn(logger, "acl",
+                 "super.users or acl.config.file names a group, which matches no client of this "
+                 "node, because no listener with OAUTHBEARER has " OAUTH_GROUPS_CLAIM_KEY);
 }

@@ -26,5 +26,8 @@ MUST_USE enum err security_load_authorizer(struct security_setup *s, const struc
                                            struct errmsg *why);
 MUST_USE enum err security_start_audit(struct security_setup *s, const struct config *c,
                                        struct env *env, struct logger *logger, struct errmsg *why);
+/* Warns if the loaded authorizer names a Group: principal that no client of this node can have. */
+void security_warn_of_groups(const struct security_setup *s, const struct config *c,
+                             struct logger *logger);
 
 #endif

@@ -141,8 +141,8 @@ def regressions(counts: Counts, reference: Counts) -> list[str]:
     return [name for name, now in counts.items() if reference.get(name) and now > reference[name] * (1 + TOLERANCE)]
 
 
-def count_path(path: HotPath, cluster: Cluster, clock: SteppedClock, callgrind: Callgrind) -> Counts:
-    step = path.prepare(cluster, clock, f"topic-{HOT_PATHS.index(path)}")
+def count_path(path: HotPath, topic: str, cluster: Cluster, clock: SteppedClock, callgrind: Callgrind) -> Counts:
+    step = path.prepare(cluster, clock, topic)
     clock.jump(JUMP_MS)
     with cluster.nodes[COUNTED].connect(timeout=TIMEOUT_S) as conn:
         for steps in (path.steps // 5, path.steps):  # The first round fills caches, and its counts are dropped.
@@ -156,17 +156,18 @@ def count_path(path: HotPath, cluster: Cluster, clock: SteppedClock, callgrind: 
     return {f"{path.name}: {part}": round(taken[function] / path.steps) for part, function in path.parts.items()}
 
 
-def count(binary: str, paths: list[HotPath]) -> Counts:
+def count(binary: str, paths: list[HotPath], adjust: Callable[[Cluster], None] = lambda _: None) -> Counts:
     counts: Counts = {}
     with tempfile.TemporaryDirectory() as folder, Cluster(1, NO_TIMEOUTS, fluxmq=binary, workers=1) as cluster:
         callgrind = Callgrind(Path(folder))
         cluster.patience = TIMEOUT_S
         cluster.add(COUNTED).wrapper = callgrind.wrapper
+        adjust(cluster)
         clock = SteppedClock(cluster, Path(folder))
         with clock.running():
             cluster.start()
-        for path in paths:
-            counts |= count_path(path, cluster, clock, callgrind)
+        for number, path in enumerate(paths):
+            counts |= count_path(path, f"topic-{number}", cluster, clock, callgrind)
     return counts
 
 

@@ -215,7 +215,7 @@ static bool only_reads(const struct cli *cli)
     if (action != NULL && strcmp(action, "log-level") == 0)
         return cli->options.operand_count < 2;
     return cli_has(cli, "--dry-run") ||
-           words_have("list describe show history producers moves who-can debug-bundle",
+           words_have("list describe show history producers moves who-can explain debug-bundle",
                       str_from(action != NULL ? action : cli->command->name));
 }
 

@@ -360,8 +360,8 @@ static int run_apply(struct cli *cli)
 /* ---- the tables ---- */
 
 static const struct cli_flag flags[] = {
-    {"--allow-principal", "NAME", "a principal that is allowed; alice means User:alice",
-     .repeats = true},
+    {"--allow-principal", "NAME",
+     "a principal that is allowed, such as Group:ops; alice means User:alice", .repeats = true},
     {"--deny-principal", "NAME", "a principal that is denied", .repeats = true},
     {"--principal", "NAME", "a principal that is allowed, or for list and delete also denied",
      .repeats = true},
@@ -383,6 +383,13 @@ static const struct cli_flag flags[] = {
 
 static const struct cli_flag apply_flags[] = {
     {"--keep-others", NULL, .help = "only create ACLs, and keep those that the file lacks"},
+    {0},
+};
+
+static const struct cli_flag explain_flags[] = {
+    {"--principal", "NAME", .help = "the user; alice means User:alice"},
+    {"--member-of", "NAME", "a group in the user's OAuth token", .repeats = true},
+    {"--host", "ADDRESS", .help = "the client's IP address"},
     {0},
 };
 
@@ -416,6 +423,11 @@ static const struct cli_action actions[] = {
      "is a topic.",
      "fluxmq acl who-can read topic:orders\nfluxmq acl who-can alter cluster\n",
      .run = acls_run_who_can},
+    {"explain", NULL, "OPERATION RESOURCE", 2, 3, NULL, "show why one user is allowed or denied",
+     "Decides as a broker would for one user with its groups, and names the deciding ACL or "
+     "setting. The resource is written as for who-can. If the user is denied, the exit code is 1.",
+     "fluxmq acl explain write topic:orders --principal alice --member-of shop\n", explain_flags,
+     .run = acls_run_explain},
     {0},
 };
 

@@ -1,11 +1,12 @@
-/* broker/commands/acl_who_can.c -- `fluxmq acl who-can`: applies the rules of
- * broker/security/authorizer.h to all principals at once. */
+/* broker/commands/acl_who_can.c -- applies the rules of broker/security/authorizer.h to all
+ * principals at once (`fluxmq acl who-can`), or to one user (`fluxmq acl explain`). */
 #include "broker/commands/acl_who_can.h"
 
 #include "broker/cli/output.h"
 #include "broker/client/acls.h"
 #include "broker/client/configs.h"
 #include "broker/config/config_keys.h"
+#include "broker/security/authorizer.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
 
@@ -62,6 +63,16 @@ static void read_broker_rules(struct admin *a, struct question *q)
     json_decref(rows);
 }
 
+static bool knows_all_rules(const struct question *q)
+{
+    return !str_is_null(q->super_users) && (q->acls.n > 0 || !str_is_null(q->allows_if_no_acl));
+}
+
+static bool allows_if_no_acl(const struct question *q)
+{
+    return q->allows_if_no_acl.len > 0 && str_eq_nocase(q->allows_if_no_acl, "true");
+}
+
 static bool is_super_user(const struct question *q, struct str principal)
 {
     struct str rest = q->super_users, user;
@@ -83,6 +94,13 @@ static bool host_contains(struct str outer, struct str inner)
 static bool principal_contains(struct str outer, struct str inner)
 {
     return str_eq(outer, ACL_WILDCARD_PRINCIPAL) || str_eq(outer, inner);
+}
+
+/* Only its token says which groups a user has, so a group may have any user. */
+static bool principals_overlap(struct str a, struct str b)
+{
+    return principal_contains(a, b) || principal_contains(b, a) || principal_names_group(a) ||
+           principal_names_group(b);
 }
 
 static bool is_denial(const struct question *q, const struct acl *acl)
@@ -126,7 +144,7 @@ static void add_grant(struct admin *a, const struct question *q, const struct ac
             json_array_remove(rows, json_array_size(rows) - 1);
             return;
         }
-        if ((whole_principal || principal_contains(grant->principal, d->principal)) &&
+        if (principals_overlap(grant->principal, d->principal) &&
             (whole_host || host_contains(grant->host, d->host)))
             json_array_append_new(
                 except, json_of_text(admin_printf(a, "%.*s%s%.*s", STR_ARG(d->principal),
@@ -142,7 +160,7 @@ static void answer(struct admin *a, const struct question *q, json_t *allowed, j
     while (words_split(&rest, ';', &user))
         if (config_trim(user).len > 0)
             (void)add_entry(allowed, config_trim(user), ACL_WILDCARD, STR_LIT("super.users"));
-    if (q->acls.n == 0 && q->allows_if_no_acl.len > 0 && str_eq_nocase(q->allows_if_no_acl, "true"))
+    if (q->acls.n == 0 && allows_if_no_acl(q))
         (void)add_entry(allowed, ACL_WILDCARD_PRINCIPAL, ACL_WILDCARD,
                         STR_LIT("allow.everyone.if.no.acl.found"));
     for (int32_t i = 0; i < q->acls.n; i++) {
@@ -167,8 +185,7 @@ int acls_run_who_can(struct cli *cli)
     read_broker_rules(cli->admin, &q);
 
     json_t *allowed = json_array(), *denied = json_array();
-    bool is_complete =
-        !str_is_null(q.super_users) && (q.acls.n > 0 || !str_is_null(q.allows_if_no_acl));
+    bool is_complete = knows_all_rules(&q);
 
     answer(cli->admin, &q, allowed, denied);
     cli->result = json_pack("{ss ss so so so sb}", "operation", acl_operation_name(q.operation),
@@ -189,4 +206,105 @@ int acls_run_who_can(struct cli *cli)
         admin_topic(cli->admin, q.filter.name) == NULL && admin_topic_was_unknown(cli->admin))
         (void)cli_report(cli);
     return EXIT_OK;
+}
+
+/* ---- one user ---- */
+
+static struct str without_type(const char *name, const char *type)
+{
+    return str_from(strncmp(name, type, strlen(type)) == 0 ? name + strlen(type) : name);
+}
+
+/* Returns NULL after a failure. */
+static struct principal *read_user(struct cli *cli)
+{
+    const char *user = cli_flag(cli, "--principal"), *host = cli_flag(cli, "--host"), *group;
+    struct str groups = STR_EMPTY;
+
+    for (int at = 0; (group = cli_options_next(&cli->options, "--member-of", &at)) != NULL;)
+        groups = admin_printf(cli->admin, "%.*s%s\n", STR_ARG(groups),
+                              without_type(group, PRINCIPAL_GROUP_PREFIX).ptr);
+    if (user == NULL || principal_names_group(str_from(user)))
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "name a user with --principal, and each of its groups with --member-of");
+    else if (host != NULL &&
+             (acl_network_parse(str_from(host)).size == 0 || strchr(host, '/') != NULL))
+        admin_fail(cli->admin, EXIT_USAGE, "--host: found %s, expected an IP address", host);
+    else
+        return principal_new_in_groups(without_type(user, PRINCIPAL_USER_PREFIX), groups,
+                                       host != NULL ? host : ACL_WILDCARD.ptr);
+    return NULL;
+}
+
+static bool depends_on_host(const struct question *q, const struct principal *p)
+{
+    for (int32_t i = 0; i < q->acls.n; i++) {
+        const struct acl *x = &q->acls.v[i];
+
+        if (!str_eq(x->host, ACL_WILDCARD) && acls_covers(x, q->operation) &&
+            (principal_is(p, x->principal) || str_eq(x->principal, ACL_WILDCARD_PRINCIPAL)))
+            return true;
+    }
+    return false;
+}
+
+static bool fill_table(struct admin *a, const struct acl_list *l, struct acl_table *out)
+{
+    struct errmsg why = {"the resource has too many ACLs"};
+
+    for (int32_t i = 0; i < l->n; i++) {
+        if (acl_check(&l->v[i], &why) != ERR_NONE || !acl_table_put(out, &l->v[i])) {
+            admin_fail(a, EXIT_FINDING, "the cluster's ACLs cannot be applied: %s", why.text);
+            return false;
+        }
+    }
+    return true;
+}
+
+static int explain(struct cli *cli, const struct question *q, const struct acl_table *acls,
+                   const struct principal *p)
+{
+    const struct authorizer rules = {.super_users = q->super_users,
+                                     .allow_if_no_acl = allows_if_no_acl(q)};
+    const struct authorizer_decision d =
+        authorizer_explain(&rules, acls, p, q->operation, q->filter.resource, q->filter.name);
+    const bool is_complete = d.is_allowed || knows_all_rules(q);
+
+    if (d.rule != AUTHORIZER_SUPER_USER && !cli_has(cli, "--host") && depends_on_host(q, p))
+        return admin_fail(cli->admin, EXIT_USAGE,
+                          "an ACL of this user applies only to some hosts, so name the client's "
+                          "address with --host");
+    cli->result = json_pack("{sb so sb}", "allowed", d.is_allowed, "reason",
+                            json_of_text(str_from(d.reason.text)), "complete", is_complete);
+    cli_say(cli, "%s is %s, because %s.", acl_operation_name(q->operation),
+            d.is_allowed ? "allowed" : "denied", d.reason.text);
+    if (!is_complete)
+        admin_warn(cli->admin, "super.users or allow.everyone.if.no.acl.found cannot be read from "
+                               "the broker, and may allow it");
+    return d.is_allowed ? EXIT_OK : EXIT_FINDING;
+}
+
+int acls_run_explain(struct cli *cli)
+{
+    struct question q = {0};
+    struct acl_table acls = {0};
+    int code;
+
+    if (!read_question(cli, &q))
+        return cli->admin->failure;
+    if (q.operation <= ACL_ALL)
+        return admin_fail(cli->admin, EXIT_USAGE, "name one operation, such as Read or Write");
+
+    struct principal *p = read_user(cli);
+
+    if (p != NULL && acls_describe(cli->admin, &q.filter, &q.acls) &&
+        fill_table(cli->admin, &q.acls, &acls)) {
+        read_broker_rules(cli->admin, &q);
+        code = explain(cli, &q, &acls, p);
+    } else {
+        code = cli->admin->failure;
+    }
+    acl_table_drop(&acls);
+    principal_unref(p);
+    return code;
 }

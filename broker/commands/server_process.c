@@ -324,6 +324,7 @@ static int run(struct process *p, const struct config_arguments *a)
         o.authorizer = &p->security.authorizer;
         log_info(&p->logger, "main", "ACLs are enforced, %d of them from acl.config.file",
                  acl_table_count(&p->security.authorizer.file_acls));
+        security_warn_of_groups(&p->security, p->config, &p->logger);
     }
     if (e == ERR_NONE)
         e = server_store_open(&p->store, p->config, a, p->env, &o.store, &why);

@@ -118,4 +118,4 @@ const struct cli_command status_command = {
     .summary = "report what is wrong in a running cluster, and why",
     .actions = actions,
     .exit_codes = "0 all is well, 1 a problem was found, 2 wrong usage, 3 no node responded or the "
-                  "principal lacks a right (docs/security/authorization.md)"};
+                  "principal lacks a right (docs/reference/rights.md)"};

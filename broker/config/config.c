@@ -130,7 +130,8 @@ static enum err load_overrides(struct config *c, const struct config_arguments *
 static void separate_users(char *list)
 {
     for (char *comma = strchr(list, ','); comma != NULL; comma = strchr(comma + 1, ','))
-        if (strncmp(comma + 1 + strspn(comma + 1, " "), "User:", 5) == 0)
+        if (strncmp(comma + 1 + strspn(comma + 1, " "), "User:", 5) == 0 ||
+            strncmp(comma + 1 + strspn(comma + 1, " "), "Group:", 6) == 0)
             *comma = ';';
 }
 

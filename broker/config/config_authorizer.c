@@ -1,6 +1,7 @@
 #include "broker/config/config_authorizer.h"
 
 #include "broker/config/config_keys.h"
+#include "broker/config/sasl_settings.h"
 #include "broker/text/pasted.h"
 
 static enum err refuse(const struct config *c, const char *key, struct errmsg *why,
@@ -21,6 +22,14 @@ bool config_has_authorizer(const struct config *c)
 bool config_allows_if_no_acl(const struct config *c)
 {
     return config_static_bool(c, "allow.everyone.if.no.acl.found");
+}
+
+bool config_has_groups_claim(const struct config *c)
+{
+    for (int i = 0; i < c->listener_count; i++)
+        if (c->listeners[i].sasl != NULL && c->listeners[i].sasl->claims.groups_claim != NULL)
+            return true;
+    return false;
 }
 
 static bool is_separator(char c)
@@ -51,6 +60,8 @@ static enum err check_super_users(const struct config *c, struct errmsg *why)
     struct str list = config_value(c, NULL, "super.users"), principal;
 
     while (config_next_super_user(&list, &principal)) {
+        const bool is_group = principal.len > 6 && memcmp(principal.ptr, "Group:", 6) == 0;
+
         if (memchr(principal.ptr, ':', (size_t)principal.len) == NULL)
             return refuse(c, "super.users", why,
                           "principals between semicolons, such as User:admin;User:operator");
@@ -58,7 +69,11 @@ static enum err check_super_users(const struct config *c, struct errmsg *why)
             config_warn(c->store, LOG_WARN,
                         "super.users: an entry has \"User:\" more than once, and counts as one "
                         "principal; separate principals with semicolons");
-        else if (principal.len < 5 || memcmp(principal.ptr, "User:", 5) != 0)
+        else if (memmem(principal.ptr + 1, (size_t)principal.len - 1, "Group:", 6) != NULL)
+            config_warn(c->store, LOG_WARN,
+                        "super.users: an entry has \"Group:\" in its middle, and counts as one "
+                        "principal; separate principals with semicolons");
+        else if (!is_group && (principal.len < 5 || memcmp(principal.ptr, "User:", 5) != 0))
             config_warn(c->store, LOG_WARN,
                         "super.users: an entry does not start with \"User:\", so it matches no "
                         "client");

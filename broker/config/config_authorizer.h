@@ -11,6 +11,8 @@
 
 bool config_has_authorizer(const struct config *c);
 bool config_allows_if_no_acl(const struct config *c);
+/* Whether a listener of this node gives its clients Group: principals. */
+bool config_has_groups_claim(const struct config *c);
 /* Takes the next principal from the front of `list`, which is the rest of a value of super.users.
  * Returns false at its end. */
 bool config_next_super_user(struct str *list, struct str *principal);

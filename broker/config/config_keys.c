@@ -897,6 +897,11 @@ const struct config_key config_broker_keys[] = {
           "Audiences that OAuth tokens may name."),
     WORKS("sasl.oauthbearer.expected.issuer", STRING, NULL, "", NULL, 0,
           "Issuer that OAuth tokens must name."),
+    WORKS("sasl.oauthbearer.groups.claim.name", STRING, NULL, "", NULL, OURS,
+          "Claim of OAuth tokens whose values are Group: principals for ACLs, such as groups or "
+          "realm_access.roles."),
+    WORKS("sasl.oauthbearer.groups.separator", STRING, "none", "in:none|comma|space", NULL, OURS,
+          "What separates the groups if their claim is one text and not a list."),
     WORKS("sasl.oauthbearer.jwks.endpoint.refresh.ms", LONG, "3600000", "", NULL, 0,
           "How often the keys that verify OAuth tokens are fetched."),
     WORKS("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", LONG, "10000", "", NULL, 0,

@@ -227,6 +227,30 @@ static enum err read_expected(const struct sasl_source *s, const char *key, cons
                   s->listener, waiver);
 }
 
+static enum err read_groups_claim(const struct sasl_source *s, struct oauth_claims *out,
+                                  struct errmsg *why)
+{
+    const char *name = text_of(s, OAUTHBEARER, OAUTH_GROUPS_CLAIM_KEY);
+    const struct str separator = str_from(text_of(s, OAUTHBEARER, OAUTH_KEY "groups.separator"));
+    char place[512];
+
+    /* Other brokers take JSONPath here. It would find no group, and so no denial would apply. */
+    if (name != NULL && (name[0] == '$' || strpbrk(name, "[]*\"'") != NULL)) {
+        errmsg_set(why,
+                   "%s: found %s, expected a name such as groups, or names with dots between "
+                   "them such as realm_access.roles",
+                   s->where(s, OAUTHBEARER, OAUTH_GROUPS_CLAIM_KEY, place), name);
+        return ERR_CONFIG;
+    }
+    out->groups_claim = name;
+    out->groups_separator = '\0';
+    if (str_eq_lit(separator, "comma"))
+        out->groups_separator = ',';
+    else if (str_eq_lit(separator, "space"))
+        out->groups_separator = ' ';
+    return ERR_NONE;
+}
+
 static enum err read_validation(const struct sasl_source *s, struct sasl_server_settings *out,
                                 struct errmsg *why)
 {
@@ -252,7 +276,7 @@ static enum err read_validation(const struct sasl_source *s, struct sasl_server_
     out->claims.subject_claim = text_of(s, OAUTHBEARER, OAUTH_KEY "sub.claim.name");
     if (out->claims.subject_claim == NULL)
         out->claims.subject_claim = "sub";
-    return ERR_NONE;
+    return read_groups_claim(s, &out->claims, why);
 }
 
 /* A key of Kafka 4.1 has precedence over the older JAAS option. */

@@ -36,11 +36,15 @@ struct oauth_endpoint {
     int64_t timeout_ms, backoff_ms, backoff_max_ms;
 };
 
+#define OAUTH_GROUPS_CLAIM_KEY "sasl.oauthbearer.groups.claim.name"
+
 /* What a valid token must say. */
 struct oauth_claims {
     struct str audiences; /* a list with commas; empty: not checked */
     const char *issuer;   /* NULL: not checked */
     const char *subject_claim;
+    const char *groups_claim; /* NULL: users have no groups */
+    char groups_separator;    /* if that claim is a text; NUL: the text is one name */
     int64_t clock_skew_s;
 };
 

@@ -574,7 +574,8 @@ static void start_refresh(struct live_group *g, struct str text, const struct pr
     struct refresh *f = xcalloc(1, sizeof *f + (size_t)(g->id_size + text.len));
 
     if (viewer != NULL)
-        f->search.viewer = f->viewer = principal_new(viewer->user, viewer->host.ptr);
+        f->search.viewer = f->viewer =
+            principal_new_in_groups(viewer->user, viewer->group_list, viewer->host.ptr);
     memcpy(f->bytes, g->id, (size_t)g->id_size);
     memcpy(f->bytes + g->id_size, text.ptr, (size_t)text.len);
     f->owner = g->owner;
@@ -599,8 +600,12 @@ static void refresh_patterns(struct live_group *g)
 
 void group_refresh_pattern(struct live_group *g, struct str text, const struct principal *viewer)
 {
+    /* A new token may give the member more groups, although no topic or ACL has changed. */
+    const bool has_new_token =
+        viewer->group_count > 0 && viewer->login_ns + REFRESH_NS > g->refresh_ns;
+
     if (text.len > 0 && !g->refreshing && group_now_ns(g) >= g->refresh_ns &&
-        consumer_pattern_is_stale(g->core.consumer, text, group_image_now(g)))
+        (has_new_token || consumer_pattern_is_stale(g->core.consumer, text, group_image_now(g))))
         start_refresh(g, text, viewer);
 }
 

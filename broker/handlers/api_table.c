@@ -5,7 +5,7 @@
 
 #define API(key, handler, rule) [API_##key] = {handler, rule}
 
-/* The rules; see struct api_rule. docs/security/authorization.md also lists the further rights that
+/* The rules; see struct api_rule. docs/reference/rights.md also lists the further rights that
  * some handlers ask for. */
 /* clang-format off */
 #define OPEN                      {RULE_OPEN, ACL_OPERATION_ANY, ACL_RESOURCE_ANY, 0}

@@ -71,6 +71,7 @@ static void forget(struct http_logins *all, struct login *l)
     hmap_remove(&all->by_digest, &l->by_digest.node);
     list_remove(&l->node);
     all->remembered_count--;
+    free(l->credentials.group_list);
     free(l);
 }
 
@@ -144,7 +145,7 @@ static void finish(struct login *l, enum http_login_result result)
                            i == 0 ? l->host
                                   : http_peer_host(evhttp_request_get_connection(r), text));
         if (r != NULL)
-            all->done(r, result, is_accepted ? l->credentials.user : NULL, all->ctx);
+            all->done(r, result, is_accepted ? &l->credentials : NULL, all->ctx);
     }
     end_pending(l);
     if (is_accepted) {
@@ -153,6 +154,7 @@ static void finish(struct login *l, enum http_login_result result)
         return;
     }
     hmap_remove(&all->by_digest, &l->by_digest.node);
+    free(l->credentials.group_list);
     free(l);
 }
 
@@ -287,7 +289,7 @@ void http_logins_check(struct http_logins *all, struct evhttp_request *r, const 
     struct login *l = find(all, digest);
 
     if (l != NULL && l->header == NULL) {
-        all->done(r, HTTP_LOGIN_ACCEPTED, l->credentials.user, all->ctx);
+        all->done(r, HTTP_LOGIN_ACCEPTED, &l->credentials, all->ctx);
         return;
     }
 

@@ -14,6 +14,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/http/http_listener.h"
+#include "broker/security/http_credentials.h"
 
 #define HTTP_LOGINS_REMEMBERED_MS  60000
 #define HTTP_LOGINS_REMEMBERED_MAX 4096
@@ -29,9 +30,9 @@ enum http_login_result {
     HTTP_LOGIN_BUSY, /* the client should try again */
 };
 
-/* It must respond to the request or defer it. `user` is NULL unless the login is accepted. */
+/* It must respond to the request or defer it. `login` is NULL unless the login is accepted. */
 typedef void http_login_fn(struct evhttp_request *r, enum http_login_result result,
-                           const char *user, void *ctx);
+                           const struct http_credentials *login, void *ctx);
 
 struct http_logins *http_logins_new(struct node *n, struct http_listener *l, http_login_fn *done,
                                     void *ctx);

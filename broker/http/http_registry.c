@@ -164,8 +164,8 @@ static void serve(struct http_registry *h, struct evhttp_request *r, struct prin
 
 /* ---- requests ---- */
 
-static void on_login(struct evhttp_request *r, enum http_login_result result, const char *user,
-                     void *ctx)
+static void on_login(struct evhttp_request *r, enum http_login_result result,
+                     const struct http_credentials *login, void *ctx)
 {
     struct http_registry *h = ctx;
 
@@ -176,7 +176,8 @@ static void on_login(struct evhttp_request *r, enum http_login_result result, co
     } else {
         char host[IP_ADDRESS_SIZE];
         struct principal *principal =
-            principal_new(str_from(user), http_peer_host(evhttp_request_get_connection(r), host));
+            principal_new_in_groups(str_from(login->user), str_from(login->group_list),
+                                    http_peer_host(evhttp_request_get_connection(r), host));
 
         serve(h, r, principal);
         principal_unref(principal);

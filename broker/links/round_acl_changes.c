@@ -11,8 +11,9 @@ struct rights {
 
 struct changes {
     struct acl_planner *planner;
-    struct rights everyone;
-    struct rights last; /* The ACLs are visited in the order of their principals. */
+    struct rights everyone; /* of User:* and of all groups */
+    struct rights anyone;   /* of all principals together */
+    struct rights last;     /* The ACLs are visited in the order of their principals. */
 };
 
 static bool allows(const struct acl *a, enum acl_operation operation)
@@ -38,6 +39,11 @@ static bool add_right(void *ctx, const struct acl *a)
     return true;
 }
 
+static bool add_right_of_group(void *ctx, const struct acl *a)
+{
+    return a->permission != ACL_ALLOW || !principal_names_group(a->principal) || add_right(ctx, a);
+}
+
 static void add_rights(struct rights *r, struct str principal)
 {
     struct acl filter = ACL_FILTER_ALL;
@@ -50,10 +56,9 @@ static void add_rights(struct rights *r, struct str principal)
 static const struct rights *rights_of(struct changes *c, const struct acl *a)
 {
     if (!str_eq(c->last.principal, a->principal)) {
-        c->last = c->everyone;
+        c->last = acl_may_be_of_any_user(a) ? c->anyone : c->everyone;
         c->last.principal = a->principal;
-        add_rights(&c->last,
-                   str_eq(a->principal, ACL_WILDCARD_PRINCIPAL) ? STR_NULL : a->principal);
+        add_rights(&c->last, a->principal);
     }
     return &c->last;
 }
@@ -273,9 +278,11 @@ static bool has_one_source_of_acls(const struct link_table *t)
 
 void acl_planner_find_changes(struct acl_planner *p)
 {
-    struct changes c = {.planner = p, .everyone = {.planner = p}};
+    struct changes c = {.planner = p, .everyone = {.planner = p}, .anyone = {.planner = p}};
 
     add_rights(&c.everyone, ACL_WILDCARD_PRINCIPAL);
+    acl_table_visit_by_principal(p->local, add_right_of_group, &c.everyone);
+    add_rights(&c.anyone, STR_NULL);
     acl_table_visit_by_principal(&p->plan->wanted, plan_addition, &c);
     acl_table_visit_by_principal(p->local, plan_removal, &c);
     acl_table_find(&p->plan->remainders, &ACL_FILTER_ALL, plan_remainder, p);

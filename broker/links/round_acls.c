@@ -125,6 +125,12 @@ static bool find_writer(void *ctx, const struct acl *a)
     return !*is_found;
 }
 
+static bool find_writing_group(void *ctx, const struct acl *a)
+{
+    return a->resource != ACL_TOPIC || a->permission != ACL_ALLOW ||
+           !principal_names_group(a->principal) || find_writer(ctx, a);
+}
+
 /* Whether a wanted ACL lets the principal write to a topic. A null principal stands for any. */
 static bool may_write(struct acl_planner *p, struct str principal)
 {
@@ -143,9 +149,8 @@ static bool may_write(struct acl_planner *p, struct str principal)
 
 static bool consider_transactional(struct acl_planner *p, const struct acl *a)
 {
-    bool is_everyone = str_eq(a->principal, ACL_WILDCARD_PRINCIPAL);
-
-    if (!may_write(p, is_everyone ? STR_NULL : a->principal) &&
+    if (!p->has_writing_group &&
+        !may_write(p, acl_may_be_of_any_user(a) ? STR_NULL : a->principal) &&
         !may_write(p, ACL_WILDCARD_PRINCIPAL))
         return false;
     if (denies_everyone(a))
@@ -260,6 +265,7 @@ bool round_acls_plan(struct round_acls *plan, const struct round_acls_input *in,
     take_all(&p, PASS_TABLES);
     acl_planner_find_scopes(&p);
     take_all(&p, PASS_NAMED);
+    acl_table_visit_by_principal(&plan->wanted, find_writing_group, &p.has_writing_group);
     take_all(&p, PASS_TRANSACTIONAL);
     if (!p.is_over_limit)
         acl_planner_find_changes(&p);

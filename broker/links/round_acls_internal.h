@@ -3,6 +3,7 @@
 #define FLUXMQ_BROKER_LINKS_ROUND_ACLS_INTERNAL_H
 
 #include "broker/links/round_acls.h"
+#include "broker/security/principal.h"
 
 #define ACLS_CONSIDERED_MAX (4 * ACL_TABLE_COUNT_MAX)
 
@@ -27,14 +28,21 @@ struct acl_planner {
     struct acl_table at_source, revoked_at_source;
     struct arena arena;
     struct acl_scope topics, groups;
-    bool has_level;  /* SAFE_LINKS_LEVEL */
-    bool is_active;  /* N18, and no mirror is about to be created */
-    bool was_source; /* the source has copied from this cluster */
-    bool has_served; /* likewise, or this cluster has promoted a topic of any link */
+    bool has_level;         /* SAFE_LINKS_LEVEL */
+    bool is_active;         /* N18, and no mirror is about to be created */
+    bool was_source;        /* the source has copied from this cluster */
+    bool has_served;        /* likewise, or this cluster has promoted a topic of any link */
+    bool has_writing_group; /* a wanted ACL lets a Group: principal write to a topic */
     int32_t considered;
     bool is_over_limit;
     struct str last_principal;
 };
+
+/* The cluster does not know the members of a Group: principal, so it counts as User:* does. */
+static inline bool acl_may_be_of_any_user(const struct acl *a)
+{
+    return str_eq(a->principal, ACL_WILDCARD_PRINCIPAL) || principal_names_group(a->principal);
+}
 
 static inline bool acl_is_wildcard(const struct acl *a)
 {

@@ -237,8 +237,7 @@ void authenticator_succeed(struct authenticator *a, struct str user, int64_t ses
     count(a, a->has_authenticated ? SASL_REAUTHENTICATED : SASL_AUTHENTICATED);
     if (!a->has_authenticated && !can_reauthenticate)
         count(a, SASL_AUTHENTICATED_WITHOUT_REAUTH);
-    if (!a->has_authenticated)
-        conn_set_principal(a->conn, user);
+    conn_set_principal(a->conn, user, a->exchange->group_list); /* a new token has its own groups */
     a->state = AUTHENTICATOR_OPEN;
     a->has_authenticated = true;
     a->expires_ns = session_ms > 0 ? after_ms(env_now_ns(a->worker->node->env), session_ms) : 0;

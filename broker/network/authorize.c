@@ -73,7 +73,8 @@ uint64_t authorize_fingerprint(struct request *r)
 
     /* Each worker counts its own generations. */
     const uint64_t version[] = {
-        (uint64_t)w->index, authorizer_cache_generation(cache_of(w), image_acls(worker_image(w)))};
+        (uint64_t)w->index, authorizer_cache_generation(cache_of(w), image_acls(worker_image(w))),
+        load_be64(r->principal->group_digest)};
 
     return hash_bytes(hash_bytes(0, version, sizeof version), r->principal->host.ptr,
                       (size_t)r->principal->host.len);
@@ -157,7 +158,7 @@ enum err authorize_explicitly(struct request *r, enum acl_operation operation,
                                                      r->principal, resource, name) &
                       ACL_BIT(operation)) != 0)
         return ERR_NONE;
-    request_audit_denial(r, operation, resource, name);
+    request_audit_explicit_denial(r, operation, resource, name);
     return error_of(resource);
 }
 

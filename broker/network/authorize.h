@@ -59,8 +59,8 @@ bool authorize_allows_on(struct worker *w, const struct request *r, enum acl_ope
 bool authorize_allows_in(const struct request *r, const struct image *i,
                          enum acl_operation operation, enum acl_resource resource, struct str name);
 
-/* A hash of the ACLs' version and the client's host. While it stays the same, so does every
- * decision for the request's principal. */
+/* A hash of the ACLs' version and the client's host and groups. While it stays the same, so does
+ * every decision for the request's principal. */
 uint64_t authorize_fingerprint(struct request *r);
 
 /* The value of a response's "authorized operations" field (KIP-430). Any thread. */

@@ -54,11 +54,12 @@ struct authenticator *conn_authenticator(const struct conn *c)
     return c->authenticator;
 }
 
-void conn_set_principal(struct conn *c, struct str user)
+void conn_set_principal(struct conn *c, struct str user, struct str group_list)
 {
     struct principal *former = c->principal;
 
-    c->principal = principal_new(user, conn_peer_host(c));
+    c->principal = principal_new_in_groups(user, group_list, conn_peer_host(c));
+    c->principal->login_ns = env_now_ns(c->worker->node->env);
     principal_unref(former);
 }
 

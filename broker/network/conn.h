@@ -74,7 +74,7 @@ struct conn *conn_of_stream(const struct stream *s);
 /* Borrowed. It is User:ANONYMOUS until conn_set_principal(). */
 struct principal *conn_principal(const struct conn *c);
 /* Requests that start from now on belong to User:`user`. */
-void conn_set_principal(struct conn *c, struct str user);
+void conn_set_principal(struct conn *c, struct str user, struct str group_list);
 
 /* A Raft index that had been applied before the client sent its current request, if the client
  * awaits responses. It starts as the index at which the connection was opened. */

@@ -4,7 +4,9 @@
 #include <stdio.h>
 
 #include "broker/context/node_context.h"
+#include "broker/network/worker.h"
 #include "broker/security/audit.h"
+#include "broker/security/authorizer.h"
 
 bool request_is_audited(const struct request *r)
 {
@@ -18,6 +20,7 @@ static struct audit_event event_of(const struct request *r, enum audit_kind kind
     return (struct audit_event){
         .kind = kind,
         .principal = r->principal->name,
+        .group_list = r->principal->group_list,
         .address = r->principal->host.ptr,
         .listener = r->listener->name,
         .client_id = r->client_id,
@@ -28,15 +31,49 @@ static struct audit_event event_of(const struct request *r, enum audit_kind kind
     };
 }
 
-void request_audit_denial(const struct request *r, enum acl_operation operation,
-                          enum acl_resource resource, struct str name)
+/* Without an authorizer, the reason is empty. Any thread. */
+static struct authorizer_decision decision_of(const struct request *r, enum acl_operation operation,
+                                              enum acl_resource resource, struct str name)
+{
+    const struct authorizer *a = r->worker->options.authorizer;
+    struct authorizer_decision d = {.is_allowed = true};
+
+    if (a != NULL) {
+        struct image *i = image_slot_acquire(&r->home->images);
+
+        d = authorizer_explain(a, image_acls(i), r->principal, operation, resource, name);
+        image_unref(i);
+    }
+    return d;
+}
+
+static void record_denial(const struct request *r, enum acl_operation operation,
+                          enum acl_resource resource, struct str name, bool is_explicit)
 {
     if (!request_is_audited(r))
         return;
 
+    const struct authorizer_decision d = decision_of(r, operation, resource, name);
     struct audit_event e = event_of(r, AUDIT_DENIED, operation, resource, name);
 
+    /* A request can also be denied for another resource, such as a group's hidden topic. */
+    if (!d.is_allowed)
+        e.reason = d.reason.text;
+    else if (is_explicit && d.rule == AUTHORIZER_OPEN)
+        e.reason = "allow.everyone.if.no.acl.found does not give this right";
     audit_record(r->home->audit, &e);
+}
+
+void request_audit_denial(const struct request *r, enum acl_operation operation,
+                          enum acl_resource resource, struct str name)
+{
+    record_denial(r, operation, resource, name, false);
+}
+
+void request_audit_explicit_denial(const struct request *r, enum acl_operation operation,
+                                   enum acl_resource resource, struct str name)
+{
+    record_denial(r, operation, resource, name, true);
 }
 
 static bool is_denial(enum err e)
@@ -52,6 +89,8 @@ void request_audit_change(const struct request *r, enum acl_operation operation,
     if (!request_is_audited(r) || is_denial((enum err)error_code))
         return;
 
+    const struct authorizer_decision d = decision_of(r, operation, resource, name);
+    const bool changes_acls = r->api->key == API_CREATE_ACLS || r->api->key == API_DELETE_ACLS;
     struct audit_event e = event_of(r, AUDIT_CHANGE, operation, resource, name);
     char detail[2 * AUDIT_TEXT_BYTES_MAX]; /* the audit log truncates it and says so */
     va_list ap;
@@ -61,5 +100,8 @@ void request_audit_change(const struct request *r, enum acl_operation operation,
     va_end(ap);
     e.result = (enum err)error_code;
     e.detail = detail;
+    /* The ACLs after a change do not show why that change was allowed. */
+    if (d.is_allowed && (!changes_acls || d.rule == AUTHORIZER_SUPER_USER))
+        e.reason = d.reason.text;
     audit_record(r->home->audit, &e);
 }

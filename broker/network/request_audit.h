@@ -13,6 +13,9 @@ bool request_is_audited(const struct request *r);
 
 void request_audit_denial(const struct request *r, enum acl_operation operation,
                           enum acl_resource resource, struct str name);
+/* The same for authorize_explicitly(). */
+void request_audit_explicit_denial(const struct request *r, enum acl_operation operation,
+                                   enum acl_resource resource, struct str name);
 
 /* Records an administrative change that the principal was allowed to ask for. `error_code` is its
  * result as the response has it. The format says what was to be changed, and must not be given a

@@ -95,6 +95,8 @@ static void write_audit(const struct registry *r, const struct route *route)
     struct audit_event e = route->audit;
 
     e.principal = route->call->principal->name;
+    e.group_list = route->call->principal->group_list;
+    e.reason = route->audit_reason.text;
     e.address = route->call->principal->host.ptr;
     e.listener = route->call->listener;
     e.detail = e.kind == AUDIT_CHANGE ? route->audit_detail.text : NULL;

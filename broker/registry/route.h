@@ -73,7 +73,7 @@ struct route {
     MetaChangeSubject *change;
     bool has_next_change;     /* if the change succeeds, the route must run again */
     struct audit_event audit; /* if `audit.operation` is set; the caller adds the client */
-    struct errmsg audit_detail;
+    struct errmsg audit_detail, audit_reason;
     struct subject_key audit_name;
 
     /* These are valid during the run. */

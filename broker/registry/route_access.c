@@ -62,6 +62,10 @@ static bool authorize(struct route *r, enum acl_operation operation, enum acl_re
                                     .operation = acl_operation_name(operation),
                                     .resource_type = acl_resource_name(resource),
                                     .resource_name = str_put(&at, name)};
+    if (r->authorizer != NULL)
+        r->audit_reason = authorizer_explain(r->authorizer, image_acls(r->image),
+                                             r->call->principal, operation, resource, name)
+                              .reason;
     return allowed || route_fail(r, API_DENIED, "%.*s is denied the operation %s on the %s '%.*s'.",
                                  STR_ARG(r->call->principal->name), acl_operation_name(operation),
                                  resource == ACL_TOPIC ? "topic" : "cluster", STR_ARG(name));

@@ -129,11 +129,12 @@ static bool is_topic_name(struct str name)
     return true;
 }
 
-static bool is_user(struct str principal)
+static bool names_clients(struct str principal)
 {
-    struct str prefix = STR_LIT(PRINCIPAL_USER_PREFIX);
+    struct str prefix =
+        str_from(principal_names_group(principal) ? PRINCIPAL_GROUP_PREFIX : PRINCIPAL_USER_PREFIX);
 
-    return principal.len > prefix.len &&
+    return principal.len > prefix.len && !str_eq_lit(principal, PRINCIPAL_GROUP_PREFIX "*") &&
            memcmp(principal.ptr, prefix.ptr, (size_t)prefix.len) == 0 &&
            principal.ptr[prefix.len] != ' ' && principal.ptr[principal.len - 1] != ' ';
 }
@@ -142,14 +143,14 @@ bool acl_can_match(const struct acl *a, struct errmsg *why)
 {
     bool is_wildcard = str_eq(a->name, ACL_WILDCARD);
 
-    if (pasted_name_mistake(a->principal) != NULL && is_user(a->principal))
+    if (pasted_name_mistake(a->principal) != NULL && names_clients(a->principal))
         errmsg_set(why, "\"principal\": \"%s\" has %s; type it again", show(a->principal).text,
                    pasted_name_mistake(a->principal));
     else if (pasted_name_mistake(a->name) != NULL)
         errmsg_set(why, "\"resource_name\": \"%s\" has %s; type it again", show(a->name).text,
                    pasted_name_mistake(a->name));
-    else if (!is_user(a->principal))
-        errmsg_set(why, "\"principal\": found \"%s\", expected User:NAME or User:*",
+    else if (!names_clients(a->principal))
+        errmsg_set(why, "\"principal\": found \"%s\", expected User:NAME, User:* or Group:NAME",
                    show(a->principal).text);
     else if (!str_eq(a->host, ACL_WILDCARD) && acl_network_parse(a->host).size == 0)
         errmsg_set(why,

@@ -10,8 +10,8 @@
 #include "protocol/base/utf8.h"
 
 #define TICK_NS UINT64_C(1000000000)
-/* Eleven fields of the greatest length fit. */
-#define FIELDS_BYTES_MAX (11 * (AUDIT_TEXT_BYTES_MAX + 32))
+/* Thirteen fields of the greatest length fit. */
+#define FIELDS_BYTES_MAX (13 * (AUDIT_TEXT_BYTES_MAX + 32))
 #define OMITTED          ",\"details_omitted\":true"
 
 static const char *const kind_names[AUDIT_KINDS] = {"authentication_failed", "denied", "change"};
@@ -81,6 +81,17 @@ static void add_field(struct fields *f, const char *name, struct str value)
     add_raw(f, whole ? "\"" : "...\"");
 }
 
+static void add_groups(struct fields *f, struct str list)
+{
+    char text[2 * AUDIT_TEXT_BYTES_MAX]; /* add_field() truncates it and says so */
+    const int32_t size = MIN(list.len - 1, (int32_t)sizeof text);
+
+    for (int32_t i = 0; i < size; i++)
+        text[i] = (char)(list.ptr[i] == '\n' ? ';' : list.ptr[i]);
+    if (size > 0)
+        add_field(f, "groups", (struct str){text, size});
+}
+
 static void add_source(struct fields *f, const struct audit_event *e)
 {
     add_field(f, "event", str_from(kind_names[e->kind]));
@@ -103,6 +114,8 @@ static void add_details(struct fields *f, const struct audit_event *e)
     if (e->kind == AUDIT_CHANGE)
         add_field(f, "result", str_from(e->result == ERR_NONE ? "OK" : err_name(e->result)));
     add_field(f, "detail", str_from(e->detail));
+    add_field(f, "reason", str_from(e->reason));
+    add_groups(f, e->group_list);
 }
 
 /* Returns false if the pending lines would exceed `bytes_max`. */

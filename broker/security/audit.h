@@ -33,8 +33,9 @@ enum audit_kind { AUDIT_AUTHENTICATION_FAILED, AUDIT_DENIED, AUDIT_CHANGE, AUDIT
  * left out of the line. */
 struct audit_event {
     enum audit_kind kind;
-    struct str principal; /* "User:alice"; after a failed authentication, the claimed one */
-    const char *address;  /* the client's host, without the port */
+    struct str principal;  /* "User:alice"; after a failed authentication, the claimed one */
+    struct str group_list; /* of the principal */
+    const char *address;   /* the client's host, without the port */
     const char *listener;
     struct str client_id;
     const char *api;           /* "CreateTopics"; or the mechanism: "SCRAM-SHA-256", "TLS" */
@@ -43,6 +44,7 @@ struct audit_event {
     struct str resource_name;
     enum err result;    /* of a change; ERR_NONE if it was made */
     const char *detail; /* why the authentication failed, or what was changed */
+    const char *reason; /* for the authorizer's decision */
 };
 
 struct audit;

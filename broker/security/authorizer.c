@@ -9,14 +9,20 @@
 #define IMPLY_DESCRIBE                                                                             \
     (ACL_BIT(ACL_READ) | ACL_BIT(ACL_WRITE) | ACL_BIT(ACL_DELETE) | ACL_BIT(ACL_ALTER))
 
-static bool is_super_user(const struct authorizer *a, const struct principal *p)
+/* The entry of super.users that names the principal, or the null string. */
+static struct str super_user_entry(const struct authorizer *a, const struct principal *p)
 {
     struct str list = a->super_users, principal;
 
     while (config_next_super_user(&list, &principal))
-        if (str_eq(principal, p->name))
-            return true;
-    return false;
+        if (principal_is(p, principal))
+            return principal;
+    return STR_NULL;
+}
+
+static bool is_super_user(const struct authorizer *a, const struct principal *p)
+{
+    return !str_is_null(super_user_entry(a, p));
 }
 
 /* ---- one resource ---- */
@@ -40,10 +46,14 @@ static void find(const struct query *q, const struct acl *filter, acl_visitor *v
             acl_table_find(q->tables[t], filter, visit, ctx);
 }
 
-/* Visits the ACLs for the client's principal and for User:*, whatever their host. */
+/* Visits the ACLs for the client's groups, for its user and for User:*, whatever their host. */
 static void find_own(const struct query *q, struct acl filter, acl_visitor *visit, void *ctx)
 {
-    filter.principal = q->principal->name;
+    const struct principal *p = q->principal;
+
+    for (size_t t = 0; p->group_count > 0 && t < ARRAY_COUNT(q->tables); t++)
+        acl_table_find_for(q->tables[t], &filter, p->groups, p->group_count, visit, ctx);
+    filter.principal = p->name;
     find(q, &filter, visit, ctx);
     filter.principal = ACL_WILDCARD_PRINCIPAL;
     find(q, &filter, visit, ctx);
@@ -133,6 +143,67 @@ uint32_t authorizer_explicit_operations(const struct authorizer *a,
     return authorizer_operations(&strict, cluster_acls, p, resource, name);
 }
 
+/* ---- the reason for a decision ---- */
+
+struct deciding {
+    const struct query *query;
+    enum acl_operation operation;
+    const struct acl *acl; /* a denial if there is one */
+};
+
+static bool note_if_deciding(void *ctx, const struct acl *a)
+{
+    struct deciding *d = ctx;
+
+    if ((operations_of(d->query, a) & ACL_BIT(d->operation)) != 0 &&
+        (d->acl == NULL || a->permission == ACL_DENY))
+        d->acl = a;
+    return true;
+}
+
+static struct authorizer_decision decision_by(const struct acl *a)
+{
+    const bool allows = a->permission == ACL_ALLOW, has_host = !str_eq(a->host, ACL_WILDCARD);
+    struct authorizer_decision d = {.is_allowed = allows,
+                                    .rule = allows ? AUTHORIZER_GRANT : AUTHORIZER_DENIAL};
+
+    errmsg_set(&d.reason, "an ACL for %.*s%s%.*s %s %s on %s %.*s", STR_ARG(a->principal),
+               has_host ? " from " : "", STR_ARG(has_host ? a->host : STR_EMPTY),
+               allows ? "allows" : "denies", acl_operation_name(a->operation),
+               a->pattern == ACL_PREFIXED ? "the prefix" : acl_resource_name(a->resource),
+               STR_ARG(a->name));
+    return d;
+}
+
+struct authorizer_decision authorizer_explain(const struct authorizer *a,
+                                              const struct acl_table *cluster_acls,
+                                              const struct principal *p,
+                                              enum acl_operation operation,
+                                              enum acl_resource resource, struct str name)
+{
+    const struct str entry = super_user_entry(a, p);
+    const struct query q = query_of(a, cluster_acls, p);
+    const struct acl filter =
+        filter_of(resource, ACL_PATTERN_MATCH, name.len > 0 ? name : STR_EMPTY);
+    struct deciding found = {.query = &q, .operation = operation};
+    struct authorizer_decision d = {.is_allowed = true, .rule = AUTHORIZER_SUPER_USER};
+
+    if (!str_is_null(entry)) {
+        errmsg_set(&d.reason, "%.*s is in super.users", STR_ARG(entry));
+        return d;
+    }
+    find_own(&q, filter, note_if_deciding, &found);
+    if (found.acl != NULL)
+        return decision_by(found.acl);
+    d.is_allowed = a->allow_if_no_acl && !has_acl(&q, filter);
+    d.rule = d.is_allowed ? AUTHORIZER_OPEN : AUTHORIZER_NO_GRANT;
+    errmsg_set(&d.reason, "%s",
+               d.is_allowed ? "the resource has no ACL, and allow.everyone.if.no.acl.found is true"
+               : p->group_count > 0 ? "no ACL allows it to the user or to one of its groups"
+                                    : "no ACL allows it to the user");
+    return d;
+}
+
 /* ---- any resource of a type ---- */
 
 /* Of the patterns that match a name, only those that cover all of `of` count. */
@@ -195,7 +266,8 @@ uint32_t authorizer_operations_on_any(const struct authorizer *a,
 #define CACHE_SLOTS     4096
 #define CACHE_KEY_BYTES 240
 
-/* The whole question is in the key, so two questions with one hash are never confused. */
+/* The whole question is in the key, so two questions with one hash are never confused. A
+ * cryptographic digest stands for the groups, so their number costs nothing here. */
 struct cache_slot {
     uint64_t generation;
     uint32_t operations;
@@ -236,6 +308,11 @@ static uint32_t make_key(uint8_t key[CACHE_KEY_BYTES], const struct principal *p
     uint32_t size = 0;
 
     key[size++] = (uint8_t)resource;
+    key[size++] = p->group_count > 0;
+    if (p->group_count > 0) {
+        memcpy(key + size, p->group_digest, sizeof p->group_digest);
+        size += sizeof p->group_digest;
+    }
     for (size_t i = 0; i < ARRAY_COUNT(parts); i++) {
         uint32_t length = (uint32_t)MAX(parts[i].len, 0);
 

@@ -1,9 +1,9 @@
 /* broker/security/authorizer.h -- decides what a principal may do, as Kafka's StandardAuthorizer
  * does. Handlers use broker/network/authorize.h, which also writes the audit log.
  *
- * A1  A super user may do everything.
- * A2  An ACL applies if its pattern matches the resource, its principal is the client's or User:*,
- *     and its host is "*" or contains the client's address.
+ * A1  A super user may do everything. super.users names the user or one of its groups.
+ * A2  An ACL applies if its pattern matches the resource, its principal is the client's user, one
+ *     of its groups or User:*, and its host is "*" or contains the client's address.
  * A3  An operation is denied if an applicable ACL denies it or All. Otherwise it is allowed if an
  *     applicable ACL allows it, All, or an operation that implies it. Read, Write, Delete and Alter
  *     imply Describe, and AlterConfigs implies DescribeConfigs. A denial implies nothing.
@@ -38,6 +38,27 @@ uint32_t authorizer_explicit_operations(const struct authorizer *a,
 uint32_t authorizer_operations_on_any(const struct authorizer *a,
                                       const struct acl_table *cluster_acls,
                                       const struct principal *p, enum acl_resource resource);
+
+enum authorizer_rule {
+    AUTHORIZER_SUPER_USER,
+    AUTHORIZER_GRANT,
+    AUTHORIZER_OPEN, /* A4 allows it */
+    AUTHORIZER_DENIAL,
+    AUTHORIZER_NO_GRANT,
+};
+
+struct authorizer_decision {
+    bool is_allowed;
+    enum authorizer_rule rule;
+    struct errmsg reason; /* it names the deciding ACL or setting, and may hold users' text */
+};
+
+/* Why authorizer_operations() has or lacks one operation, which is not ACL_ALL. */
+struct authorizer_decision authorizer_explain(const struct authorizer *a,
+                                              const struct acl_table *cluster_acls,
+                                              const struct principal *p,
+                                              enum acl_operation operation,
+                                              enum acl_resource resource, struct str name);
 
 /* Remembers recent decisions of one authorizer in a fixed amount of memory. It forgets all of them
  * when it is given other ACLs, so it never returns a decision that is out of date. */

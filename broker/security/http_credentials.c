@@ -86,6 +86,9 @@ static const char *verify_bearer(const struct http_credentials_source *s, struct
     if (!is_name(v.subject))
         return v.cause != NULL ? v.cause : "the token's subject cannot be a user name";
     set_user(out, v.subject);
+    if (v.cause == NULL && v.group_list.len > 0)
+        out->group_list = memcpy(xcalloc(1, (size_t)v.group_list.len + 1), v.group_list.ptr,
+                                 (size_t)v.group_list.len);
     return v.cause;
 }
 

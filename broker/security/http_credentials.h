@@ -25,6 +25,7 @@ struct http_credentials {
     const char *scheme; /* "Basic", "Bearer", or "HTTP" for any other */
     /* It is empty unless the user exists, because it may be a password in the wrong field. */
     char user[SASL_USER_BYTES_MAX + 1];
+    char *group_list;       /* of a valid token, or NULL; the caller frees it */
     bool may_be_of_new_key; /* a newer key set might accept the token */
     bool lacks_keys;        /* the token could not be checked */
     /* What http_credentials_still_hold() compares: */

@@ -10,6 +10,7 @@
 #include "broker/security/oauth_json.h"
 #include "broker/security/sasl_server.h"
 #include "broker/security/sasl_text.h"
+#include "broker/security/token_groups.h"
 #include "protocol/base/base64.h"
 
 /* Decoding needs less than six bytes for each one of the token. */
@@ -408,7 +409,7 @@ static const char *check_claims(const json_t *claims, const struct oauth_claims 
     if (expected->audiences.len > 0 &&
         !has_audience(json_object_get(claims, "aud"), expected->audiences))
         return "the token's audience is not in sasl.oauthbearer.expected.audience";
-    return NULL;
+    return token_groups_read(claims, expected, a, &v->group_list);
 }
 
 struct jwt_verdict jwt_verify(const struct jwt_keys *keys, const struct oauth_claims *expected,

@@ -30,6 +30,7 @@ struct jwt_verdict {
     const char *cause;       /* NULL if the token is valid; otherwise a constant for the log */
     bool may_be_of_new_key;  /* a newer key set might accept it */
     struct str subject;      /* in the arena; empty unless the signature is valid */
+    struct str group_list;   /* in the arena; for principal_new_in_groups() */
     int64_t expires_unix_ms; /* without the allowed clock skew */
 };
 

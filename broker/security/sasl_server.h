@@ -20,6 +20,7 @@ struct sasl_server {
      * is the optional authorization id. */
     struct str user;
     bool user_exists; /* if not, `user` may be a password in the wrong field and is never shown */
+    struct str group_list; /* of an accepted token, and borrowed from its request */
     struct scram scram;
     struct arena arena;
 };

@@ -20,13 +20,24 @@ struct asker {
 static struct principal *principal_of(struct str stored)
 {
     char host[HOST_BYTES];
+    struct str groups = STR_EMPTY;
     int32_t size = 0;
 
-    while (size < stored.len && stored.ptr[size] != ' ')
+    while (size < stored.len && stored.ptr[size] != ' ' && stored.ptr[size] != '\n')
         size++;
     (void)snprintf(host, sizeof host, "%.*s", size, stored.ptr);
+
+    const char *end = size < stored.len && stored.ptr[size] == '\n'
+                          ? memmem(stored.ptr, (size_t)stored.len, "\n\n", 2)
+                          : NULL;
+
+    if (end != NULL) {
+        groups = (struct str){stored.ptr + size + 1, (int32_t)(end - stored.ptr) - size};
+        size += groups.len + 1;
+    }
     size = MIN(size + 1, stored.len);
-    return principal_new((struct str){stored.ptr + size, stored.len - size}, host);
+    return principal_new_in_groups((struct str){stored.ptr + size, stored.len - size}, groups,
+                                   host);
 }
 
 static bool may(const struct asker *a, enum acl_operation operation, enum acl_resource resource,

@@ -15,7 +15,8 @@
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
 
-/* Its value is the client's address, a space, and the user's name. */
+/* Its value is the client's address, a space, and the user's name. If the user has groups, a
+ * newline, the list of the groups and another newline replace the space. */
 #define DEAD_LETTER_USER_KEY "errors.deadletterqueue.configured.by"
 /* The value for settings that a cluster link has copied. It has no right (N22). */
 #define DEAD_LETTER_USER_LINK "link"

@@ -77,7 +77,7 @@ static bool admit(struct tls_owner *o, struct stream *s, const char *user,
 
     /* On a SASL_SSL listener, SASL decides the principal. */
     if (l->use == FOR_CLIENTS && l->protocol == SECURITY_SSL && user != NULL)
-        conn_set_principal(conn_of_stream(s), str_from(user));
+        conn_set_principal(conn_of_stream(s), str_from(user), STR_EMPTY);
     if (l->use != FOR_CONTROLLERS || config_tls_admits_peer(l->all->node->config, user))
         return true;
     failure->kind = "not a super user";

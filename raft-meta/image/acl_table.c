@@ -214,6 +214,7 @@ const struct acl_network *acl_table_network(const struct acl *a)
 struct search {
     const struct acl_table *table;
     const struct acl *filter;
+    const struct str *principals, *principals_end; /* of acl_table_find_for(); or NULL */
     acl_visitor *visit;
     void *ctx;
     int64_t looked_at;
@@ -250,6 +251,47 @@ static void start_key(struct search *s, enum acl_resource resource, enum acl_pat
     add_text(&s->key, name);
 }
 
+/* The first of the sorted names from `low` on that is not below `name`. */
+static const struct str *first_from(const struct str *low, const struct str *end, struct str name)
+{
+    while (low < end) {
+        const struct str *middle = low + (end - low) / 2;
+
+        if (str_cmp(*middle, name) < 0)
+            low = middle + 1;
+        else
+            end = middle;
+    }
+    return low;
+}
+
+/* The key ends where a principal follows. The map and the search's principals take turns to skip
+ * what the other one lacks. */
+static void visit_principals(struct search *s, const struct pmap *m)
+{
+    const int32_t start = s->key.size;
+
+    for (const struct str *p = s->principals; p < s->principals_end && !s->ended;) {
+        s->key.size = start;
+        add_text(&s->key, (struct str){p->ptr, MIN(p->len, ACL_PRINCIPAL_BYTES_MAX)});
+
+        const struct pmap_item *item = pmap_next(m, key_bytes(&s->key), true);
+
+        s->key.size = start;
+
+        const struct acl_item *next = in_range(s, item);
+
+        if (next == NULL)
+            return;
+        s->looked_at++;
+        if (str_eq(next->acl.principal, *p)) {
+            add_text(&s->key, *p);
+            visit_range(s, m);
+        }
+        p = first_from(p + 1, s->principals_end, next->acl.principal);
+    }
+}
+
 static void visit_pattern(struct search *s, enum acl_resource resource, enum acl_pattern pattern,
                           struct str name)
 {
@@ -258,7 +300,10 @@ static void visit_pattern(struct search *s, enum acl_resource resource, enum acl
     start_key(s, resource, pattern, name);
     if (!str_is_null(s->filter->principal))
         add_text(&s->key, s->filter->principal);
-    visit_range(s, &s->table->by_resource);
+    if (s->principals != NULL)
+        visit_principals(s, &s->table->by_resource);
+    else
+        visit_range(s, &s->table->by_resource);
 }
 
 static int32_t common_length(struct str a, struct str b)
@@ -321,10 +366,19 @@ void acl_table_visit_by_principal(const struct acl_table *t, acl_visitor *visit,
 int64_t acl_table_find(const struct acl_table *t, const struct acl *filter, acl_visitor *visit,
                        void *ctx)
 {
+    return acl_table_find_for(t, filter, NULL, 0, visit, ctx);
+}
+
+int64_t acl_table_find_for(const struct acl_table *t, const struct acl *filter,
+                           const struct str *principals, int32_t count, acl_visitor *visit,
+                           void *ctx)
+{
     struct search s; /* its large key is not cleared */
 
     s.table = t;
     s.filter = filter;
+    s.principals = principals;
+    s.principals_end = principals != NULL ? principals + count : NULL;
     s.visit = visit;
     s.ctx = ctx;
     s.looked_at = 0;
@@ -336,6 +390,10 @@ int64_t acl_table_find(const struct acl_table *t, const struct acl *filter, acl_
         for (enum acl_resource r = ACL_TOPIC; r <= ACL_USER; r++)
             if (filter->resource == r || filter->resource == ACL_RESOURCE_ANY)
                 visit_name(&s, r);
+        return s.looked_at;
+    }
+    if (principals != NULL) {
+        visit_principals(&s, &t->by_principal);
         return s.looked_at;
     }
     if (!str_is_null(filter->principal))

@@ -51,6 +51,12 @@ typedef bool acl_visitor(void *ctx, const struct acl *a);
  */
 int64_t acl_table_find(const struct acl_table *t, const struct acl *filter, acl_visitor *visit,
                        void *ctx);
+/* The same for the ACLs of several principals, which are sorted by str_cmp() and have no NUL. The
+ * filter has no principal. For each pattern, the work grows with the smaller of `count` and the
+ * number of its principals. */
+int64_t acl_table_find_for(const struct acl_table *t, const struct acl *filter,
+                           const struct str *principals, int32_t count, acl_visitor *visit,
+                           void *ctx);
 
 /* Calls `visit` for every ACL, in the order of the principals. */
 void acl_table_visit_by_principal(const struct acl_table *t, acl_visitor *visit, void *ctx);

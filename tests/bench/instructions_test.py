@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from bench.profile import check
+from bench.profile import check, token_groups
 
 
 @pytest.mark.heavy
@@ -51,6 +51,13 @@ def test_pauses_do_not_change_the_counts(fluxmq, monkeypatch):
         return check.count_all(fluxmq, check.HOT_PATHS)["path: all"]
 
     assert instructions(slow) == pytest.approx(instructions(fast), rel=0.005)
+
+
+@pytest.mark.packages("valgrind")
+def test_groups_in_a_token_cost_a_produce_little(fluxmq, record_property):
+    without_groups, with_groups = token_groups.count(fluxmq)
+    record_property("note", f"A Produce takes {with_groups} instructions with 200 groups, and {without_groups} without.")
+    assert 0 < with_groups <= 1.05 * without_groups
 
 
 @pytest.mark.packages("git")

@@ -5,6 +5,8 @@
  */
 #include <stdlib.h>
 
+#include "broker/config/config_authorizer.h"
+#include "broker/config/sasl_settings.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
@@ -98,7 +100,16 @@ static void warn_of_useless_acl(const struct request *r)
         struct acl a = admin_acl_to_create(&in->creations.v[i]);
         struct errmsg why;
 
-        if (out->results.v[i].error_code != 0 || acl_can_match(&a, &why))
+        if (out->results.v[i].error_code != 0)
+            continue;
+        if (principal_names_group(a.principal) && !config_has_groups_claim(r->home->config)) {
+            log_warn(r->home->logger, "acl",
+                     "%s has created an ACL for a group, which matches no client of this node, "
+                     "because no listener with OAUTHBEARER has " OAUTH_GROUPS_CLAIM_KEY,
+                     request_peer_host(r));
+            return;
+        }
+        if (acl_can_match(&a, &why))
             continue;
         log_warn(r->home->logger, "acl",
                  "%s has created an ACL (%s %s) that can never match, and should delete it: %s",

@@ -105,7 +105,7 @@ static bool may_read_secrets(const struct request *r)
     struct str list = config_value(c, NULL, "super.users"), principal;
 
     while (config_next_super_user(&list, &principal))
-        if (str_eq(principal, r->principal->name))
+        if (principal_is(r->principal, principal))
             return true;
     return config_has_authorizer(c) ||
            (r->listener->inter_broker && own != NULL && own->mechanism != SASL_OAUTHBEARER &&

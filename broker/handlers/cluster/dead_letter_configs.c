@@ -82,16 +82,19 @@ enum err dead_letter_configs_admit(struct request *r, struct str group, struct c
         }
     }
     if (turns_on && authorize_is_enabled(r)) {
+        const struct principal *p = r->principal;
         const enum err e = authorize_route(r, group, topic.value, copies, why);
 
         if (e != ERR_NONE)
             return e;
         user.op = CONFIG_OP_SET;
-        user.value =
-            arena_printf(&r->arena, "%s %s", r->principal->host.ptr, r->principal->user.ptr);
+        user.value = p->group_count > 0
+                         ? arena_printf(&r->arena, "%s\n%.*s\n%s", p->host.ptr,
+                                        STR_ARG(p->group_list), p->user.ptr)
+                         : arena_printf(&r->arena, "%s %s", p->host.ptr, p->user.ptr);
         if (str_is_null(user.value))
             return ERR_TOO_LARGE;
-        if (user.value.len != r->principal->host.len + 1 + r->principal->user.len) {
+        if (strlen(p->user.ptr) != (size_t)p->user.len) {
             errmsg_set(why, "A user whose name has a zero byte cannot configure dead letters.");
             return ERR_INVALID_CONFIG;
         }

@@ -220,6 +220,7 @@ static void decide_on_token(struct authenticator *a, struct request *r, const st
                STR_LIT("Authentication failed: Client requested an authorization id that is "
                        "different from the token's principal name"));
     } else {
+        x->group_list = t->verdict.group_list;
         /* A token that is valid only thanks to the allowed clock skew has the rest of that time. */
         accept_user(a, r, STR_EMPTY,
                     valid_ms > 0 ? valid_ms

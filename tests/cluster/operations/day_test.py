@@ -4,7 +4,7 @@ The cluster has TLS, SCRAM and ACLs. The day creates users, a topic and ACLs, pr
 offsets, adds a node as a voter, rebalances, takes a node through maintenance, and decommissions the quorum's leader.
 It also changes a replication factor, moves a partition, elects leaders and deletes records. The cluster starts on
 the last release, and is first upgraded. Every process has an empty PATH, so none can find Java.
-A producer and a consumer run all the while. The operator has only the rights that docs/security/authorization.md lists.
+A producer and a consumer run all the while. The operator has only the rights that docs/reference/rights.md lists.
 
 No acknowledged record may be lost. The times of the commands that only read are reported, and not judged.
 """

@@ -19,7 +19,10 @@ static const char *const patterns[] = {"a", "b", "aa", "ab", "ba", "aab", "aba",
 static const char *const names[] = {"a",    "b",    "aa",    "ab", "ba",  "aab", "aba",
                                     "abab", "*",    "az",    "bz", "aaz", "abz", "baz",
                                     "aabz", "abaz", "ababz", "*z", "z"};
-static const char *const principals[] = {"User:al", "User:alice", "User:*", "Group:alice"};
+static const char *const principals[] = {"User:al",     "User:alice", "User:*",
+                                         "Group:alice", "Group:al",   "Group:ops"};
+static const char *const group_lists[] = {
+    "", "", "al\n", "z\nops\na\nalice\nops\n", "ali\nop\nopsz\n", "ops\nal\n", "wheel\n"};
 static const char *const users[] = {"al", "alice", "bob", "admin"};
 static const char *const addresses[] = {"10.0.0.1", "10.0.1.1", "::1"};
 /* Each host of an ACL, and which of the addresses it covers. */
@@ -66,6 +69,15 @@ static bool model_implies(enum acl_operation granted, enum acl_operation asked)
     return asked == ACL_DESCRIBE_CONFIGS && granted == ACL_ALTER_CONFIGS;
 }
 
+static bool model_is_member(const struct principal *p, const char *name)
+{
+    char list[64], wanted[64];
+
+    (void)snprintf(list, sizeof list, "\n%.*s", STR_ARG(p->group_list));
+    (void)snprintf(wanted, sizeof wanted, "\n%s\n", strchr(name, ':') + 1);
+    return name[0] == 'G' && strstr(list, wanted) != NULL;
+}
+
 static uint32_t model_operations(const struct model *m, const struct principal *p, size_t address,
                                  enum acl_resource resource, const char *name)
 {
@@ -82,13 +94,15 @@ static uint32_t model_operations(const struct model *m, const struct principal *
                 continue;
             found = true;
             if (!hosts[m->hosts[i]].covers[address] ||
-                !(str_eq(a->principal, p->name) || str_eq_lit(a->principal, "User:*")))
+                !(str_eq(a->principal, p->name) || str_eq_lit(a->principal, "User:*") ||
+                  model_is_member(p, a->principal.ptr)))
                 continue;
             denied = denied || (a->permission == ACL_DENY && named);
             allowed = allowed ||
                       (a->permission == ACL_ALLOW && (named || model_implies(a->operation, asked)));
         }
-        if (str_eq_lit(p->user, "admin") || (found ? allowed && !denied : m->allow_if_no_acl))
+        if (str_eq_lit(p->user, "admin") || model_is_member(p, "Group:wheel") ||
+            (found ? allowed && !denied : m->allow_if_no_acl))
             set |= ACL_BIT(asked);
     }
     return set;
@@ -113,8 +127,9 @@ static void compare(const struct model *m, const struct authorizer *a,
                     const struct acl_table *cluster, struct authorizer_cache *cache, uint64_t *dice)
 {
     size_t address = draw(dice, ARRAY_COUNT(addresses));
-    struct principal *p =
-        principal_new(str_from(users[draw(dice, ARRAY_COUNT(users))]), addresses[address]);
+    struct str groups = str_from(group_lists[draw(dice, ARRAY_COUNT(group_lists))]);
+    struct principal *p = principal_new_in_groups(str_from(users[draw(dice, ARRAY_COUNT(users))]),
+                                                  groups, addresses[address]);
     enum acl_resource resource = draw(dice, 4) > 0 ? ACL_TOPIC : ACL_GROUP;
     uint32_t on_any = 0;
 
@@ -124,6 +139,8 @@ static void compare(const struct model *m, const struct authorizer *a,
 
         assert_int_equal(authorizer_operations(a, cluster, p, resource, name), expected);
         assert_int_equal(authorizer_cache_operations(cache, cluster, p, resource, name), expected);
+        assert_int_equal(authorizer_explain(a, cluster, p, ACL_DESCRIBE, resource, name).is_allowed,
+                         (expected & ACL_BIT(ACL_DESCRIBE)) != 0);
         on_any |= expected;
     }
     assert_int_equal(authorizer_cache_operations(cache, cluster, p, resource, STR_NULL), on_any);
@@ -151,7 +168,7 @@ static void decides_as_the_model(void **state)
     for (uint64_t seed = 1; seed <= 80; seed++) {
         uint64_t dice = seed;
         struct model m = {.allow_if_no_acl = seed % 3 == 0};
-        struct authorizer a = {.super_users = STR_LIT("User:root; User:admin ;"),
+        struct authorizer a = {.super_users = STR_LIT("User:root; User:admin ;Group:wheel;"),
                                .allow_if_no_acl = m.allow_if_no_acl};
         struct acl_table cluster = {0};
         int from_file = (int)draw(&dice, 4);

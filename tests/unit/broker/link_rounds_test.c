@@ -645,6 +645,23 @@ static void acls_do_not_reach_beyond_the_link(void **state)
     assert_int_equal(f->view->missing_principals.count, 1);
 }
 
+static void any_user_may_be_in_a_group(void **state)
+{
+    struct fixture *f = *state;
+    struct acl writers = ALLOW("", WRITE, TOPIC, "out"),
+               denial = DENY("", WRITE, TRANSACTIONAL_ID, "t");
+    const struct acl id = ALLOW("a", WRITE, TRANSACTIONAL_ID, "t");
+
+    writers.principal = denial.principal = STR_LIT("Group:shop");
+    copy_acls(f, ACLS(ALLOW("a", WRITE, TOPIC, "out"), id, denial));
+    assert_acls(f, ACLS(ALLOW("a", WRITE, TOPIC, "out"), id, denial));
+    copy_acls(f, ACLS(writers, id));
+    assert_acls(f, ACLS(writers, id));
+    assert_done(f, move_mirrors(STEP(FAILOVER), "out"));
+    copy_acls(f, ACLS(writers));
+    assert_acls(f, ACLS(writers, id));
+}
+
 static void a_link_removes_only_its_own_acls_and_none_of_a_promoted_topic(void **state)
 {
     struct fixture *f = *state;
@@ -682,6 +699,7 @@ int main(void)
         TEST(a_promotion_waits_for_a_quiet_source_and_a_last_round),
         TEST(cuts_are_confirmed_only_where_the_source_ends),
         TEST(acls_do_not_reach_beyond_the_link),
+        TEST(any_user_may_be_in_a_group),
         TEST(a_link_removes_only_its_own_acls_and_none_of_a_promoted_topic),
     };
 

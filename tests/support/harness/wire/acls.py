@@ -23,16 +23,19 @@ TOPIC_DENIED, GROUP_DENIED, CLUSTER_DENIED, UNKNOWN_TOPIC_ID = 29, 30, 31, 100
 
 class Acl(namedtuple("Acl", "user operation resource name pattern permission host",
                      defaults=("kafka-cluster", "Literal", "Allow", "*"))):
-    """An ACL, or a filter in which None and "Any" match everything."""
+    """An ACL, or a filter in which None and "Any" match everything. The user may also be "Group:NAME"."""
+
+    def principal(self):
+        return self.user if self.user.startswith("Group:") else "User:" + self.user
 
     def creation(self):
         return {"ResourceType": RESOURCES[self.resource], "ResourceName": self.name,
-                "ResourcePatternType": PATTERNS[self.pattern], "Principal": "User:" + self.user, "Host": self.host,
+                "ResourcePatternType": PATTERNS[self.pattern], "Principal": self.principal(), "Host": self.host,
                 "Operation": OPERATIONS[self.operation], "PermissionType": PERMISSIONS[self.permission]}
 
     def filter(self):
         return {"ResourceTypeFilter": RESOURCES[self.resource], "ResourceNameFilter": self.name,
-                "PatternTypeFilter": PATTERNS[self.pattern], "PrincipalFilter": self.user and "User:" + self.user,
+                "PatternTypeFilter": PATTERNS[self.pattern], "PrincipalFilter": self.user and self.principal(),
                 "HostFilter": self.host, "Operation": OPERATIONS[self.operation],
                 "PermissionType": PERMISSIONS[self.permission]}
 
