@@ -9,6 +9,7 @@
 #include "broker/cluster/disk_metrics.h"
 #include "broker/cluster/stale_metrics.h"
 #include "broker/config/config_authorizer.h"
+#include "broker/config/config_controller.h"
 #include "broker/config/config_keys.h"
 #include "broker/events/journal.h"
 #include "broker/events/node_watch.h"
@@ -192,6 +193,7 @@ static void report_metadata(struct node *n)
                  "so every client may do everything; add --enable-acl or set authorizer.class.name",
                  (int)acl_table_count(image_acls(i)));
     config_report_dynamic(n->config, NULL, i, n->logger);
+    config_controller_report(n->config, NULL, i, n->logger);
     n->private->reports_configs = true;
     image_unref(i);
 }
@@ -394,6 +396,8 @@ static void on_delta(void *ctx, const struct image_delta *delta)
         dir_mover_on_configs(n->dir_mover, delta->after);
     if (delta->config_count > 0 && n->private->reports_configs)
         config_report_dynamic(n->config, delta->before, delta->after, n->logger);
+    if (delta->brokers_changed && n->private->reports_configs)
+        config_controller_report(n->config, delta->before, delta->after, n->logger);
     if (delta->brokers_changed)
         warn_of_shared_addresses(n, membership_incarnation(n->private->membership), delta);
     if (topics_changed)

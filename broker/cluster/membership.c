@@ -9,6 +9,7 @@
 #include "broker/cluster/own_proposal.h"
 #include "broker/cluster/removal_offsets.h"
 #include "broker/cluster/replica_reports.h"
+#include "broker/config/config_controller.h"
 #include "broker/context/features.h"
 #include "broker/context/node_context.h"
 #include "broker/replicas/dir_rules.h"
@@ -43,7 +44,8 @@ struct membership {
     struct leaving leaving;
     bool ended; /* the node stops: what comes in late begins nothing */
     struct loop_timer retry;
-    uint64_t reports_until_ns; /* 0 unless joining waits for them */
+    uint64_t reports_until_ns;    /* 0 unless joining waits for them */
+    uint64_t controller_until_ns; /* likewise */
     struct message replicas_followed;
     struct replica_reports reports;
     struct isr_proposer proposer;
@@ -108,13 +110,28 @@ static void add_feature(struct own_proposal *o, MetaRegisterBroker *r, struct su
     r->features[r->n_features++] = f;
 }
 
+static void add_settings(const struct config *c, struct own_proposal *o, MetaRegisterBroker *r)
+{
+    char setting[CONTROLLER_SETTING_SIZE];
+
+    for (int at = 0, count = 0; config_controller_next_setting(c, &at, setting); count++) {
+        size_t size = strlen(setting) + 1;
+        const char *name = memcpy(own_array(o, size, 1), setting, size);
+
+        CHECK(count < CONTROLLER_SETTINGS_MAX);
+        add_feature(o, r, (struct supported_feature){.name = name});
+    }
+}
+
 static void fill_features(struct membership *m, struct own_proposal *o, MetaRegisterBroker *r)
 {
-    r->features = own_array(o, (size_t)SUPPORTED_FEATURE_COUNT + 2, sizeof *r->features);
+    r->features = own_array(o, (size_t)SUPPORTED_FEATURE_COUNT + 2 + CONTROLLER_SETTINGS_MAX,
+                            sizeof *r->features);
     for (int32_t i = 0; i < SUPPORTED_FEATURE_COUNT; i++)
         add_feature(o, r, m->node->features[i]);
     if (m->node->tier != NULL)
         add_feature(o, r, (struct supported_feature){.name = TIER_FEATURE});
+    add_settings(m->node->config, o, r);
     if (m->options.software == NULL)
         return;
 
@@ -373,6 +390,41 @@ static bool waits_for_log_reports(struct membership *m)
     return true;
 }
 
+#define CONTROLLER_WAIT_NS UINT64_C(10000000000)
+#define CONTROLLER_POLL_NS UINT64_C(20000000)
+
+/* In a new or recovered cluster, a broker can be faster than its controller, whose registration has
+ * the keys that the broker inherits. Returns whether the step will be repeated. */
+static bool waits_for_controller(struct membership *m)
+{
+    struct quorum_view quorum;
+
+    if (!config_controller_is_elsewhere(m->node->config))
+        return false;
+    raft_node_quorum(m->node->raft, &quorum);
+
+    struct image *i = image_slot_acquire(&m->node->images);
+    bool is_missing = quorum.leader_id >= 0 && image_broker(i, quorum.leader_id) == NULL;
+
+    image_unref(i);
+    if (!is_missing)
+        return false;
+
+    uint64_t now_ns = env_now_ns(m->node->env);
+
+    if (m->controller_until_ns == 0)
+        m->controller_until_ns = now_ns + CONTROLLER_WAIT_NS;
+    if (now_ns >= m->controller_until_ns) {
+        log_warn(m->node->logger, "node",
+                 "controller %d has not registered yet; until it does, keys of its file such as "
+                 "delete.topic.enable have no effect on this broker",
+                 quorum.leader_id);
+        return false;
+    }
+    loop_timer_set(&m->retry, now_ns + CONTROLLER_POLL_NS);
+    return true;
+}
+
 static void step(struct membership *m)
 {
     if (m->ended)
@@ -382,6 +434,8 @@ static void step(struct membership *m)
         register_broker(m);
         return;
     case STEP_UNFENCING:
+        if (waits_for_controller(m))
+            return;
         replica_reports_all_offline(&m->reports);
         unfence_broker(m);
         return;

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/config/config_dynamic.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_schemas.h"
@@ -135,9 +136,9 @@ int32_t config_group_number(const struct config *c, const struct image *i, struc
         return (int32_t)config_number(c, i, group_broker_key(k)->name);
     CHECK(config_parse_integer(CONFIG_TYPE_INT, own, &v));
     if ((bound = config_group_bound(k, false)) != NULL)
-        v = MIN(v, config_number(c, i, bound->name));
+        v = MIN(v, config_controller_number(c, i, bound->name));
     if ((bound = config_group_bound(k, true)) != NULL)
-        v = MAX(v, config_number(c, i, bound->name));
+        v = MAX(v, config_controller_number(c, i, bound->name));
     return (int32_t)v;
 }
 
@@ -718,11 +719,16 @@ static enum err describe_broker(struct describer *d, struct config_described *ou
     for (int n = 0; n < config_broker_key_count; n++) {
         const struct config_key *k = &config_broker_keys[n];
         struct str v = config_value(d->c, d->i, k->name);
+        struct str inherited = config_controller_inherited(d->c, d->i, k->name);
 
         for (; u < s->unknown_count && str_cmp(s->unknown[u].key, str_from(k->name)) < 0; u++)
             if (!describe_unknown(d, &s->unknown[u], &out[(*count)++]))
                 return ERR_TOO_LARGE;
         d->count = 0;
+        if (!str_is_null(inherited)) {
+            v = inherited;
+            add_synonym(d, k, v, CONFIG_SOURCE_STATIC_BROKER);
+        }
         add_broker_synonyms(d, k->name);
         if (k->unlisted && d->count == 0)
             continue;

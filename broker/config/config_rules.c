@@ -1,6 +1,7 @@
 /* broker/config/config_rules.c -- rules that span several keys of a resource. */
 #include "broker/config/config_rules.h"
 
+#include "broker/config/config_controller.h"
 #include "broker/config/config_cordon.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/config_dynamic.h"
@@ -286,7 +287,10 @@ static enum err check_bound(const struct config *c, const struct image *i,
     if (bound == NULL)
         return ERR_NONE;
     CHECK(config_parse_integer(CONFIG_TYPE_LONG, config_trim(e->value), &v));
-    if (lower ? v >= config_number(c, i, bound->name) : v <= config_number(c, i, bound->name))
+
+    int64_t limit = config_controller_number(c, i, bound->name);
+
+    if (lower ? v >= limit : v <= limit)
         return ERR_NONE;
     errmsg_set(why, "%.*s must be %s than or equal to %s", STR_ARG(e->key),
                lower ? "greater" : "less", bound->name);
@@ -345,7 +349,7 @@ enum err config_check_streams_group(const struct config *c, const struct image *
 
     if (find_entry(entries, count, key) != NULL &&
         changes_group_key(i, group, entries, count, key) &&
-        group_number(c, i, entries, count, key) > config_number(c, i, bound)) {
+        group_number(c, i, entries, count, key) > config_controller_number(c, i, bound)) {
         errmsg_set(why, "%s must be less than or equal to %s", key, bound);
         return ERR_INVALID_CONFIG;
     }
@@ -429,6 +433,10 @@ enum err config_check_metrics(const struct config_entry *entries, int32_t count,
             return ERR_INVALID_REQUEST;
         }
         if (config_check(k, entries[n].value, why) != ERR_NONE) {
+            int64_t number = 0;
+
+            if (k->type == CONFIG_TYPE_INT && !config_parse_integer(k->type, rest, &number))
+                return ERR_INVALID_CONFIG;
             if (k->type == CONFIG_TYPE_INT)
                 errmsg_set(why,
                            "Invalid value %.*s for interval.ms, interval must be between 100 and "

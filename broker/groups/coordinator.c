@@ -3,6 +3,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/config/config_keys.h"
 #include "broker/context/node_context.h"
 #include "broker/groups/group_metrics.h"
@@ -372,8 +373,8 @@ static struct group_streams_options streams_options_of(const struct live_group *
         config_own_value(group_image_now(g), CONFIG_GROUP, (struct str){g->id, g->id_size},
                          "streams.topology.update.enable");
     int64_t standbys = group_setting(g, "streams.num.standby.replicas");
-    int64_t standbys_max =
-        config_number(w->node->config, NULL, "group.streams.max.standby.replicas");
+    int64_t standbys_max = config_controller_number(w->node->config, group_image_now(g),
+                                                    "group.streams.max.standby.replicas");
 
     return (struct group_streams_options){
         .size_max = (int32_t)config_number(w->node->config, NULL, "group.streams.max.size"),

@@ -1,6 +1,7 @@
 /* broker/links/round_mirrors.c -- the steps of a round that create, change and promote mirrors. */
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/links/promotion.h"
 #include "broker/links/link_round.h"
 #include "broker/links/link_schemas.h"
@@ -153,7 +154,7 @@ static void fill_creation(struct link_round *r, struct round_command *c,
     MetaCreateTopics *body = ROUND_ARRAY(&r->scratch, MetaCreateTopics, 1);
 
     meta_create_topics__init(body);
-    body->default_replication_factor = r->home->config->default_replication_factor;
+    body->default_replication_factor = config_controller_replicas(r->home->config, r->image);
     body->topics = ROUND_ARRAY(&r->scratch, MetaCreateTopics__Topic *, count);
     for (int32_t k = 0; k < count; k++)
         body->topics[body->n_topics++] = creation_of(r, topics[k]);

@@ -46,7 +46,8 @@ static struct client_quotas *client_quotas_new(const struct request *r, uint64_t
         if (found[i].limit == 0)
             continue;
         q->applies = true;
-        q->rates[i] = quota_rate_of(c, (enum quota_type)i, found[i].limit);
+        q->rates[i] = quota_rate_of(c, i == QUOTA_MUTATION ? request_image(r) : NULL,
+                                    (enum quota_type)i, found[i].limit);
         q->buckets[i] = quota_bucket_acquire(r->home->quota_buckets, (enum quota_type)i,
                                              found[i].by_user ? r->principal->user : STR_NULL,
                                              found[i].by_client_id ? client_id : STR_NULL);

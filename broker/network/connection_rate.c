@@ -46,7 +46,7 @@ void connection_rate_deinit(struct connection_rate *c)
 /* `name` is an address or "listener NAME", or null for the bucket of the whole node. */
 static uint64_t take(struct node *n, struct str name, double limit, bool may_refuse)
 {
-    const struct quota_rate rate = quota_rate_of(n->config, QUOTA_CONNECTION, limit);
+    const struct quota_rate rate = quota_rate_of(n->config, NULL, QUOTA_CONNECTION, limit);
     struct quota_bucket *b =
         quota_bucket_acquire(n->quota_buckets, QUOTA_CONNECTION, STR_NULL, name);
     uint64_t now_ns = env_now_ns(n->env);

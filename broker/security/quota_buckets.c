@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/config/config.h"
+#include "broker/config/config_controller.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/utf8.h"
@@ -47,15 +48,15 @@ struct quota_buckets {
 /* A new client starts with the credit of one sample, so its rate is close to the quota from the
  * first second on. Mutations and connections come in bursts, and start with the whole window as in
  * Kafka. */
-struct quota_rate quota_rate_of(const struct config *c, enum quota_type type, double limit)
+struct quota_rate quota_rate_of(const struct config *c, const struct image *i, enum quota_type type,
+                                double limit)
 {
     bool is_mutation = type == QUOTA_MUTATION;
     bool starts_full = is_mutation || type == QUOTA_CONNECTION;
-    double samples = (double)config_number(
-        c, NULL, is_mutation ? "controller.quota.window.num" : "quota.window.num");
-    double seconds = (double)config_number(c, NULL,
-                                           is_mutation ? "controller.quota.window.size.seconds"
-                                                       : "quota.window.size.seconds");
+    double samples = (double)config_controller_number(
+        c, i, is_mutation ? "controller.quota.window.num" : "quota.window.num");
+    double seconds = (double)config_controller_number(
+        c, i, is_mutation ? "controller.quota.window.size.seconds" : "quota.window.size.seconds");
     double per_second = type == QUOTA_REQUEST ? limit / 100 * 1e9 : limit;
     double capacity = per_second * seconds * (is_mutation ? samples : MAX(samples - 1, 1));
 

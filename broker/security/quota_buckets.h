@@ -35,7 +35,8 @@ struct quota_bucket;
 struct quota_buckets;
 
 /* `limit` is the configured value of a quota. The node's quota.window.* keys set the capacity. */
-struct quota_rate quota_rate_of(const struct config *c, enum quota_type type, double limit);
+struct quota_rate quota_rate_of(const struct config *c, const struct image *i, enum quota_type type,
+                                double limit);
 
 struct quota_buckets *quota_buckets_new(struct env *env);
 void quota_buckets_free(struct quota_buckets *all);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/config/config_share.h"
 #include "broker/context/node_context.h"
 #include "broker/share/dead_letter_rights.h"
@@ -79,8 +80,9 @@ static void create_topic(struct dead_letter_write *write, struct str name)
     c->topic.n_configs = 1;
     c->body.topics = c->topics;
     c->body.n_topics = 1;
-    c->body.default_num_partitions = w->node->config->num_partitions;
-    c->body.default_replication_factor = w->node->config->default_replication_factor;
+    c->body.default_num_partitions = config_controller_partitions(w->node->config, worker_image(w));
+    c->body.default_replication_factor =
+        config_controller_replicas(w->node->config, worker_image(w));
     c->command.body_case = META_COMMAND__BODY_CREATE_TOPICS;
     c->command.create_topics = &c->body;
     raft_node_propose(w->node->raft, &c->proposal);

@@ -25,7 +25,7 @@ function certificateReason(c) {
 }
 
 /** @param {{kind: string}} problem */
-const isNote = (problem) => problem.kind === "slow_disk";
+const isNote = (problem) => ["slow_disk", "config_conflict"].includes(problem.kind);
 
 /** The most urgent first. @param {Status} s */
 function reasons(s) {

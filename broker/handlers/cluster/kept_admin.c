@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/context/node_context.h"
 #include "broker/events/recorder.h"
 #include "broker/handlers/cluster/admin.h"
@@ -275,10 +276,10 @@ static void list(struct kept_call *c)
         c->out.records_obstacle = STR_LIT("the records of a repartition topic are not kept");
     c->out.is_tiered = t != NULL && is_listed(c, t->name) &&
                        tier_table_topic(image_tiers(c->image), &t->id) != NULL;
-    c->out.default_replication_factor =
-        config->default_replication_factor > 0
-            ? config->default_replication_factor
-            : image_default_replication_factor(c->image, image_voter_count(c->image));
+    c->out.default_replication_factor = config_controller_replicas(config, c->image);
+    if (c->out.default_replication_factor == 0)
+        c->out.default_replication_factor =
+            image_default_replication_factor(c->image, image_voter_count(c->image));
     if (list_brokers(c) && list_topics(c) && list_entries(c)) {
         send_result(c);
         return;

@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/context/features.h"
 #include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
@@ -440,16 +441,11 @@ static MetaCommand *auto_create_command(struct request *r)
     const struct image *i = request_image(r);
     MetaCommand *command = arena_alloc(&r->arena, sizeof *command);
     MetaCreateTopics *create = arena_alloc(&r->arena, sizeof *create);
-    /* A command with too many partitions creates no topic at all. The topics that do not fit are
-     * created when the client asks again. */
-    size_t most = (size_t)(COMMAND_PARTITIONS_MAX / MAX(r->home->config->num_partitions, 1));
 
     if (command == NULL || create == NULL)
         return NULL;
     meta_command__init(command);
     meta_create_topics__init(create);
-    create->default_num_partitions = r->home->config->num_partitions;
-    create->default_replication_factor = r->home->config->default_replication_factor;
     create->topics = arena_array(&r->arena, (size_t)in->topics.n + 1, sizeof *create->topics);
     for (int32_t k = 0; k < in->topics.n && create->topics != NULL; k++) {
         if (out->topics.v[k].error_code != 0 || !may_create(r, i, &in->topics.v[k]) ||
@@ -459,11 +455,19 @@ static MetaCommand *auto_create_command(struct request *r)
         if (create->topics[create->n_topics] != NULL)
             create->n_topics++;
     }
-    if (create->n_topics > 0)
-        auto_create_drop_refused(r, create);
+    if (create->n_topics == 0)
+        return NULL;
+    create->default_num_partitions = config_controller_partitions(r->home->config, i);
+    create->default_replication_factor = config_controller_replicas(r->home->config, i);
+    auto_create_drop_refused(r, create);
+
+    /* A command with too many partitions creates no topic at all. The topics that do not fit are
+     * created when the client asks again. */
+    size_t most = (size_t)(COMMAND_PARTITIONS_MAX / MAX(create->default_num_partitions, 1));
+
     most = MIN(most, create->n_topics);
     for (create->n_topics = 0; create->n_topics < most; create->n_topics++)
-        if (!client_quota_admit_partitions(r, r->home->config->num_partitions, true))
+        if (!client_quota_admit_partitions(r, create->default_num_partitions, true))
             break;
     command->body_case = META_COMMAND__BODY_CREATE_TOPICS;
     command->create_topics = create;

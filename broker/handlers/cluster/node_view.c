@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/context/node_context.h"
 #include "broker/events/demotion_text.h"
 #include "broker/handlers/cluster/tier_admin.h"
@@ -229,6 +230,15 @@ static void add_tiering(struct request *r, struct peer_view *v)
     tier_admin_findings(r, add_tier_finding, v);
 }
 
+static void add_config_conflicts(struct request *r, struct peer_view *v)
+{
+    const struct image *i = request_image(r);
+    struct errmsg conflict;
+
+    for (int at = 0; config_controller_next_conflict(r->home->config, i, &at, &conflict);)
+        add_problem(v, "config_conflict", request_text(r, "%s", conflict.text));
+}
+
 static void add_problems(struct request *r, const struct quorum_contact *c, struct peer_view *v)
 {
     add_demotions(r, v);
@@ -252,6 +262,7 @@ static void add_problems(struct request *r, const struct quorum_contact *c, stru
     add_silent_leaders(r, v);
     add_drops(r, v);
     add_losing_followers(r, v);
+    add_config_conflicts(r, v);
 }
 
 bool node_view_add(struct request *r)

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/config/config_tier.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/cluster/tier_admin_call.h"
@@ -245,7 +246,8 @@ static void propose_topic(struct tier_call *c,
     meta_command__init(command);
     meta_create_topics__init(create);
     create->validate_only = c->in.validate_only;
-    create->default_replication_factor = r->home->config->default_replication_factor;
+    create->default_replication_factor =
+        config_controller_replicas(r->home->config, request_image(r));
     create->topics = (MetaCreateTopics__Topic **)tier_call_array(c, 1, sizeof *create->topics);
     if (!admin_add_topic(r, in, create)) {
         request_overflow(r);

@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/config/config_tier.h"
 #include "broker/config/config.h"
 #include "broker/context/node_context.h"
@@ -80,7 +81,9 @@ static int64_t partitions_to_create(const struct request *r,
         return 0;
     if (in->assignments.n > 0)
         return in->assignments.n;
-    return in->num_partitions == -1 ? r->home->config->num_partitions : in->num_partitions;
+    return in->num_partitions == -1
+               ? config_controller_partitions(r->home->config, request_image(r))
+               : in->num_partitions;
 }
 
 static void topic_refuse(struct request *r,
@@ -373,8 +376,10 @@ void handle_create_topics(struct request *r)
     }
     meta_create_topics__init(create);
     create->validate_only = in->validate_only;
-    create->default_num_partitions = r->home->config->num_partitions;
-    create->default_replication_factor = r->home->config->default_replication_factor;
+    create->default_num_partitions =
+        config_controller_partitions(r->home->config, request_image(r));
+    create->default_replication_factor =
+        config_controller_replicas(r->home->config, request_image(r));
     create->topics = arena_array(&r->arena, (size_t)in->topics.n + 1, sizeof *create->topics);
     REQUEST_ARRAY(r, out->topics, in->topics.n, create_topics_response_creatable_topic_result);
     for (int32_t i = 0; i < in->topics.n; i++) {
@@ -555,7 +560,7 @@ static enum err check_deletion(struct request *r, const struct deletions *all, i
         *why = "This server does not host this topic-partition.";
         return ERR_UNKNOWN_TOPIC_OR_PARTITION;
     }
-    if (!r->home->config->delete_topic_enable) {
+    if (!config_controller_allows_deletion(r->home->config, request_image(r))) {
         *why = "Topic deletion is disabled.";
         return r->version < 3 ? ERR_INVALID_REQUEST : ERR_TOPIC_DELETION_DISABLED;
     }

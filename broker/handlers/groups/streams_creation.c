@@ -1,5 +1,6 @@
 #include "broker/handlers/groups/streams_creation.h"
 
+#include "broker/config/config_controller.h"
 #include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/network/authorize.h"
@@ -195,8 +196,10 @@ static bool fill_command(struct streams_creation *c, MetaCreateTopics *create)
     struct request *r = c->call.request;
 
     meta_create_topics__init(create);
-    create->default_num_partitions = r->home->config->num_partitions;
-    create->default_replication_factor = r->home->config->default_replication_factor;
+    create->default_num_partitions =
+        config_controller_partitions(r->home->config, request_image(r));
+    create->default_replication_factor =
+        config_controller_replicas(r->home->config, request_image(r));
     create->topics = arena_array(&r->arena, (size_t)c->topic_count, sizeof *create->topics);
     for (int32_t k = 0; create->topics != NULL && k < c->topic_count; k++) {
         struct errmsg why = {""};

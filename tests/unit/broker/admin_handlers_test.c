@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/config/config_tier.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/cluster/dead_letter_configs.h"
@@ -88,6 +89,24 @@ struct str config_value(const struct config *c, const struct image *i, const cha
     (void)i;
     assert_string_equal(name, "offsets.export.topic");
     return STR_EMPTY;
+}
+
+int32_t config_controller_partitions(const struct config *c, const struct image *i)
+{
+    (void)i;
+    return c->num_partitions;
+}
+
+int16_t config_controller_replicas(const struct config *c, const struct image *i)
+{
+    (void)i;
+    return c->default_replication_factor;
+}
+
+bool config_controller_allows_deletion(const struct config *c, const struct image *i)
+{
+    (void)i;
+    return c->delete_topic_enable;
 }
 
 void config_cleaner(const struct config *c, const struct image *i, struct cleaner_config *out)

@@ -1420,6 +1420,8 @@ static void changes_get_kafkas_verdict(void **state)
         {CONFIG_GROUP, "g", "consumer.session.timeout.ms", "50000", ERR_NONE, ""},
         {CONFIG_CLIENT_METRICS, "m", "nope", "5", ERR_INVALID_REQUEST,
          "Unknown client metrics configuration: nope"},
+        {CONFIG_CLIENT_METRICS, "m", "interval.ms", "x", ERR_INVALID_CONFIG,
+         "Invalid value x for configuration interval.ms: Not a number of type INT"},
         {CONFIG_CLIENT_METRICS, "m", "interval.ms", "5", ERR_INVALID_REQUEST,
          "Invalid value 5 for interval.ms, interval must be between 100 and 3600000 (1 hour)"},
         {CONFIG_CLIENT_METRICS, "m", "match", "x", ERR_INVALID_CONFIG,
