@@ -402,6 +402,11 @@ static enum assignor default_assignor(const struct config *config)
     return config_list_next(&list, &first) && assignor_find(first, &a) ? a : ASSIGNOR_UNIFORM;
 }
 
+static bool policy_allows(struct str policy, const char *direction)
+{
+    return str_eq_nocase(policy, direction) || str_eq_nocase(policy, "bidirectional");
+}
+
 static struct group_options options_of(const struct live_group *g)
 {
     const struct coordinator *c = g->owner;
@@ -410,8 +415,8 @@ static struct group_options options_of(const struct live_group *g)
     struct str policy = config_value(config, i, "group.consumer.migration.policy");
 
     return (struct group_options){
-        .may_upgrade = str_eq_lit(policy, "upgrade") || str_eq_lit(policy, "bidirectional"),
-        .may_downgrade = str_eq_lit(policy, "downgrade") || str_eq_lit(policy, "bidirectional"),
+        .may_upgrade = policy_allows(policy, "upgrade"),
+        .may_downgrade = policy_allows(policy, "downgrade"),
         .classic =
             {
                 .initial_delay_ms =

@@ -125,6 +125,7 @@
     X(304, "n=1,w=1,f=4,s=5000,q=2101", "missing share state resumes at the log's end")            \
     X(305, "n=1,w=1,f=1,s=5000,q=81", "a held record is acquired again")                           \
     X(306, "n=3,w=1,f=1,s=3000,q=801", "share state is kept after a truncation")                   \
+    X(520, "n=1,w=2005,f=1", "a description omits the partitions that a member must give up")      \
     X(311, "n=1,w=1,f=1,t=f", "an active task is given away before its owner has released it")     \
     X(312, "n=1,w=1,f=1,t=f", "a standby is given to a process that still runs the task")          \
     X(313, "n=3,w=1,f=1,t=f", "a new coordinator forgets the endpoint epoch")                      \

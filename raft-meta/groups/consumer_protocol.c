@@ -89,27 +89,30 @@ uint8_t *consumer_assignment_write(const struct partition_set *s, const struct i
     return bytes;
 }
 
-bool consumer_assignment_read(struct bytes bytes, const struct image *i, struct partition_set *out)
+enum err consumer_assignment_read(struct bytes bytes, const struct image *i,
+                                  struct partition_set *out)
 {
     struct consumer_protocol_assignment said;
     struct arena a;
     size_t used;
-    bool ok;
+    enum err e = ERR_NONE;
 
     if (bytes.len <= 0) /* nothing was assigned */
-        return true;
+        return ERR_NONE;
     if (bytes.len < 2 || (int16_t)load_be16(bytes.ptr) < 0)
-        return false;
+        return ERR_MALFORMED;
     arena_init(&a, ASSIGNMENT_BYTES_MAX);
-    ok = codec_decode(&consumer_protocol_assignment_desc, 0, bytes.ptr + 2, (size_t)bytes.len - 2,
-                      &a, &said, &used) == ERR_NONE &&
-         said.user_data.len <= 0;
-    for (int32_t t = 0; ok && t < said.assigned_partitions.n; t++)
+    if (codec_decode(&consumer_protocol_assignment_desc, 0, bytes.ptr + 2, (size_t)bytes.len - 2,
+                     &a, &said, &used) != ERR_NONE)
+        e = ERR_MALFORMED;
+    else if (said.user_data.len > 0)
+        e = ERR_UNSUPPORTED_ASSIGNOR;
+    for (int32_t t = 0; e == ERR_NONE && t < said.assigned_partitions.n; t++)
         add_partitions(out, i, said.assigned_partitions.v[t].topic,
                        &said.assigned_partitions.v[t].partitions);
     partition_set_end(out);
     arena_deinit(&a);
-    return ok;
+    return e;
 }
 
 void consumer_assignment_add(struct bytes bytes, const struct image *i, struct partition_set *out)

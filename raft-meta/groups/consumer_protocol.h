@@ -30,10 +30,10 @@ MUST_USE bool consumer_subscription_read(struct bytes bytes, const struct image 
 /* malloc'ed; partitions of topics that are gone are left out. */
 uint8_t *consumer_assignment_write(const struct partition_set *s, const struct image *i,
                                    int16_t version, size_t *size);
-/* Adds what exists of it. False: it is none, or an assignor of the client's own says more with it
- * than partitions, which only that understands (Kafka Streams). */
-MUST_USE bool consumer_assignment_read(struct bytes bytes, const struct image *i,
-                                       struct partition_set *out);
+/* Adds what exists of it. ERR_MALFORMED: it is none. ERR_UNSUPPORTED_ASSIGNOR: it has user data,
+ * which only the client's own assignor understands (Kafka Streams). */
+MUST_USE enum err consumer_assignment_read(struct bytes bytes, const struct image *i,
+                                           struct partition_set *out);
 /* Adds the partitions that exist, also if the assignment has user data. Bytes that are no
  * assignment add nothing. The caller calls partition_set_end(). */
 void consumer_assignment_add(struct bytes bytes, const struct image *i, struct partition_set *out);

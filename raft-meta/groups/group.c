@@ -201,25 +201,38 @@ void group_for_classic(struct group *g)
         replace(g, (struct group){.kind = GROUP_CLASSIC, .classic = classic_new(&g->o.classic)});
 }
 
-static bool may_become_consumer(const struct group *g)
+bool group_admits_classic(const struct group *g, struct str member_id)
 {
-    return g->kind == GROUP_CLASSIC && g->o.may_upgrade &&
-           str_eq_lit(classic_protocol_type(g->classic), CONSUMER_PROTOCOL) &&
-           classic_member_count(g->classic) <= g->o.consumer.size_max;
+    if (g->kind != GROUP_CONSUMER)
+        return g->kind == GROUP_CLASSIC;
+
+    const struct consumer_member *m = consumer_member_by_id(g->consumer, member_id);
+
+    return g->o.may_upgrade || g->o.may_downgrade || (m != NULL && m->classic_session_ms > 0);
 }
 
-/* What the group would be in the consumer protocol; it stays as it is. NULL: it cannot change. */
-static struct group_consumer *as_consumer(const struct group *g, const struct image *i,
-                                          uint64_t now_ns)
+/* Makes what the classic group would be in the consumer protocol, and leaves it as it is. Returns
+ * NULL, or why it cannot change, as Kafka's error message ends. */
+static const char *as_consumer(const struct group *g, const struct image *i, uint64_t now_ns,
+                               struct group_consumer **out)
 {
-    struct group_consumer *c;
-
-    if (classic_member_count(g->classic) == 0)
-        return consumer_new(&g->o.consumer);
-    if (!may_become_consumer(g) ||
-        consumer_from_classic(&g->o.consumer, g->classic, i, now_ns, &c) != ERR_NONE)
+    if (classic_member_count(g->classic) == 0) {
+        *out = consumer_new(&g->o.consumer);
         return NULL;
-    return c;
+    }
+    if (!g->o.may_upgrade)
+        return "online upgrade is disabled";
+    if (!str_eq_lit(classic_protocol_type(g->classic), CONSUMER_PROTOCOL))
+        return "the group does not use the consumer embedded protocol";
+    if (classic_member_count(g->classic) > g->o.consumer.size_max)
+        return "the group size exceeds the consumer group maximum size";
+
+    enum err e = consumer_from_classic(&g->o.consumer, g->classic, i, now_ns, out);
+
+    if (e == ERR_UNSUPPORTED_ASSIGNOR)
+        return "an unsupported custom assignor is in use. Please refer to the documentation or "
+               "switch to a default assignor before re-attempting the upgrade";
+    return e != ERR_NONE ? "the embedded consumer protocol is malformed" : NULL;
 }
 
 enum err group_unknown_error(const struct image *i)
@@ -239,17 +252,17 @@ enum err group_on_consumer_heartbeat(struct group *g, const struct consumer_hear
                                      struct classic_output *out, struct consumer_answer *answer)
 {
     struct group_consumer *c = g->consumer;
+    const char *obstacle = NULL;
     enum err e;
 
     if (g->kind == GROUP_CLASSIC && h->epoch == CONSUMER_EPOCH_JOIN)
-        c = as_consumer(g, i, now_ns);
+        obstacle = as_consumer(g, i, now_ns, &c);
     if (c == NULL) {
         *answer = (struct consumer_answer){.member = NULL};
-        errmsg_set(&answer->why, "The group is not a consumer group%s.",
-                   h->epoch == CONSUMER_EPOCH_JOIN && may_become_consumer(g)
-                       ? ", and cannot become one: its assignor puts user data into the "
-                         "assignments, or a member's subscription or assignment cannot be decoded"
-                       : "");
+        if (obstacle != NULL)
+            errmsg_set(&answer->why,
+                       "Cannot upgrade classic group %.*s to consumer group because %s.",
+                       STR_ARG(h->group_id), obstacle);
         return other_kind_error(g, i);
     }
     e = consumer_on_heartbeat(c, h, i, now_ns, answer);

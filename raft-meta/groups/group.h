@@ -57,6 +57,9 @@ MUST_USE enum err group_unknown_error(const struct image *i);
 /* For one who is about to join by the classic protocol. A group of the other one stays as it is,
  * when it has members: `consumer` is set then, and takes both. */
 void group_for_classic(struct group *g);
+/* After that: whether the group's kind and the migration policy let the member join. A classic
+ * member that is already in the group may always join again. */
+bool group_admits_classic(const struct group *g, struct str member_id);
 /* As consumer_on_heartbeat(), also of a group that becomes one of the consumer protocol with this
  * member: `out` says whom of the others to answer. One who is refused changes nothing.
  * ERR_GROUP_ID_NOT_FOUND: the group is of another kind, and cannot change. */

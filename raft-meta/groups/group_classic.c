@@ -758,6 +758,9 @@ static enum err check_sync(const struct group_classic *g, const struct classic_s
         return e;
     if (!is_generation_of(g, *m, s->generation))
         return ERR_ILLEGAL_GENERATION;
+    /* A consumer group has told the member its own first protocol, which may not be the group's. */
+    if (g->state == CLASSIC_PREPARING && (*m)->pub.epoch > 0)
+        return ERR_REBALANCE_IN_PROGRESS;
     if ((!str_is_null(s->protocol_type) && !str_eq(s->protocol_type, g->protocol_type)) ||
         (!str_is_null(s->protocol) && !str_eq(s->protocol, g->protocol)))
         return ERR_INCONSISTENT_GROUP_PROTOCOL;
@@ -1237,7 +1240,7 @@ void classic_dismiss(struct group_classic *g, struct classic_output *out)
 
 struct group_classic *classic_resume(const struct classic_options *o, int32_t generation,
                                      const struct classic_member *members, int32_t count,
-                                     uint64_t now_ns, struct classic_output *out)
+                                     bool is_assigned, uint64_t now_ns, struct classic_output *out)
 {
     struct group_classic *g = classic_new(o);
 
@@ -1249,12 +1252,15 @@ struct group_classic *classic_resume(const struct classic_options *o, int32_t ge
 
         assign(m, members[i].assignment);
         m->pub.epoch = members[i].epoch;
+        is_assigned =
+            is_assigned && str_eq(members[i].protocols[0].name, members[0].protocols[0].name);
         extend(g, m, now_ns, m->pub.session_timeout_ms);
     }
     g->leader = first_member(g);
     set_text(&g->protocol, elect_protocol(g));
     out->store = true;
-    prepare(g, "its last member of the consumer protocol has left", now_ns, out);
+    if (!is_assigned)
+        prepare(g, "its last member of the consumer protocol has left", now_ns, out);
     return g;
 }
 

@@ -167,10 +167,11 @@ bool classic_is_idle(const struct group_classic *g);
 
 /* Whoever waits is to join again. */
 void classic_dismiss(struct group_classic *g, struct classic_output *out);
-/* A stable group of consumers as it was, which begins to rebalance. They share a protocol. */
+/* A group of consumers that share a protocol, whose first member leads. It begins to rebalance,
+ * unless `is_assigned` and all members prefer the same protocol. */
 struct group_classic *classic_resume(const struct classic_options *o, int32_t generation,
                                      const struct classic_member *members, int32_t count,
-                                     uint64_t now_ns, struct classic_output *out);
+                                     bool is_assigned, uint64_t now_ns, struct classic_output *out);
 
 /* What has changed since it was stored last, the first time all of it; `now_ms` by the time of the
  * commands. */

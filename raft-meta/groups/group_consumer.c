@@ -563,6 +563,23 @@ static bool trim_target(struct group_consumer *g, struct member *m, const struct
     return kept < before;
 }
 
+void consumer_adopt_targets(struct group_consumer *g, const struct image *i)
+{
+    struct known_topics k;
+    size_t partition_count = 0;
+
+    list_for_each (at, &g->members) {
+        if (trim_target(g, member_at(at), i))
+            return;
+    }
+    find_topics(g, i, &k);
+    for (int32_t t = 0; t < k.n; t++)
+        partition_count += (size_t)k.v[t]->topic->partition_count;
+    if (partition_count == g->holdings.count)
+        g->topics_hash = hash_topics(&k);
+    free_topics(&k);
+}
+
 /* ---- reconciliation ---- */
 
 static void enter_epoch(struct group_consumer *g, struct member *m, int32_t epoch)
@@ -673,8 +690,8 @@ static enum err refuse(struct consumer_answer *out, enum err e, const char *why)
     return e;
 }
 
-static enum err check_epoch(const struct member *m, const struct consumer_heartbeat *h,
-                            struct consumer_answer *out)
+static enum err check_epoch(const struct group_consumer *g, const struct member *m,
+                            const struct consumer_heartbeat *h, struct consumer_answer *out)
 {
     if (h->epoch == m->pub.epoch)
         return ERR_NONE;
@@ -683,8 +700,9 @@ static enum err check_epoch(const struct member *m, const struct consumer_heartb
         partition_set_within(h->owned, &m->pub.assigned))
         return ERR_NONE;
     errmsg_set(&out->why,
-               "The consumer group member has a %s member epoch (%d) than the one known by the "
+               "The %s group member has a %s member epoch (%d) than the one known by the "
                "group coordinator (%d). The member must abandon all its partitions and rejoin.",
+               g->is_streams ? "streams" : "consumer",
                h->epoch > m->pub.epoch ? "greater" : "smaller", h->epoch, m->pub.epoch);
     return ERR_FENCED_MEMBER_EPOCH;
 }
@@ -729,9 +747,13 @@ static enum err replace(struct group_consumer *g, struct member *m,
 {
     struct consumer_member said = m->pub;
 
-    if (m->pub.epoch != CONSUMER_EPOCH_AWAY && m->pub.classic_session_ms == 0)
-        return refuse(out, ERR_UNRELEASED_INSTANCE_ID,
-                      "The instance id is owned by another member.");
+    if (m->pub.epoch != CONSUMER_EPOCH_AWAY && m->pub.classic_session_ms == 0) {
+        errmsg_set(&out->why,
+                   "Static member %.*s with instance id %.*s cannot join the group because the "
+                   "instance id is owned by %.*s member.",
+                   STR_ARG(h->member_id), STR_ARG(h->instance_id), STR_ARG(m->pub.id));
+        return ERR_UNRELEASED_INSTANCE_ID;
+    }
     if (consumer_find(g, h->member_id) != NULL)
         return refuse(out, ERR_FENCED_INSTANCE_ID, "The member id is in use.");
     if (m->stored != 0)
@@ -772,9 +794,12 @@ static enum err join(struct group_consumer *g, const struct consumer_heartbeat *
     if (m == NULL) {
         if (consumer_find(g, h->member_id) != NULL) /* as a dynamic member, or another instance */
             return refuse(answer, ERR_FENCED_INSTANCE_ID, "The member id is in use.");
+        /* A new regular expression begins an epoch when it turns out to match a topic. */
+        if (said.topic_count > 0 || str_is_null(said.regex) ||
+            consumer_find_pattern(g, said.regex) != NULL)
+            g->epoch++;
         *out = m = consumer_member_new(g, &said);
         consumer_begin_anew(g, m);
-        g->epoch++;
         return ERR_NONE;
     }
     if (!str_eq(m->pub.id, h->member_id))
@@ -793,11 +818,27 @@ enum err consumer_find_member(const struct group_consumer *g, struct str id, str
     return str_eq((*out)->pub.id, id) ? ERR_NONE : ERR_FENCED_INSTANCE_ID;
 }
 
+static enum err find_sender(const struct group_consumer *g, const struct consumer_heartbeat *h,
+                            struct member **out, struct errmsg *why)
+{
+    enum err e = consumer_find_member(g, h->member_id, h->instance_id, out);
+
+    if (e == ERR_FENCED_INSTANCE_ID)
+        errmsg_set(why, "Static member %.*s with instance id %.*s was fenced by member %.*s.",
+                   STR_ARG(h->member_id), STR_ARG(h->instance_id), STR_ARG((*out)->pub.id));
+    else if (e != ERR_NONE && !str_is_null(h->instance_id))
+        errmsg_set(why, "Instance id %.*s is unknown.", STR_ARG(h->instance_id));
+    else if (e != ERR_NONE)
+        errmsg_set(why, "Member %.*s is not a member of group %.*s.", STR_ARG(h->member_id),
+                   STR_ARG(h->group_id));
+    return e;
+}
+
 enum err consumer_leave(struct group_consumer *g, const struct consumer_heartbeat *h,
                         struct consumer_answer *out)
 {
     struct member *m;
-    enum err e = consumer_find_member(g, h->member_id, h->instance_id, &m);
+    enum err e = find_sender(g, h, &m, &out->why);
 
     if (e != ERR_NONE)
         return e;
@@ -932,8 +973,8 @@ enum err consumer_admit(struct group_consumer *g, const struct consumer_heartbea
 
     if (h->epoch == CONSUMER_EPOCH_JOIN)
         e = join(g, h, out, &is_new, answer);
-    else if ((e = consumer_find_member(g, h->member_id, h->instance_id, out)) == ERR_NONE)
-        e = check_epoch(*out, h, answer);
+    else if ((e = find_sender(g, h, out, &answer->why)) == ERR_NONE)
+        e = check_epoch(g, *out, h, answer);
     return e == ERR_NONE && !is_new ? listen(g, *out, h, answer) : e;
 }
 
@@ -1068,6 +1109,18 @@ const struct consumer_member *consumer_member_next(const struct group_consumer *
                                     : g->members.head.next;
 
     return n != &g->members.head ? &member_at(n)->pub : NULL;
+}
+
+const struct consumer_member *consumer_member_by_id(const struct group_consumer *g, struct str id)
+{
+    const struct member *m = consumer_find(g, id);
+
+    return m != NULL ? &m->pub : NULL;
+}
+
+struct partition_set consumer_member_owned(const struct consumer_member *m)
+{
+    return partition_set_either(&m->assigned, MUTANT(520) ? &m->assigned : &m->revoking);
 }
 
 struct group_texts *consumer_texts(struct group_consumer *g)

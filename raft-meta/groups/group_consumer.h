@@ -80,6 +80,7 @@ struct group_texts *consumer_texts(struct group_consumer *g);
 void consumer_set_assignment_interval(struct group_consumer *g, int32_t interval_ms);
 
 struct consumer_heartbeat {
+    struct str group_id;               /* for error messages */
     struct str member_id, instance_id; /* null: a dynamic member */
     int32_t epoch;
     struct str client_id, client_host;
@@ -132,12 +133,14 @@ MUST_USE enum err consumer_on_classic_leave(struct group_consumer *g, struct str
                                             struct str instance_id);
 /* There are members, and nobody speaks the consumer protocol. */
 bool consumer_is_left_to_classic(const struct group_consumer *g);
-/* A group of consumers goes on as one of this protocol, each with what it has. ERR_MALFORMED: what
- * they said for theirs cannot be read, or would be lost. */
+/* A group of consumers goes on as one of this protocol, each with what it has. If its assignment is
+ * complete, no epoch begins. ERR_MALFORMED: a subscription or an assignment cannot be read.
+ * ERR_UNSUPPORTED_ASSIGNOR: an assignment has user data, which would be lost. */
 MUST_USE enum err consumer_from_classic(const struct consumer_options *o,
                                         const struct group_classic *from, const struct image *i,
                                         uint64_t now_ns, struct group_consumer **out);
-/* And back; `g` stays as it is. */
+/* And back; `g` stays as it is. The new group rebalances, unless a static member's change of
+ * protocol has left all members with their targets. That member then leads. */
 struct group_classic *consumer_to_classic(const struct group_consumer *g,
                                           const struct classic_options *o, const struct image *i,
                                           uint64_t now_ns, struct classic_output *out);
@@ -163,6 +166,11 @@ enum assignor consumer_assignor(const struct group_consumer *g); /* that it woul
 int32_t consumer_member_count(const struct group_consumer *g);
 const struct consumer_member *consumer_member_next(const struct group_consumer *g,
                                                    const struct consumer_member *after);
+/* NULL: the group has no such member. */
+const struct consumer_member *consumer_member_by_id(const struct group_consumer *g, struct str id);
+/* G5. A member owns a partition until it has released it, also if it has been told to. The caller
+ * clears the result. */
+struct partition_set consumer_member_owned(const struct consumer_member *m);
 bool consumer_subscribes(const struct group_consumer *g, struct str topic);
 
 void consumer_store(struct group_consumer *g, int64_t now_ms, struct group_changes *c);

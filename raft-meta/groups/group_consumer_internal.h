@@ -58,6 +58,9 @@ struct group_consumer {
     uint64_t assigned_ns;          /* when targets were made last; NEVER: the next need not wait */
     int32_t settled_count;         /* members that are stable in the target epoch */
     struct protocol_choice choice; /* of the members that speak the classic protocol */
+    bool has_last_switched; /* the last member of the consumer protocol has rejoined as a classic
+                               one */
+    bool is_streams;        /* for error messages */
     struct list members, changed, changed_patterns;
     struct heap deadlines;
     struct hmap ids, instances, holdings, patterns;
@@ -113,6 +116,8 @@ bool consumer_may_assign(const struct group_consumer *g, uint64_t now_ns);
 /* Begins an epoch when the topics are others than those that the targets were made for. Makes
  * the targets for the newest epoch, if the assignment interval has passed. */
 void consumer_follow_topics(struct group_consumer *g, const struct image *i, uint64_t now_ns);
+/* If the members' targets cover exactly what they subscribe to, they count as made for `i`. */
+void consumer_adopt_targets(struct group_consumer *g, const struct image *i);
 void consumer_reconcile(struct group_consumer *g, struct member *m,
                         const struct partition_set *owned, const struct image *i, uint64_t now_ns);
 /* It abandons all that it had. */

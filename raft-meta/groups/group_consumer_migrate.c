@@ -41,6 +41,12 @@ static enum err admit_classic(struct group_consumer *g, const struct classic_joi
         group_changes_remove(&g->gone, GROUP_RECORD_CONSUMER_MEMBER, m->pub.id);
         m->stored = 0;
     }
+    g->has_last_switched =
+        m->pub.classic_session_ms == 0 && g->choice.member_count == g->member_count - 1;
+    if (g->has_last_switched) { /* it is to lead the classic group */
+        list_remove(&m->node);
+        list_push_front(&g->members, &m->node);
+    }
     consumer_restate(g, m, said);
     if (m->pub.epoch < 0)
         consumer_begin_anew(g, m);
@@ -194,19 +200,21 @@ bool consumer_is_left_to_classic(const struct group_consumer *g)
     return protocol_choice_shares(&g->choice, first->protocols, first->protocol_count);
 }
 
-static bool take_over(struct group_consumer *g, const struct group_classic *from,
-                      const struct classic_member *c, const struct image *i, uint64_t now_ns)
+static enum err take_over(struct group_consumer *g, const struct group_classic *from,
+                          const struct classic_member *c, const struct image *i, uint64_t now_ns)
 {
     struct consumer_subscription said = {0};
     struct partition_set assigned = {0};
     struct member *m = NULL;
     struct bytes metadata;
     struct arena a;
+    enum err e = ERR_MALFORMED;
 
     arena_init(&a, SUBSCRIPTION_BYTES_MAX);
     if (protocol_metadata(classic_protocol_of(from, c), &a, &metadata) &&
-        consumer_subscription_read(metadata, i, &a, &said) &&
-        consumer_assignment_read(c->assignment, i, &assigned)) {
+        consumer_subscription_read(metadata, i, &a, &said))
+        e = consumer_assignment_read(c->assignment, i, &assigned);
+    if (e == ERR_NONE) {
         m = consumer_member_new(g, &(struct consumer_member){
                                        .id = c->id,
                                        .instance_id = c->instance_id,
@@ -232,7 +240,7 @@ static bool take_over(struct group_consumer *g, const struct group_classic *from
     partition_set_clear(&said.owned);
     partition_set_clear(&assigned);
     arena_deinit(&a);
-    return m != NULL && consumer_hold(g, m, &m->pub.assigned);
+    return e == ERR_NONE && !consumer_hold(g, m, &m->pub.assigned) ? ERR_MALFORMED : e;
 }
 
 enum err consumer_from_classic(const struct consumer_options *o, const struct group_classic *from,
@@ -244,12 +252,16 @@ enum err consumer_from_classic(const struct consumer_options *o, const struct gr
     *out = g;
     for (const struct classic_member *m = classic_member_next(from, NULL); m != NULL;
          m = classic_member_next(from, m)) {
-        if (take_over(g, from, m, i, now_ns))
+        enum err e = take_over(g, from, m, i, now_ns);
+
+        if (e == ERR_NONE)
             continue;
         consumer_free(g);
         *out = NULL;
-        return ERR_MALFORMED;
+        return e;
     }
+    if (classic_group_state(from) == CLASSIC_STABLE)
+        consumer_adopt_targets(g, i);
     return ERR_NONE;
 }
 
@@ -263,10 +275,12 @@ struct group_classic *consumer_to_classic(const struct group_consumer *g,
 
     list_for_each (at, &g->members) {
         const struct consumer_member *m = &member_at(at)->pub;
+        struct partition_set owned = consumer_member_owned(m);
         size_t size;
         uint8_t *assignment = consumer_assignment_write(
-            &m->assigned, i, protocol_metadata_version(&m->protocols[0]), &size);
+            &owned, i, protocol_metadata_version(&m->protocols[0]), &size);
 
+        partition_set_clear(&owned);
         members[n++] = (struct classic_member){
             .id = m->id,
             .instance_id = m->instance_id,
@@ -280,7 +294,9 @@ struct group_classic *consumer_to_classic(const struct group_consumer *g,
             .epoch = m->epoch,
         };
     }
-    to = classic_resume(o, g->epoch, members, n, now_ns, out);
+    to = classic_resume(o, g->epoch, members, n,
+                        g->has_last_switched && consumer_group_state(g) == CONSUMER_STABLE, now_ns,
+                        out);
     for (int32_t k = 0; k < n; k++)
         free((uint8_t *)(uintptr_t)members[k].assignment.ptr);
     free(members);

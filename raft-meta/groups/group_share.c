@@ -161,8 +161,10 @@ static enum err check_epoch(const struct group_share_entry *e, int32_t epoch, st
 {
     if (epoch == SHARE_GROUP_EPOCH_JOIN || epoch == e->member.epoch || epoch == e->previous_epoch)
         return ERR_NONE;
-    errmsg_set(why, "The member has epoch %d, but the coordinator expects %d. It must join again.",
-               epoch, e->member.epoch);
+    errmsg_set(why,
+               "The share group member has a %s member epoch (%d) than the one known by the group "
+               "coordinator (%d). The member must abandon all its partitions and rejoin.",
+               epoch > e->member.epoch ? "greater" : "smaller", epoch, e->member.epoch);
     return ERR_FENCED_MEMBER_EPOCH;
 }
 

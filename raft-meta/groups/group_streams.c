@@ -36,6 +36,7 @@ struct group_streams *group_streams_wrap(const struct group_streams_options *o,
     g->options = *o;
     g->members = members;
     g->topology = topology;
+    members->is_streams = true;
     members->is_blocked = group_streams_is_blocked;
     members->adjust_step = group_streams_adjust_step;
     /* While the first targets are delayed, members have this epoch. Epoch 0 would mean a join. */
@@ -204,6 +205,7 @@ static struct consumer_heartbeat as_consumer(const struct group_streams_heartbea
                                              const struct partition_set *owned)
 {
     return (struct consumer_heartbeat){
+        .group_id = h->request->group_id,
         .member_id = h->request->member_id,
         .instance_id = h->request->instance_id,
         .epoch = h->request->member_epoch,

@@ -54,7 +54,7 @@ static void read_assignment(const struct image *i, struct bytes b)
 {
     struct partition_set s = {0};
 
-    if (consumer_assignment_read(b, i, &s)) {
+    if (consumer_assignment_read(b, i, &s) == ERR_NONE) {
         size_t size;
 
         free(consumer_assignment_write(&s, i, 1, &size));

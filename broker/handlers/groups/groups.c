@@ -116,7 +116,8 @@ static void refuse_join_or_give_id(struct group_call *call, enum err e)
             CONTAINER_OF(call, struct join_call, call)->new_id;
 }
 
-/* What a group of the consumer protocol has to say to a member of the classic one. */
+/* What a group of the consumer protocol has to say to a member of the classic one. The caller
+ * replies. */
 static void answer_migrant(struct group_call *call, struct live_group *g, enum err e,
                            const struct consumer_answer *a,
                            bool (*fill)(struct request *r, const struct live_group *g,
@@ -132,7 +133,6 @@ static void answer_migrant(struct group_call *call, struct live_group *g, enum e
     out->store = a->store;
     out->refusal = e == ERR_GROUP_MAX_SIZE_REACHED ? a->why.text : NULL;
     group_carry_out(g);
-    group_reply(call, e == ERR_NONE);
 }
 
 /* Nobody leads: the node assigns. */
@@ -165,10 +165,36 @@ static bool fill_synced_migrant(struct request *r, const struct live_group *g,
     return ok && arena_str(&r->arena, m->protocols[0].name, &out->protocol_name);
 }
 
+static void join_migrant(struct group_call *call, struct live_group *g,
+                         const struct classic_join *join)
+{
+    struct join_group_response *out = call->request->response;
+    const struct image *image = group_image_now(g);
+    struct consumer_answer a = {.member = NULL};
+    enum err e = ERR_INCONSISTENT_GROUP_PROTOCOL;
+
+    if (group_admits_classic(group_of(g), join->member_id))
+        e = consumer_on_join(group_of(g)->consumer, join, image, group_now_ns(g), &a);
+    answer_migrant(call, g, e, &a, fill_joined_migrant);
+    if (e != ERR_NONE && e != ERR_MEMBER_ID_REQUIRED)
+        out->member_id = STR_EMPTY;
+
+    const struct group_classic *classic = group_of(g)->classic;
+
+    /* This join has made the group classic without a rebalance. In the Java client only the leader
+     * watches for new partitions, so the member must learn that it leads (KIP-814). */
+    if (e == ERR_NONE && classic != NULL && classic_group_state(classic) == CLASSIC_STABLE &&
+        join->may_skip_assignment) {
+        const struct classic_member *m = classic_member_next(classic, NULL);
+        struct classic_answer leads = {.member = m, .leader = m->id, .skip_assignment = true};
+
+        call->overflow = !fill_answer(call, g, &leads);
+    }
+    group_reply(call, e == ERR_NONE);
+}
+
 static void run_join(struct group_call *call, struct live_group *g)
 {
-    struct consumer_answer a;
-    enum err e;
     struct join_call *j = CONTAINER_OF(call, struct join_call, call);
     const struct request *r = call->request;
     const struct join_group_request *in = r->body;
@@ -190,23 +216,12 @@ static void run_join(struct group_call *call, struct live_group *g)
 
     group_follow_settings(g);
     group_for_classic(group_of(g));
-    switch (group_of(g)->kind) {
-    case GROUP_CLASSIC:
-        classic_on_join(group_of(g)->classic, &join, group_now_ns(g), group_output(g));
-        group_carry_out(g);
-        break;
-    case GROUP_CONSUMER: {
-        const struct image *image = group_image_now(g);
-
-        e = consumer_on_join(group_of(g)->consumer, &join, image, group_now_ns(g), &a);
-        answer_migrant(call, g, e, &a, fill_joined_migrant);
-        break;
+    if (group_of(g)->kind != GROUP_CLASSIC) {
+        join_migrant(call, g, &join);
+        return;
     }
-    case GROUP_SHARE:
-    case GROUP_STREAMS:
-        group_refuse(call, ERR_INCONSISTENT_GROUP_PROTOCOL);
-        break;
-    }
+    classic_on_join(group_of(g)->classic, &join, group_now_ns(g), group_output(g));
+    group_carry_out(g);
 }
 
 /* As Kafka's: the instance's or the client's name, and a random UUID. The name is truncated so that
@@ -342,6 +357,7 @@ static void run_sync(struct group_call *call, struct live_group *g)
     case GROUP_CONSUMER:
         e = consumer_on_sync(group_of(g)->consumer, &sync, group_now_ns(g), &a);
         answer_migrant(call, g, e, &a, fill_synced_migrant);
+        group_reply(call, e == ERR_NONE);
         break;
     case GROUP_SHARE:
     case GROUP_STREAMS:

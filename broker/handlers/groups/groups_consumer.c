@@ -23,12 +23,10 @@ struct beat {
 
 static void refuse_heartbeat(struct request *r, enum err e)
 {
-    const struct consumer_group_heartbeat_request *in = r->body;
     struct consumer_group_heartbeat_response *out = r->response;
 
     codec_init(&consumer_group_heartbeat_response_desc, out);
     out->error_code = err_to_wire(e);
-    out->member_id = in->member_id;
 }
 
 static void refuse_because(struct request *r, enum err e, const char *why)
@@ -91,6 +89,7 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
     struct consumer_group_heartbeat_response *out = r->response;
     struct classic_output *o = group_output(g);
     struct consumer_heartbeat h = {
+        .group_id = in->group_id,
         .member_id = b->member_id,
         .instance_id = in->instance_id,
         .epoch = in->member_epoch,
@@ -117,6 +116,11 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
     if (e != ERR_NONE) {
         o->refusal = e == ERR_GROUP_MAX_SIZE_REACHED ? a.why.text : NULL;
         refuse_because(r, e, a.why.text);
+        if (e == ERR_GROUP_ID_NOT_FOUND && a.why.text[0] == '\0')
+            out->error_message =
+                group_exists(g) || h.epoch < 0
+                    ? group_why_not_found(call, g, GROUP_CONSUMER)
+                    : request_text(r, "Consumer group %.*s not found.", STR_ARG(call->group));
         group_carry_out(g);
         group_reply(call, false);
         return;
@@ -326,6 +330,17 @@ static bool describe_partitions(struct request *r, const struct image *image,
     return true;
 }
 
+static bool describe_owned(struct request *r, const struct image *image,
+                           const struct consumer_member *m,
+                           struct consumer_group_describe_response_assignment *out)
+{
+    struct partition_set owned = consumer_member_owned(m);
+    bool ok = describe_partitions(r, image, &owned, out);
+
+    partition_set_clear(&owned);
+    return ok;
+}
+
 static bool describe_member(struct request *r, const struct image *image,
                             const struct consumer_member *m, struct copied_names *names,
                             struct consumer_group_describe_response_member *out)
@@ -342,8 +357,9 @@ static bool describe_member(struct request *r, const struct image *image,
            arena_str(a, m->rack, &out->rack_id) &&
            arena_str(a, str_is_null(m->client_id) ? STR_EMPTY : m->client_id, &out->client_id) &&
            arena_str(a, m->client_host, &out->client_host) &&
-           arena_str(a, m->regex, &out->subscribed_topic_regex) &&
-           describe_partitions(r, image, &m->assigned, &out->assignment) &&
+           arena_str(a, str_is_null(m->regex) ? STR_EMPTY : m->regex,
+                     &out->subscribed_topic_regex) &&
+           describe_owned(r, image, m, &out->assignment) &&
            describe_partitions(r, image, &m->target, &out->target_assignment);
 }
 
@@ -359,7 +375,8 @@ static bool has_hidden_topic(const struct request *r, const struct live_group *l
             if (group_hides_topic(r, live, m->topics[t]))
                 return true;
         checked = m->topics;
-        if (group_hides_any(r, live, &m->assigned) || group_hides_any(r, live, &m->target))
+        if (group_hides_any(r, live, &m->assigned) || group_hides_any(r, live, &m->revoking) ||
+            group_hides_any(r, live, &m->target))
             return true;
     }
     return false;
@@ -377,6 +394,11 @@ static void run_describe(struct group_call *call, struct live_group *live)
     int32_t n = 0;
     bool ok = true;
 
+    /* A classic group can have the empty id, and clients ask for it after GROUP_ID_NOT_FOUND. */
+    if (call->group.len == 0 && !group_exists(live)) {
+        group_refuse(call, ERR_INVALID_GROUP_ID);
+        return;
+    }
     if (g != NULL && !group_allow_description(call, live)) {
         refuse_description(r, ERR_COORDINATOR_LOAD_IN_PROGRESS);
         group_reply(call, false);

@@ -87,6 +87,16 @@ static void on_committed(struct group_call *call, enum err e)
         audit_rewinds(c, e);
 }
 
+static bool has_member_epoch(const struct group *g, struct str member_id)
+{
+    const struct group_consumer *members =
+        g->kind == GROUP_STREAMS ? group_streams_members(g->streams) : g->consumer;
+    const struct consumer_member *m =
+        members != NULL ? consumer_member_by_id(members, member_id) : NULL;
+
+    return m != NULL && m->classic_session_ms == 0;
+}
+
 static enum err check_commit(const struct commit *c, struct live_group *g)
 {
     const struct request *r = c->call.request;
@@ -95,14 +105,10 @@ static enum err check_commit(const struct commit *c, struct live_group *g)
 
     if (generation >= 0 && !group_exists(g))
         return r->version >= 9 ? group_unknown_error(group_image_now(g)) : ERR_ILLEGAL_GENERATION;
-
-    enum err e = commit_check_member(g, in->member_id, in->group_instance_id, generation, &c->body);
-
-    /* Earlier versions know no member epochs (KIP-1071). */
-    if (group_of(g)->kind == GROUP_STREAMS && r->version < 9 && e != ERR_UNKNOWN_MEMBER_ID &&
-        group_member_count(group_of(g)) > 0)
+    /* Earlier versions know no member epochs (KIP-848, KIP-1071). */
+    if (r->version < 9 && has_member_epoch(group_of(g), in->member_id))
         return ERR_UNSUPPORTED_VERSION;
-    return e;
+    return commit_check_member(g, in->member_id, in->group_instance_id, generation, &c->body);
 }
 
 static void run_commit(struct group_call *call, struct live_group *g)
@@ -251,19 +257,32 @@ static void fill_offset(const struct request *r, const struct group_image *g,
     }
 }
 
+static void reverse_topics(struct offset_fetch_response_offset_fetch_response_topics *v,
+                           int32_t first, int32_t last)
+{
+    for (; first < last; first++, last--) {
+        struct offset_fetch_response_offset_fetch_response_topics topic = v[first];
+
+        v[first] = v[last];
+        v[last] = topic;
+    }
+}
+
+/* As in Kafka, the topics that have an error follow the others. */
 static bool fill_named(struct request *r, const struct image *i, const struct group_image *g,
                        const struct offset_fetch_request_offset_fetch_request_group *in,
                        const enum err *denials,
                        struct offset_fetch_response_offset_fetch_response_group *out)
 {
     bool by_id = r->version >= 10;
+    int32_t served = 0, first_failed = in->topics.n;
 
     if (!CODEC_ARRAY(&r->arena, out->topics, in->topics.n,
                      offset_fetch_response_offset_fetch_response_topics))
         return false;
     for (int32_t n = 0; n < in->topics.n; n++) {
         const struct offset_fetch_request_offset_fetch_request_topics *from = &in->topics.v[n];
-        struct offset_fetch_response_offset_fetch_response_topics *to = &out->topics.v[n];
+        struct offset_fetch_response_offset_fetch_response_topics *to;
         const struct topic_image *t =
             by_id ? image_topic_by_id(i, &from->topic_id) : image_topic(i, from->name);
         struct topic_partition at = {.topic = t != NULL ? t->id : (struct uuid){{0}}};
@@ -271,6 +290,7 @@ static bool fill_named(struct request *r, const struct image *i, const struct gr
 
         if (e == ERR_NONE && t == NULL && by_id)
             e = ERR_UNKNOWN_TOPIC_ID;
+        to = &out->topics.v[e == ERR_NONE ? served++ : --first_failed];
         to->name = from->name;
         to->topic_id = from->topic_id;
         if (!CODEC_ARRAY(&r->arena, to->partitions, from->partition_indexes.n,
@@ -283,6 +303,7 @@ static bool fill_named(struct request *r, const struct image *i, const struct gr
                 to->partitions.v[p].error_code = err_to_wire(e);
         }
     }
+    reverse_topics(out->topics.v, first_failed, in->topics.n - 1);
     return true;
 }
 
@@ -413,7 +434,7 @@ static bool fill_fetched(struct request *r, const struct image *i)
         if (g != NULL && (!str_is_null(in->member_id) || in->member_epoch >= 0))
             e = group_stored_check_member(g, in->member_id, in->member_epoch);
         to->error_code = err_to_wire(e);
-        if (in->topics.n < 0 ? !fill_all(r, i, g, to)
+        if (in->topics.n < 0 ? !fill_all(r, i, e == ERR_NONE ? g : NULL, to)
                              : ((e == ERR_NONE || r->version == 1) &&
                                 !fill_named(r, i, g, in, denied.topics, to)))
             return false;

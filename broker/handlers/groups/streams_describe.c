@@ -134,6 +134,27 @@ static bool describe_assignment(const struct description *d, const struct partit
                           &out->standby_tasks.n);
 }
 
+/* G5. A task that is to become a standby is shown as active until the member has released it. */
+static bool describe_owned(const struct description *d, const struct consumer_member *m,
+                           struct streams_group_describe_response_assignment *out)
+{
+    struct partition_set owned = consumer_member_owned(m);
+    int32_t kept = 0;
+
+    for (int32_t k = 0; k < owned.n; k++) {
+        struct topic_partition active = task_key(task_of(&owned.v[k]), TASK_ACTIVE, 0);
+
+        if (task_role_of(&owned.v[k]) == TASK_ACTIVE || !partition_set_has(&m->revoking, &active))
+            owned.v[kept++] = owned.v[k];
+    }
+    owned.n = kept;
+
+    bool ok = describe_assignment(d, &owned, out);
+
+    partition_set_clear(&owned);
+    return ok;
+}
+
 static bool describe_offsets(const struct description *d, const struct task_offsets *offsets,
                              struct streams_group_describe_response_task_offset **out,
                              int32_t *count)
@@ -190,7 +211,7 @@ static bool describe_member(const struct description *d, const struct consumer_m
            describe_offsets(d, &m->streams->offsets, &out->task_offsets.v, &out->task_offsets.n) &&
            describe_offsets(d, &m->streams->end_offsets, &out->task_end_offsets.v,
                             &out->task_end_offsets.n) &&
-           describe_assignment(d, &m->assigned, &out->assignment) &&
+           describe_owned(d, m, &out->assignment) &&
            describe_assignment(d, &m->target, &out->target_assignment);
 }
 

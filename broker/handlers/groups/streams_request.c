@@ -14,7 +14,7 @@ enum err streams_check_enabled(const struct request *r, const struct image *i, s
         *why = STR_LIT("Streams groups need the feature fluxmq.version at level 18 or higher. "
                        "Raise it with `fluxmq feature upgrade`.");
     else if (!config_list_has(protocols, "streams"))
-        *why = STR_LIT("Streams groups are disabled by group.coordinator.rebalance.protocols.");
+        *why = STR_NULL; /* as in Kafka */
     else
         return ERR_NONE;
     return ERR_UNSUPPORTED_VERSION;

@@ -84,6 +84,9 @@ def a_task_moves_only_after_its_owner_has_given_it_up(app: Application) -> None:
         owner.until()
         newcomer.until()
     assert (len(owner.assigned.active), owner.epoch, newcomer.active, app.state()) == (2, epoch, set(), "Reconciling")
+    if app.broker.binary:  # Apache Kafka 4.3 shows no owner for such tasks.
+        shown = {m["MemberId"]: streams.tasks_of(m["Assignment"]["ActiveTasks"]) for m in app.describe()["Members"]}
+        assert shown == {owner.member_id: app.tasks, newcomer.member_id: set()}
     owner.reconciles = True
     settle([owner, newcomer])
     assert newcomer.active == app.tasks - owner.active and len(newcomer.active) == 2

@@ -6,6 +6,7 @@
  *  G3  where an instance has come back with another id, the one that it had before is refused
  *  G4  who sends a commit after others were told of a later generation, or after another member was
  *      given the partition, is refused
+ *  G5  a description shows a member with each partition that it has not released (workload_group.c)
  *  P6  an OffsetFetch that began after a commit was acknowledged answers that commit, or one that
  *      did not end before it began; never one that was refused, and never nothing
  *

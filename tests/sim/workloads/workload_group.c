@@ -437,6 +437,53 @@ static bool beat(struct member *m)
     return true;
 }
 
+static bool is_described(const struct consumer_group_describe_response_assignment *a,
+                         const struct uuid *topic, int32_t partition)
+{
+    for (int32_t t = 0; t < a->topic_partitions.n; t++) {
+        const struct consumer_group_describe_response_topic_partitions *p =
+            &a->topic_partitions.v[t];
+
+        for (int32_t i = 0; uuid_eq(&p->topic_id, topic) && i < p->partitions.n; i++) {
+            if (p->partitions.v[i] == partition)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* G5. The member may have been removed since its heartbeat, and is then not described. */
+static void check_description(struct member *m)
+{
+    const struct run *run = m->c->run;
+    struct str name = str_from(m->name);
+    struct consumer_group_describe_request q = {.group_ids = {&name, 1}};
+    void *response = NULL;
+
+    if (ask(m, API_CONSUMER_GROUP_DESCRIBE, &q, 0, &response) != ERR_NONE)
+        return;
+
+    const struct consumer_group_describe_response *r = response;
+
+    if (r->groups.n != 1)
+        sim_violation(run->sim, "P9", "ConsumerGroupDescribe of one returns %d", r->groups.n);
+    for (int32_t k = 0; k < r->groups.v[0].members.n; k++) {
+        const struct consumer_group_describe_response_member *d = &r->groups.v[0].members.v[k];
+
+        if (!str_eq_lit(d->member_id, m->id) || d->member_epoch != m->generation)
+            continue;
+        sim_checked(run->sim, "G5");
+        for (int i = 0; i < m->share_count; i++) {
+            if (!is_described(&d->assignment, oracle_topic_id(run->oracle, m->share[i].topic),
+                              m->share[i].partition))
+                sim_violation(
+                    run->sim, "G5",
+                    "group %d: %s still owns partition %d of topic %d, but is described without it",
+                    m->group, m->id, m->share[i].partition, m->share[i].topic);
+        }
+    }
+}
+
 /* ---- working ---- */
 
 static void heartbeat(struct member *m)
@@ -445,7 +492,8 @@ static void heartbeat(struct member *m)
     void *answer = NULL;
 
     if (m->modern) {
-        (void)beat(m);
+        if (beat(m) && m->has_said && is_leaving(m))
+            check_description(m);
         return;
     }
     codec_init(&heartbeat_request_desc, &q);
@@ -491,6 +539,8 @@ static bool commit(struct member *m, int topic, int32_t partition)
     q.generation_id_or_member_epoch = m->generation;
     q.topics.v = &t;
     q.topics.n = 1;
+    if (m->modern && !m->stays_outside && c->versions[API_OFFSET_COMMIT] < 9)
+        c->versions[API_OFFSET_COMMIT] = 9; /* the first one with member epochs */
     if (ask(m, API_OFFSET_COMMIT, &q, SIM_S(5), &answer) != ERR_NONE)
         return false;
     a = answer;

@@ -688,7 +688,7 @@ static void epochs_count_until_members_join(void **state)
         members[i].protocol_count = 1;
     }
     classic_free(f->g);
-    f->g = classic_resume(&options, 8, members, 2, f->now_ns, &f->out);
+    f->g = classic_resume(&options, 8, members, 2, false, f->now_ns, &f->out);
     carry_out(f);
     for (int elsewhere = 0; elsewhere < 2; elsewhere++) {
         assert_int_equal(commit(f, "a", 5), ERR_NONE);
