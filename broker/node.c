@@ -607,6 +607,8 @@ static void on_listening(struct message *m)
         start_failed(n, e, why.text);
         return;
     }
+    if (p->options.stream_detach != NULL)
+        acceptor_take_controller_clients(p->acceptor, p->options.stream_detach);
     node_watch_tick(p->watch);
     raft_node_register_metrics(n->raft, n->metrics);
     p->cluster_metrics = cluster_metrics_new(n, p->options.software);

@@ -11,6 +11,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
+#include "protocol/base/stream_layer.h"
 
 struct object_store;
 
@@ -26,6 +27,7 @@ struct node_options {
     /* The libuv loop under a loop of the real env, for raft_disk_uv; NULL in the simulator. */
     struct uv_loop_s *(*uv_loop)(struct loop *loop);
     stream_batch_new_fn *stream_batch_new; /* for each worker; NULL without io.uring.enable */
+    stream_detach_fn *stream_detach;       /* NULL: the controller listener takes no clients */
     struct raft_io *(*raft_disk_new)(void *ctx, struct raft_node *n); /* NULL: raft_disk_uv */
     void *raft_disk_ctx;
     /* What this software says that it knows; NULL: supported_features. Older software has lower

@@ -8,7 +8,7 @@
 const struct cli_flag cli_common_flags[] = {
     {"--bootstrap", "HOST:PORT",
      "client listeners of any nodes, separated by commas (default: localhost:9092)",
-     .aliases = "-b --bootstrap-server --brokers", .repeats = true},
+     .aliases = "-b --bootstrap-server --bootstrap-controller --brokers", .repeats = true},
     {"--command-config", "FILE", .help = "a Kafka client's properties, for a secured listener",
      .aliases = "--producer.config --consumer.config"},
     {"-X", "KEY=VALUE", "one such property, as Java or librdkafka names it", .repeats = true},

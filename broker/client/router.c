@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "broker/client/endpoint.h"
 #include "broker/client/view.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
@@ -162,7 +163,7 @@ static bool open_node(struct admin *a, struct node *n)
 
     if (n->connection != NULL)
         return true;
-    connections_open(&a->security, &o, 1, 0, open_ms(a));
+    endpoint_open_brokers(&a->security, &o, 1, 0, open_ms(a));
     take_opening(a, n, &o);
     if (o.client != NULL)
         return true;
@@ -225,7 +226,7 @@ static void open_all(struct admin *a)
         v[count].address = c->nodes[i].address;
         nodes[count++] = &c->nodes[i];
     }
-    connections_open(&a->security, v, count, wait_ms, wait_ms);
+    endpoint_open_brokers(&a->security, v, count, wait_ms, wait_ms);
     for (int i = 0; i < count; i++)
         take_opening(a, nodes[i], &v[i]);
     free(v);
@@ -361,7 +362,8 @@ static bool bootstrap(struct admin *a)
 
         if (turn >= count && !was_silent[i])
             continue;
-        connections_open(&a->security, &o, 1, 0, turn < quick_turns ? QUICK_OPEN_MS : open_ms(a));
+        endpoint_open_brokers(&a->security, &o, 1, 0,
+                              turn < quick_turns ? QUICK_OPEN_MS : open_ms(a));
         was_silent[i] = is_silent(&o);
         if (i == 0)
             first = o;

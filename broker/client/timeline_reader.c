@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/client/endpoint.h"
 #include "broker/os/clock.h"
 #include "broker/text/units.h"
 #include "broker/text/words.h"
@@ -149,7 +150,7 @@ static const struct describe_cluster_response *ask(struct timeline_reader *r, st
     connection_set_timeout(e->connection, r->query.answer_ms);
 
     const struct describe_cluster_response *response =
-        connection_ask(e->connection, API_DESCRIBE_CLUSTER, &q, &r->arena, &why);
+        endpoint_describe(e->connection, &q, &r->arena, &why);
 
     if (response == NULL) {
         disconnect(e, connection_failure(e->connection), why.text);
@@ -276,8 +277,8 @@ static void find_nodes(struct timeline_reader *r)
 static void update_state(struct timeline_reader *r, struct timeline_node *n)
 {
     n->state = TIMELINE_NO_LISTENER;
-    errmsg_set(&n->why, "it is a dedicated controller or lacks this listener; run `fluxmq events "
-                        "--dir` on its machine");
+    errmsg_set(&n->why, "it is a dedicated controller or lacks this listener; name its address in "
+                        "--bootstrap, or run `fluxmq events --dir` on its machine");
     for (struct endpoint *e = r->endpoints; e < r->endpoints + r->endpoint_count; e++) {
         bool is_another = e->connection != NULL && e->responder >= 0 && e->responder != n->id;
         enum timeline_state state = is_another ? TIMELINE_UNREACHABLE : e->result.state;

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "broker/client/endpoint.h"
 #include "protocol/wire/own_tags.h"
 
 /* Nodes that lost the quorum together differ by up to a heartbeat interval. */
@@ -15,7 +16,7 @@ const struct describe_cluster_response *view_ask(struct connection *c, bool with
     codec_init(&describe_cluster_request_desc, &q);
     q.include_fenced_brokers = with_fenced;
     CHECK(own_tag_add(arena, &q.unknown_tags, OWN_TAG_VIEW, "", 0));
-    return connection_ask(c, API_DESCRIBE_CLUSTER, &q, arena, why);
+    return endpoint_describe(c, &q, arena, why);
 }
 
 struct peer_view view_of(struct arena *arena, const struct describe_cluster_response *r)

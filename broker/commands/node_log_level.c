@@ -69,9 +69,10 @@ static bool visit(struct admin *a, const struct layout_node *n, const char *leve
 {
     if (!n->broker || (!n->up && !admin_reaches(a, n->id))) {
         admin_fail(a, EXIT_FINDING,
-                   n->up ? "node %d is a dedicated controller, which clients cannot reach; set "
-                           "log.level in its file and send it SIGHUP"
-                         : "node %d is down; it starts with the log.level of its file",
+                   n->up
+                       ? "node %d is a dedicated controller, which this command cannot reach; set "
+                         "log.level in its file and send it SIGHUP"
+                       : "node %d is down; it starts with the log.level of its file",
                    n->id);
         return false;
     }

@@ -309,6 +309,7 @@ static int run(struct process *p, const struct config_arguments *a)
     CHECK(sem_init(&p->stopped, 0, 0) == 0);
 
     o.env = p->env;
+    o.stream_detach = env_uv_stream_detach;
     if (str_eq_nocase(config_value(p->config, NULL, "io.uring.enable"), "true"))
         o.stream_batch_new = env_uv_ring_new;
     warn_of_other_owners(p);

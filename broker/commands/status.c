@@ -105,7 +105,7 @@ static const struct cli_action actions[] = {
          "docs/operate/troubleshooting.md has the steps for each problem.\n\n"
          "The first node that knows the quorum's leader gives the report. An address of another "
          "cluster is reported as a problem. Here --timeout limits the wait for each response, and "
-         "its default is 10s.",
+         "its default is 10s. With the address of a controller listener, it needs no broker.",
      .examples = "fluxmq status\n"
                  "fluxmq status --bootstrap one:9092,two:9092 --json\n",
      .flags = flags,

@@ -122,8 +122,14 @@ const struct config_key config_broker_keys[] = {
           "console prefers a listener that authenticates its clients."),
     ACCEPTED("controlled.shutdown.enable", BOOLEAN, "true", "", NULL, 0,
              "Whether leaders are moved away before the process ends; fluxmq always does it."),
+    WORKS(
+        "controller.client.access", STRING, "auto", "in:auto|none|authorized|all", NULL,
+        OURS | UNLISTED,
+        "Which admin clients may use the controller listener. With authorized, a client needs a "
+        "login and an explicit right to alter the cluster. With auto, that login must be SCRAM or "
+        "a required certificate. With all, the rules of a client listener apply."),
     WORKS("controller.listener.names", LIST, "CONTROLLER", "", NULL, DEVIATES,
-          "Names of the listeners for traffic between nodes, which serve no clients. The first "
+          "Names of the listeners for traffic between nodes, which serve no records. The first "
           "name that also appears in listeners is used. Kafka has no default."),
     WORKS("controller.plaintext.mode", STRING, "off", "in:off|accept|connect", NULL,
           OURS | UNLISTED,

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "broker/config/config_client_access.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/sasl_settings.h"
 
@@ -141,6 +142,9 @@ enum err config_resolve_sasl_listeners(struct config *c, const struct config_arg
         struct sasl_source s = source_of(c, a, l->name);
         bool may_have_peers = !c->is_alone || c->hears_peers;
 
+        if (l == config_controller_listener(c) &&
+            config_resolve_client_access(c, l, &s, why) != ERR_NONE)
+            return ERR_CONFIG;
         if (l->controller || !security_protocol_has_sasl(l->security_protocol))
             continue;
         if (resolve_listener(c, l, &s, why) != ERR_NONE ||

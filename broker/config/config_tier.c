@@ -150,7 +150,7 @@ enum err config_check_tiered_topic(const struct config *c, const struct image *i
 
     if (!is_true(&t, "remote.storage.enable"))
         return ERR_NONE;
-    if (!config_has_tier(c)) {
+    if (!config_has_tier(c) && !c->controller_only) { /* the state machine checks the brokers */
         errmsg_set(why, "Tiered Storage functionality is disabled in the broker. Topic cannot be "
                         "configured with remote log storage.");
         return ERR_INVALID_CONFIG;

@@ -2,12 +2,15 @@
 
 #include <stdlib.h>
 
+#include "broker/config/config_client_access.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/context/node_context.h"
 #include "broker/network/conn.h"
 #include "broker/network/connection_rate.h"
+#include "broker/network/controller_clients.h"
 #include "broker/network/worker.h"
 #include "protocol/base/stream_layer.h"
+#include "raft-meta/quorum/raft_clients.h"
 
 /* The index of inter.broker.reserved.port, after those of the configured listeners. */
 #define RESERVED CONFIG_LISTENERS_MAX
@@ -21,6 +24,10 @@ struct acceptor {
     struct message *opened;
     struct connection_rate rate;
     struct errmsg listen_error;
+    /* For the controller listener. */
+    stream_detach_fn *detach;
+    bool takes_arrivals;  /* only the meta thread uses it */
+    _Atomic int arrivals; /* on their way to worker 0 */
 };
 
 struct handover {
@@ -168,13 +175,14 @@ static void on_accept(void *ctx, struct stream *s)
     }
     if (a->index == RESERVED)
         max = max_per_ip = connection_limits_max_reserved(n->config, n->connections.descriptors);
-    else if (!listener_has_room(a, s) || !is_within_rates(a, s))
+    else if (!listener_has_room(a, s) || (!a->listener->controller && !is_within_rates(a, s)))
         return;
 
     bool is_over = !connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip);
-    int64_t max_for_nodes = is_over ? connection_limits_max_for_nodes(n->config, image, a->listener,
-                                                                      n->connections.descriptors)
-                                    : 0;
+    int64_t max_for_nodes = is_over && !a->listener->controller
+                                ? connection_limits_max_for_nodes(n->config, image, a->listener,
+                                                                  n->connections.descriptors)
+                                : 0;
 
     if (is_over &&
         !connection_limits_open(&n->connections, stream_peer_host(s), max_for_nodes, max_per_ip)) {
@@ -205,6 +213,98 @@ static void on_accept(void *ctx, struct stream *s)
     h->message.run = on_handover;
     loop_post(w->loop, &h->message);
 }
+
+/* ---- the controller listener ---- */
+
+struct arrival {
+    struct message message;
+    struct acceptor *acceptor;
+    struct stream *stream;
+};
+
+static int controller_index(const struct config *c)
+{
+    return (int)(config_controller_listener(c) - c->listeners);
+}
+
+/* On worker 0. The stream has its layer already, and listener_layers[] has none for it. */
+static void on_arrival(struct message *m)
+{
+    struct arrival *a = CONTAINER_OF(m, struct arrival, message);
+    struct node *n = a->acceptor->node;
+
+    on_accept(&(struct listener_context){.acceptor = a->acceptor,
+                                         .node = n,
+                                         .listener = config_controller_listener(n->config),
+                                         .index = controller_index(n->config)},
+              a->stream);
+    atomic_fetch_sub(&a->acceptor->arrivals, 1);
+    free(a);
+}
+
+/* Returns NULL if the stream has left the meta loop, and otherwise why it is refused. */
+static const char *detach_arrival(struct arrival *a)
+{
+    struct acceptor *p = a->acceptor;
+    const struct node *n = p->node;
+
+    if (!p->takes_arrivals)
+        return "this node has not joined its cluster yet, or is stopping";
+
+    int arrivals = atomic_load(&p->arrivals); /* first, so that none is missed in both counts */
+
+    if (arrivals + count_connections(n, controller_index(n->config)) >=
+        controller_clients_max(n->config)) /* CC3 */
+        return "the listener has too many clients; see " CLIENT_ACCESS_KEY;
+    if (n->controller_layer == NULL)
+        a->stream = p->detach(a->stream);
+    else if (!n->controller_layer->detach(a->stream, p->detach))
+        return "clients must use TLS, also with controller.plaintext.mode";
+    return NULL;
+}
+
+static void leave_meta_loop(struct message *m)
+{
+    struct arrival *a = CONTAINER_OF(m, struct arrival, message);
+    struct node *n = a->acceptor->node;
+    const char *refusal = detach_arrival(a);
+
+    if (refusal == NULL) {
+        atomic_fetch_add(&a->acceptor->arrivals, 1);
+        m->run = on_arrival;
+        loop_post(n->workers[0]->loop, m);
+        return;
+    }
+    if (offences_first(&n->offences, stream_peer_host(a->stream), refusal))
+        log_warn(n->logger, "conn",
+                 "%s: closing the connection of a client on the controller listener: %s (logged "
+                 "once per peer)",
+                 stream_peer(a->stream), refusal);
+    stream_close(a->stream);
+    free(a);
+}
+
+/* The message runs behind those that the stream's layer has posted for it. */
+static void take_client(void *ctx, struct stream *s)
+{
+    struct arrival *a = xmalloc(sizeof *a);
+
+    *a = (struct arrival){.message.run = leave_meta_loop, .acceptor = ctx, .stream = s};
+    loop_post(s->loop, &a->message);
+}
+
+void acceptor_take_controller_clients(struct acceptor *p, stream_detach_fn *detach)
+{
+    enum client_access access = config_client_access(p->node->config);
+
+    p->detach = detach;
+    raft_clients_set_sink(p->node->raft,
+                          &(struct client_sink){.take = take_client,
+                                                .ctx = p,
+                                                .hears_all_hosts = access != CLIENT_ACCESS_NONE});
+}
+
+/* ---- start and stop ---- */
 
 static bool open_port(struct acceptor *p, const struct listener_config *c, int index, int port)
 {
@@ -321,10 +421,12 @@ void acceptor_turn_away(struct acceptor *p)
 
 void acceptor_start(struct acceptor *p)
 {
+    p->takes_arrivals = true;
     loop_post(p->node->workers[0]->loop, &p->accept_listeners);
 }
 
 void acceptor_close(struct acceptor *p)
 {
+    p->takes_arrivals = false;
     loop_post(p->node->workers[0]->loop, &p->close_listeners);
 }

@@ -1,12 +1,14 @@
-/* broker/network/acceptor.h -- the listeners of a node, except the controller listener.
+/* broker/network/acceptor.h -- the client listeners of a node, and the clients that the quorum has
+ * accepted on the controller listener.
  *
  * Worker 0 accepts each connection and hands it to the worker that has the fewest. Open, start and
- * close only post a message to worker 0. Call each of them at most once, from any thread.
+ * close only post a message to worker 0. Call each of them at most once, on the meta thread.
  */
 #ifndef FLUXMQ_BROKER_ACCEPTOR_H
 #define FLUXMQ_BROKER_ACCEPTOR_H
 
 #include "protocol/base/env.h"
+#include "protocol/base/stream_layer.h"
 
 struct acceptor;
 struct listener_config;
@@ -22,6 +24,8 @@ void acceptor_free(struct acceptor *p);
 void acceptor_open(struct acceptor *p, struct message *opened);
 /* After `opened` has run: why a port could not be bound, or NULL. */
 const char *acceptor_error(const struct acceptor *p);
+/* In the turn in which the node's quorum was made. */
+void acceptor_take_controller_clients(struct acceptor *p, stream_detach_fn *detach);
 /* Closes each new connection until acceptor_start(), so that clients try another node at once. */
 void acceptor_turn_away(struct acceptor *p);
 void acceptor_start(struct acceptor *p);

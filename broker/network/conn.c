@@ -4,10 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/config/config_client_access.h"
 #include "broker/config/config_keys.h"
 #include "broker/context/node_context.h"
 #include "broker/network/authenticator.h"
 #include "broker/network/client_quota.h"
+#include "broker/network/controller_clients.h"
 #include "broker/network/dispatch.h"
 #include "broker/network/worker.h"
 #include "broker/network/request.h"
@@ -500,10 +502,25 @@ static bool passes_probation(struct conn *c, struct str client_id)
            memcmp(client_id.ptr, OWN_CLIENT_ID, strlen(OWN_CLIENT_ID)) == 0;
 }
 
+/* CC4. Returns false if the controller listener does not admit the client yet. */
+static __attribute__((noinline, cold)) bool end_controller_probation(struct conn *c)
+{
+    if (controller_clients_refusal(c->worker, c->principal) != NULL)
+        return false;
+    c->on_probation = false;
+    loop_timer_stop(&c->unmute);
+    return true;
+}
+
 static void on_unmute(struct loop_timer *t)
 {
     struct conn *c = CONTAINER_OF(t, struct conn, unmute);
 
+    if (c->on_probation && c->listener->controller) {
+        if (!end_controller_probation(c))
+            conn_close(c);
+        return;
+    }
     if (c->on_probation) {
         fail_probation(c);
         conn_close(c);
@@ -516,7 +533,7 @@ static void on_unmute(struct loop_timer *t)
 
 void conn_mute(struct conn *c, uint64_t until_ns)
 {
-    if (c->hung_up || until_ns <= c->muted_until_ns)
+    if (c->hung_up || c->on_probation || until_ns <= c->muted_until_ns)
         return;
     c->muted_until_ns = until_ns;
     loop_timer_set(&c->unmute, until_ns);
@@ -575,7 +592,7 @@ static void frame_whole(struct conn *c)
     account(c, (int64_t)r->frame_bytes);
     list_push_back(&c->requests, &r->node);
     c->request_count++;
-    if (c->on_probation && !passes_probation(c, r->client_id)) {
+    if (c->on_probation && !c->listener->controller && !passes_probation(c, r->client_id)) {
         drop_request(c, r);
         fail_probation(c);
     }
@@ -631,6 +648,15 @@ static bool frame_begin(struct conn *c)
 
     if (e != ERR_NONE) {
         refuse_length(c, e);
+        return false;
+    }
+    if (c->on_probation && c->listener->controller && !end_controller_probation(c) &&
+        length > CONTROLLER_PROBATION_FRAME_BYTES_MAX) {
+        struct refusal why = {.kind = "not admitted"};
+
+        errmsg_set(&why.text,
+                   "a long request of a client that " CLIENT_ACCESS_KEY " does not admit");
+        conn_refuse(c, &why);
         return false;
     }
     c->frame = worker_frame_new(c->worker, length);
@@ -979,6 +1005,11 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     c->live_index = image_index(worker_image(w));
     list_push_back(&w->conns, &c->node);
     counter_add(&w->metrics.connections_accepted, 1);
+    if (listener->controller) {
+        c->length_have = 1; /* the zero that the quorum has read (client_sink.h) */
+        c->on_probation = true;
+        loop_timer_set(&c->unmute, after_ms(c->active_ns, CONTROLLER_PROBATION_MS));
+    }
     stream_attach(s, w->loop, on_event, c);
     update_interest(c);
 }

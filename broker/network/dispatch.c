@@ -4,6 +4,7 @@
 #include "broker/network/authorize.h"
 #include "broker/network/client_quota.h"
 #include "broker/network/conn.h"
+#include "broker/network/controller_clients.h"
 #include "broker/network/request_pool.h"
 #include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
@@ -79,8 +80,9 @@ static struct str likely_client_id(const struct iobuf *frame)
     return id != NULL ? (struct str){(const char *)id, length} : STR_NULL;
 }
 
-static bool is_refused(const struct worker *w, const struct frame_header *h, enum err header_err,
-                       const struct iobuf *frame, struct refusal *why)
+static bool is_refused(const struct worker *w, const struct listener_config *listener,
+                       const struct frame_header *h, enum err header_err, const struct iobuf *frame,
+                       struct refusal *why)
 {
     const struct api_desc *api = h->api;
     struct errmsg detail;
@@ -97,6 +99,10 @@ static bool is_refused(const struct worker *w, const struct frame_header *h, enu
     } else if (!dispatch_has(w, api)) {
         dispatch_explain(why,
                          "fluxmq does not implement this API (see docs/reference/compatibility.md)",
+                         api, h->api_version, h->client_id);
+    } else if (listener->controller && !controller_clients_may_call(api)) {
+        dispatch_explain(why,
+                         "the controller listener does not serve this API; connect to a broker",
                          api, h->api_version, h->client_id);
     } else if (!is_unknown_api_versions(h) &&
                (h->api_version < api->version_min || h->api_version > api->version_max_stable)) {
@@ -170,7 +176,7 @@ struct request *dispatch_parse(struct conn *c, struct worker *w,
     enum err e = request_header_read(frame->ptr, frame->len, &h);
 
     admit_list_offsets_v0(w, &h);
-    if (is_refused(w, &h, e, frame, why)) {
+    if (is_refused(w, listener, &h, e, frame, why)) {
         iobuf_unref(frame);
         return NULL;
     }
@@ -236,6 +242,8 @@ void dispatch_start(struct request *r)
         request_reject(r, reason);
         return;
     }
+    if (r->listener->controller && !controller_clients_admit(r))
+        return;
     if (client_quota_begin(r, conn_quota_cache(r->conn)))
         client_quota_run(r, dispatch_serve);
 }

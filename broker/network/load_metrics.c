@@ -1,5 +1,6 @@
 #include "broker/network/load_metrics.h"
 
+#include "broker/config/config_client_access.h"
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
 #include "protocol/base/elapsed.h"
@@ -54,7 +55,7 @@ static void write_connections(const struct node *n, struct metric_lines *out)
 
         for (int w = 0; w < n->worker_count; w++)
             count += atomic_load(&n->workers[w]->metrics.connections[l]);
-        if (!listener->controller)
+        if (!listener->controller || config_client_access(n->config) != CLIENT_ACCESS_NONE)
             metric_line(out, count, "listener=\"%s\"",
                         metric_label(str_from(listener->name), label));
     }

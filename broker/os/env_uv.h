@@ -18,5 +18,7 @@ void env_uv_free(struct env *env);
 
 /* For raft_disk_uv, which brings libuv requests of its own. */
 struct uv_loop_s *env_uv_loop(struct loop *loop);
+/* The stream_detach_fn of protocol/base/stream_layer.h. */
+struct stream *env_uv_stream_detach(struct stream *stream);
 
 #endif

@@ -272,7 +272,8 @@ static void on_stream_closed(uv_handle_t *h)
 {
     struct uv_stream *s = h->data;
 
-    close(s->fd);
+    if (s->fd >= 0)
+        close(s->fd);
     s->is_closed = true;
     if (s->loading == NULL)
         free(s);
@@ -300,6 +301,21 @@ static const struct stream_ops uv_stream_ops = {
     .peer_host = uv_stream_peer_host,
     .close = uv_stream_close,
 };
+
+/* libuv forgets the descriptor at once, but needs the old handle's memory until a later turn. */
+struct stream *env_uv_stream_detach(struct stream *stream)
+{
+    struct uv_stream *old = stream_of(stream), *s = xcalloc(1, sizeof *s);
+
+    CHECK(stream->ops == &uv_stream_ops && old->attached);
+    s->stream.ops = &uv_stream_ops;
+    s->fd = old->fd;
+    memcpy(s->peer, old->peer, sizeof s->peer);
+    memcpy(s->host, old->host, sizeof s->host);
+    old->fd = -1;
+    uv_stream_close(stream);
+    return &s->stream;
+}
 
 int env_uv_socket_of(const struct stream *s)
 {

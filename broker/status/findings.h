@@ -113,6 +113,7 @@ struct cluster_status {
     int32_t problem_count;
     int64_t silent_leaders;  /* partitions whose leader has not responded to us */
     bool lacks_transactions; /* they cannot be listed without the quorum */
+    bool lacks_brokers;      /* only controller listeners were asked */
     /* Topics with one replica in a cluster of several brokers. The cluster still counts as well. */
     struct str *unreplicated;
     int32_t unreplicated_count;

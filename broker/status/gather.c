@@ -6,6 +6,9 @@
  * APIs; what they have no field for stands in tagged fields (protocol/wire/own_tags.h).
  *
  * Every other address is asked which cluster it belongs to.
+ *
+ * If the first node was reached on its controller listener, the voters are asked there, and the
+ * brokers are not asked, because their listeners may need another login.
  */
 #include "broker/status/gather.h"
 
@@ -13,6 +16,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "broker/client/endpoint.h"
 #include "broker/client/quorum.h"
 #include "broker/client/view.h"
 #include "broker/status/links.h"
@@ -49,6 +53,7 @@ struct gathering {
     enum quorum_knowledge knowledge; /* of the node that `s` is from */
     struct peer_view view;           /* likewise */
     struct peer_healing healing;
+    const struct describe_cluster_response *cluster; /* its brokers may be the voters */
     bool skips_transactions, knows_transaction_rights, skips_groups;
     struct cluster_status s;
     int64_t partition_capacity;
@@ -105,6 +110,11 @@ static const struct describe_quorum_response *describe_quorum(struct gathering *
 {
     struct quorum_question q;
 
+    /* A controller listener gives the cause of a refusal only in DescribeCluster. */
+    if (endpoint_is_controller(c) && view_ask(c, false, &g->a, &g->error.why) == NULL) {
+        g->error.failure = connection_failure(c);
+        return NULL;
+    }
     return ask(g, c, API_DESCRIBE_QUORUM, quorum_request(&q));
 }
 
@@ -150,32 +160,45 @@ static const struct describe_cluster_response *describe_cluster(struct gathering
 
     quorum_members_request(&g->a, &q);
     CHECK(own_tag_add(&g->a, &q.unknown_tags, OWN_TAG_HEALING, "", 0));
-    r = ask(g, c, API_DESCRIBE_CLUSTER, &q);
+    r = endpoint_describe(c, &q, &g->a, &g->error.why);
+    g->error.failure = connection_failure(c);
     if (r != NULL)
         (void)own_tag_get(&g->a, r->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, members);
     return r;
 }
 
-static void take_controllers(struct gathering *g, const struct peer_members *all)
+/* Returns the dedicated controllers or the other members, without their addresses. */
+static struct status_node *take_members(struct gathering *g, const struct peer_members *all,
+                                        bool controllers, int32_t *count)
 {
-    g->s.controller_count = 0;
-    g->s.controllers =
-        arena_array(&g->a, (size_t)MAX(all->members.n, 0) + 1, sizeof *g->s.controllers);
-    CHECK(g->s.controllers != NULL);
+    struct status_node *out = arena_array(&g->a, (size_t)MAX(all->members.n, 0) + 1, sizeof *out);
+
+    CHECK(out != NULL);
+    *count = 0;
     for (int32_t i = 0; i < all->members.n; i++) {
         const struct peer_members_peer_member *m = &all->members.v[i];
 
-        if (!m->controller_only)
+        if (m->controller_only != controllers)
             continue;
-        g->s.controllers[g->s.controller_count++] =
-            (struct status_node){.id = m->node_id,
-                                 .host = STR_NULL,
-                                 .fenced = m->fenced,
-                                 .shutting_down = m->shutting_down,
-                                 .for_ms = m->for_ms,
-                                 .cause = m->cause,
-                                 .silence = STR_NULL};
+        out[(*count)++] = (struct status_node){.id = m->node_id,
+                                               .host = STR_NULL,
+                                               .fenced = m->fenced,
+                                               .shutting_down = m->shutting_down,
+                                               .for_ms = m->for_ms,
+                                               .cause = m->cause,
+                                               .lacks_disks = !controllers,
+                                               .silence = STR_NULL};
     }
+    return out;
+}
+
+static void take_brokers(struct gathering *g, const struct describe_cluster_response *r)
+{
+    g->s.node_count = MAX(r->brokers.n, 0);
+    g->s.nodes = arena_array(&g->a, (size_t)g->s.node_count + 1, sizeof *g->s.nodes);
+    CHECK(g->s.nodes != NULL);
+    for (int32_t i = 0; i < g->s.node_count; i++)
+        take_node(g, &r->brokers.v[i], &g->s.nodes[i]);
 }
 
 static void take_maintenance(struct gathering *g, const struct bytes *tag)
@@ -220,7 +243,7 @@ static bool ask_cluster(struct gathering *g, struct connection *c)
     take_quorum(g, quorum_log(quorum));
     g->s.members = (struct peer_members){0}; /* the previous node may be of another cluster */
     take_software(g, &members);
-    take_controllers(g, &members);
+    g->s.controllers = take_members(g, &members, true, &g->s.controller_count);
     g->view = view_of(&g->a, r);
     g->s.view = g->view.node_id >= 0 ? &g->view : NULL;
     g->s.healing =
@@ -229,11 +252,11 @@ static bool ask_cluster(struct gathering *g, struct connection *c)
             : NULL;
     mark_unreached_controllers(g);
     g->s.cluster_id = r->cluster_id;
-    g->s.node_count = MAX(r->brokers.n, 0);
-    g->s.nodes = arena_array(&g->a, (size_t)g->s.node_count + 1, sizeof *g->s.nodes);
-    CHECK(g->s.nodes != NULL);
-    for (int32_t i = 0; i < g->s.node_count; i++)
-        take_node(g, &r->brokers.v[i], &g->s.nodes[i]);
+    g->cluster = r;
+    if (endpoint_is_controller(c))
+        g->s.nodes = take_members(g, &members, false, &g->s.node_count);
+    else
+        take_brokers(g, r);
     take_maintenance(g, own_tag_find(r->unknown_tags, OWN_TAG_MAINTENANCE));
     return true;
 }
@@ -301,11 +324,12 @@ static struct connection *find_witness(struct gathering *g)
             errmsg_set(&g->error.why, "this node has been removed from the cluster; stop it");
             warn_of_address(g, &o->address);
         }
-        for (int32_t n = 0; best == NULL && g->knowledge != QUORUM_CURRENT && n < g->s.node_count;
-             n++)
-            (void)node_addresses_add(
-                &g->addresses,
-                arena_printf(&g->a, "%.*s:%d", STR_ARG(g->s.nodes[n].host), g->s.nodes[n].port));
+        for (int32_t n = 0;
+             best == NULL && g->knowledge != QUORUM_CURRENT && n < g->cluster->brokers.n; n++)
+            (void)node_addresses_add(&g->addresses,
+                                     arena_printf(&g->a, "%.*s:%d",
+                                                  STR_ARG(g->cluster->brokers.v[n].host),
+                                                  g->cluster->brokers.v[n].port));
         if (best == NULL || g->knowledge > best_knowledge ||
             (g->knowledge == best_knowledge && view_is_newer(&g->view, &best_view))) {
             best_view = g->view;
@@ -834,6 +858,33 @@ static void ask_nodes(struct gathering *g, struct connection *witness, bool fenc
     free(v);
 }
 
+/* A voter that does not respond gives only a warning, because it may admit no clients. */
+static void ask_voters(struct gathering *g)
+{
+    int count = MIN(MAX(g->cluster->brokers.n, 0), NODE_ADDRESSES_MAX);
+    const struct describe_cluster_response_describe_cluster_broker *voters = g->cluster->brokers.v;
+    struct connection_opening *v = xcalloc(NODE_ADDRESSES_MAX, sizeof *v);
+
+    for (int i = 0; i < count; i++) {
+        (void)snprintf(v[i].address.host, sizeof v->address.host, "%.*s", STR_ARG(voters[i].host));
+        v[i].address.port = voters[i].port;
+    }
+    open_all(g, v, count, GRACE_MS, g->query.answer_ms);
+    for (int i = 0; i < count; i++) {
+        const struct status_node n = {.id = voters[i].broker_id};
+        struct peer_members members;
+
+        g->error.why = v[i].why;
+        if (v[i].client == NULL || !ask_problems(g, v[i].client, &n, &members))
+            warn_of_address(g, &v[i].address);
+        else if (members.node_id == n.id)
+            take_certificates(g, n.id, &members);
+        connection_close(v[i].client);
+    }
+    free(v);
+    g->s.lacks_transactions = g->s.lacks_brokers = true;
+}
+
 /* ---- the whole report ---- */
 
 /* Nodes that have just failed may have been the quorum's majority, which shows only now. */
@@ -863,9 +914,13 @@ static bool gather(struct gathering *g, struct connection *c)
     }
     status_share_ask(c, &g->a, &g->s);
     g->skips_transactions = g->s.lacks_transactions = !status_quorum_is_current(&g->s);
-    ask_nodes(g, c, false);
-    ask_nodes(g, c, true);
-    status_ask_slow_nodes(&g->query, &g->s, &g->a);
+    if (endpoint_is_controller(c)) {
+        ask_voters(g);
+    } else {
+        ask_nodes(g, c, false);
+        ask_nodes(g, c, true);
+        status_ask_slow_nodes(&g->query, &g->s, &g->a);
+    }
     if (g->s.lacks_transactions && g->s.view != NULL)
         check_view_again(g, c);
     salvage_list_sort(&g->s.salvage);

@@ -53,6 +53,9 @@ static json_t *list_missing(const struct cluster_status *s)
     text_deinit(&t);
     if (s->lacks_transactions)
         json_array_append_new(parts, json_string("open transactions"));
+    if (s->lacks_brokers)
+        json_array_append_new(parts, json_string("links, salvage entries and the brokers' own "
+                                                 "findings; ask a broker's client listener"));
     return parts;
 }
 

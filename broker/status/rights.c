@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "broker/client/endpoint.h"
 #include "raft-meta/image/acl.h"
 #include "raft-meta/image/image.h"
 
@@ -17,7 +18,7 @@ static enum right describe_cluster(struct connection *c, struct arena *a, struct
     codec_init(&describe_cluster_request_desc, &q);
     q.include_cluster_authorized_operations = true;
 
-    const struct describe_cluster_response *r = connection_ask(c, API_DESCRIBE_CLUSTER, &q, a, why);
+    const struct describe_cluster_response *r = endpoint_describe(c, &q, a, why);
 
     if (r == NULL)
         return NO_RESPONSE;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/config/config_client_access.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_registry.h"
 #include "broker/config/config_tls.h"
@@ -70,15 +71,18 @@ static struct tls_handshakes *handshakes_of(struct tls_owner *o, struct loop *lo
     return s->handshakes;
 }
 
-static bool admit(struct tls_owner *o, struct stream *s, const char *user,
-                  struct tls_failure *failure)
+/* On a SASL_SSL listener, SASL decides the principal. */
+static void set_principal(struct tls_owner *o, struct stream *s)
 {
-    const struct tls_listener *l = CONTAINER_OF(o, struct tls_listener, owner);
+    const char *user = tls_stream_user(s);
 
-    /* On a SASL_SSL listener, SASL decides the principal. */
-    if (l->use == FOR_CLIENTS && l->protocol == SECURITY_SSL && user != NULL)
+    if (CONTAINER_OF(o, struct tls_listener, owner)->protocol == SECURITY_SSL && user != NULL)
         conn_set_principal(conn_of_stream(s), str_from(user), STR_EMPTY);
-    if (l->use != FOR_CONTROLLERS || config_tls_admits_peer(l->all->node->config, user))
+}
+
+static bool may_join(const struct tls_listener *l, const char *user, struct tls_failure *failure)
+{
+    if (config_tls_admits_peer(l->all->node->config, user))
         return true;
     failure->kind = "not a super user";
     (void)snprintf(failure->subject, sizeof failure->subject, "%s", user != NULL ? user : "");
@@ -86,6 +90,19 @@ static bool admit(struct tls_owner *o, struct stream *s, const char *user,
                "User:%s is not in super.users; without cluster.secret, only super users may join",
                failure->subject);
     return false;
+}
+
+static bool admit(struct tls_owner *o, struct stream *s, const char *user,
+                  struct tls_failure *failure)
+{
+    const struct tls_listener *l = CONTAINER_OF(o, struct tls_listener, owner);
+
+    if (l->use == FOR_CLIENTS)
+        set_principal(o, s);
+    /* If the peer may be a client, admits_node() decides after its first byte. */
+    return l->use != FOR_CONTROLLERS ||
+           config_client_access(l->all->node->config) != CLIENT_ACCESS_NONE ||
+           may_join(l, user, failure);
 }
 
 static void report_failure(struct tls_listener *l, const char *peer, const char *host,
@@ -117,6 +134,17 @@ static void on_failure(struct tls_owner *o, const struct stream *s, const char *
 {
     report_failure(CONTAINER_OF(o, struct tls_listener, owner), stream_peer(s), stream_peer_host(s),
                    dialed_host, failure);
+}
+
+static bool admits_node(struct stream_layer *layer, struct stream *s)
+{
+    struct tls_listener *l = CONTAINER_OF(layer, struct tls_listener, layer);
+    struct tls_failure failure = {0};
+
+    if (may_join(l, tls_stream_user(s), &failure))
+        return true;
+    on_failure(&l->owner, s, NULL, &failure);
+    return false;
 }
 
 /* ---- what others read ---- */
@@ -229,10 +257,13 @@ static struct stream_layer *add(struct tls_listeners *all, const char *name, int
         return NULL;
     all->count++;
     l->layer.wrap = wrap;
+    l->layer.admits_node = admits_node;
+    l->layer.detach = tls_stream_detach;
     l->reserved_layer.wrap = wrap_reserved;
     l->owner = (struct tls_owner){
         .handshakes_of = handshakes_of,
         .admit = admit,
+        .on_moved = set_principal,
         .on_failure = on_failure,
         .is_for_nodes = use == FOR_CLIENTS && connection_limits_spare(all->node->config, config),
         .accepts_plaintext =

@@ -404,7 +404,27 @@ static void tls_attach(struct stream *s)
 
     t->handshakes = t->owner->handshakes_of(t->owner, s->loop);
     stream_attach(t->inner, s->loop, on_socket_event, t);
-    tls_handshake_start(t);
+    if (t->state == TLS_HANDSHAKING)
+        tls_handshake_start(t);
+    else
+        t->owner->on_moved(t->owner, s);
+}
+
+bool tls_stream_detach(struct stream *s, stream_detach_fn *detach_socket)
+{
+    struct tls_stream *t = tls_of(s);
+
+    if (t->state != TLS_OPEN)
+        return false;
+    CHECK(t->wanted == 0 && !t->notice_is_posted && !t->is_away);
+    t->inner = detach_socket(t->inner);
+    s->loop = NULL;
+    return true;
+}
+
+const char *tls_stream_user(const struct stream *s)
+{
+    return tls_of(s)->user;
 }
 
 static void tls_want(struct stream *s, unsigned events)

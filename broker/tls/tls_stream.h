@@ -16,6 +16,7 @@
 
 #include "broker/tls/tls_context.h"
 #include "protocol/base/env.h"
+#include "protocol/base/stream_layer.h"
 
 #define TLS_HANDSHAKE_NS UINT64_C(10000000000)
 #define TLS_BEGUN_MAX    256
@@ -38,6 +39,8 @@ struct tls_owner {
      * certificate. To refuse the peer, it fills `failure` and returns false. */
     bool (*admit)(struct tls_owner *o, struct stream *s, const char *user,
                   struct tls_failure *failure);
+    /* The stream has been attached again after tls_stream_detach(). */
+    void (*on_moved)(struct tls_owner *o, struct stream *s);
     /* Not called for a peer that connects and closes without sending anything. */
     void (*on_failure)(struct tls_owner *o, const struct stream *s, const char *dialed_host,
                        const struct tls_failure *failure);
@@ -50,5 +53,9 @@ struct stream *tls_stream_new(struct tls_owner *owner, struct tls_context *conte
                               struct stream *inner, const char *dialed_host);
 /* The handshake of this new stream goes before those of clients. */
 void tls_stream_prefer(struct stream *s);
+/* After the handshake of an accepted stream: the user of the peer's certificate, or NULL. */
+const char *tls_stream_user(const struct stream *s);
+/* The `detach` of struct stream_layer. */
+bool tls_stream_detach(struct stream *s, stream_detach_fn *detach_socket);
 
 #endif

@@ -17,8 +17,8 @@ struct refusal_text {
 
 /* `text` is also what the peer is told. */
 static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
-    [REFUSED_BYTES] =
-        {"bytes", "does not speak the peer protocol (Kafka clients must use a client listener)"},
+    [REFUSED_BYTES] = {"bytes",
+                       "does not speak the peer protocol or Kafka's (check its security protocol)"},
     [REFUSED_TYPE] = {"type", "sends a frame of a type that is unknown or not yet allowed"},
     [REFUSED_LENGTH] = {"length", "sends a frame that is too long"},
     [REFUSED_CHECKSUM] = {"checksum", "sends a frame whose checksum is wrong"},
@@ -29,8 +29,9 @@ static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
     [REFUSED_OTHER_NODE] = {"other_node",
                             "is not the node that controller.quorum.voters names there"},
     [REFUSED_PROOF] = {"proof", "has another cluster.secret"},
-    [REFUSED_INSECURE] = {"insecure", "does not come from loopback, and there is no cluster.secret "
-                                      "(set the same one on all nodes)"},
+    [REFUSED_INSECURE] =
+        {"insecure", "does not come from loopback, and there is no cluster.secret "
+                     "(set the same one on all nodes); for a client, see controller.client.access"},
     [REFUSED_TOO_MANY] = {"too_many",
                           "exceeds the limit on connections to the controller listener"},
     [REFUSED_LATE] = {"late", "did not finish the handshake in time"},
@@ -57,7 +58,8 @@ static void conn_close(struct peer_conn *c)
         list_remove(&c->node);
         t->accepted_count--;
     }
-    stream_close(c->stream);
+    if (c->stream != NULL) /* or the client sink has it */
+        stream_close(c->stream);
     free(c->in);
     ioqueue_deinit(&c->out);
     while ((node = list_pop_front(&c->bulk)) != NULL) {
@@ -518,10 +520,32 @@ static void parse(struct peer_conn *c)
     }
 }
 
+/* Returns whether the connection goes on as a node's. No frame is parsed before these checks. */
+static bool sort_by_first_byte(struct peer_conn *c)
+{
+    struct transport *t = c->t;
+    struct stream *s = c->stream;
+    struct stream_layer *layer = t->o.layer;
+
+    c->awaits_first_byte = false;
+    if (t->clients.take != NULL && c->in[0] == 0) {
+        peer_conn_kill(c);
+        c->stream = NULL;
+        t->clients.take(t->clients.ctx, s);
+    } else if (!may_be_heard(t, s)) {
+        note_refusal(t, s, REFUSED_INSECURE);
+        peer_conn_kill(c);
+    } else if (layer != NULL && layer->admits_node != NULL && !layer->admits_node(layer, s)) {
+        peer_conn_kill(c);
+    }
+    return !c->dead;
+}
+
 /* The buffer grows with what has arrived, not with what a header promises. */
 static void read_some(struct peer_conn *c)
 {
     for (int i = 0; i < READS_PER_EVENT && !c->dead; i++) {
+        bool may_be_client = c->awaits_first_byte && c->t->clients.take != NULL;
         size_t n = 0;
         enum err e;
 
@@ -529,13 +553,16 @@ static void read_some(struct peer_conn *c)
             c->in_capacity = MAX(2 * c->in_capacity, c->in_size + READ_BYTES);
             c->in = xrealloc(c->in, c->in_capacity);
         }
-        e = stream_read(c->stream, c->in + c->in_size, c->in_capacity - c->in_size, &n);
+        e = stream_read(c->stream, c->in + c->in_size,
+                        may_be_client ? 1 : c->in_capacity - c->in_size, &n);
         if (e == ERR_AGAIN)
             return;
         if (e != ERR_NONE || n == 0) {
             peer_conn_kill(c);
             return;
         }
+        if (c->awaits_first_byte && !sort_by_first_byte(c))
+            return;
         counter_add(&c->t->bytes_in, n);
         c->in_size += n;
         if (c->phase == PHASE_OPEN) /* a large frame on a slow link is not silence */
@@ -568,6 +595,7 @@ static struct peer_conn *conn_new(struct transport *t, struct stream *s, struct 
     c->t = t;
     c->stream = s;
     c->peer = p;
+    c->awaits_first_byte = p == NULL;
     c->began_ns = c->heard_ns = c->pinged_ns = c->progress_ns = now_ns(t);
     ioqueue_init(&c->out);
     list_init(&c->bulk);
@@ -577,26 +605,47 @@ static struct peer_conn *conn_new(struct transport *t, struct stream *s, struct 
     return c;
 }
 
+/* The oldest of the host that has the most. So the clients of one host cannot end the handshake of
+ * a node on another. */
+static struct peer_conn *choose_stranger(struct peer_conn *const *strangers, int count)
+{
+    int chosen = 0;
+
+    for (int i = 0, most = 0; count - i > most; i++) {
+        const char *host = stream_peer_host(strangers[i]->stream);
+        int same = 0;
+
+        for (int k = i; k < count; k++)
+            same += strcmp(host, stream_peer_host(strangers[k]->stream)) == 0;
+        if (same > most) {
+            most = same;
+            chosen = i;
+        }
+    }
+    return strangers[chosen];
+}
+
 /* Whoever has not introduced himself gives way to the next. */
 static bool make_room(struct transport *t)
 {
-    struct peer_conn *oldest = NULL;
-    int strangers = 0;
+    struct peer_conn *strangers[STRANGERS_MAX];
+    int count = 0;
 
     list_for_each (node, &t->accepted) {
         struct peer_conn *c = list_entry(node, struct peer_conn, node);
 
-        if (c->phase == PHASE_OPEN)
-            continue;
-        strangers++;
-        oldest = oldest != NULL ? oldest : c;
+        if (c->phase != PHASE_OPEN && count < STRANGERS_MAX)
+            strangers[count++] = c;
     }
-    if (t->accepted_count < CONNECTIONS_MAX && strangers < STRANGERS_MAX)
+    if (t->accepted_count < CONNECTIONS_MAX && count < STRANGERS_MAX)
         return true;
-    if (oldest == NULL)
+    if (count == 0)
         return false;
-    note_refusal(t, oldest->stream, REFUSED_TOO_MANY);
-    conn_close(oldest);
+
+    struct peer_conn *chosen = choose_stranger(strangers, count);
+
+    note_refusal(t, chosen->stream, REFUSED_TOO_MANY);
+    conn_close(chosen);
     return true;
 }
 
@@ -604,9 +653,10 @@ static void on_accept(void *ctx, struct stream *s)
 {
     struct transport *t = ctx;
     struct peer_conn *c;
+    bool is_heard = t->clients.hears_all_hosts || may_be_heard(t, s);
 
-    if (!may_be_heard(t, s) || !make_room(t)) {
-        note_refusal(t, s, may_be_heard(t, s) ? REFUSED_TOO_MANY : REFUSED_INSECURE);
+    if (!is_heard || !make_room(t)) {
+        note_refusal(t, s, is_heard ? REFUSED_TOO_MANY : REFUSED_INSECURE);
         stream_close(s);
         return;
     }
@@ -787,8 +837,11 @@ enum err transport_new(const struct transport_options *o, const struct peer_stat
                        struct transport **out, struct errmsg *why)
 {
     struct transport *t = xcalloc(1, sizeof *t);
-    struct listen_options listen = {
-        .host = o->host, .port = o->port, .backlog = 64, .on_accept = on_accept, .ctx = t};
+    struct listen_options listen = {.host = o->host,
+                                    .port = o->port,
+                                    .backlog = LISTEN_BACKLOG,
+                                    .on_accept = on_accept,
+                                    .ctx = t};
     enum err e;
 
     *out = NULL;
@@ -847,6 +900,11 @@ void transport_free(struct transport *t)
     handshake_secret_free(t->secret);
     handshake_secret_free(t->previous_secret);
     free(t);
+}
+
+void transport_set_client_sink(struct transport *t, const struct client_sink *sink)
+{
+    t->clients = *sink;
 }
 
 int transport_port(const struct transport *t)

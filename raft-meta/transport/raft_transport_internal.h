@@ -7,6 +7,7 @@
 #ifndef FLUXMQ_RAFT_META_RAFT_TRANSPORT_INTERNAL_H
 #define FLUXMQ_RAFT_META_RAFT_TRANSPORT_INTERNAL_H
 
+#include "raft-meta/transport/client_sink.h"
 #include "raft-meta/transport/peer_handshake.h"
 #include "raft-meta/transport/raft_transport.h"
 #include "raft-meta/transport/round_trip.h"
@@ -16,6 +17,7 @@
 #define READS_PER_EVENT  16
 #define CONNECTIONS_MAX  1088 /* accepted ones */
 #define STRANGERS_MAX    64   /* of them, who have not yet said who they are */
+#define LISTEN_BACKLOG   1024 /* a burst of clients must not make the kernel drop a node's SYN */
 #define TOLD_MAX         256
 #define MISSED_MAX       256
 #define MS               1000000ull
@@ -84,7 +86,8 @@ struct peer_conn {
     struct peer *peer; /* whom we dialed, or NULL */
     enum phase phase;
     bool dead;
-    bool foreign; /* it belongs to another cluster */
+    bool awaits_first_byte; /* it was accepted, and may be a client's */
+    bool foreign;           /* it belongs to another cluster */
     struct peer_identity who;
     uint64_t voters_digest;
     struct handshake handshake;
@@ -127,6 +130,7 @@ struct peer {
 struct transport {
     struct transport_options o;
     struct listener *listener;
+    struct client_sink clients;
     struct handshake_secret *secret;          /* NULL: none */
     struct handshake_secret *previous_secret; /* NULL: none */
     uint64_t missed[MISSED_MAX]; /* hashes of the callers that have just failed to prove `secret` */

@@ -16,6 +16,7 @@
 #include "broker/events/recorder.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/cluster/dead_letter_configs.h"
+#include "broker/handlers/cluster/remote_configs.h"
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
@@ -92,6 +93,11 @@ static void judge(struct request *r, struct alteration *a, struct change *c)
 
     if (c->err != ERR_NONE)
         return;
+    if (!a->replace_all && remote_configs_match(r, c->type, c->name)) {
+        c->err = remote_configs_check(r, &c->stored_name, c->ops, c->op_count, &why);
+        c->message = admin_message(r, why.text);
+        return;
+    }
     c->err =
         config_check_alter(r->home->config, request_image(r), (enum config_resource)c->type,
                            c->stored_name, c->ops, c->op_count, a->replace_all, &a->memory, &why);

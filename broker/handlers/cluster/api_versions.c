@@ -1,5 +1,6 @@
 /* broker/handlers/cluster/api_versions.c -- ApiVersions: what this node can do. */
 #include "broker/context/node_context.h"
+#include "broker/network/controller_clients.h"
 #include "broker/network/dispatch.h"
 #include "broker/context/features.h"
 #include "broker/handlers/handlers.h"
@@ -103,6 +104,9 @@ void handle_api_versions(struct request *r)
 {
     const struct api_versions_request *in = r->body;
     struct api_versions_response *out;
+    bool is_controller = r->listener->controller;
+    bool is_admitted =
+        !is_controller || controller_clients_refusal(r->worker, r->principal) == NULL;
     int32_t n = 0;
 
     if (r->version > r->api->version_max || r->version < r->api->version_min) {
@@ -116,7 +120,7 @@ void handle_api_versions(struct request *r)
         request_send(r);
         return;
     }
-    out->error_code = err_to_wire(check_destination(r, in));
+    out->error_code = err_to_wire(is_admitted ? check_destination(r, in) : ERR_NONE);
     if (out->error_code != ERR_NONE) {
         request_send(r);
         return;
@@ -126,9 +130,12 @@ void handle_api_versions(struct request *r)
     for (size_t i = 0; i < api_count; i++) {
         const struct api_desc *api = api_at(i);
 
-        if (dispatch_has(r->worker, api))
+        if (dispatch_has(r->worker, api) && (!is_controller || controller_clients_may_call(api)))
             fill_range(&out->api_keys.v[n++], api);
     }
     out->api_keys.n = n;
-    fill_features(r, out);
+    if (is_admitted)
+        fill_features(r, out);
+    else
+        request_send(r); /* CC2 */
 }

@@ -105,14 +105,15 @@ static int32_t cluster_operations(const struct request *r, const struct image *i
 /* ---- partitions ---- */
 
 static enum err leader_error(const struct image *i, const struct partition_image *p,
-                             const char *listener, int16_t version, int32_t *leader)
+                             const struct listener_config *listener, int16_t version,
+                             int32_t *leader)
 {
     const struct broker_image *b = p->leader >= 0 ? image_broker(i, p->leader) : NULL;
 
     *leader = -1;
     if (b == NULL || b->fenced)
         return ERR_LEADER_NOT_AVAILABLE;
-    if (node_endpoint(b, listener) == NULL)
+    if (node_endpoint(b, listener->name) == NULL && !listener->controller)
         return version >= 6 ? ERR_LISTENER_NOT_FOUND : ERR_LEADER_NOT_AVAILABLE;
     *leader = p->leader;
     return ERR_NONE;
@@ -155,7 +156,7 @@ static bool fill_partition(struct request *r, const struct image *i,
 {
     out->partition_index = index;
     out->error_code =
-        err_to_wire(leader_error(i, p, request_listener(r)->name, r->version, &out->leader_id));
+        err_to_wire(leader_error(i, p, request_listener(r), r->version, &out->leader_id));
     out->leader_epoch = p->leader_epoch;
     return target_copy_ids(r, &out->replica_nodes, p->replicas, p->replica_count) &&
            target_copy_ids(r, &out->isr_nodes, p->isr, p->isr_count) &&
@@ -551,7 +552,7 @@ static bool describe_partition(
 {
     out->partition_index = index;
     out->error_code =
-        err_to_wire(leader_error(i, p, request_listener(r)->name, INT16_MAX, &out->leader_id));
+        err_to_wire(leader_error(i, p, request_listener(r), INT16_MAX, &out->leader_id));
     out->leader_epoch = p->leader_epoch;
     return target_copy_ids(r, &out->replica_nodes, p->replicas, p->replica_count) &&
            target_copy_ids(r, &out->isr_nodes, p->isr, p->isr_count) &&
@@ -837,37 +838,18 @@ static bool add_members(struct request *r, const struct image *i)
            own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, &all);
 }
 
-void handle_describe_cluster(struct request *r)
+/* False: there is no memory. */
+static bool add_brokers(struct request *r, const struct image *i)
 {
     const struct describe_cluster_request *in = r->body;
-    struct describe_cluster_response *out = request_response(r);
-    const struct image *i = request_keep_image(r);
+    struct describe_cluster_response *out = r->response;
     const char *listener = request_listener(r)->name;
     int32_t n = 0;
 
-    if (share_calls_take(r))
-        return;
-    out->endpoint_type = ENDPOINT_BROKERS;
-    if (in->endpoint_type != ENDPOINT_BROKERS) {
-        out->error_code =
-            err_to_wire(in->endpoint_type == ENDPOINT_CONTROLLERS ? ERR_MISMATCHED_ENDPOINT_TYPE
-                                                                  : ERR_UNSUPPORTED_ENDPOINT_TYPE);
-        out->error_message = request_text(
-            r,
-            in->endpoint_type == ENDPOINT_CONTROLLERS
-                ? "The request was sent to an endpoint of type BROKER, but we wanted an endpoint "
-                  "of type CONTROLLER"
-                : "Unsupported endpoint type %d",
-            (int)in->endpoint_type);
-        request_send(r);
-        return;
-    }
-    out->cluster_id = image_cluster_id(i);
     out->controller_id = controller_of(r, i);
-    if (in->include_cluster_authorized_operations)
-        out->cluster_authorized_operations = cluster_operations(r, i);
-    REQUEST_ARRAY(r, out->brokers, shown_count(i, listener, in->include_fenced_brokers),
-                  describe_cluster_response_describe_cluster_broker);
+    if (!CODEC_ARRAY(&r->arena, out->brokers, shown_count(i, listener, in->include_fenced_brokers),
+                     describe_cluster_response_describe_cluster_broker))
+        return false;
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id)) {
         const struct endpoint_image *e = node_endpoint(b, listener);
@@ -879,12 +861,80 @@ void handle_describe_cluster(struct request *r)
         out->brokers.v[n].port = e->port;
         out->brokers.v[n].rack = b->rack;
         out->brokers.v[n].is_fenced = b->fenced;
-        if (!tell_state(r, b, &out->brokers.v[n++])) {
-            request_overflow(r);
-            return;
-        }
+        if (!tell_state(r, b, &out->brokers.v[n++]))
+            return false;
     }
-    if (!add_members(r, i) || !traffic_add(r) || !node_view_add(r) || !healing_view_add(r))
+    return true;
+}
+
+/* A node whose directory is being replaced has two entries, and is listed once. */
+static bool add_voters(struct request *r, const struct image *i)
+{
+    struct describe_cluster_response *out = r->response;
+    struct quorum_view quorum;
+    int32_t n = 0;
+
+    raft_node_quorum(r->home->raft, &quorum);
+    out->endpoint_type = ENDPOINT_CONTROLLERS;
+    if (!CODEC_ARRAY(&r->arena, out->brokers, image_voter_count(i),
+                     describe_cluster_response_describe_cluster_broker))
+        return false;
+    for (const struct voter_image *v = image_voter_next(i, 0); v != NULL;
+         v = image_voter_next(i, v->raft_id)) {
+        if (v->port == 0 || v != image_voter_of_node(i, v->node_id))
+            continue;
+        if (v->node_id == quorum.leader_id)
+            out->controller_id = v->node_id;
+        out->brokers.v[n].broker_id = v->node_id;
+        out->brokers.v[n].host = v->host;
+        out->brokers.v[n++].port = v->port;
+    }
+    out->brokers.n = n;
+    return true;
+}
+
+/* KIP-919. As in Kafka, a controller asks for Alter, although the request changes nothing. */
+static enum err check_endpoint(struct request *r, struct str *message)
+{
+    const struct describe_cluster_request *in = r->body;
+    bool is_controller = request_listener(r)->controller;
+
+    if (is_controller && authorize_cluster(r, ACL_ALTER) != ERR_NONE) {
+        *message =
+            STR_LIT("The principal needs Alter on the cluster to use a controller listener.");
+        return ERR_CLUSTER_AUTHORIZATION_FAILED;
+    }
+    if (in->endpoint_type == (is_controller ? ENDPOINT_CONTROLLERS : ENDPOINT_BROKERS))
+        return ERR_NONE;
+    if (in->endpoint_type != ENDPOINT_BROKERS && in->endpoint_type != ENDPOINT_CONTROLLERS) {
+        *message = request_text(r, "Unsupported endpoint type %d", (int)in->endpoint_type);
+        return ERR_UNSUPPORTED_ENDPOINT_TYPE;
+    }
+    *message = request_text(
+        r, "The request was sent to an endpoint of type %s, but we wanted an endpoint of type %s",
+        is_controller ? "CONTROLLER" : "BROKER", is_controller ? "BROKER" : "CONTROLLER");
+    return r->version == 0 ? ERR_INVALID_REQUEST : ERR_MISMATCHED_ENDPOINT_TYPE;
+}
+
+void handle_describe_cluster(struct request *r)
+{
+    const struct describe_cluster_request *in = r->body;
+    struct describe_cluster_response *out = request_response(r);
+    const struct image *i = request_keep_image(r);
+    bool is_controller = request_listener(r)->controller;
+
+    if (!is_controller && share_calls_take(r))
+        return;
+    out->error_code = err_to_wire(check_endpoint(r, &out->error_message));
+    if (out->error_code != ERR_NONE) {
+        request_send(r);
+        return;
+    }
+    out->cluster_id = image_cluster_id(i);
+    if (in->include_cluster_authorized_operations)
+        out->cluster_authorized_operations = cluster_operations(r, i);
+    if (!(is_controller ? add_voters(r, i) : add_brokers(r, i)) || !add_members(r, i) ||
+        !traffic_add(r) || !node_view_add(r) || !healing_view_add(r))
         request_overflow(r);
     else
         own_calls_serve_and_send(r);

@@ -1,5 +1,6 @@
 #include "broker/handlers/cluster/own_calls.h"
 
+#include "broker/config/config.h"
 #include "broker/handlers/cluster/backup.h"
 #include "broker/handlers/cluster/events_admin.h"
 #include "broker/handlers/cluster/kept_admin.h"
@@ -65,6 +66,8 @@ void own_calls_serve_and_send(struct request *r)
 
     for (const struct own_call *c = CALLS; c < CALLS + ARRAY_COUNT(CALLS); c++) {
         if (own_tag_find(in->unknown_tags, c->tag) == NULL)
+            continue;
+        if (request_listener(r)->controller && c->tag != OWN_TAG_EVENTS) /* CC1 */
             continue;
 
         enum err denied = c->authorize(r);

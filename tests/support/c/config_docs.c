@@ -79,7 +79,7 @@ static const struct subject working_subjects[] = {
      "sasl.oauthbearer.*,sasl.login.*"},
     {"Security between nodes", "See [the guide](../security/between-nodes.md).",
      "cluster.secret,cluster.previous.secret,allow.insecure.peers,controller.plaintext.mode,"
-     "sasl.mechanism.controller.protocol"},
+     "controller.client.access,sasl.mechanism.controller.protocol"},
     {"ACLs, quotas and the audit log",
      "See [Authorization](../security/authorization.md), [Quotas](../security/quotas.md) and\n"
      "[the audit log](../security/audit-log.md).",
