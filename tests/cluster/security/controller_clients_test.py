@@ -10,6 +10,7 @@ import pytest
 
 from tests.cluster.operations.separate_roles import SeparateRoles, wait_for_ready_route
 from tests.cluster.security.tls_nodes import HOSTS, logged
+from tests.support.harness import netns
 from tests.support.harness.broker import Broker, NotReady
 from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import PATIENCE, SECRET, Cluster
@@ -216,6 +217,20 @@ def test_clients_leave_room_for_nodes(fluxmq):
         assert describe(clients[0])["ControllerId"] == 1
 
 
+@pytest.mark.root
+def test_admitting_remote_clients_admits_no_remote_node(fluxmq):
+    netns.unshare()
+    net = netns.Network(1)
+    with Broker(fluxmq, properties={KEY: "all", "controller.quorum.voters": ""}, **net.place(1)).start() as node:
+        with connect(node) as conn:
+            cluster_id = describe(conn)["ClusterId"]
+            assert cluster_id
+        with connect(node) as conn:
+            conn.sock.sendall(peer.frame(peer.HELLO, peer.hello(cluster_id, 2, bytes(range(16)))))
+            assert sasl.is_closed(conn)
+        assert logged(node, "does not come from loopback")
+
+
 def test_a_burst_from_one_host_spares_the_handshake_of_another(broker):
     def dial(host):
         return held.enter_context(socket.create_connection((broker.host, broker.controller_port), PATIENCE, (host, 0)))
@@ -230,6 +245,7 @@ def test_a_burst_from_one_host_spares_the_handshake_of_another(broker):
 
 
 @pytest.mark.slow
+@pytest.mark.old_release
 def test_an_upgrade_admits_no_client_until_the_level_is_raised(fluxmq, old_fluxmq):
     def log_in():
         conn = connect(node)

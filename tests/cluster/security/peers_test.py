@@ -128,7 +128,7 @@ class Strangers:
 
     def random_bytes(self, rng, _):
         data = rng.randbytes(rng.randrange(1, 3000))
-        return bytes([data[0] & 0x7F]) + data[1:], "closed"  # not our magic
+        return bytes([data[0] & 0x7F or 1]) + data[1:], "closed"  # neither our magic nor a Kafka client's zero
 
     def cut_short(self, rng, said):
         return said[:rng.randrange(1, HEADER + 20)], "did not finish the handshake in time"
