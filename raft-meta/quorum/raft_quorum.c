@@ -555,10 +555,15 @@ void quorum_update(struct raft_node *n)
     make_view(n, &v);
     view_age_fill(n, &v.contact);
     mutex_lock(&n->view_lock);
+
+    bool observers_changed = v.observer_count != n->view.observer_count;
+
     copy_view(&n->view, &v);
     mutex_unlock(&n->view_lock);
     if (n->transport == NULL)
         return;
+    if (observers_changed && node_leads(n)) /* a new broker serves before the next VIEW_MS */
+        tell_view(n, &v);
     fill_state(n, &state);
     if (!peer_state_eq(&state, &n->told)) {
         memcpy(&n->told, &state, sizeof state);

@@ -201,6 +201,15 @@ def test_dedicated_controllers_serve_without_a_broker(fluxmq):
         assert response["Results"][0]["Configs"][0]["Value"] == "77"
 
 
+def test_a_new_broker_knows_the_quorum_when_it_serves(fluxmq):
+    with Cluster(1, fluxmq=fluxmq) as cluster:
+        cluster.start()
+        for i in (2, 3, 4):
+            cluster.add(i)
+            cluster.start([i])
+            assert i in cluster.ask(wire.describe_quorum, [i]).observers
+
+
 def test_clients_leave_room_for_nodes(fluxmq):
     with Cluster(1, {KEY: "all"}, fluxmq=fluxmq) as cluster, contextlib.ExitStack() as held:
         cluster.start()
