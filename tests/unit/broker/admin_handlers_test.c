@@ -13,6 +13,7 @@
 #include "broker/config/config_tier.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/cluster/dead_letter_configs.h"
+#include "broker/handlers/cluster/remote_configs.h"
 #include "broker/replicas/dir_mover.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/kept_rules.h"
@@ -188,6 +189,20 @@ bool scrubber_finding(struct scrubber *s, const struct log_identity *id,
 {
     (void)s, (void)id, (void)out;
     return false;
+}
+
+/* These tests use a client listener. */
+bool remote_configs_match(UNUSED const struct request *r, UNUSED int8_t type,
+                          UNUSED struct str name)
+{
+    return false;
+}
+
+enum err remote_configs_check(UNUSED struct request *r, UNUSED struct str *name,
+                              UNUSED struct config_op *ops, UNUSED int32_t count,
+                              UNUSED struct errmsg *why)
+{
+    return ERR_UNKNOWN_SERVER_ERROR;
 }
 
 enum err config_check_alter(const struct config *c, const struct image *i,
