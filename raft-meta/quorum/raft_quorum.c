@@ -543,6 +543,17 @@ static bool peer_state_eq(const struct peer_state *a, const struct peer_state *b
     return true;
 }
 
+/* Whether an observer has come or gone, or its offset has become known or unknown. */
+static bool observers_differ(const struct quorum_view *a, const struct quorum_view *b)
+{
+    if (a->observer_count != b->observer_count)
+        return true;
+    for (int i = 0; i < a->observer_count; i++)
+        if ((a->observers[i].log_end_offset < 0) != (b->observers[i].log_end_offset < 0))
+            return true;
+    return false;
+}
+
 void quorum_update(struct raft_node *n)
 {
     struct peer_state state;
@@ -556,7 +567,7 @@ void quorum_update(struct raft_node *n)
     view_age_fill(n, &v.contact);
     mutex_lock(&n->view_lock);
 
-    bool observers_changed = v.observer_count != n->view.observer_count;
+    bool observers_changed = observers_differ(&v, &n->view);
 
     copy_view(&n->view, &v);
     mutex_unlock(&n->view_lock);

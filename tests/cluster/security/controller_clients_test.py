@@ -207,7 +207,7 @@ def test_a_new_broker_knows_the_quorum_when_it_serves(fluxmq):
         for i in (2, 3, 4):
             cluster.add(i)
             cluster.start([i])
-            assert i in cluster.ask(wire.describe_quorum, [i]).observers
+            assert cluster.ask(wire.describe_quorum, [i]).observers[i][1] > 0
 
 
 def test_clients_leave_room_for_nodes(fluxmq):
