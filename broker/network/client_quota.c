@@ -404,34 +404,13 @@ void client_quota_refund_partitions(struct request *r, int64_t count)
 
 /* ---- the response ---- */
 
-static double fetched_bytes(const struct fetch_response *out)
+/* As in Kafka, the whole response counts, so a client that polls without a pause is throttled too.
+ * A share consumer pays for a whole batch, even if only one of its records was acquired. */
+static double response_bytes(const struct request *r)
 {
-    double bytes = 0;
+    size_t size = codec_size(r->api->response, r->version, r->response);
 
-    for (int32_t t = 0; t < out->responses.n; t++) {
-        for (int32_t p = 0; p < out->responses.v[t].partitions.n; p++) {
-            const struct records *records = &out->responses.v[t].partitions.v[p].records;
-
-            bytes += records->queue != NULL ? (double)records->queue->bytes_total
-                                            : (double)MAX(records->len, 0);
-        }
-    }
-    return bytes;
-}
-
-/* A batch counts in full, even if only one of its records was acquired. */
-static double share_fetched_bytes(const struct share_fetch_response *out)
-{
-    double bytes = 0;
-
-    for (int32_t t = 0; t < out->responses.n; t++) {
-        for (int32_t p = 0; p < out->responses.v[t].partitions.n; p++) {
-            const struct ioqueue *batches = out->responses.v[t].partitions.v[p].records.queue;
-
-            bytes += batches != NULL ? (double)batches->bytes_total : 0;
-        }
-    }
-    return bytes;
+    return size != SIZE_MAX ? (double)size : 0;
 }
 
 void client_quota_settle(struct request *r)
@@ -439,10 +418,9 @@ void client_quota_settle(struct request *r)
     const struct client_quotas *q = r->quotas;
     uint64_t now_ns = request_now_ns(r);
 
-    if (r->api->key == API_FETCH && q->buckets[QUOTA_FETCH] != NULL)
-        throttle(r, charge(q, QUOTA_FETCH, fetched_bytes(r->response), now_ns), now_ns);
-    else if (r->api->key == API_SHARE_FETCH && q->buckets[QUOTA_FETCH] != NULL)
-        throttle(r, charge(q, QUOTA_FETCH, share_fetched_bytes(r->response), now_ns), now_ns);
+    if ((r->api->key == API_FETCH || r->api->key == API_SHARE_FETCH) &&
+        q->buckets[QUOTA_FETCH] != NULL)
+        throttle(r, charge(q, QUOTA_FETCH, response_bytes(r), now_ns), now_ns);
     throttle(r, request_time_debt_ns(q, now_ns), now_ns);
     if (r->throttled_until_ns > now_ns)
         r->throttle_ms = (int32_t)MIN((r->throttled_until_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS,

@@ -206,6 +206,11 @@ def fetching(cluster):
         check(size == 0 and throttle_ms > 4_000_000, "reconnecting brings no records",
               (throttle_ms, size))
 
+    set_quota(cluster, {"client-id": "poller"}, consumer_byte_rate=1)
+    with client(cluster, "poller") as conn:
+        throttle_ms = call(conn, "Fetch", 12, {"Topics": []})["ThrottleTimeMs"]
+        check(throttle_ms > 0, "a response without records counts too", throttle_ms)
+
     # Followers are User:ANONYMOUS too, and acks=all needs them to fetch.
     set_quota(cluster, {"user": None}, consumer_byte_rate=1)
     with client(cluster, "writer") as conn:
