@@ -463,9 +463,7 @@ void replica_reports_on_topics_changed(struct replica_reports *m)
 
 static bool are_homes_due(const struct replica_reports *m, const struct image *i)
 {
-    const struct broker_image *me = image_broker(i, m->node->config->node_id);
-
-    if (me != NULL && me->is_cordoned != dir_rules_all_cordoned(m->node, i))
+    if (dir_rules_owes_cordon(m->node, i))
         return true;
     return (!m->homes_are_told || dir_refill_is_busy(m->node->dir_refill)) &&
            m->homes_looked_at != replica_manager_added(m->node->replicas);

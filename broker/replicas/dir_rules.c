@@ -32,6 +32,13 @@ bool dir_rules_all_cordoned(const struct node *n, const struct image *i)
     return has_cordoned;
 }
 
+bool dir_rules_owes_cordon(const struct node *n, const struct image *i)
+{
+    const struct broker_image *me = image_broker(i, n->config->node_id);
+
+    return me != NULL && me->is_cordoned != dir_rules_all_cordoned(n, i);
+}
+
 bool dir_rules_is_electable(const struct partition_image *p, int32_t node_id)
 {
     bool member = false;

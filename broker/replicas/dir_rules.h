@@ -14,6 +14,8 @@ bool dir_rules_apply(const struct image *i);
 bool dir_rules_is_target(const struct node *n, const struct image *i, int index);
 /* Whether every directory that has not failed is cordoned. */
 bool dir_rules_all_cordoned(const struct node *n, const struct image *i);
+/* Whether the node's registration still says otherwise. */
+bool dir_rules_owes_cordon(const struct node *n, const struct image *i);
 /* Whether the node is in the ISR or the ELR. */
 bool dir_rules_is_electable(const struct partition_image *p, int32_t node_id);
 /* DM5: whether this node may give up its log of the partition and begin an empty one. */

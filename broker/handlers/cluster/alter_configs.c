@@ -10,6 +10,7 @@
 #include <strings.h>
 
 #include "broker/config/config.h"
+#include "broker/config/config_cordon.h"
 #include "broker/config/config_spellings.h"
 #include "broker/context/node_context.h"
 #include "broker/context/share_topic.h"
@@ -20,12 +21,15 @@
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
+#include "broker/replicas/dir_rules.h"
 #include "broker/tls/tls_listeners.h"
+#include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/mirror_configs.h"
 
 #define ALTER_TIMEOUT_MS 30000
+#define CORDON_POLL_NS   20000000u
 
 /* One resource of either request. */
 struct change {
@@ -51,7 +55,7 @@ struct alteration {
     struct arena memory; /* of the command */
     /* The change of this broker's own configs, if there is one, and whether its TLS listeners can
      * use it. */
-    const struct change *own;
+    struct change *own;
     enum err tls_err;
     struct errmsg tls_why;
 };
@@ -299,6 +303,46 @@ static void on_certificates_reloaded(struct message *m)
     admin_send_when_followed(CONTAINER_OF(m, struct request, message));
 }
 
+/* The controller places replicas by a broker's registration, which the broker changes with a
+ * command of its own. Invariant: a confirmed cordon holds for the next topic. */
+static bool is_cordon_pending(struct request *r, const struct alteration *a)
+{
+    bool may_change = a->replace_all;
+
+    if (a->own == NULL || a->own->err != ERR_NONE || a->validate_only)
+        return false;
+    for (int32_t n = 0; n < a->own->op_count; n++)
+        may_change = may_change || str_eq_lit(a->own->ops[n].key, CORDON_KEY);
+    return may_change && dir_rules_owes_cordon(r->home, request_image(r));
+}
+
+static void respond(struct request *r)
+{
+    struct alteration *a = r->handler_state;
+
+    if (r->conn != NULL && is_cordon_pending(r, a)) {
+        uint64_t now_ns = request_now_ns(r);
+
+        if (now_ns < r->started_ns + ns_of_ms(ALTER_TIMEOUT_MS)) {
+            request_park(r, now_ns + CORDON_POLL_NS, respond);
+            return;
+        }
+        a->own->err = ERR_REQUEST_TIMED_OUT;
+        a->own->message =
+            STR_LIT("The change is stored, but the controller does not follow " CORDON_KEY " yet.");
+    }
+    a->answer(r, a);
+    if (a->proposed > 0 && a->own != NULL && r->home->tls != NULL) {
+        /* A confirmed store is in use, and the next start will use it too. */
+        r->message.run = on_certificates_reloaded;
+        tls_listeners_after_reload(r->home->tls, r->worker->loop, &r->message);
+    } else if (a->proposed > 0) {
+        admin_send_when_followed(r);
+    } else {
+        request_send(r);
+    }
+}
+
 static void make_command(struct request *r)
 {
     struct alteration *a = r->handler_state;
@@ -326,16 +370,7 @@ static void make_command(struct request *r)
         request_propose(r, command, ALTER_TIMEOUT_MS, on_altered);
         return;
     }
-    a->answer(r, a);
-    if (a->proposed > 0 && a->own != NULL && r->home->tls != NULL) {
-        /* A confirmed store is in use, and the next start will use it too. */
-        r->message.run = on_certificates_reloaded;
-        tls_listeners_after_reload(r->home->tls, r->worker->loop, &r->message);
-    } else if (a->proposed > 0) {
-        admin_send_when_followed(r);
-    } else {
-        request_send(r);
-    }
+    respond(r);
 }
 
 static void propose_next(struct request *r)

@@ -151,9 +151,9 @@ def check_protocol(c):
     c.create("u", 1, 1)
     arrives(node, 1, "u")
     assert configure(node, CORDON, "*") == 0
-    patiently(lambda: creation_error(node) == INVALID_FACTOR, what="no placement")
+    assert creation_error(node) == INVALID_FACTOR
     assert configure(node, CORDON, "") == 0
-    patiently(lambda: creation_error(node) == 0, what="a placement")
+    assert creation_error(node) == 0
 
     assert (alter(node, 0), place(node)) == (0, (1, 0))
     assert described(node)[0]["Topics"][0]["Partitions"][0]["OffsetLag"] > 0
@@ -187,7 +187,7 @@ def test_a_static_cordon(fluxmq):
         # Kafka 4.3.1 still accepts this.
         assert creation_error(c.nodes[1], Assignments=[{"PartitionIndex": 0, "BrokerIds": [1]}]) == INVALID_ASSIGNMENT
         assert configure(c.nodes[1], CORDON, "") == 0
-        patiently(lambda: creation_error(c.nodes[1]) == 0, what="a placement")
+        assert creation_error(c.nodes[1]) == 0
     with pytest.raises(NotReady, match="entries of log.dirs"), two_dirs(1, {CORDON: "/missing"}, fluxmq=fluxmq):
         pass
 

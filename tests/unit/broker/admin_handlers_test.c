@@ -15,6 +15,7 @@
 #include "broker/handlers/cluster/dead_letter_configs.h"
 #include "broker/handlers/cluster/remote_configs.h"
 #include "broker/replicas/dir_mover.h"
+#include "broker/replicas/dir_rules.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/kept_rules.h"
 #include "broker/replicas/repair_rules.h"
@@ -108,6 +109,13 @@ bool config_controller_allows_deletion(const struct config *c, const struct imag
 {
     (void)i;
     return c->delete_topic_enable;
+}
+
+bool dir_rules_owes_cordon(const struct node *n, const struct image *i)
+{
+    (void)n;
+    (void)i;
+    return false;
 }
 
 void config_cleaner(const struct config *c, const struct image *i, struct cleaner_config *out)
