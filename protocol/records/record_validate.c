@@ -238,10 +238,10 @@ static enum err check_records(const struct record_validation *rules, struct reco
         return refuse_structure(v, err);
     if (late)
         return refuse(v, ERR_INVALID_TIMESTAMP,
-                      "one or more records have been rejected due to invalid timestamp");
+                      "One or more records have been rejected due to invalid timestamp");
     if (v->record_error_count > 0)
         return refuse(v, ERR_INVALID_RECORD,
-                      "one or more records have been rejected: a compacted topic needs keys");
+                      "One or more records have been rejected: a compacted topic needs keys");
     return ERR_NONE;
 }
 
@@ -308,7 +308,7 @@ void record_error_text(const struct record_error *e, const struct record_validat
 {
     switch (e->kind) {
     case RECORD_ERROR_NO_KEY:
-        snprintf(out, size, "A compacted topic does not take a record without a key");
+        snprintf(out, size, "Compacted topic cannot accept message without key");
         return;
     case RECORD_ERROR_TIMESTAMP:
         snprintf(out, size,

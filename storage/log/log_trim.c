@@ -360,8 +360,24 @@ void log_tier_evict(struct log *l, int64_t high_watermark)
     log_kick(l);
 }
 
+struct expiry {
+    const struct log_observer *observer;
+    bool has_kept;
+};
+
+static bool keeps_expired(void *ctx, int64_t producer_id)
+{
+    struct expiry *e = ctx;
+    bool keeps = e->observer->keeps_producer != NULL &&
+                 e->observer->keeps_producer(e->observer->ctx, producer_id);
+
+    e->has_kept |= keeps;
+    return keeps;
+}
+
 int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
 {
+    struct expiry expiry = {.observer = &l->observer};
     int count = 0;
 
     log_tier_date_segments(l);
@@ -375,8 +391,8 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
             set_start(l, start);
         if (log_has_own_producers(l)) {
             producer_state_expire_unless(log_own_producers(l), env_now_ns(l->env),
-                                         l->config->producer_id_expiration_ms,
-                                         l->observer.keeps_producer, l->observer.ctx);
+                                         l->config->producer_id_expiration_ms, keeps_expired,
+                                         &expiry);
             producer_state_forget_markers(log_own_producers(l), offset_limit);
         }
         mutex_unlock(&l->lock);
@@ -385,6 +401,8 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
             tell_start(l);
     }
     log_unlock_upkeep(l);
+    if (expiry.has_kept) /* Its marker stays due until it is synced. */
+        log_request_sync(l);
     log_kick(l);
     return count;
 }

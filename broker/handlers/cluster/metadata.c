@@ -557,7 +557,8 @@ static bool describe_partition(
     return target_copy_ids(r, &out->replica_nodes, p->replicas, p->replica_count) &&
            target_copy_ids(r, &out->isr_nodes, p->isr, p->isr_count) &&
            target_copy_ids(r, &out->eligible_leader_replicas, p->elr, p->elr_count) &&
-           target_copy_ids(r, &out->last_known_elr, p->last_known_elr, p->last_known_elr_count) &&
+           target_copy_ids(r, &out->last_known_elr, p->last_known_elr,
+                           p->leader < 0 ? p->last_known_elr_count : 0) &&
            copy_offline(r, &out->offline_replicas, i, p);
 }
 

@@ -243,7 +243,8 @@ static void the_topics_rules_hold(void **state)
     expect_error(f, 0, ERR_INVALID_TIMESTAMP);
     assert_int_equal(answer(f, 0)->record_errors.n, 3);
     assert_int_equal(answer(f, 0)->record_errors.v[2].batch_index, 2);
-    assert_true(answer(f, 0)->error_message.len > 0);
+    assert_true(str_eq_lit(answer(f, 0)->error_message,
+                           "One or more records have been rejected due to invalid timestamp"));
 }
 
 /* A partition that is named twice is stored once; the second is refused, not silently dropped. */

@@ -308,6 +308,22 @@ static void a_producer_with_a_due_marker_does_not_expire(void **state)
     assert_int_equal(log_producer(f->log, 9).coordinator_epoch, 4);
 }
 
+static void a_marker_that_delays_an_expiry_is_synced(void **state)
+{
+    struct log_fixture *f = *state;
+
+    f->config.producer_id_expiration_ms = 1;
+    log_configure(f->log, &f->config);
+    log_observe(f->log, &(struct log_observer){.keeps_producer = keeps_nine});
+    end(f, 9, true, 4);
+    for (int64_t durable = 0; durable <= 1; durable++) {
+        (void)log_maintain(f->log, 1, f->t.unix_ms);
+        (void)test_env_run(&f->t);
+        assert_int_equal(log_durable_end_offset(f->log), durable);
+        f->t.now_ns += 1000000u;
+    }
+}
+
 /* M43 */
 static void a_flood_of_producers_does_not_push_a_serial_out(void **state)
 {
@@ -432,6 +448,7 @@ int main(void)
         TEST(the_last_stable_offset_is_not_below_the_log_start),
         TEST(open_transactions_stay_in_order),
         TEST(a_producer_with_a_due_marker_does_not_expire),
+        TEST(a_marker_that_delays_an_expiry_is_synced),
         TEST(a_flood_of_producers_does_not_push_a_serial_out),
         TEST(a_follower_that_starts_late_learns_the_replicated_serials),
         TEST(no_epoch_keeps_a_marker_out),
