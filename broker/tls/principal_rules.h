@@ -9,11 +9,7 @@
 #ifndef FLUXMQ_BROKER_TLS_PRINCIPAL_RULES_H
 #define FLUXMQ_BROKER_TLS_PRINCIPAL_RULES_H
 
-#include "protocol/base/bytes.h"
-#include "protocol/base/err.h"
-
-#define PRINCIPAL_RULES_MAX      256
-#define PRINCIPAL_NAME_BYTES_MAX 4096 /* of a distinguished name, and of what it is mapped to */
+#include "broker/security/name_rewrite.h"
 
 struct principal_rules;
 

@@ -1,4 +1,4 @@
-#include "broker/tls/java_pattern.h"
+#include "broker/security/java_pattern.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -1,12 +1,12 @@
-/* broker/tls/java_pattern.h -- rewrites a pattern of java.util.regex in the syntax of RE2.
+/* broker/security/java_pattern.h -- rewrites a pattern of java.util.regex in the syntax of RE2.
  *
  * Kafka reads ssl.principal.mapping.rules with Java's patterns. RE2 refuses most of what it lacks,
  * but it reads a class within a class and `&&` as plain characters, which gives another principal.
  *
  * Thread: any; nothing here has state.
  */
-#ifndef FLUXMQ_BROKER_TLS_JAVA_PATTERN_H
-#define FLUXMQ_BROKER_TLS_JAVA_PATTERN_H
+#ifndef FLUXMQ_BROKER_SECURITY_JAVA_PATTERN_H
+#define FLUXMQ_BROKER_SECURITY_JAVA_PATTERN_H
 
 #include "protocol/base/bytes.h"
 
