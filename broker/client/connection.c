@@ -22,6 +22,7 @@
 
 struct connection {
     int fd;
+    char host[sizeof((struct node_address *)NULL)->host];
     SSL *ssl; /* NULL: plaintext */
     struct tls_failure tls_failure;
     enum client_failure failure;
@@ -371,6 +372,7 @@ static bool log_in(struct connection *c, struct errmsg *why)
     struct arena a;
     bool ok = true;
 
+    sasl_client_use_kerberos(sasl, c->security->kerberos, c->host, c->security->cancelled);
     ioqueue_init(&q);
     arena_init(&a, CLIENT_ANSWER_SIZE_MAX);
     while (ok && !sasl_client_is_done(sasl)) {
@@ -477,6 +479,7 @@ static void begin_opening(const struct client_security *security, struct connect
     struct connection *c = xcalloc(1, sizeof *c);
 
     *c = (struct connection){.fd = -1, .security = security, .answer_ms = answer_ms_of(security)};
+    memcpy(c->host, o->address.host, sizeof c->host);
     o->client = c;
     if (security->inside != NULL && security->inside->is_unreachable != NULL &&
         security->inside->is_unreachable(security->inside->ctx, o->address.host, o->address.port,

@@ -8,6 +8,7 @@
 
 #include "broker/config/config_keys.h"
 #include "broker/os/cli_machine.h"
+#include "broker/security/kerberos_login.h"
 #include "broker/security/sasl_client.h"
 #include "broker/tls/tls_context.h"
 #include "broker/tls/tls_http.h"
@@ -121,6 +122,8 @@ static enum err load_sasl(struct client_security *s, struct errmsg *why)
     if (sasl_read_login(&source, "sasl.mechanism", &s->login, why) != ERR_NONE)
         return ERR_CONFIG;
     s->key_cache = arena_alloc(&s->arena, sizeof *s->key_cache);
+    if (s->login.mechanism == SASL_GSSAPI)
+        return kerberos_login_new(&s->login.kerberos, &s->kerberos, why);
     if (s->login.mechanism != SASL_OAUTHBEARER)
         return ERR_NONE;
     (void)signal(SIGPIPE, SIG_IGN); /* libevent writes to the socket without MSG_NOSIGNAL */
@@ -161,6 +164,7 @@ enum err client_security_load(struct client_security *s, const struct client_set
 
 void client_security_deinit(struct client_security *s)
 {
+    kerberos_login_unref(s->kerberos);
     tls_context_unref(s->tls);
     if (s->token != NULL)
         free(s->token->text);

@@ -41,6 +41,7 @@ struct client_security {
     struct sasl_login_settings login;
     struct client_token *token; /* for OAUTHBEARER; in the arena, or borrowed inside a node */
     struct sasl_derivation *key_cache; /* in the arena; NULL inside a node */
+    struct kerberos_login *kerberos;   /* for GSSAPI */
     struct arena arena;
     const struct client_inside *inside; /* borrowed; NULL for a command */
     struct env *env;                    /* for the node's host cache; NULL in a command */

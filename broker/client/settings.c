@@ -21,6 +21,7 @@ static const char known_keys[] =
     "sasl.oauthbearer.token.endpoint.url sasl.oauthbearer.client.credentials.client.id "
     "sasl.oauthbearer.client.credentials.client.secret sasl.oauthbearer.scope "
     "sasl.oauthbearer.header.urlencode sasl.oauthbearer.jwt.retriever.class "
+    "sasl.kerberos.service.name sasl.kerberos.keytab sasl.kerberos.principal "
     "ssl.truststore.location ssl.truststore.type ssl.truststore.password "
     "ssl.truststore.certificates ssl.keystore.location ssl.keystore.type ssl.keystore.password "
     "ssl.keystore.key ssl.keystore.certificate.chain ssl.certificate.location ssl.key.location "
@@ -30,7 +31,8 @@ static const char known_keys[] =
 /* Command lines for kcat often have these, and ignoring them changes no result. */
 static const char idle_keys[] =
     "client.id api.version.request broker.version.fallback broker.address.family debug "
-    "request.timeout.ms socket.timeout.ms sasl.oauthbearer.method ssl.protocol";
+    "request.timeout.ms socket.timeout.ms sasl.oauthbearer.method ssl.protocol "
+    "sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin";
 
 /* The names of librdkafka and rpk, and Java's for the same. */
 static const char *const other_names[][2] = {
@@ -80,8 +82,16 @@ bool client_settings_is_public(const char *key)
 
     return is_known(key) && last != NULL &&
            words_have(".servers .protocol .providers .mechanism .username .class .ms .factor .id "
-                      ".scope .urlencode .location .type .protocols .suites .algorithm",
+                      ".scope .urlencode .location .type .protocols .suites .algorithm .name "
+                      ".keytab .principal",
                       str_from(last));
+}
+
+bool client_settings_is_path(const char *key)
+{
+    const char *last = strrchr(key, '.');
+
+    return last != NULL && words_have(".location .keytab", str_from(last));
 }
 
 static size_t index_of(const struct client_settings *s, const char *key)
@@ -121,7 +131,7 @@ static void forget(struct client_settings *s, const char *key, size_t end)
 static bool set(struct client_settings *s, const char *key, const char *value, struct errmsg *why)
 {
     struct str text = config_trim(str_from(value));
-    bool is_path = strstr(key, ".location") != NULL; /* a wrong one is not found */
+    bool is_path = client_settings_is_path(key); /* a wrong one is not found */
     const char *mistake = client_settings_is_public(key) && !is_path ? pasted_mistake(text) : NULL;
 
     if (mistake != NULL) {
@@ -129,7 +139,7 @@ static bool set(struct client_settings *s, const char *key, const char *value, s
         return false;
     }
     forget(s, key, s->count);
-    if (strcmp(key, "sasl.username") == 0 || strcmp(key, "sasl.password") == 0)
+    if (words_have("sasl.username sasl.password sasl.kerberos.keytab", str_from(key)))
         forget(s, "sasl.jaas.config", s->source_start); /* it would win over them */
     if (strcmp(key, "ssl.endpoint.identification.algorithm") == 0 && str_eq_lit(text, "none"))
         value = ""; /* librdkafka's word */

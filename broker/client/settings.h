@@ -46,6 +46,8 @@ MUST_USE bool client_settings_resolve(struct client_settings *s, struct errmsg *
 struct str client_settings_value(const struct client_settings *s, const char *key);
 /* Whether the value of a key may be printed. */
 bool client_settings_is_public(const char *key);
+/* Whether the value of a key names a file. */
+bool client_settings_is_path(const char *key);
 /* The text of a properties file that reads back as `s`. */
 struct str client_settings_text(const struct client_settings *s);
 

@@ -1,6 +1,7 @@
 #include "broker/commands/commands.h"
 
 #include "broker/cli/output.h"
+#include "broker/security/kerberos_library.h"
 #include "broker/text/words.h"
 
 const struct cli_command *const commands_all[] = {
@@ -104,6 +105,7 @@ int commands_main(const struct cli_program *program)
     const char *name = wants_help ? program->argv[2] : first;
     const struct cli_command *command = commands_find(name);
 
+    kerberos_library_adopt_java_options();
     if (command != NULL)
         return wants_help ? print_help(command, program->argc - 3, program->argv + 3)
                           : cli_run(command, program);

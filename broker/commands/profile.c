@@ -56,7 +56,7 @@ static int run_create(struct cli *cli)
     if (client_settings_value(s, "bootstrap.servers").len <= 0)
         return admin_fail(a, EXIT_USAGE, "name the cluster with --bootstrap HOST:PORT");
     for (size_t i = 0; i < s->count; i++)
-        if (strstr(s->items[i].key, ".location") != NULL)
+        if (client_settings_is_path(s->items[i].key))
             s->items[i].value = profiles_absolute_path(a, s->items[i].value);
     if (!profiles_create(a, name, client_settings_text(s)))
         return a->failure;

@@ -278,7 +278,7 @@ static bool logs_in_with(const struct setup *s, const char *listener, const char
                          enum sasl_mechanism *m)
 {
     return sasl_mechanism_find(config_listener_value(s->c, NULL, listener, NULL, key), m) &&
-           *m != SASL_OAUTHBEARER;
+           *m != SASL_OAUTHBEARER && *m != SASL_GSSAPI;
 }
 
 static bool refuse_login(struct setup *s, const char *listener, const char *variables)

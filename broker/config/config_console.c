@@ -25,13 +25,31 @@ bool config_listener_requires_certificate(const struct config *c, const struct l
     return str_eq_nocase(client_auth_of(c, l), "required");
 }
 
+bool config_listener_has_only_kerberos(const struct config *c, const struct listener_config *l)
+{
+    return security_protocol_has_sasl(l->security_protocol) &&
+           str_eq_lit(config_trim(
+                          config_listener_value(c, NULL, l->name, NULL, "sasl.enabled.mechanisms")),
+                      "GSSAPI");
+}
+
 /* The console takes the first listener with the highest rank. */
 static int rank_of(const struct config *c, const struct listener_config *l)
 {
-    enum { OPEN, OPEN_INTER_BROKER, CERTIFICATE_OPTIONAL, CERTIFICATE, SASL_INTER_BROKER, SASL };
+    enum {
+        OPEN,
+        OPEN_INTER_BROKER,
+        CERTIFICATE_OPTIONAL,
+        CERTIFICATE,
+        KERBEROS,
+        SASL_INTER_BROKER,
+        SASL
+    };
 
     if (config_listener_requires_certificate(c, l))
         return CERTIFICATE;
+    if (config_listener_has_only_kerberos(c, l))
+        return KERBEROS;
     /* The inter-broker listener may know no users but the brokers. */
     if (security_protocol_has_sasl(l->security_protocol))
         return l->inter_broker ? SASL_INTER_BROKER : SASL;

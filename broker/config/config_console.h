@@ -19,5 +19,7 @@ bool config_listener_requires_certificate(const struct config *c, const struct l
 
 /* For config_load(). */
 MUST_USE enum err config_check_console(const struct config *c, struct errmsg *why);
+/* Such a listener can check no login that comes by HTTP. */
+bool config_listener_has_only_kerberos(const struct config *c, const struct listener_config *l);
 
 #endif

@@ -821,8 +821,8 @@ const struct config_key config_broker_keys[] = {
           "The callback handler of this node's SASL login. Only Kafka's own classes whose "
           "behaviour is built in are allowed."),
     WORKS("sasl.enabled.mechanisms", LIST, "GSSAPI", "", NULL, STORED_PER_BROKER,
-          "SASL mechanisms that clients may use: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and "
-          "OAUTHBEARER. A SASL listener with GSSAPI is refused."),
+          "SASL mechanisms that clients may use: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, "
+          "OAUTHBEARER and GSSAPI."),
     WORKS("sasl.jaas.config", PASSWORD, NULL, "", NULL, UNLISTED | STORED_PER_BROKER,
           "The JAAS line with the users of PLAIN and this node's own login. A broker reads it as "
           "listener.name.LISTENER.MECHANISM.sasl.jaas.config."),
@@ -830,10 +830,11 @@ const struct config_key config_broker_keys[] = {
              "Path of kinit."),
     ACCEPTED("sasl.kerberos.min.time.before.relogin", LONG, "60000", "", NULL, STORED_PER_BROKER,
              "Minimum time between two Kerberos logins."),
-    ACCEPTED("sasl.kerberos.principal.to.local.rules", LIST, "DEFAULT", "", NULL, STORED_PER_BROKER,
-             "Rules that turn Kerberos principals into short names."),
-    ACCEPTED("sasl.kerberos.service.name", STRING, NULL, "", NULL, STORED_PER_BROKER,
-             "The Kerberos service that this node runs as."),
+    WORKS("sasl.kerberos.principal.to.local.rules", LIST, "DEFAULT", "", NULL, STORED_PER_BROKER,
+          "Rules that turn Kerberos principals into short names."),
+    WORKS("sasl.kerberos.service.name", STRING, NULL, "", NULL, STORED_PER_BROKER,
+          "The first part of the other brokers' Kerberos principals. Without it and the JAAS "
+          "option serviceName, it is kafka."),
     ACCEPTED("sasl.kerberos.ticket.renew.jitter", DOUBLE, "0.05", "", NULL, STORED_PER_BROKER,
              "Random part of the Kerberos renewal time."),
     ACCEPTED("sasl.kerberos.ticket.renew.window.factor", DOUBLE, "0.8", "", NULL, STORED_PER_BROKER,

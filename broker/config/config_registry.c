@@ -104,6 +104,7 @@ static enum err resolve_sasl_listener(struct config *c, struct errmsg *why)
 
     for (const struct listener_config *l = c->listeners; l < c->listeners + c->listener_count; l++)
         if (!l->controller && security_protocol_has_sasl(l->security_protocol) &&
+            !config_listener_has_only_kerberos(c, l) &&
             (name.len <= 0 || str_eq_nocase(name, l->name)) && (best == NULL || best->inter_broker))
             best = l;
     c->registry.sasl_listener = best;
@@ -117,7 +118,8 @@ static enum err resolve_sasl_listener(struct config *c, struct errmsg *why)
                    place);
     else if (best == NULL)
         errmsg_set(why,
-                   "%.300s: found %.*s, expected the name of one of this node's SASL listeners",
+                   "%.300s: found %.*s, expected the name of one of this node's SASL listeners "
+                   "that has a mechanism other than GSSAPI",
                    place, MIN(name.len, 64), name.ptr);
     else
         return ERR_NONE;

@@ -51,7 +51,7 @@ static enum err resolve_inter_broker(struct config *c, const struct sasl_source 
     struct sasl_login_settings *login = allocate(c, sizeof *login);
     char place[512];
 
-    if (sasl_read_login(s, key, login, why) != ERR_NONE)
+    if (sasl_read_mechanism(s, key, &login->mechanism, why) != ERR_NONE)
         return ERR_CONFIG;
     if (!server->enabled[login->mechanism]) {
         errmsg_set(
@@ -60,7 +60,7 @@ static enum err resolve_inter_broker(struct config *c, const struct sasl_source 
         return ERR_CONFIG;
     }
     c->inter_broker_login = login;
-    return ERR_NONE;
+    return sasl_read_login(s, key, login, why);
 }
 
 static enum err resolve_listener(struct config *c, struct listener_config *l,
@@ -90,10 +90,20 @@ enum err config_resolve_sasl_controller(struct config *c, const struct config_ar
 
     if (!security_protocol_has_sasl(config_controller_protocol(c)))
         return ERR_NONE;
-    if (c->cluster_secret != NULL) /* no login is needed, but Kerberos is still refused */
+    if (c->cluster_secret !=
+        NULL) /* no login is needed, but an unknown mechanism is still refused */
         return config_is_set(c, CONTROLLER_KEY)
                    ? sasl_read_mechanism(&s, CONTROLLER_KEY, &login.mechanism, why)
                    : ERR_NONE;
+    if (str_eq_lit(str_from(value_of(&s, NULL, CONTROLLER_KEY)), "GSSAPI")) {
+        errmsg_set(why,
+                   "%.300s: found GSSAPI, but nodes do not use Kerberos among themselves on the "
+                   "controller "
+                   "listener; choose a mechanism with a password, or set cluster.secret, the same "
+                   "on each node",
+                   place_of(&s, NULL, CONTROLLER_KEY, place));
+        return ERR_CONFIG;
+    }
     if (sasl_read_login(&s, CONTROLLER_KEY, &login, why) != ERR_NONE) {
         struct errmsg reason = *why;
 

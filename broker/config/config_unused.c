@@ -122,6 +122,8 @@ static const char *why_listener_ignores(const struct config *c, const struct lis
     if (starts_with(k->name, "sasl.oauthbearer.") &&
         !config_listener_has_mechanism(c, l, SASL_OAUTHBEARER))
         return "OAUTHBEARER is not in sasl.enabled.mechanisms";
+    if (starts_with(k->name, "sasl.kerberos.") && !config_listener_has_mechanism(c, l, SASL_GSSAPI))
+        return "GSSAPI is not in sasl.enabled.mechanisms";
     if (is_key(k, "sasl.mechanism.inter.broker.protocol") && !l->inter_broker &&
         !c->controller_only)
         return "the inter-broker listener is another one, or does not use SASL";
@@ -137,7 +139,8 @@ static const char *why_mechanism_ignores(const struct config *c, const struct li
         config_list_has(STR_LIT("sasl.enabled.mechanisms,sasl.server.max.receive.size,"
                                 "sasl.authentication.timeout.ms"),
                         k->name) ||
-        (starts_with(k->name, "sasl.oauthbearer.") && m != SASL_OAUTHBEARER))
+        (starts_with(k->name, "sasl.oauthbearer.") && m != SASL_OAUTHBEARER) ||
+        (starts_with(k->name, "sasl.kerberos.") && m != SASL_GSSAPI))
         return "the key cannot be set for that mechanism; leave the mechanism out of the prefix";
     if (!l->controller && !config_listener_has_mechanism(c, l, m))
         return "that mechanism is not in the listener's sasl.enabled.mechanisms";

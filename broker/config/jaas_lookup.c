@@ -17,6 +17,8 @@ const char *jaas_module_class(enum sasl_mechanism mechanism)
         return "org.apache.kafka.common.security.plain.PlainLoginModule";
     if (mechanism == SASL_OAUTHBEARER)
         return "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+    if (mechanism == SASL_GSSAPI)
+        return "com.sun.security.auth.module.Krb5LoginModule";
     return "org.apache.kafka.common.security.scram.ScramLoginModule";
 }
 
@@ -53,6 +55,12 @@ bool jaas_file_is_named(const char *const *variables)
 {
     return system_property(&(struct sasl_source){.variables = variables}, STR_LIT(FILE_PROPERTY))
                .len > 0;
+}
+
+struct str jaas_krb5_conf(const char *const *variables)
+{
+    return system_property(&(struct sasl_source){.variables = variables},
+                           STR_LIT("java.security.krb5.conf"));
 }
 
 /* In a file, Java replaces ${NAME} by a system property. A placeholder that stayed would become a
@@ -169,16 +177,17 @@ static enum err check_class(const struct jaas_module *m, const char *place, stru
     const char *ending = strstr(m->class_name, "LoginModule");
 
     if (is_module_of(m, SASL_PLAIN) || is_module_of(m, SASL_SCRAM_SHA_256) ||
-        is_module_of(m, SASL_OAUTHBEARER))
+        is_module_of(m, SASL_OAUTHBEARER) || is_module_of(m, SASL_GSSAPI))
         return ERR_NONE;
     /* Other text in the place of the class may be a stray password. */
-    errmsg_set(why,
-               "%.200s: found %.100s, expected Kafka's PlainLoginModule, ScramLoginModule or "
-               "OAuthBearerLoginModule with its full package name; fluxmq has no Kerberos and "
-               "cannot load Java classes",
-               place,
-               ending != NULL && strcmp(ending, "LoginModule") == 0 ? m->class_name
-                                                                    : "another login module");
+    errmsg_set(
+        why,
+        "%.200s: found %.100s, expected Kafka's PlainLoginModule, ScramLoginModule or "
+        "OAuthBearerLoginModule, or Sun's Krb5LoginModule, with its full package name; fluxmq "
+        "cannot load Java classes",
+        place,
+        ending != NULL && strcmp(ending, "LoginModule") == 0 ? m->class_name
+                                                             : "another login module");
     return ERR_CONFIG;
 }
 

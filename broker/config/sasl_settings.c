@@ -11,12 +11,14 @@
 #define OAUTH          SECURITY "oauthbearer."
 #define OAUTH_KEY      "sasl.oauthbearer."
 #define OAUTHBEARER    "OAUTHBEARER"
+#define GSSAPI         "GSSAPI"
+#define KERBEROS_KEY   "sasl.kerberos."
 #define USER_PREFIX    "user_"
 #define TIMEOUT_MS     10000 /* of connecting to an OAuth provider, and again of reading */
 #define REFRESH_MS_MIN 100
 
 static const char *const mechanism_names[] = {"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512",
-                                              OAUTHBEARER};
+                                              OAUTHBEARER, GSSAPI};
 
 const char *sasl_mechanism_name(enum sasl_mechanism m)
 {
@@ -81,13 +83,11 @@ static enum err read_mechanism(const struct sasl_source *s, const char *key, str
         return ERR_NONE;
     if (name.len <= 0)
         name = STR_LIT("nothing");
-    return refuse(s, NULL, key, why,
-                  "found %.*s, expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER%s%s%s",
-                  MIN(name.len, 60), name.ptr, s->listener != NULL ? " for the listener " : "",
-                  s->listener != NULL ? s->listener : "",
-                  str_eq_lit(name, "GSSAPI")
-                      ? "; GSSAPI is Kafka's default, but fluxmq has no Kerberos"
-                      : "");
+    return refuse(
+        s, NULL, key, why,
+        "found %.*s, expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI%s%s",
+        MIN(name.len, 60), name.ptr, s->listener != NULL ? " for the listener " : "",
+        s->listener != NULL ? s->listener : "");
 }
 
 enum err sasl_read_mechanism(const struct sasl_source *s, const char *key, enum sasl_mechanism *out,
@@ -98,10 +98,11 @@ enum err sasl_read_mechanism(const struct sasl_source *s, const char *key, enum 
 
 /* ---- classes ---- */
 
-#define FOR_PLAIN (1u << SASL_PLAIN)
-#define FOR_SCRAM (1u << SASL_SCRAM_SHA_256 | 1u << SASL_SCRAM_SHA_512)
-#define FOR_OAUTH (1u << SASL_OAUTHBEARER)
-#define FOR_ALL   (FOR_PLAIN | FOR_SCRAM | FOR_OAUTH)
+#define FOR_PLAIN  (1u << SASL_PLAIN)
+#define FOR_SCRAM  (1u << SASL_SCRAM_SHA_256 | 1u << SASL_SCRAM_SHA_512)
+#define FOR_OAUTH  (1u << SASL_OAUTHBEARER)
+#define FOR_GSSAPI (1u << SASL_GSSAPI)
+#define FOR_ALL    (FOR_PLAIN | FOR_SCRAM | FOR_OAUTH | FOR_GSSAPI)
 
 /* Kafka's classes whose behaviour is built in. Those in `secured` are the names of Kafka 3. */
 static const struct {
@@ -119,13 +120,19 @@ static const struct {
     {"sasl.login.callback.handler.class", OAUTH "secured.OAuthBearerLoginCallbackHandler",
      FOR_OAUTH},
     {"sasl.login.callback.handler.class",
-     SECURITY "authenticator.AbstractLogin$DefaultLoginCallbackHandler", FOR_PLAIN | FOR_SCRAM},
+     SECURITY "authenticator.AbstractLogin$DefaultLoginCallbackHandler",
+     FOR_PLAIN | FOR_SCRAM | FOR_GSSAPI},
     {"sasl.client.callback.handler.class", SECURITY "authenticator.SaslClientCallbackHandler",
      FOR_ALL},
     {"sasl.client.callback.handler.class", OAUTH "internals.OAuthBearerSaslClientCallbackHandler",
      FOR_OAUTH},
     {"sasl.login.class", SECURITY "authenticator.DefaultLogin", FOR_ALL},
     {"sasl.login.class", OAUTH "internals.OAuthBearerRefreshingLogin", FOR_OAUTH},
+    {"sasl.login.class", SECURITY "kerberos.KerberosLogin", FOR_GSSAPI},
+    {"sasl.client.callback.handler.class", SECURITY "kerberos.KerberosClientCallbackHandler",
+     FOR_GSSAPI},
+    {"sasl.server.callback.handler.class", SECURITY "authenticator.SaslServerCallbackHandler",
+     FOR_GSSAPI},
     {OAUTH_KEY "jwt.validator.class", OAUTH "DefaultJwtValidator", FOR_OAUTH},
     {OAUTH_KEY "jwt.validator.class", OAUTH "BrokerJwtValidator", FOR_OAUTH},
     {OAUTH_KEY "jwt.retriever.class", OAUTH "DefaultJwtRetriever", FOR_OAUTH},
@@ -318,6 +325,96 @@ static enum err read_token_login(const struct sasl_source *s, const struct jaas_
     return ERR_CONFIG;
 }
 
+/* ---- Kerberos ---- */
+
+static bool option_is_true(const struct jaas_entry *entry, const char *name)
+{
+    return str_eq_nocase(str_from(jaas_option(entry->options, name)), "true");
+}
+
+static struct kerberos_settings kerberos_options(const struct jaas_entry *entry)
+{
+    const char *keytab = jaas_option(entry->options, "keyTab");
+
+    return (struct kerberos_settings){
+        .uses_keytab = option_is_true(entry, "useKeyTab"),
+        .uses_ticket_cache = option_is_true(entry, "useTicketCache"),
+        .principal = jaas_option(entry->options, "principal"),
+        .keytab = keytab != NULL && strncmp(keytab, "file:", 5) == 0 ? keytab + 5 : keytab,
+        .ticket_cache = jaas_option(entry->options, "ticketCache")};
+}
+
+static enum err read_kerberos_server(const struct sasl_source *s, struct kerberos_settings *out,
+                                     struct errmsg *why)
+{
+    const char *rules = s->value(s, GSSAPI, KERBEROS_KEY "principal.to.local.rules");
+    struct jaas_entry entry;
+
+    if (jaas_lookup(s, SASL_GSSAPI, &entry, why) != ERR_NONE)
+        return ERR_CONFIG;
+    *out = kerberos_options(&entry);
+    out->rules = rules != NULL ? rules : "DEFAULT";
+    if (out->uses_keytab && out->principal != NULL)
+        return ERR_NONE;
+    errmsg_set(why,
+               "%.200s: expected `%s required useKeyTab=true keyTab=\"FILE\" "
+               "principal=\"kafka/HOST@REALM\";`, because the listener %s has GSSAPI, which is the "
+               "default of sasl.enabled.mechanisms",
+               entry.place, jaas_module_class(SASL_GSSAPI), s->listener);
+    return ERR_CONFIG;
+}
+
+/* librdkafka's keys and defaults. It uses the principal only with a keytab. */
+static struct kerberos_settings kerberos_keys(const struct sasl_source *s)
+{
+    const char *keytab = text_of(s, NULL, KERBEROS_KEY "keytab");
+    const char *principal = text_of(s, NULL, KERBEROS_KEY "principal");
+
+    if (keytab == NULL)
+        return (struct kerberos_settings){.uses_ticket_cache = true};
+    return (struct kerberos_settings){.uses_keytab = true,
+                                      .keytab = keytab,
+                                      .principal = principal != NULL ? principal : "kafkaclient"};
+}
+
+static enum err read_kerberos_login(const struct sasl_source *s, const struct jaas_entry *entry,
+                                    struct kerberos_settings *out, struct errmsg *why)
+{
+    const char *key = KERBEROS_KEY "service.name", *service = text_of(s, GSSAPI, key);
+    const char *option = jaas_option(entry->options, "serviceName");
+    bool has_keys =
+        s->listener == NULL && (!entry->found || (text_of(s, NULL, KERBEROS_KEY "keytab") != NULL &&
+                                                  text_of(s, NULL, "sasl.jaas.config") == NULL));
+
+    if (service != NULL && option != NULL && strcmp(service, option) != 0)
+        return refuse(s, GSSAPI, key, why,
+                      "found %.60s, but the JAAS entry has the serviceName %.60s", service, option);
+    *out = has_keys ? kerberos_keys(s) : kerberos_options(entry);
+    out->service = service != NULL ? service : option != NULL ? option : "kafka";
+    if (out->uses_keytab ? out->principal != NULL && strcmp(out->principal, "*") != 0
+                         : out->uses_ticket_cache)
+        return ERR_NONE;
+    errmsg_set(why,
+               "%.200s: a login with GSSAPI needs `%s required useKeyTab=true keyTab=\"FILE\" "
+               "principal=\"NAME\";`, or that module with useTicketCache=true",
+               entry->place, jaas_module_class(SASL_GSSAPI));
+    return ERR_CONFIG;
+}
+
+/* GSSAPI is the default of Kafka's clients, so their files for Kerberos often name no mechanism. */
+static bool implies_kerberos(const struct sasl_source *s, const char *mechanism_key)
+{
+    struct jaas_entry entry;
+    struct errmsg ignored;
+
+    if (s->listener != NULL || text_of(s, NULL, mechanism_key) != NULL)
+        return false;
+    return text_of(s, NULL, KERBEROS_KEY "service.name") != NULL ||
+           text_of(s, NULL, KERBEROS_KEY "keytab") != NULL ||
+           (jaas_lookup(s, SASL_GSSAPI, &entry, &ignored) == ERR_NONE &&
+            (option_is_true(&entry, "useKeyTab") || option_is_true(&entry, "useTicketCache")));
+}
+
 /* ---- the server ---- */
 
 static enum err read_plain_users(const struct sasl_source *s, struct sasl_server_settings *out,
@@ -361,6 +458,8 @@ static enum err read_server_mechanism(const struct sasl_source *s, enum sasl_mec
         return read_plain_users(s, out, why);
     if (m == SASL_OAUTHBEARER)
         return read_validation(s, out, why);
+    if (m == SASL_GSSAPI)
+        return read_kerberos_server(s, &out->kerberos, why);
     return jaas_lookup(s, m, &entry, why); /* SCRAM needs no entry, but a wrong one is refused */
 }
 
@@ -394,7 +493,7 @@ static enum err read_password_login(const struct sasl_source *s, const struct ja
         out->user = text_of(s, NULL, "sasl.username");
         out->password = text_of(s, NULL, "sasl.password");
     }
-    if (str_eq_nocase(str_from(jaas_option(entry->options, "tokenauth")), "true")) {
+    if (option_is_true(entry, "tokenauth")) {
         errmsg_set(why, "%.300s: found tokenauth, but fluxmq has no delegation tokens",
                    entry->place);
         return ERR_CONFIG;
@@ -415,11 +514,14 @@ enum err sasl_read_login(const struct sasl_source *s, const char *mechanism_key,
 {
     struct jaas_entry entry;
 
-    *out = (struct sasl_login_settings){.mechanism = SASL_PLAIN};
-    if (sasl_read_mechanism(s, mechanism_key, &out->mechanism, why) != ERR_NONE ||
+    *out = (struct sasl_login_settings){.mechanism = SASL_GSSAPI};
+    if ((!implies_kerberos(s, mechanism_key) &&
+         sasl_read_mechanism(s, mechanism_key, &out->mechanism, why) != ERR_NONE) ||
         sasl_check_classes(s, mechanism_names[out->mechanism], why) != ERR_NONE ||
         jaas_lookup(s, out->mechanism, &entry, why) != ERR_NONE)
         return ERR_CONFIG;
+    if (out->mechanism == SASL_GSSAPI)
+        return read_kerberos_login(s, &entry, &out->kerberos, why);
     return out->mechanism == SASL_OAUTHBEARER ? read_token_login(s, &entry, out, why)
                                               : read_password_login(s, &entry, out, why);
 }

@@ -17,6 +17,7 @@ enum sasl_mechanism {
     SASL_SCRAM_SHA_256 = 1,
     SASL_SCRAM_SHA_512 = 2,
     SASL_OAUTHBEARER = 3,
+    SASL_GSSAPI = 4,
     SASL_MECHANISM_COUNT,
 };
 
@@ -48,6 +49,15 @@ struct oauth_claims {
     int64_t clock_skew_s;
 };
 
+/* The options of Krb5LoginModule, and the sasl.kerberos.* keys. */
+struct kerberos_settings {
+    bool uses_keytab, uses_ticket_cache;
+    const char *principal;             /* NULL: the ticket cache's; "*": any in the keytab */
+    const char *keytab, *ticket_cache; /* NULL: the library's default */
+    const char *service;               /* only for a login */
+    const char *rules;                 /* only for a listener */
+};
+
 /* How a listener authenticates its clients. */
 struct sasl_server_settings {
     bool enabled[SASL_MECHANISM_COUNT];
@@ -57,6 +67,7 @@ struct sasl_server_settings {
     struct oauth_endpoint jwks;
     int64_t jwks_refresh_ms;
     struct oauth_claims claims;
+    struct kerberos_settings kerberos;
 };
 
 /* How a broker or a command authenticates itself. */
@@ -68,6 +79,7 @@ struct sasl_login_settings {
     const char *scope; /* NULL: none */
     bool urlencodes_header;
     double refresh_factor; /* the share of a token's life after which a new one is fetched */
+    struct kerberos_settings kerberos; /* GSSAPI has this in place of all the above */
 };
 
 struct config_files;

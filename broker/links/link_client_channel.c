@@ -276,6 +276,7 @@ static void dial(struct link_channel *ch)
     }
     ch->source = c->source != NULL ? link_source_ref(c->source) : NULL;
     enter_opening_step(ch, DIALING);
+    ch->link.login_host = ch->address.name;
     peer_link_dial(&ch->link, ch->broker, ch->address.dialed.host, ch->address.dialed.port);
 }
 
@@ -362,7 +363,7 @@ static void on_login_step(void *ctx)
 static void log_in(struct link_channel *ch)
 {
     enter_opening_step(ch, LOGGING_IN);
-    ch->login = link_login_new(ch->client, ch->source, on_login_step, ch);
+    ch->login = link_login_new(ch->client, ch->source, ch->address.name, on_login_step, ch);
 }
 
 static void take_versions(struct link_channel *ch, uint8_t *frame, size_t size)
@@ -521,6 +522,11 @@ static void on_timeout(struct link_channel *ch)
     if (ch->state == LOGGING_IN && ch->login->is_away && ch->source->security.token != NULL) {
         fail(ch, LINK_REFUSED,
              "no OAuth token has arrived in time; check the token endpoint in the link's file");
+        return;
+    }
+    if (ch->state == LOGGING_IN && ch->login->is_away && ch->source->security.kerberos != NULL) {
+        fail(ch, LINK_REFUSED,
+             "the KDC has not responded in time; check the realm's KDCs in krb5.conf");
         return;
     }
     ch->has_passed_over |= is_step_quick(ch) && !first_call(ch)->is_optional;

@@ -120,6 +120,7 @@ void link_login_drop(struct link_login *l)
     sasl_client_free(l->sasl);
     ioqueue_deinit(&l->request);
     link_source_unref(l->source);
+    free(l->host);
     free(l->token);
     free(l);
 }
@@ -150,6 +151,7 @@ static bool begin_exchange(struct link_login *l)
     }
     l->token = token != NULL ? xstrdup(token) : NULL; /* another login may renew the token */
     l->sasl = sasl_client_new_blocking(&s->login, l->token, s->key_cache);
+    sasl_client_use_kerberos(l->sasl, s->kerberos, l->host, s->cancelled);
     return true;
 }
 
@@ -171,9 +173,10 @@ static void fail_exchange(struct link_login *l, struct errmsg *cause)
     client_security_login_failed(s, cause);
     errmsg_set(&l->failure, "the login with %s failed: %.350s; check %s in the link's file",
                sasl_mechanism_name(s->login.mechanism), cause->text,
-               !sasl_client_was_refused(l->sasl) ? "security.protocol and sasl.mechanism"
-               : s->token != NULL                ? "the OAuth settings"
-                                                 : "the user name and the password");
+               s->kerberos != NULL                 ? "the Kerberos settings"
+               : !sasl_client_was_refused(l->sasl) ? "security.protocol and sasl.mechanism"
+               : s->token != NULL                  ? "the OAuth settings"
+                                                   : "the user name and the password");
 }
 
 static void exchange(struct link_login *l)
@@ -215,12 +218,13 @@ void link_login_step(struct link_login *l, uint8_t *response, size_t size)
 }
 
 struct link_login *link_login_new(struct link_client *c, struct link_source *source,
-                                  void (*on_step)(void *ctx), void *ctx)
+                                  const char *host, void (*on_step)(void *ctx), void *ctx)
 {
     struct link_login *l = xcalloc(1, sizeof *l);
 
     l->client = c;
     l->source = link_source_ref(source);
+    l->host = xstrdup(host);
     l->on_step = on_step;
     l->ctx = ctx;
     ioqueue_init(&l->request);

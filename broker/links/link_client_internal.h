@@ -47,7 +47,7 @@ struct link_client {
 
 struct link_address {
     struct node_address dialed;
-    char name[256]; /* the host that the certificate must name */
+    char name[256]; /* the host that the certificate and the Kerberos principal must name */
 };
 
 /* Gives the address with the number `turn`, modulo their count, and returns that count. */
@@ -86,7 +86,7 @@ struct link_login {
 
     struct message errand;
     struct sasl_client *sasl;
-    char *token;
+    char *host, *token;
     uint8_t *response;
     size_t response_size;
 };
@@ -98,7 +98,7 @@ void link_helper_end(struct link_client *c);
 
 /* Begins the first step. */
 struct link_login *link_login_new(struct link_client *c, struct link_source *source,
-                                  void (*on_step)(void *ctx), void *ctx);
+                                  const char *host, void (*on_step)(void *ctx), void *ctx);
 /* Begins the next step, and takes over `response`. */
 void link_login_step(struct link_login *l, uint8_t *response, size_t size);
 /* `l` may be NULL, and a step may be running. */

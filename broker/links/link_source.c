@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/os/cli_machine.h"
+#include "broker/security/kerberos_login.h"
 #include "broker/security/sasl_login.h"
 #include "raft-meta/image/link_table.h"
 
@@ -101,10 +102,8 @@ void link_source_anchor_paths(struct client_settings *s, const char *path)
     for (size_t i = 0; slash != NULL && i < s->count; i++) {
         struct property *p = &s->items[i];
         struct str value = client_settings_value(s, p->key);
-        const char *ending = strrchr(p->key, '.');
 
-        if (ending == NULL || strcmp(ending, ".location") != 0 || value.len <= 0 ||
-            value.ptr[0] == '/')
+        if (!client_settings_is_path(p->key) || value.len <= 0 || value.ptr[0] == '/')
             continue;
 
         char *whole =
@@ -171,11 +170,23 @@ static bool is_same_text(const char *a, const char *b)
     return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
 }
 
+static bool is_same_identity(const struct kerberos_settings *a, const struct kerberos_settings *b)
+{
+    return a->uses_keytab == b->uses_keytab && a->uses_ticket_cache == b->uses_ticket_cache &&
+           is_same_text(a->principal, b->principal) && is_same_text(a->keytab, b->keytab) &&
+           is_same_text(a->ticket_cache, b->ticket_cache) && is_same_text(a->service, b->service);
+}
+
 void link_source_inherit(struct link_source *s, const struct link_source *earlier)
 {
     const struct client_security *from = &earlier->security;
     struct client_security *to = &s->security;
 
+    if (to->kerberos != NULL && from->kerberos != NULL &&
+        is_same_identity(&to->login.kerberos, &from->login.kerberos)) {
+        kerberos_login_unref(to->kerberos);
+        to->kerberos = kerberos_login_ref(from->kerberos);
+    }
     /* The password may come from a JAAS file, which the settings do not show. */
     if (to->key_cache == NULL || from->key_cache == NULL ||
         s->settings.count != earlier->settings.count ||

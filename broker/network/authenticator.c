@@ -6,6 +6,7 @@
 #include "broker/network/conn.h"
 #include "broker/network/worker.h"
 #include "broker/security/audit.h"
+#include "broker/security/kerberos_acceptor.h"
 #include "broker/security/sasl_service.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/frame.h"
@@ -27,10 +28,21 @@ static struct str claimed_user(const struct authenticator *a)
     return a->exchange != NULL && a->exchange->user_exists ? a->exchange->user : STR_EMPTY;
 }
 
+static const char *with_detail(const struct authenticator *a, const char *cause, struct errmsg *out)
+{
+    const struct kerberos_exchange *x = a->exchange != NULL ? a->exchange->kerberos : NULL;
+
+    if (x == NULL || kerberos_exchange_detail(x)[0] == '\0')
+        return cause;
+    errmsg_set(out, "%s: %s", cause, kerberos_exchange_detail(x));
+    return out->text;
+}
+
 static void audit_failure(const struct authenticator *a, const struct request *r, const char *cause)
 {
     char claimed[sizeof PRINCIPAL_USER_PREFIX + AUDIT_TEXT_BYTES_MAX] = "";
     struct str user = claimed_user(a);
+    struct errmsg detail;
 
     if (user.len > 0)
         (void)snprintf(claimed, sizeof claimed, PRINCIPAL_USER_PREFIX "%.*s", STR_ARG(user));
@@ -42,13 +54,13 @@ static void audit_failure(const struct authenticator *a, const struct request *r
                      .listener = a->listener->name,
                      .client_id = r != NULL ? r->client_id : STR_NULL,
                      .api = a->exchange != NULL ? sasl_mechanism_name(a->mechanism) : "SASL",
-                     .detail = cause});
+                     .detail = with_detail(a, cause, &detail)});
 }
 
 static void log_failure(const struct authenticator *a, const struct request *r, const char *cause)
 {
     const char *mechanism = a->exchange != NULL ? sasl_mechanism_name(a->mechanism) : "SASL";
-    struct errmsg key, user = {""}, client = {""};
+    struct errmsg key, detail, user = {""}, client = {""};
 
     errmsg_set(&key, "%s %s", mechanism, cause);
     if (!worker_first_offence(a->worker, conn_peer_host(a->conn), key.text))
@@ -62,7 +74,7 @@ static void log_failure(const struct authenticator *a, const struct request *r, 
     log_warn(a->worker->node->logger, "sasl",
              "%s: %s %sauthentication%s on listener %s failed%s: %s (logged once per peer)",
              conn_peer(a->conn), mechanism, a->has_authenticated ? "re-" : "", user.text,
-             a->listener->name, client.text, cause);
+             a->listener->name, client.text, with_detail(a, cause, &detail));
 }
 
 bool authenticator_record(struct authenticator *a, const struct request *r, const char *cause)
@@ -194,6 +206,16 @@ static void close_expired(struct authenticator *a, struct request *r)
     request_finish_silent(r, true);
 }
 
+static void refuse_in_exchange(struct authenticator *a, struct request *r)
+{
+    if (r->api->key == API_API_VERSIONS && r->version <= r->api->version_max) {
+        struct api_versions_response *out = request_response(r);
+
+        out->error_code = err_to_wire(ERR_ILLEGAL_SASL_STATE);
+    }
+    authenticator_fail(a, r, "the client sent another request in the middle of the exchange");
+}
+
 bool authenticator_admit(struct authenticator *a, struct request *r)
 {
     int16_t key = r->api->key;
@@ -216,7 +238,7 @@ bool authenticator_admit(struct authenticator *a, struct request *r)
                            "the client sent a request before SaslHandshake; check its "
                            "security.protocol");
     else
-        authenticator_fail(a, r, "the client sent another request in the middle of the exchange");
+        refuse_in_exchange(a, r);
     return false;
 }
 

@@ -110,7 +110,7 @@ static void on_login_timer(struct loop_timer *t)
 
 static void begin_login(struct peer_link *l, uint64_t deadline_ns)
 {
-    l->sasl = sasl_client_new(l->options.login);
+    l->sasl = sasl_client_new(l->options.login, l->login_host != NULL ? l->login_host : l->host);
     l->login_deadline_ns = deadline_ns;
     loop_timer_init(&l->login_timer, l->options.loop, on_login_timer);
     continue_login(l);

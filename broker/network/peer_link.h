@@ -47,6 +47,7 @@ struct peer_link {
     struct peer_link_options options;
     int32_t peer; /* for the log */
     char host[256];
+    const char *login_host; /* for Kerberos, if `host` is not the advertised name; else NULL */
     int port;
     struct connecting connecting;
     /* The reserved port was dialed last, and has sent nothing. A proxy accepts connections for a

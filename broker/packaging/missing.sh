@@ -47,6 +47,7 @@ for package in "$@"; do
         libprotobuf-dev) library protobuf 3.21 ;;
         libprotoc-dev) header google/protobuf/compiler/parser.h ;;
         libxxhash-dev) header xxhash.h ;;
+        libkrb5-dev) header gssapi/gssapi_ext.h ;;
         zlib1g-dev) library zlib ;;
         libexpat1-dev) library expat ;;
         libpcre2-dev) library libpcre2-8 ;;

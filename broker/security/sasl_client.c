@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/os/clock.h"
+#include "broker/security/kerberos_login.h"
 #include "broker/security/sasl_text.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/api.h"
@@ -25,6 +27,9 @@ struct sasl_client {
     enum stage stage;
     bool awaits_response, was_refused;
     struct scram scram;
+    struct kerberos_attempt *kerberos;
+    struct str challenge; /* the server's last message of GSSAPI */
+    const atomic_bool *cancelled;
     struct arena arena;
     int64_t session_ms;
 };
@@ -42,11 +47,20 @@ struct sasl_client *sasl_client_new_blocking(const struct sasl_login_settings *s
     return c;
 }
 
-struct sasl_client *sasl_client_new(struct sasl_login *login)
+void sasl_client_use_kerberos(struct sasl_client *c, struct kerberos_login *login, const char *host,
+                              const atomic_bool *cancelled)
+{
+    c->kerberos = login != NULL ? kerberos_attempt_new(login, host) : NULL;
+    c->challenge = STR_EMPTY;
+    c->cancelled = cancelled;
+}
+
+struct sasl_client *sasl_client_new(struct sasl_login *login, const char *host)
 {
     struct sasl_client *c = sasl_client_new_blocking(sasl_login_settings(login), NULL, NULL);
 
     c->login = login;
+    sasl_client_use_kerberos(c, sasl_login_kerberos(login), host, NULL);
     return c;
 }
 
@@ -54,6 +68,7 @@ void sasl_client_free(struct sasl_client *c)
 {
     if (c == NULL)
         return;
+    kerberos_attempt_free(c->kerberos);
     arena_deinit(&c->arena);
     free(c);
 }
@@ -127,11 +142,29 @@ static enum err proof_message(struct sasl_client *c, struct str *out)
     return ERR_NONE;
 }
 
-static enum err next_message(struct sasl_client *c, struct str *out)
+static enum err kerberos_message(struct sasl_client *c, struct str *out, struct errmsg *why)
+{
+    enum err e;
+
+    while ((e = kerberos_attempt_step(c->kerberos, c->challenge, out, why)) == ERR_AGAIN &&
+           c->login == NULL) {
+        if (c->cancelled != NULL && atomic_load(c->cancelled)) {
+            errmsg_set(why, "the wait for the KDC was cancelled");
+            return FAILED;
+        }
+        clock_sleep_ms(1);
+    }
+    c->was_refused = e == FAILED;
+    return e;
+}
+
+static enum err next_message(struct sasl_client *c, struct str *out, struct errmsg *why)
 {
     const struct sasl_login_settings *s = c->settings;
     uint8_t entropy[SCRAM_RANDOM_BYTES];
 
+    if (s->mechanism == SASL_GSSAPI)
+        return kerberos_message(c, out, why);
     if (s->mechanism == SASL_OAUTHBEARER)
         return token_message(c, out);
     if (c->stage == STAGE_PROOF)
@@ -153,7 +186,7 @@ enum err sasl_client_send(struct sasl_client *c, struct ioqueue *out, struct err
 
     CHECK(c->stage != STAGE_DONE && !c->awaits_response);
 
-    enum err e = c->stage == STAGE_HANDSHAKE ? ERR_NONE : next_message(c, &message);
+    enum err e = c->stage == STAGE_HANDSHAKE ? ERR_NONE : next_message(c, &message, why);
 
     if (e != ERR_NONE)
         return e;
@@ -196,6 +229,17 @@ static enum err take_handshake(struct sasl_client *c, const struct sasl_handshak
     return FAILED;
 }
 
+/* The exchange ends only when the server has proved its identity, whatever it sends. */
+static enum err take_challenge(struct sasl_client *c, struct str message, struct errmsg *why)
+{
+    if (kerberos_attempt_is_complete(c->kerberos))
+        c->stage = STAGE_DONE;
+    if (arena_str(&c->arena, message, &c->challenge))
+        return ERR_NONE;
+    errmsg_set(why, "the server's Kerberos message is too long");
+    return FAILED;
+}
+
 static enum err take_authenticate(struct sasl_client *c, const struct sasl_authenticate_response *r,
                                   struct errmsg *why)
 {
@@ -203,14 +247,20 @@ static enum err take_authenticate(struct sasl_client *c, const struct sasl_authe
     struct str message = sasl_text_of(r->auth_bytes);
     const char *cause = NULL;
 
-    c->was_refused = r->error_code == ERR_SASL_AUTHENTICATION_FAILED ||
-                     (r->error_code == ERR_NONE && !is_scram && message.len > 0);
+    c->was_refused =
+        r->error_code == ERR_SASL_AUTHENTICATION_FAILED ||
+        (r->error_code == ERR_NONE && !is_scram && c->kerberos == NULL && message.len > 0);
+    if (c->was_refused && c->kerberos != NULL)
+        kerberos_attempt_on_refusal(c->kerberos);
     if (r->error_code != ERR_NONE) {
         errmsg_set(why, "%s", err_name((enum err)r->error_code));
         if (r->error_message.len > 0)
             (void)utf8_escape(r->error_message, UTF8_PLAIN, why->text, 256);
         return FAILED;
     }
+    c->session_ms = MAX(r->session_lifetime_ms, (int64_t)0);
+    if (c->kerberos != NULL)
+        return take_challenge(c, message, why);
     if (is_scram && c->stage == STAGE_FIRST)
         cause = scram_client_read_challenge(&c->scram, &c->arena, message);
     else if (is_scram)
@@ -222,7 +272,6 @@ static enum err take_authenticate(struct sasl_client *c, const struct sasl_authe
         return FAILED;
     }
     c->stage = is_scram && c->stage == STAGE_FIRST ? STAGE_PROOF : STAGE_DONE;
-    c->session_ms = MAX(r->session_lifetime_ms, (int64_t)0);
     return ERR_NONE;
 }
 

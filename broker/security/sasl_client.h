@@ -16,13 +16,17 @@
 
 struct sasl_client;
 
-/* For a node: it takes keys and tokens from `login`, and never blocks. */
-struct sasl_client *sasl_client_new(struct sasl_login *login);
+/* For a node: it takes keys and tokens from `login`, and never blocks. `host` is the broker's name.
+ */
+struct sasl_client *sasl_client_new(struct sasl_login *login, const char *host);
 /* For a command: it derives keys itself. `token` is borrowed, and needed only for OAUTHBEARER.
  * `cache` is borrowed and may be NULL. With it, a command runs PBKDF2 once for all its connections.
  * It must be used with the same settings each time. */
 struct sasl_client *sasl_client_new_blocking(const struct sasl_login_settings *settings,
                                              const char *token, struct sasl_derivation *cache);
+/* A blocking client needs this for GSSAPI. `cancelled` may be NULL, and ends a wait for the KDC. */
+void sasl_client_use_kerberos(struct sasl_client *c, struct kerberos_login *login, const char *host,
+                              const atomic_bool *cancelled);
 /* `c` may be NULL. */
 void sasl_client_free(struct sasl_client *c);
 
@@ -34,7 +38,7 @@ MUST_USE enum err sasl_client_receive(struct sasl_client *c, struct bytes frame,
                                       struct errmsg *why);
 bool sasl_client_awaits_response(const struct sasl_client *c);
 bool sasl_client_is_done(const struct sasl_client *c);
-/* Whether the server has refused the password or the token. */
+/* Whether the server has refused the credentials, or Kerberos gives no ticket for them. */
 bool sasl_client_was_refused(const struct sasl_client *c);
 /* Once it is done: the time after which the server demands a new authentication. 0: never. */
 int64_t sasl_client_session_ms(const struct sasl_client *c);

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/security/kerberos_login.h"
 #include "broker/security/refresher.h"
 
 /* While a credential changes, brokers give different salts for it. */
@@ -14,7 +15,8 @@ struct sasl_login {
     struct logger *logger;
     const struct sasl_login_settings *settings;
     oauth_transport *transport;
-    struct refresher *refresher; /* NULL for PLAIN */
+    struct refresher *refresher; /* NULL for PLAIN and GSSAPI */
+    struct kerberos_login *kerberos;
     struct mutex lock;
     struct sasl_derivation derivations[DERIVATIONS] GUARDED_BY(lock);
     unsigned derivation_count GUARDED_BY(lock);
@@ -148,9 +150,12 @@ enum err sasl_login_new(struct env *env, struct logger *logger, oauth_transport 
     l->transport = transport;
     mutex_init(&l->lock, env);
 
-    enum err e =
-        settings->mechanism == SASL_PLAIN ? ERR_NONE : refresher_new(&options, &l->refresher, why);
+    enum err e = ERR_NONE;
 
+    if (settings->mechanism == SASL_GSSAPI)
+        e = kerberos_login_new(&settings->kerberos, &l->kerberos, why);
+    else if (settings->mechanism != SASL_PLAIN)
+        e = refresher_new(&options, &l->refresher, why);
     if (e != ERR_NONE) {
         sasl_login_free(l);
         return e;
@@ -163,6 +168,7 @@ void sasl_login_free(struct sasl_login *l)
 {
     if (l == NULL)
         return;
+    kerberos_login_unref(l->kerberos);
     refresher_free(l->refresher);
     replace_token(l, NULL);
     mutex_deinit(&l->lock);
@@ -172,6 +178,11 @@ void sasl_login_free(struct sasl_login *l)
 const struct sasl_login_settings *sasl_login_settings(const struct sasl_login *l)
 {
     return l->settings;
+}
+
+struct kerberos_login *sasl_login_kerberos(const struct sasl_login *l)
+{
+    return l->kerberos;
 }
 
 void sasl_login_failed(struct sasl_login *l, int32_t peer, const char *cause)

@@ -30,6 +30,8 @@ MUST_USE enum err sasl_login_new(struct env *env, struct logger *logger, oauth_t
 /* `l` may be NULL. */
 void sasl_login_free(struct sasl_login *l);
 const struct sasl_login_settings *sasl_login_settings(const struct sasl_login *l);
+/* NULL unless the mechanism is GSSAPI. */
+struct kerberos_login *sasl_login_kerberos(const struct sasl_login *l);
 
 /* These return false if the result is not there yet. The caller then asks again later. */
 MUST_USE bool sasl_login_keys(struct sasl_login *l, struct bytes salt, int32_t iterations,

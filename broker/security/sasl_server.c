@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "broker/security/kerberos_acceptor.h"
 #include "broker/security/sasl_text.h"
 
 /* Enough for the longest SCRAM messages and the copies that the transcript needs. */
@@ -30,6 +31,7 @@ void sasl_server_free(struct sasl_server *s)
 {
     if (s == NULL)
         return;
+    kerberos_exchange_free(s->kerberos);
     arena_deinit(&s->arena);
     OPENSSL_cleanse(&s->scram.keys, sizeof s->scram.keys);
     free(s);
@@ -163,6 +165,7 @@ struct sasl_step sasl_server_step(struct sasl_server *s, const struct jaas_optio
                                   const struct user_table *scram_users,
                                   const uint8_t entropy[SCRAM_RANDOM_BYTES], struct str message)
 {
+    CHECK(s->mechanism != SASL_GSSAPI);
     if (s->mechanism == SASL_PLAIN)
         return step_plain(s, plain_users, message);
     if (s->mechanism == SASL_OAUTHBEARER)

@@ -1,5 +1,5 @@
 /* broker/security/sasl_server.h -- the server's side of one SASL exchange: PLAIN (RFC 4616), SCRAM,
- * or OAUTHBEARER (RFC 7628).
+ * or OAUTHBEARER (RFC 7628). The messages of GSSAPI go to kerberos_acceptor.h instead.
  *
  * Invariant: what the client is told, and the work that is done, are the same for a user that does
  * not exist and for a wrong password. Only `cause` differs.
@@ -14,6 +14,8 @@
 
 #define SASL_USER_BYTES_MAX 1024
 
+struct kerberos_exchange;
+
 struct sasl_server {
     enum sasl_mechanism mechanism;
     /* The name that the client claims, which is empty before it has named one. For OAUTHBEARER it
@@ -22,6 +24,7 @@ struct sasl_server {
     bool user_exists; /* if not, `user` may be a password in the wrong field and is never shown */
     struct str group_list; /* of an accepted token, and borrowed from its request */
     struct scram scram;
+    struct kerberos_exchange *kerberos; /* owned; NULL while the pool has it */
     struct arena arena;
 };
 

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/security/kerberos_acceptor.h"
 #include "broker/security/key_source.h"
 #include "broker/security/sasl_login.h"
 
@@ -59,6 +60,21 @@ static void register_metrics(struct metrics *m, const char *name, struct sasl_li
                          read_fetch_failures, l->keys);
 }
 
+static enum err start_kerberos(struct node *n, int index, struct errmsg *why)
+{
+    const struct listener_config *l = &n->config->listeners[index];
+    const struct kerberos_acceptor *sibling = NULL;
+    struct errmsg reason;
+
+    for (int i = 0; i < index && sibling == NULL; i++)
+        sibling = n->sasl[i].kerberos;
+    if (kerberos_acceptor_new(&l->sasl->kerberos, sibling, &n->sasl[index].kerberos, &reason) ==
+        ERR_NONE)
+        return ERR_NONE;
+    errmsg_set(why, "listener %.64s: %.430s", l->name, reason.text);
+    return ERR_CONFIG;
+}
+
 enum err sasl_service_new(struct node *n, oauth_transport *transport, struct errmsg *why)
 {
     const struct config *c = n->config;
@@ -73,6 +89,8 @@ enum err sasl_service_new(struct node *n, oauth_transport *transport, struct err
         if (s->enabled[SASL_OAUTHBEARER] &&
             key_source_new(n->env, n->logger, transport, s, &n->sasl[i].keys, why) != ERR_NONE)
             return ERR_CONFIG;
+        if (s->enabled[SASL_GSSAPI] && start_kerberos(n, i, why) != ERR_NONE)
+            return ERR_CONFIG;
         register_metrics(n->metrics, c->listeners[i].name, &n->sasl[i]);
     }
     if (c->inter_broker_login == NULL)
@@ -83,8 +101,10 @@ enum err sasl_service_new(struct node *n, oauth_transport *transport, struct err
 void sasl_service_free(struct node *n)
 {
     sasl_login_free(n->sasl_login);
-    for (int i = 0; n->sasl != NULL && i < n->config->listener_count; i++)
+    for (int i = 0; n->sasl != NULL && i < n->config->listener_count; i++) {
         key_source_free(n->sasl[i].keys);
+        kerberos_acceptor_free(n->sasl[i].kerberos);
+    }
     free(n->sasl);
 }
 

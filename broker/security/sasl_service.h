@@ -20,7 +20,8 @@ enum sasl_event {
 };
 
 struct sasl_listener {
-    struct key_source *keys; /* NULL without OAUTHBEARER */
+    struct key_source *keys;            /* NULL without OAUTHBEARER */
+    struct kerberos_acceptor *kerberos; /* NULL without GSSAPI */
     struct counter events[SASL_EVENT_COUNT];
 };
 

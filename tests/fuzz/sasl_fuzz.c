@@ -61,7 +61,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct user_table users = {.decoy_key = {0}};
 
     user_table_put(&users, &alice, key);
-    for (int m = 0; m < SASL_MECHANISM_COUNT; m++)
+    for (int m = 0; m <= SASL_OAUTHBEARER; m++)
         serve((enum sasl_mechanism)m, &users, input);
     log_in(input);
     user_table_drop(&users);

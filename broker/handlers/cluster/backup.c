@@ -109,7 +109,7 @@ static bool may_read_secrets(const struct request *r)
             return true;
     return config_has_authorizer(c) ||
            (r->listener->inter_broker && own != NULL && own->mechanism != SASL_OAUTHBEARER &&
-            str_eq_lit(r->principal->user, own->user));
+            own->mechanism != SASL_GSSAPI && str_eq_lit(r->principal->user, own->user));
 }
 
 static void plan_transfer(struct node *n, struct backup_slot *s)

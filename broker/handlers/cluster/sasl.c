@@ -7,6 +7,7 @@
 #include "broker/network/authenticator.h"
 #include "broker/network/conn.h"
 #include "broker/network/worker.h"
+#include "broker/security/kerberos_acceptor.h"
 #include "broker/security/key_source.h"
 #include "broker/security/sasl_service.h"
 #include "broker/security/sasl_text.h"
@@ -130,7 +131,51 @@ static void accept_user(struct authenticator *a, struct request *r, struct str t
         return;
     }
     authenticator_succeed(a, user, session_ms, r->version > 0);
-    send_message(r, a->has_bare_tokens, text, session_ms);
+    if (a->has_bare_tokens && a->mechanism == SASL_GSSAPI) /* the client has the last word */
+        request_finish_silent(r, false);
+    else
+        send_message(r, a->has_bare_tokens, text, session_ms);
+}
+
+/* ---- the queue for the pool ---- */
+
+/* A worker has one token on the pool at a time. So a flood of tokens does not delay the other work
+ * of the pool, and the token of a connection that has closed is dropped without a check. */
+static void verify_next(struct worker *w)
+{
+    struct list_node *n = w->is_checking_token ? NULL : list_pop_front(&w->token_checks);
+
+    if (n == NULL)
+        return;
+
+    struct request *r = CONTAINER_OF(n, struct request, job.node);
+
+    w->is_checking_token = true;
+    request_unpark(r);
+    request_on_pool(r, JOB_VALIDATE, r->work, r->resume);
+}
+
+static void leave_queue(struct request *r)
+{
+    list_remove(&r->job.node);
+    request_finish_silent(r, true);
+}
+
+/* `done` must call end_check(). */
+static void join_queue(struct request *r, void (*check)(struct request *r),
+                       void (*done)(struct request *r))
+{
+    r->work = check;
+    r->resume = done;
+    request_park(r, after_ms(r->started_ns, r->listener->sasl->timeout_ms), leave_queue);
+    list_push_back(&r->worker->token_checks, &r->job.node);
+    verify_next(r->worker);
+}
+
+static void end_check(struct worker *w)
+{
+    w->is_checking_token = false;
+    verify_next(w);
 }
 
 /* ---- OAUTHBEARER ---- */
@@ -160,35 +205,6 @@ static void verify_token(struct request *r)
 
 static void on_token_verified(struct request *r);
 
-/* A worker has one token on the pool at a time. So a flood of tokens does not delay the other work
- * of the pool, and the token of a connection that has closed is dropped without a check. */
-static void verify_next(struct worker *w)
-{
-    struct list_node *n = w->is_checking_token ? NULL : list_pop_front(&w->token_checks);
-
-    if (n == NULL)
-        return;
-
-    struct request *r = CONTAINER_OF(n, struct request, job.node);
-
-    w->is_checking_token = true;
-    request_unpark(r);
-    request_on_pool(r, JOB_VALIDATE, verify_token, on_token_verified);
-}
-
-static void leave_queue(struct request *r)
-{
-    list_remove(&r->job.node);
-    request_finish_silent(r, true);
-}
-
-static void join_queue(struct request *r)
-{
-    request_park(r, after_ms(r->started_ns, r->listener->sasl->timeout_ms), leave_queue);
-    list_push_back(&r->worker->token_checks, &r->job.node);
-    verify_next(r->worker);
-}
-
 static void wait_for_keys(struct request *r)
 {
     struct token_check *t = r->handler_state;
@@ -198,7 +214,7 @@ static void wait_for_keys(struct request *r)
         request_finish_silent(r, true);
     else if (refresher_has_run(t->source->refresher, t->fetch) ||
              now_ns >= after_ms(r->started_ns, KEY_WAIT_MS))
-        join_queue(r);
+        join_queue(r, verify_token, on_token_verified);
     else
         request_park(r, after_ms(now_ns, KEY_POLL_MS), wait_for_keys);
 }
@@ -232,8 +248,7 @@ static void on_token_verified(struct request *r)
 {
     struct token_check *t = r->handler_state;
 
-    r->worker->is_checking_token = false;
-    verify_next(r->worker);
+    end_check(r->worker);
     if (r->conn == NULL) {
         request_finish_silent(r, true);
     } else if ((!t->has_keys || t->verdict.may_be_of_new_key) && t->fetch == 0) {
@@ -259,20 +274,13 @@ static void check_token(struct request *r, struct str token)
     t->token = token;
     t->source = sasl_service_listener(r->home, r->listener)->keys;
     r->handler_state = t;
-    join_queue(r);
+    join_queue(r, verify_token, on_token_verified);
 }
 
 /* ---- SaslAuthenticate ---- */
 
-static void take_message(struct authenticator *a, struct request *r, struct str message)
+static void take_step(struct authenticator *a, struct request *r, struct sasl_step step)
 {
-    uint8_t entropy[SCRAM_RANDOM_BYTES];
-
-    env_random(r->home->env, entropy, sizeof entropy);
-
-    struct sasl_step step = sasl_server_step(a->exchange, r->listener->sasl->plain_users,
-                                             image_users(request_image(r)), entropy, message);
-
     if (step.outcome == SASL_REJECT)
         refuse(a, r, step.cause, str_from(step.message));
     else if (step.outcome == SASL_RETRY)
@@ -285,6 +293,77 @@ static void take_message(struct authenticator *a, struct request *r, struct str 
         send_message(r, a->has_bare_tokens, step.text, 0);
     else
         request_overflow(r);
+}
+
+static void take_message(struct authenticator *a, struct request *r, struct str message)
+{
+    uint8_t entropy[SCRAM_RANDOM_BYTES];
+
+    env_random(r->home->env, entropy, sizeof entropy);
+
+    struct sasl_step step = sasl_server_step(a->exchange, r->listener->sasl->plain_users,
+                                             image_users(request_image(r)), entropy, message);
+
+    take_step(a, r, step);
+}
+
+/* The connection may close while the pool works, so the request owns the exchange meanwhile. */
+struct kerberos_check {
+    struct kerberos_exchange *exchange;
+    struct str message; /* in the request's frame */
+    struct sasl_step step;
+};
+
+static void release_kerberos_check(void *check)
+{
+    kerberos_exchange_free(((struct kerberos_check *)check)->exchange);
+}
+
+/* On the pool. */
+static void check_kerberos(struct request *r)
+{
+    struct kerberos_check *k = r->handler_state;
+
+    k->step = kerberos_exchange_step(k->exchange, k->message);
+}
+
+static void on_kerberos_checked(struct request *r)
+{
+    struct kerberos_check *k = r->handler_state;
+
+    end_check(r->worker);
+    if (r->conn == NULL) {
+        request_finish_silent(r, true);
+        return;
+    }
+
+    struct authenticator *a = conn_authenticator(r->conn);
+    struct sasl_server *x = a->exchange;
+
+    x->kerberos = k->exchange;
+    k->exchange = NULL;
+    CHECK(arena_str(&x->arena, kerberos_exchange_user(x->kerberos), &x->user));
+    x->user_exists = x->user.len > 0;
+    take_step(a, r, k->step);
+}
+
+static void take_kerberos_message(struct sasl_server *x, struct request *r, struct str message)
+{
+    struct kerberos_check *k = arena_alloc(&r->arena, sizeof *k);
+
+    if (k == NULL) {
+        request_overflow(r);
+        return;
+    }
+    k->message = message;
+    k->exchange =
+        x->kerberos != NULL
+            ? x->kerberos
+            : kerberos_exchange_new(sasl_service_listener(r->home, r->listener)->kerberos);
+    x->kerberos = NULL;
+    arena_hold(&r->arena, k, release_kerberos_check);
+    r->handler_state = k;
+    join_queue(r, check_kerberos, on_kerberos_checked);
 }
 
 void handle_sasl_authenticate(struct request *r)
@@ -302,6 +381,8 @@ void handle_sasl_authenticate(struct request *r)
         request_send(r);
     } else if (a->has_reported) { /* its token was refused, and there is no second try */
         refuse(a, r, "the token was refused", STR_LIT(INVALID_TOKEN));
+    } else if (a->mechanism == SASL_GSSAPI) {
+        take_kerberos_message(a->exchange, r, sasl_text_of(in->auth_bytes));
     } else {
         take_message(a, r, sasl_text_of(in->auth_bytes));
     }

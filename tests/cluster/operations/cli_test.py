@@ -110,7 +110,7 @@ def test_usage_and_configuration(fluxmq, tmp_path):
     refused(fluxmq, "--enable-tls without a certificate is refused", 2, "", "server", "--enable-tls")
     refused(fluxmq, "an ACL file without an authorizer is refused", 2, "--enable-acl", "server", "--acl-config", "a.json")
     path, _ = configured(tmp_path, "sasl", STOCK.replace("PLAINTEXT:PLAINTEXT\n", "PLAINTEXT:SASL_PLAINTEXT\n"))
-    refused(fluxmq, "a SASL listener with Kerberos is refused", 2, "GSSAPI", "server", "--config", path)
+    refused(fluxmq, "a SASL listener with Kerberos but no keytab is refused", 2, "GSSAPI", "server", "--config", path)
     path, _ = configured(tmp_path, "acl", STOCK, "authorizer.class.name=com.example.Authorizer\n")
     refused(fluxmq, "another authorizer is refused", 2, "authorizer.class.name", "server", "--config", path)
     path, _ = configured(tmp_path, "two", STOCK.replace("voters=1@", "voters=2@192.0.2.7:9093,1@"))

@@ -34,7 +34,7 @@ from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import check_soon, patiently
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import sasl
+from tests.support.harness.wire import sasl, schema
 
 OPTIONS = {"flood": Option(10000, "the number of stalled connections")}
 
@@ -79,6 +79,10 @@ def state_answers(broker):
         wire.api_versions(conn)
         conn.send(wire.METADATA, 1, struct.pack(">i", 0))
         yield "Metadata before the handshake", sasl.is_closed(conn), True
+    with connect(broker) as conn:
+        sasl.handshake(conn, "PLAIN")
+        error = schema.call(conn, "ApiVersions", 0, {})["ErrorCode"]
+        yield "ApiVersions after the handshake", (error, sasl.is_closed(conn)), (sasl.ILLEGAL_SASL_STATE, True)
     with broker.connect() as conn:
         yield ("SASL on a plaintext listener", (sasl.handshake(conn, "PLAIN"), sasl.authenticate(conn, b"").error),
                ((sasl.ILLEGAL_SASL_STATE, []), sasl.ILLEGAL_SASL_STATE))

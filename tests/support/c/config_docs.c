@@ -114,7 +114,8 @@ static const struct subject ignored_subjects[] = {
     {"Java metrics and client telemetry", "`metrics.listener` serves the node's metrics instead.",
      "kafka.metrics.*,metric*,telemetry.*"},
     {"Security",
-     "Kerberos, delegation tokens, OAuth assertions and Java's TLS providers are not supported.\n"
+     "Delegation tokens, OAuth assertions and Java's TLS providers are not supported.\n"
+     "Kerberos tickets are fetched when a login needs them, and without kinit.\n"
      "Only `sasl.login.refresh.window.factor` decides when a node refreshes its OAuth token.",
      "sasl.*,ssl.*,delegation.*"},
     {"Share groups",

@@ -15,6 +15,7 @@
 #define PACKAGE    "org.apache.kafka.common.security."
 #define PLAIN      PACKAGE "plain.PlainLoginModule required "
 #define SCRAM      PACKAGE "scram.ScramLoginModule required "
+#define KERBEROS   "com.sun.security.auth.module.Krb5LoginModule required "
 #define OWN        "listener.name.sasl_plaintext."
 #define LINE       OWN "plain.sasl.jaas.config="
 #define WITH_PLAIN "sasl.enabled.mechanisms=PLAIN"
@@ -108,7 +109,7 @@ static void a_malformed_line_is_refused_without_its_text(void **state)
         {LINE PLAIN "; " SECRET, "only one login module"},
         {LINE PLAIN "; /* " SECRET, "end of the comment"},
         {LINE SECRET " required;", "another login module"},
-        {LINE "com.sun.security.auth.module.Krb5LoginModule required;", "no Kerberos"},
+        {LINE "com.sun.security.auth.module.LdapLoginModule required;", "cannot load Java classes"},
         {"sasl.jaas.config=" PLAIN ";", "sasl_plaintext.plain.sasl.jaas.config: not found"},
     };
 
@@ -138,11 +139,37 @@ static void the_line_comes_before_the_listeners_section_and_the_general_one(void
     config_free(accepts("", LIST("listeners=PLAINTEXT://:1"))); /* the file is not needed */
 }
 
+/* GSSAPI is the default of all three keys that name mechanisms. */
+static void the_files_of_a_kerberized_kafka_need_only_a_cluster_secret(void **state)
+{
+    const char *file = "KafkaServer { " PLAIN "; " KERBEROS "useKeyTab=true storeKey=true "
+                       "keyTab=\"file:/k\" serviceName=mq principal=\"mq/one@A\"; };";
+    struct config *c = accepts(
+        file,
+        LIST(IN_A_CLUSTER("SASL_PLAINTEXT"), "cluster.secret=x",
+             "sasl.mechanism.controller.protocol=GSSAPI",
+             "listener.name.sasl_plaintext.sasl.kerberos.principal.to.local.rules=RULE:[1:$1]"));
+
+    (void)state;
+    assert_string_equal(c->listeners[0].sasl->kerberos.keytab, "/k");
+    assert_string_equal(c->listeners[0].sasl->kerberos.rules, "RULE:[1:$1]");
+    assert_string_equal(c->inter_broker_login->kerberos.principal, "mq/one@A");
+    assert_string_equal(c->inter_broker_login->kerberos.service, "mq");
+    config_free(c);
+    refuses(file, LIST(IN_A_CLUSTER("SASL_PLAINTEXT")), "set cluster.secret");
+    refuses(file, LIST(IN_A_CLUSTER("PLAINTEXT"), "sasl.kerberos.service.name=kafka"),
+            "the serviceName mq");
+    refuses(NULL, LIST("workers=1"), "the default of sasl.enabled.mechanisms");
+    refuses("KafkaServer { " KERBEROS "useTicketCache=true principal=a; };", LIST("workers=1"),
+            "useKeyTab=true");
+    refuses("KafkaServer { " KERBEROS "useKeyTab=true principal=\"*\"; };",
+            LIST(IN_A_CLUSTER("PLAINTEXT")), "a login with GSSAPI needs");
+}
+
 static void what_is_not_built_is_refused(void **state)
 {
     (void)state;
-    refuses(NULL, LIST("workers=1"), "no Kerberos");
-    refuses(NULL, LIST("sasl.enabled.mechanisms=SCRAM-SHA-256,GSSAPI"), "no Kerberos");
+    refuses(NULL, LIST("sasl.enabled.mechanisms=SCRAM-SHA-256,NTLM"), "found NTLM");
     refuses(NULL, LIST("sasl.enabled.mechanisms="), "sasl.enabled.mechanisms");
     refuses(NULL, LIST("sasl.enabled.mechanisms=OAUTHBEARER"), "unsecured tokens");
     refuses(NULL, LIST(WITH_OAUTH, "sasl.oauthbearer.expected.issuer="), "unverified.issuer");
@@ -200,8 +227,8 @@ static void a_sasl_controller_listener_always_has_a_secret(void **state)
     config_free(c);
     refuses(file, LIST("cluster.previous.secret=old"), "but cluster.secret is not");
     refuses(file, LIST(CONTROLLER), "or set cluster.secret");
-    refuses(file, LIST(CONTROLLER, "cluster.secret=x", "sasl.mechanism.controller.protocol=GSSAPI"),
-            "no Kerberos");
+    refuses(file, LIST(CONTROLLER, "cluster.secret=x", "sasl.mechanism.controller.protocol=NTLM"),
+            "found NTLM");
     refuses(file,
             LIST(CONTROLLER, "sasl.mechanism.controller.protocol=OAUTHBEARER",
                  "sasl.oauthbearer.token.endpoint.url=file:///token"),
@@ -214,6 +241,7 @@ int main(void)
         cmocka_unit_test(a_line_has_javas_quotes_escapes_and_comments),
         cmocka_unit_test(a_malformed_line_is_refused_without_its_text),
         cmocka_unit_test(the_line_comes_before_the_listeners_section_and_the_general_one),
+        cmocka_unit_test(the_files_of_a_kerberized_kafka_need_only_a_cluster_secret),
         cmocka_unit_test(what_is_not_built_is_refused),
         cmocka_unit_test(a_node_with_peers_needs_a_login),
         cmocka_unit_test(a_sasl_controller_listener_always_has_a_secret),

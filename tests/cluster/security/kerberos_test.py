@@ -1,0 +1,353 @@
+"""Kerberos against MIT's KDC (docs/security/kerberos.md): clients, commands, replication, links and bad input."""
+
+import os
+import struct
+import subprocess
+import time
+
+import pytest
+
+from tests.cluster.security.sasl_nodes import add_listener, connect
+from tests.support.harness import kerberos, stock_tools
+from tests.support.harness.broker import Broker, NotReady
+from tests.support.harness.certificates import replace
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster_links import QUICK_ROUNDS, Link, end_offsets, produce
+from tests.support.harness.kerberos import MODULE, REALM, jaas
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import gssapi, sasl
+from tests.support.harness.wire import kafka as wire
+
+pytestmark = pytest.mark.packages(*kerberos.PACKAGES)
+
+SERVICE = "kafka/localhost"
+JAAS = "listener.name.secure.gssapi.sasl.jaas.config"
+RULES = "sasl.kerberos.principal.to.local.rules"
+REFUSED = "Authentication failed during authentication due to invalid credentials with SASL mechanism GSSAPI"
+METRIC = 'kafka_server_socket_server_metrics_%s_total{listener="SECURE"}'
+AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+
+
+@pytest.fixture
+def kdc(tmp_path):
+    with kerberos.Kdc(tmp_path) as server:
+        server.add(SERVICE)
+        server.add("alice")
+        yield server
+
+
+def kerberize(node, kdc, properties=()):
+    """Adds the listener SECURE. Its mechanism is the default, GSSAPI."""
+    add_listener(node, {JAAS: jaas(f"{SERVICE}@{REALM}", kdc.keytab(SERVICE)), "sasl.kerberos.service.name": "kafka",
+                        "connection.failed.authentication.delay.ms": 10, **dict(properties)})
+    node.address = f"localhost:{node.secure_port}"
+    node.properties["advertised.listeners"] = f"PLAINTEXT://{node.bootstrap},SECURE://{node.address}"
+    node.environment["JAVA_TOOL_OPTIONS"] = kdc.java_option
+    return node
+
+
+@pytest.fixture
+def node(fluxmq, kdc):
+    """It has not been started. A sanitizer looks for leaks when it stops."""
+    with kerberize(Broker(fluxmq=fluxmq), kdc) as broker:
+        yield broker
+        assert broker.process is None or broker.stop() == 0
+
+
+def attempt(node, client=None, **how):
+    with connect(node) as conn:
+        try:
+            (client or gssapi.Client(SERVICE)).login(conn, **how)
+            wire.metadata(conn, [])
+        except sasl.Refused as refusal:
+            assert refusal.args[0] == sasl.SASL_AUTHENTICATION_FAILED and sasl.is_closed(conn)
+            return refusal.args[1]
+        except (wire.WireError, ConnectionError):
+            return "closed"
+    return "in"
+
+
+def wait_logged(node, text):
+    patiently(lambda: text in node.log_since_start(), what=f"the log has '{text}'")
+
+
+def client_file(path, node, settings):
+    settings = {"bootstrap.servers": node.address, "security.protocol": "SASL_PLAINTEXT", **settings}
+    replace(path, "".join(f"{key}={value}\n" for key, value in settings.items()))
+    return path
+
+
+def with_keytab(principal, keytab):
+    return {"sasl.kerberos.principal": principal, "sasl.kerberos.keytab": keytab}
+
+
+# ---- a listener ----
+
+def check_exchanges(node, kdc):
+    node.properties.update({"connections.max.reauth.ms": 3600_000,
+                            RULES: r"RULE:[2:$2@$0](.*@FLUXMQ\\.TEST)s/@.*///L,DEFAULT"})
+    node.start(timeout=240)
+    kdc.kinit("alice")
+    for mutual in (True, False):
+        for bare in (True, False):
+            assert attempt(node, gssapi.Client(SERVICE, mutual), bare=bare) == "in"
+    client = gssapi.Client(SERVICE, mutual=False)
+    assert [attempt(node, client), attempt(node, client)] == ["in", "closed"]
+    assert attempt(node, choice=b"\4\0\1\0") == REFUSED  # It asks for encryption.
+    assert attempt(node, signs=False) == REFUSED
+    with connect(node) as conn:
+        assert gssapi.Client(SERVICE).login(conn, choice=gssapi.NO_LAYER + f"admin@{REALM}".encode()) == 3600_000
+        assert gssapi.Client(SERVICE).login(conn) == 3600_000
+        kdc.add("app/Bob")
+        kdc.kinit("app/Bob")
+        time.sleep(1 if node.jars else 0)  # Kafka allows one re-authentication a second.
+        with pytest.raises(sasl.Refused, match="from User.alice: User.bob"):
+            gssapi.Client(SERVICE).login(conn)
+
+
+def test_exchanges(node, kdc):
+    check_exchanges(node, kdc)
+    wait_logged(node, "the token is a replay")
+
+
+@pytest.mark.slow
+@pytest.mark.kafka
+def test_exchanges_are_those_of_kafka(kafka, kdc):
+    with kerberize(Broker(kafka=kafka), kdc) as broker:
+        check_exchanges(broker, kdc)
+
+
+def test_bad_tokens(node, kdc):
+    node.properties["listener.name.secure." + RULES] = "RULE:[1:$1](alice)"
+    node.start()
+    kdc.kinit("alice")
+    client = gssapi.Client(SERVICE)
+    good = client.token
+    for client.token in (b"", b"\x60\x84\xff\xff\xff\xff", good[:-9], good[:-9] + bytes(9), good.ljust(65537)):
+        assert attempt(node, client) == REFUSED
+    wait_logged(node, "not a valid Kerberos ticket")
+    wait_logged(node, "longer than 64 KiB")
+    for _ in range(20):  # These clients leave while their tickets are being checked.
+        with connect(node) as conn:
+            sasl.handshake(conn, "GSSAPI")
+            token = gssapi.Client(SERVICE).token
+            conn.send(sasl.AUTHENTICATE, 1, struct.pack(">i", len(token)) + token)
+    kdc.add("http/localhost")
+    kdc.admin("ktadd", "-q", "-k", kdc.keytab(SERVICE), "http/localhost")
+    assert attempt(node, gssapi.Client("http/localhost")) == REFUSED
+    wait_logged(node, "for another service, host or realm")
+    assert attempt(node) == "in"
+    kdc.add("eve")
+    kdc.kinit("eve")
+    assert attempt(node) == REFUSED
+    wait_logged(node, f"maps the principal to no user: eve@{REALM}")
+
+
+def test_default_rule_refuses_another_realm(node, kdc, tmp_path):
+    """The node finds its krb5.conf by Java's option."""
+    (tmp_path / "other.conf").write_text(kdc.config.read_text().replace(f"realm = {REALM}", "realm = OTHER.TEST"))
+    node.wrapper = ["env", "-u", "KRB5_CONFIG", f"KAFKA_OPTS=-Djava.security.krb5.conf={tmp_path}/other.conf"]
+    kdc.kinit("alice")
+    assert attempt(node.start()) == REFUSED
+    wait_logged(node, f"alice@{REALM}; the default realm is OTHER.TEST")
+
+
+def test_wrong_clocks_and_expired_tickets(node, kdc):
+    node.start()
+    kdc.add("brief", ticket_seconds=600)
+    for clock, user, result, cause in [("-1h", "alice", REFUSED, "the clocks of the client and this node differ"),
+                                       ("-1h", "brief", REFUSED, "the ticket has expired"),
+                                       ("+1h", "alice", "closed", "not valid yet; check the clocks")]:
+        kdc.stop()
+        kdc.start(clock)
+        kdc.kinit(user)
+        assert attempt(node) == result
+        wait_logged(node, cause)
+
+
+def test_new_keytab_needs_no_restart(node, kdc):
+    kdc.kinit("alice")
+    assert attempt(node.start()) == "in"
+    with_old_key, keytab = gssapi.Client(SERVICE), kdc.new_key(SERVICE)
+    kdc.kinit("alice")
+    assert attempt(node) == REFUSED
+    wait_logged(node, "no key in the keytab decrypts the ticket")
+    kdc.keytab(SERVICE).unlink()
+    assert attempt(node) == "closed"
+    wait_logged(node, "cannot be read from its keytab")
+    keytab.replace(kdc.keytab(SERVICE))
+    kdc.pause()  # The client has its ticket, and the node needs no KDC.
+    assert [attempt(node), attempt(node, with_old_key)] == ["in", REFUSED]
+
+
+def without_library(folder):
+    (folder / "libgssapi_krb5.so.2").touch()
+    return {"LD_LIBRARY_PATH": str(folder)}
+
+
+def test_start_names_the_mistake(fluxmq, kdc, tmp_path):
+    (tmp_path / "broken.conf").write_text("[libdefaults\n")
+    for properties, environment, cause in [
+            ({JAAS: jaas(SERVICE, tmp_path / "absent")}, {}, "absent' not found"),
+            ({JAAS: jaas(SERVICE, kdc.config)}, {}, "Unsupported key table format"),
+            ({JAAS: jaas(SERVICE, kdc.keytab("alice"))}, {}, f"No key table entry found for {SERVICE}@{REALM}"),
+            ({JAAS: jaas(SERVICE + "@OTHER.TEST", kdc.keytab(SERVICE))}, {}, f"found for {SERVICE}@OTHER.TEST"),
+            ({RULES: "DEFAULT,RULE:[1:$2]"}, {}, "rule 2: expected a number from 0 to 1"),
+            ({}, {"KRB5_CONFIG": f"{tmp_path}/broken.conf"}, "krb5.conf cannot be used"),
+            ({}, without_library(tmp_path), "install the package libgssapi-krb5-2")]:
+        with kerberize(Broker(fluxmq=fluxmq, environment=environment), kdc, properties) as broker:
+            with pytest.raises(NotReady, match=cause):
+                broker.start()
+            assert broker.ended() == 2
+    with Broker(fluxmq=fluxmq, environment=without_library(tmp_path)) as broker:
+        assert broker.start().answers()
+
+
+# ---- fluxmq as a client ----
+
+def test_commands(node, kdc, tmp_path):
+    def run(settings, **environment):
+        done = subprocess.run([node.binary, "acl", "list", "--command-config",
+                               client_file(tmp_path / "client", node, settings)],
+                              capture_output=True, text=True, env={**os.environ, **environment}, check=False)
+        assert done.returncode in (0, 1, 2, 3) and "Sanitizer" not in done.stderr, done.stderr
+        return done.stderr if done.returncode else "ok"
+
+    node.properties.update({**AUTHORIZER, "super.users": "User:alice"})
+    node.start()
+    keytab = kdc.keytab("alice")
+    alice = with_keytab("alice", keytab)
+    (tmp_path / "jaas").write_text(f"KafkaClient {{ {jaas('alice', keytab)} }};")
+    assert run(alice) == run({"sasl.jaas.config": jaas("alice", keytab)}) == "ok"
+    assert run({}, KAFKA_OPTS=f"-Djava.security.auth.login.config={tmp_path}/jaas") == "ok"
+    assert run({"sasl.jaas.config": jaas("alice", keytab).replace("storeKey", "useTicketCache")}) == "ok"
+    assert "run kinit" in run({"sasl.mechanisms": "GSSAPI"})
+    kdc.kinit("alice")
+    assert run({"sasl.mechanisms": "GSSAPI"}) == "ok"
+    cache = (tmp_path / "tickets").replace(tmp_path / "moved")
+    assert run({"sasl.jaas.config": f'{MODULE} useTicketCache=true ticketCache="{cache}";'}) == "ok"
+    assert "AUTHORIZATION_FAILED" in run(with_keytab("bob", kdc.add("bob")))
+    assert "no suitable keys for bob" in run(with_keytab("bob", keytab))
+    assert "absent' not found" in run(with_keytab("alice", tmp_path / "absent"))
+    assert "alice@OTHER.TEST" in run(with_keytab("alice@OTHER.TEST", keytab))
+    assert f"mq/localhost@{REALM} not found" in run({**alice, "sasl.kerberos.service.name": "mq"})
+    assert "libgssapi-krb5-2" in run(alice, **without_library(tmp_path))
+    kdc.new_key("alice")
+    assert "get a current keytab" in run(alice)
+    kdc.stop()
+    assert "Cannot contact any KDC" in run(alice)
+
+
+@pytest.mark.light
+def test_brokers_log_in_at_each_other_and_bear_a_silent_kdc(fluxmq, kdc):
+    properties = {**AUTHORIZER, "super.users": "User:kafka;User:ANONYMOUS", "inter.broker.listener.name": "SECURE",
+                  "connections.max.reauth.ms": 2000, "min.insync.replicas": 1}
+    with Cluster(3, properties, fluxmq=fluxmq, workers=1) as cluster:
+        for broker in cluster.nodes.values():
+            kerberize(broker, kdc)
+        kdc.pause()
+        cluster.start()
+        cluster.create("copied", replicas=[[1, 2, 3]])
+        cluster.create("local", replicas=[[2]])
+        for i in (2, 3):
+            wait_logged(cluster.nodes[i], "the KDC has not responded")
+        assert produce(cluster, "local", [b"served"]) == 0
+        assert cluster.stop(3) == 0
+        kdc.resume()
+        cluster.start([3])
+        produce(cluster, "copied", [b"first"])
+        cluster.wait_in_sync()
+        patiently(lambda: cluster.nodes[1].metric(METRIC % "successful_reauthentication"), pause=0.2)
+        assert cluster.stop(2) == 0
+
+
+def copy_by_link(source, fluxmq, kdc, tmp_path):
+    def copies():
+        end = produce(source, "t", [b"record"]) + 1
+        return patiently(lambda: end_offsets(target, "t") == [end], 120, 0.2, "the mirror has the record")
+
+    with source, Cluster(1, {**QUICK_ROUNDS, "link.config.dir": tmp_path}, fluxmq=fluxmq) as target:
+        broker = kerberize(source.nodes[1], kdc, {"connections.max.reauth.ms": 2000})
+        client_file(tmp_path / "old", broker, with_keytab("link", kdc.add("link", ticket_seconds=8).name))
+        keytab = kdc.new_key("link")
+        target.start()
+        source.start()
+        source.create("t", replication_factor=1)
+        link = Link(target, source, "old").create("--source-config", "old", "--topics", "t")
+        link.wait(lambda d: "get a current keytab" in (d["reason"] or ""), "the link names the wrong keytab")
+        keytab.replace(kdc.keytab("link"))
+        copies()
+        first = kdc.issued("link")
+        patiently(lambda: copies() and kdc.issued("link") > 2 * first, what="new tickets")
+        if broker.binary:  # The link's tickets become useless long before they expire.
+            kdc.add("lasting")
+            client_file(tmp_path / "old", broker, {"sasl.jaas.config": jaas("lasting", kdc.keytab("lasting"))})
+            for _ in range(2):
+                assert source.stop(1) == 0
+                kdc.new_key(SERVICE).replace(kdc.keytab(SERVICE))
+                source.start()
+                copies()
+        assert target.stop(1) == 0
+
+
+@pytest.mark.light
+def test_link(fluxmq, kdc, tmp_path):
+    copy_by_link(Cluster(1, fluxmq=fluxmq), fluxmq, kdc, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.kafka
+def test_link_from_kafka(kafka, fluxmq, kdc, tmp_path):
+    copy_by_link(Cluster(1, kafka=kafka), fluxmq, kdc, tmp_path)
+
+
+@pytest.mark.light
+def test_link_bears_a_silent_kdc(node, fluxmq, kdc, tmp_path):
+    with Cluster(1, {**QUICK_ROUNDS, "link.config.dir": tmp_path}, fluxmq=fluxmq, workers=1) as target:
+        client_file(tmp_path / "old", node.start(), with_keytab("alice", kdc.keytab("alice")))
+        target.start()
+        kdc.pause()
+        link = Link(target, None, "old").create("--source-config", "old", "--topics", "t")
+        link.wait(lambda d: "the KDC has not responded" in (d["reason"] or ""), "the link names the KDC")
+        assert target.stop(1) == 0
+
+
+# ---- other clients ----
+
+@pytest.mark.slow
+@pytest.mark.light
+@pytest.mark.kafka
+@pytest.mark.packages("kcat", "libsasl2-modules-gssapi-mit")
+@pytest.mark.parametrize("client", ["java", "librdkafka"])
+def test_clients_work_across_renewals(client, node, kafka, kdc, tmp_path):
+    """Sessions are shorter than tickets, so the consumer logs in with each new ticket."""
+    keytab = kdc.add("app", ticket_seconds=20)
+    node.properties.update({**AUTHORIZER, "super.users": "User:app;User:ANONYMOUS", "connections.max.reauth.ms": 3000})
+    common = {"sasl.kerberos.service.name": "kafka", "sasl.kerberos.min.time.before.relogin": 2000}
+    kcat = ["kcat", "-F", client_file(tmp_path / "kcat", node, {**common, **with_keytab("app", keytab)}), "-t", "t"]
+    java = [*stock_tools.java(kafka, kdc.java_option), "org.apache.kafka.tools.consumer.ConsoleConsumer",
+            "--bootstrap-server", node.address, "--topic", "t", "--from-beginning", "--command-config",
+            client_file(tmp_path / "java", node, {**common, "sasl.jaas.config": jaas("app", keytab),
+                                                  "sasl.kerberos.ticket.renew.window.factor": 0.5})]
+    output, sent = tmp_path / "consumed", []
+
+    def round_trip():
+        sent.append(str(len(sent)))
+        subprocess.run([node.binary, "produce", "t", "--bootstrap", node.bootstrap], input=sent[-1].encode(),
+                       check=True)
+        patiently(lambda: [line for line in output.read_text().split("\n") if line.isdigit()] == sent, 120, 0.2)
+
+    with node.start().connect() as conn, output.open("w") as out:
+        wire.create_topics(conn, [wire.Topic("t", 1)])
+        consumer = subprocess.Popen(java if client == "java" else [*kcat, "-C", "-u", "-E"], stdout=out)
+    try:
+        round_trip()
+        end = time.monotonic() + 45  # Two lives of a ticket.
+        while time.monotonic() < end or kdc.issued("app") < 3:
+            time.sleep(1)
+            round_trip()
+        assert kdc.issued("app", SERVICE) >= 3
+        assert node.metric(METRIC % "failed_authentication") == node.metric(METRIC % "failed_reauthentication") == 0
+    finally:
+        consumer.kill()
+        consumer.wait()
