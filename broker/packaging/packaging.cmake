@@ -74,6 +74,7 @@ set(CPACK_DEBIAN_PACKAGE_DESCRIPTION
     "A clustered, replicated broker in one binary. Kafka's clients and tools\nwork against it unchanged.")
 set(CPACK_DEBIAN_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS passwd) # packages.py adds the version of glibc that the binary needs.
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS libgssapi-krb5-2)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
     set(CPACK_DEBIAN_PACKAGE_ARCHITECTURE amd64)
 elseif(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
@@ -90,6 +91,7 @@ set(CPACK_RPM_PACKAGE_LICENSE Apache-2.0)
 set(CPACK_RPM_PACKAGE_VENDOR ${CPACK_PACKAGE_CONTACT})
 set(CPACK_RPM_PACKAGE_RELOCATABLE OFF)
 set(CPACK_PACKAGE_RELOCATABLE OFF)
+set(CPACK_RPM_PACKAGE_SUGGESTS krb5-libs) # CPack has no variable for Recommends.
 set(CPACK_RPM_PACKAGE_REQUIRES_POST "coreutils, /usr/sbin/groupadd, /usr/sbin/useradd")
 set(CPACK_RPM_POST_INSTALL_SCRIPT_FILE ${PACKAGING}/debian/postinst)
 set(CPACK_RPM_PRE_UNINSTALL_SCRIPT_FILE ${PACKAGING}/debian/prerm)

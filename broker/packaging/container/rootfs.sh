@@ -17,6 +17,9 @@ umask 022
 libraries=$(ldd "$binary" | grep -o '/[^ ]*')
 # The C library loads this one only to print the backtrace of a crash.
 libraries+=" $(dirname "$(grep /libc.so <<<"$libraries")")/libgcc_s.so.1"
+# fluxmq loads this one only for GSSAPI.
+kerberos=$(dirname "${libraries##* }")/libgssapi_krb5.so.2
+libraries+=" $kerberos $(ldd "$kerberos" | grep -o '/[^ ]*')"
 mkdir "$root"
 install -D "$binary" "$root/usr/bin/fluxmq"
 for library in $libraries; do
@@ -38,7 +41,7 @@ ln -s /etc/ssl/certs "$root/usr/lib/ssl/certs"
 
 notices=$root/usr/share/doc/fluxmq
 install -D -m 0644 -t "$notices" "$source_root/LICENSE" "$source_root/THIRD-PARTY.md"
-for package in libc6 libgcc-s1 ca-certificates; do
+for package in libc6 libgcc-s1 libgssapi-krb5-2 libcom-err2 libkeyutils1 ca-certificates; do
     install -D -m 0644 "/usr/share/doc/$package/copyright" "$notices/licenses/$package"
 done
 install -m 0644 -t "$notices/licenses" /usr/share/common-licenses/{LGPL-2.1,MPL-2.0}
