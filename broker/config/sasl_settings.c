@@ -156,7 +156,7 @@ static enum err check_name(const char *key, const char *name, unsigned mechanism
             return ERR_NONE;
     errmsg_set(why,
                "%.200s: found %.150s, which is not supported%s; fluxmq cannot load Java classes, "
-               "and docs/security/authentication.md lists those whose behaviour is built in",
+               "and docs/reference/sasl.md lists those whose behaviour is built in",
                place, name, mechanisms != FOR_ALL ? " for this mechanism" : "");
     return ERR_CONFIG;
 }

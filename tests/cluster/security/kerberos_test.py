@@ -320,7 +320,7 @@ def test_link_bears_a_silent_kdc(node, fluxmq, kdc, tmp_path):
 @pytest.mark.packages("kcat", "libsasl2-modules-gssapi-mit")
 @pytest.mark.parametrize("client", ["java", "librdkafka"])
 def test_clients_work_across_renewals(client, node, kafka, kdc, tmp_path):
-    """Sessions are shorter than tickets, so the consumer logs in with each new ticket."""
+    """Sessions are shorter than tickets, so the consumer logs in with each new ticket. kcat reconnects for that."""
     keytab = kdc.add("app", ticket_seconds=20)
     node.properties.update({**AUTHORIZER, "super.users": "User:app;User:ANONYMOUS", "connections.max.reauth.ms": 3000})
     common = {"sasl.kerberos.service.name": "kafka", "sasl.kerberos.min.time.before.relogin": 2000}
