@@ -90,17 +90,15 @@ enum err config_resolve_sasl_controller(struct config *c, const struct config_ar
 
     if (!security_protocol_has_sasl(config_controller_protocol(c)))
         return ERR_NONE;
-    if (c->cluster_secret !=
-        NULL) /* no login is needed, but an unknown mechanism is still refused */
+    if (c->cluster_secret != NULL) /* no login is needed, but the mechanism must be known */
         return config_is_set(c, CONTROLLER_KEY)
                    ? sasl_read_mechanism(&s, CONTROLLER_KEY, &login.mechanism, why)
                    : ERR_NONE;
     if (str_eq_lit(str_from(value_of(&s, NULL, CONTROLLER_KEY)), "GSSAPI")) {
         errmsg_set(why,
                    "%.300s: found GSSAPI, but nodes do not use Kerberos among themselves on the "
-                   "controller "
-                   "listener; choose a mechanism with a password, or set cluster.secret, the same "
-                   "on each node",
+                   "controller listener; choose a mechanism with a password, or set "
+                   "cluster.secret, the same on each node",
                    place_of(&s, NULL, CONTROLLER_KEY, place));
         return ERR_CONFIG;
     }

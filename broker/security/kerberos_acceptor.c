@@ -31,14 +31,42 @@ struct kerberos_exchange {
 
 /* ---- the acceptor ---- */
 
+/* gss_acquire_cred_from() checks this too, but version 1.20 leaks memory if the key is missing. */
+static bool has_key(const struct kerberos_acceptor *a, struct kerberos_failure *f)
+{
+    const struct kerberos_library *k = &a->library;
+    const char *path = a->settings->keytab;
+    krb5_context context = NULL;
+    krb5_principal principal = NULL;
+    krb5_keytab keytab = NULL;
+    krb5_keytab_entry key;
+    krb5_error_code code = k->krb5_init_context(&context);
+
+    if (code == 0)
+        code = k->krb5_parse_name(context, a->settings->principal, &principal);
+    if (code == 0)
+        code = path != NULL ? k->krb5_kt_resolve(context, path, &keytab)
+                            : k->krb5_kt_default(context, &keytab);
+    if (code == 0)
+        code = k->krb5_kt_get_entry(context, keytab, principal, 0, 0, &key);
+    if (kerberos_ok(k, context, code, f))
+        (void)k->krb5_free_keytab_entry_contents(context, &key);
+    if (keytab != NULL)
+        (void)k->krb5_kt_close(context, keytab);
+    k->krb5_free_principal(context, principal);
+    k->krb5_free_context(context);
+    return code == 0;
+}
+
 static bool acquire_keys(const struct kerberos_acceptor *a, gss_cred_id_t *out,
                          struct kerberos_failure *f)
 {
     const struct kerberos_settings *s = a->settings;
     gss_key_value_element_desc items[] = {{"rcache", a->replay_cache}, {"keytab", s->keytab}};
+    bool takes_any = strcmp(s->principal, "*") == 0;
 
-    return kerberos_acquire(&a->library, strcmp(s->principal, "*") != 0 ? s->principal : NULL,
-                            GSS_C_ACCEPT,
+    return (takes_any || has_key(a, f)) &&
+           kerberos_acquire(&a->library, takes_any ? NULL : s->principal, GSS_C_ACCEPT,
                             &(gss_key_value_set_desc){s->keytab != NULL ? 2 : 1, items}, out, f);
 }
 

@@ -39,6 +39,7 @@
     X(krb5_free_default_realm)                                                                     \
     X(krb5_free_error_message)                                                                     \
     X(krb5_free_host_realm)                                                                        \
+    X(krb5_free_keytab_entry_contents)                                                             \
     X(krb5_free_principal)                                                                         \
     X(krb5_get_default_realm)                                                                      \
     X(krb5_get_error_message)                                                                      \
@@ -46,6 +47,8 @@
     X(krb5_get_init_creds_keytab)                                                                  \
     X(krb5_init_context)                                                                           \
     X(krb5_kt_close)                                                                               \
+    X(krb5_kt_default)                                                                             \
+    X(krb5_kt_get_entry)                                                                           \
     X(krb5_kt_resolve)                                                                             \
     X(krb5_parse_name)
 
