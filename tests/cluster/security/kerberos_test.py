@@ -1,17 +1,20 @@
 """Kerberos against MIT's KDC (docs/security/kerberos.md): clients, commands, replication, links and bad input."""
 
+import json
 import os
 import struct
 import subprocess
 import time
+import urllib.request
 
 import pytest
 
+from tests.cluster.clients import scenarios
 from tests.cluster.security.sasl_nodes import add_listener, connect
 from tests.support.harness import kerberos, stock_tools
-from tests.support.harness.broker import Broker, NotReady
-from tests.support.harness.certificates import replace
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.broker import Broker, NotReady, free_ports
+from tests.support.harness.certificates import Authority, replace
+from tests.support.harness.cluster import SECRET, Cluster
 from tests.support.harness.cluster_links import QUICK_ROUNDS, Link, end_offsets, produce
 from tests.support.harness.kerberos import MODULE, REALM, jaas
 from tests.support.harness.wait import patiently
@@ -114,6 +117,8 @@ def test_exchanges(node, kdc):
 @pytest.mark.kafka
 def test_exchanges_are_those_of_kafka(kafka, kdc):
     with kerberize(Broker(kafka=kafka), kdc) as broker:
+        # Without this, Kafka cannot read the error's code, and treats a replay like any bad ticket.
+        broker.environment["JDK_JAVA_OPTIONS"] = "--add-exports=java.security.jgss/sun.security.krb5=ALL-UNNAMED"
         check_exchanges(broker, kdc)
 
 
@@ -141,6 +146,13 @@ def test_bad_tokens(node, kdc):
     kdc.kinit("eve")
     assert attempt(node) == REFUSED
     wait_logged(node, f"maps the principal to no user: eve@{REALM}")
+
+
+def test_any_principal_of_the_default_keytab(node, kdc):
+    node.properties[JAAS] = f'{MODULE} useKeyTab=true principal="*";'
+    node.environment["KRB5_KTNAME"] = str(kdc.add("kafka/balancer"))
+    kdc.kinit("alice")
+    assert [attempt(node.start(), gssapi.Client("kafka/balancer")), attempt(node)] == ["in", REFUSED]
 
 
 def test_default_rule_refuses_another_realm(node, kdc, tmp_path):
@@ -180,12 +192,43 @@ def test_new_keytab_needs_no_restart(node, kdc):
     assert [attempt(node), attempt(node, with_old_key)] == ["in", REFUSED]
 
 
+def test_console_stays_closed_and_prefers_passwords(node):
+    def session():
+        with urllib.request.urlopen(f"http://127.0.0.1:{node.start().metrics_port}/api/session") as response:
+            return json.load(response)
+
+    assert session() == {"needsLogin": True, "mechanisms": []}
+    assert node.stop() == 0
+    listener = f",PASSWORDS://127.0.0.1:{free_ports(1)[0]}"
+    node.properties.update({
+        "listeners": node.properties["listeners"] + listener,
+        "advertised.listeners": node.properties["advertised.listeners"] + listener,
+        "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SECURE:SASL_PLAINTEXT,"
+                                          "PASSWORDS:SASL_PLAINTEXT",
+        "listener.name.passwords.sasl.enabled.mechanisms": "SCRAM-SHA-512"})
+    assert session() == {"needsLogin": True, "mechanisms": ["SCRAM-SHA-512"]}
+
+
+def test_controller_listener_admits_tickets_and_shares_the_replay_cache(node, kdc):
+    node.properties.update({
+        **AUTHORIZER, "super.users": "User:alice", "cluster.secret": SECRET, "controller.client.access": "authorized",
+        "listener.security.protocol.map": "CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,SECURE:SASL_PLAINTEXT",
+        "sasl.mechanism.controller.protocol": "GSSAPI", JAAS.replace("secure", "controller"): node.properties[JAAS]})
+    kdc.kinit("alice")
+    client = gssapi.Client(SERVICE, mutual=False)
+    with wire.Connection(node.start().host, node.controller_port) as conn:
+        client.login(conn)
+        assert wire.raft_leader(conn) == 1
+    assert attempt(node, client) == "closed"
+
+
 def without_library(folder):
     (folder / "libgssapi_krb5.so.2").touch()
     return {"LD_LIBRARY_PATH": str(folder)}
 
 
 def test_start_names_the_mistake(fluxmq, kdc, tmp_path):
+    os.environ["ASAN_OPTIONS"] = "detect_leaks=0"  # After any failed start, the process exits without freeing its node.
     (tmp_path / "broken.conf").write_text("[libdefaults\n")
     for properties, environment, cause in [
             ({JAAS: jaas(SERVICE, tmp_path / "absent")}, {}, "absent' not found"),
@@ -351,3 +394,29 @@ def test_clients_work_across_renewals(client, node, kafka, kdc, tmp_path):
     finally:
         consumer.kill()
         consumer.wait()
+
+
+@pytest.mark.slow
+@pytest.mark.packages("python3-gssapi")
+@pytest.mark.parametrize("name", ["sarama", "kafka-python", "aiokafka"])
+def test_more_clients_over_tls(name, node, kdc, tmp_path):
+    authority, path = Authority(tmp_path), tmp_path / "security.json"
+    node.properties.update({
+        **authority.issue("/CN=node", ["localhost"]).properties(),
+        "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SECURE:SASL_SSL"})
+    path.write_text(json.dumps({"authority": authority.certificate, "mechanism": "GSSAPI", "user": "alice",
+                                "password": "", "keytab": kdc.keytab("alice"), "realm": REALM,
+                                "kerberosConfig": kdc.config}, default=str))
+    kdc.kinit("alice")
+    for module in ("gssapi", "decorator.py"):  # PyPI has no wheel of gssapi for Linux.
+        (tmp_path / module).symlink_to(f"/usr/lib/python3/dist-packages/{module}")
+    with node.start().connect() as conn:
+        wire.create_topics(conn, [wire.Topic("t", scenarios.PARTITIONS)])
+    client = scenarios.Client(name, scenarios.Run(node.address, str(tmp_path)),
+                              ["env", f"MATRIX_SECURITY={path}", f"PYTHONPATH={tmp_path}",
+                               *scenarios.prepare(name)[name]])
+    client.driver.allow(scenarios.CLIENT_SECONDS_MAX)
+    scenarios.greet(client)
+    client.scenario("GSSAPI", lambda c: c.keep("t", c.produce("t", c.plan("t", 60))))
+    client.driver.stop()
+    scenarios.report([client])

@@ -44,6 +44,8 @@ func saramaClient(c *command, adjust func(*sarama.Config)) (sarama.Client, error
 	sasl := &config.Net.SASL
 	sasl.Enable, sasl.Mechanism = s.Mechanism != "", sarama.SASLMechanism(s.Mechanism)
 	sasl.User, sasl.Password, sasl.TokenProvider = s.User, s.Password, fixedToken(s.Token)
+	sasl.GSSAPI = sarama.GSSAPIConfig{AuthType: sarama.KRB5_KEYTAB_AUTH, KeyTabPath: s.Keytab, Username: s.User,
+		Realm: s.Realm, ServiceName: "kafka", KerberosConfigPath: s.KerberosConfig, DisablePAFXFAST: true}
 	sasl.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient {
 		if s.Mechanism == sarama.SASLTypeSCRAMSHA256 {
 			return &scramClient{hash: scram.SHA256}

@@ -16,6 +16,8 @@ import (
 // security is the file that MATRIX_SECURITY names (see secure_test.py).
 type security struct {
 	Authority, Identity, Mechanism, User, Password, Token string
+
+	Keytab, Realm, KerberosConfig string
 }
 
 func (s security) tlsConfig() (*tls.Config, error) {
