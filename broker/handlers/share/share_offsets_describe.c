@@ -48,6 +48,15 @@ static void set_error(
             : share_offsets_message(e);
 }
 
+/* Kafka shows no start offset in a partition that has never had a record, unless an operator has
+ * set one. fluxmq's own tools also show that the group has started there. */
+static bool shows_start(const struct description *d, const struct item *item,
+                        const struct share_progress *progress)
+{
+    return d->wants_progress || item->share->was_reset || progress->start_offset != 0 ||
+           progress->lag != 0;
+}
+
 static void run_lookups(struct request *r);
 
 static void on_looked_up(void *ctx, enum err e, const struct share_progress *progress)
@@ -57,7 +66,7 @@ static void on_looked_up(void *ctx, enum err e, const struct share_progress *pro
     struct description *d = r->handler_state;
 
     set_error(item->out, e);
-    if (progress != NULL) {
+    if (progress != NULL && shows_start(d, item, progress)) {
         item->out->start_offset = progress->start_offset;
         item->out->leader_epoch = progress->leader_epoch;
         item->out->lag = progress->lag;

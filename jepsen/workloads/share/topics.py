@@ -8,7 +8,7 @@ from jepsen.clients.settings import HEARTBEAT_INTERVAL_MS, SESSION_TIMEOUT_MS
 from jepsen.workloads import keyed
 from jepsen.workloads.load import PREFIX
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import schema
+from tests.support.harness.wire import schema, share
 
 Place = tuple[str, int]
 
@@ -42,7 +42,7 @@ def raise_errors(response: dict[str, Any], what: str) -> None:
 def describe_offsets(connection: Any, group: str) -> dict[Place, tuple[int, int]]:
     """Returns the start offset and the lag of each partition without an error."""
     (found,) = schema.call(connection, "DescribeShareGroupOffsets", 1,
-                           {"Groups": [{"GroupId": group, "Topics": None}]})["Groups"]
+                           {"Groups": [{"GroupId": group, "Topics": None}], **share.WITH_PROGRESS})["Groups"]
     raise_errors(found, f"the offsets of {group}")
     return {(topic["TopicName"], p["PartitionIndex"]): (p["StartOffset"], p["Lag"])
             for topic in found["Topics"] for p in topic["Partitions"] if not p["ErrorCode"]}

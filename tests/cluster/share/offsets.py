@@ -1,7 +1,7 @@
 """The three APIs of a share group's start offsets, sent to its coordinator."""
 
 from tests.support.harness.wait import patiently
-from tests.support.harness.wire import groups, schema
+from tests.support.harness.wire import groups, schema, share
 from tests.support.harness.wire import kafka as wire
 
 
@@ -18,10 +18,11 @@ def call(cluster, group, api, request, version=0):
     return patiently(attempt, pause=0.05, what=f"the coordinator of {group}")
 
 
-def describe(cluster, group, topics=None):
+def describe(cluster, group, topics=None, tags=share.WITH_PROGRESS):
     """Returns {(topic, partition): (start offset, lag) or an error}, or the group's error."""
     named = topics and [{"TopicName": name, "Partitions": partitions} for name, partitions in topics.items()]
-    found = call(cluster, group, "DescribeShareGroupOffsets", {"Groups": [{"GroupId": group, "Topics": named}]}, 1)
+    request = {"Groups": [{"GroupId": group, "Topics": named}], **tags}
+    found = call(cluster, group, "DescribeShareGroupOffsets", request, 1)
     return found["ErrorCode"] or {(t["TopicName"], p["PartitionIndex"]): p["ErrorCode"] or (p["StartOffset"], p["Lag"])
                                   for t in found["Topics"] for p in t["Partitions"]}
 

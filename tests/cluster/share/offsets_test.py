@@ -26,6 +26,19 @@ def one(fluxmq):
 
 
 @pytest.mark.light
+def test_kafkas_tools_see_no_start_offset_before_the_first_record(one):
+    place = "empty", 0
+    one.create("empty", replication_factor=1)
+    with share.Consumer(one, "g", "empty") as consumer:
+        patiently(lambda: not consumer.poll() and describe(one, "g") == {place: (0, 0)}, what="the group's start")
+    assert describe(one, "g", tags={}) == {place: (-1, -1)}
+    assert reset(one, "set", "empty", {0: 0}) == [0]
+    assert describe(one, "set", tags={}) == {place: (0, 0)}
+    produce(one, "empty", 2)
+    assert describe(one, "g", tags={}) == {place: (0, 2)}
+
+
+@pytest.mark.light
 def test_offsets_follow_acknowledgements_and_resets(one):
     assert reset(one, "g", "jobs", {0: 2}) == [0]
     assert describe(one, "g") == {JOBS: (2, 8)}

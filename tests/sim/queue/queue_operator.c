@@ -1,5 +1,6 @@
 #include "tests/sim/queue/queue_operator.h"
 
+#include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "tests/sim/queue/share_history.h"
 
@@ -47,7 +48,10 @@ struct queue_progress queue_describe(struct site_client *a, struct queue_partiti
         .topic_name = str_from(p->topic->name), .partitions = {&p->index, 1}};
     struct describe_share_group_offsets_request_describe_share_group_offsets_request_group group = {
         .group_id = STR_LIT(QUEUE_GROUP), .topics = {&topic, 1}};
-    struct describe_share_group_offsets_request request = {.groups = {&group, 1}};
+    struct unknown_tags progress = {.tag = OWN_TAG_SHARE_PROGRESS,
+                                    .value = {(const uint8_t *)"", 0}};
+    struct describe_share_group_offsets_request request = {.groups = {&group, 1},
+                                                           .unknown_tags = &progress};
     const struct describe_share_group_offsets_response *r =
         site_call(a, site_coordinator(a, QUEUE_GROUP), API_DESCRIBE_SHARE_GROUP_OFFSETS, &request);
 

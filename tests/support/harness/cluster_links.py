@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 from tests.support.harness.broker import NotReady
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import eventually
-from tests.support.harness.wire import groups, schema
+from tests.support.harness.wire import groups, schema, share
 from tests.support.harness.wire import kafka as wire
 
 PATIENCE = 120
@@ -146,7 +146,7 @@ def group_offsets(cluster: Cluster, group: str) -> dict[tuple[str, int], int]:
 def share_starts(cluster: Cluster, group: str) -> dict[tuple[str, int], int]:
     """The start offsets of a share group."""
     def question(conn: Any) -> dict[tuple[str, int], int]:
-        request = {"Groups": [{"GroupId": group, "Topics": None}]}
+        request = {"Groups": [{"GroupId": group, "Topics": None}], **share.WITH_PROGRESS}
         (found,) = schema.call(conn, "DescribeShareGroupOffsets", 1, request)["Groups"]
         rows = {(t["TopicName"], p["PartitionIndex"]): p for t in found["Topics"] for p in t["Partitions"]}
         if error := found["ErrorCode"] or max((p["ErrorCode"] for p in rows.values()), default=0):

@@ -31,6 +31,8 @@ ONE_NODE = {"share.coordinator.state.topic.replication.factor": 1, "share.coordi
 Record = namedtuple("Record", "partition offset count key value headers")  # count is the delivery count
 # acquired is [(first offset, last offset, delivery count)], and leader is (id, epoch).
 Partition = namedtuple("Partition", "error acknowledge_error leader acquired batches")
+# With OWN_TAG_SHARE_PROGRESS, DescribeShareGroupOffsets also shows the start offset in a partition without records.
+WITH_PROGRESS = {schema.TAGS: {28065: b""}}
 
 
 class Response(namedtuple("Response", "error partitions raw")):
