@@ -110,8 +110,14 @@ void handle_describe_quorum(struct request *r)
     for (int k = 0; k < q.voter_count; k++)
         fill_replica(r, q.leader_id, &p->current_voters.v[k], &q.voters[k]);
     REQUEST_ARRAY(r, p->observers, q.observer_count, describe_quorum_response_replica_state);
-    for (int k = 0; k < q.observer_count; k++)
-        fill_replica(r, q.leader_id, &p->observers.v[k], &q.observers[k]);
+    for (int k = 0; k < q.observer_count; k++) {
+        struct quorum_voter_view *v = &q.observers[k];
+
+        /* A new broker may serve before the leader has reported its first heartbeat. */
+        if (v->node_id == r->home->config->node_id && v->log_end_offset < 0)
+            v->log_end_offset = MIN((int64_t)image_index(request_image(r)) + 1, q.high_watermark);
+        fill_replica(r, q.leader_id, &p->observers.v[k], v);
+    }
     send_with_nodes(r);
 }
 
