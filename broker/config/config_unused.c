@@ -59,6 +59,8 @@ bool config_uses_sasl(const struct config *c)
 bool config_listener_has_mechanism(const struct config *c, const struct listener_config *l,
                                    enum sasl_mechanism m)
 {
+    if (l->controller && l->sasl != NULL && l->sasl->enabled[m]) /* for its admin clients */
+        return true;
     return security_protocol_has_sasl(l->security_protocol) &&
            config_list_has(config_listener_value(c, NULL, l->name, NULL,
                                                  l->controller

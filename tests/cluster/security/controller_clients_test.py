@@ -14,6 +14,7 @@ from tests.support.harness import netns
 from tests.support.harness.broker import Broker, NotReady
 from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import PATIENCE, SECRET, Cluster
+from tests.support.harness.oauth_provider import Provider
 from tests.support.harness.stock_tools import ToolRunner
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import acls, peer, sasl, schema
@@ -133,6 +134,15 @@ def test_a_login_needs_an_explicit_right(fluxmq, tmp_path, protocol):
                 acls.delete_acls(admin, [right])
                 assert_refused(alice, "Alter on the cluster")
             assert node.stop() == 0
+
+
+def test_oauth_on_the_controller_listener_alone(fluxmq, tmp_path):
+    with Provider(tmp_path) as provider:
+        properties = LENIENT | speaks("SASL_PLAINTEXT", "OAUTHBEARER") | provider.properties() | {KEY: "authorized"}
+        with Broker(fluxmq, properties=properties).start() as node, connect(node) as conn:
+            sasl.login(conn, "OAUTHBEARER", "admin", provider.token("admin"))
+            assert describe(conn)["ControllerId"] == 1
+            assert "OAUTHBEARER is not in" not in node.log_since_start()
 
 
 def test_a_client_needs_tls_and_a_name(fluxmq, tmp_path):
