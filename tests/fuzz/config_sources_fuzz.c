@@ -2,14 +2,17 @@
  *
  * Each line of the input is one variable. The three providers are configured, and every file that
  * they read holds the input. The variable CANARY holds a secret that a placeholder can bring into
- * any value: --print-config must never show it.
+ * any value: --print-config must never show it. The first line is also a setting that a controller
+ * has registered.
  */
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/config/config_cordon.h"
 #include "broker/config/config.h"
 #include "broker/os/cli_machine.h"
+#include "raft-meta/image/image_edit.h"
 
 #define VARIABLES_MAX 64
 #define CLASS(name, prefix)                                                                        \
@@ -37,6 +40,25 @@ static enum err read_input(const char *path, size_t bytes_max, char **out, size_
     *out = xmalloc(*size + 1);
     memcpy(*out, input, *size);
     return ERR_NONE;
+}
+
+static void inherit(const struct config *c, const char *setting)
+{
+    char name[1024];
+
+    (void)snprintf(name, sizeof name, CONTROLLER_SETTING_PREFIX "%s", setting);
+
+    struct broker_feature feature = {.name = str_from(name)};
+    const struct broker_image b = {
+        .controller_only = true, .features = &feature, .feature_count = 1};
+    struct image *i = image_new();
+    struct errmsg conflict;
+
+    image_put_broker(i, &b);
+    CHECK(config_controller_partitions(c, i) >= 1 && config_controller_replicas(c, i) >= 0);
+    for (int at = 0; config_controller_next_conflict(c, i, &at, &conflict);)
+        CHECK(conflict.text[0] != '\0');
+    image_unref(i);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -74,6 +96,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         free(printed);
         CHECK(config_log_dir_index(c, str_from(c->log_dirs[0])) == 0);
         CHECK(config_log_dir_index(c, str_from(text)) < c->log_dir_count);
+        inherit(c, text);
         config_free(c);
     } else {
         CHECK(why.text[0] != '\0');
