@@ -27,6 +27,7 @@ struct quota_bucket {
     struct mutex lock; /* for all that follows; it is taken before all->lock */
     bool is_new;
     double credit;
+    double per_second; /* the rate at which it was saved */
     uint64_t updated_ns;
     uint64_t entered_ns;   /* when the latest first request of a connection starts (QB4) */
     double entered_amount; /* what that request was charged */
@@ -182,7 +183,9 @@ static void refill(struct quota_bucket *b, const struct quota_rate *rate, uint64
         b->credit = rate->initial;
     else if (now_ns > b->updated_ns) /* another worker may have read the clock later */
         b->credit += rate->per_second * ((double)(now_ns - b->updated_ns) / 1e9);
-    b->credit = MIN(b->credit, rate->capacity);
+    /* What was saved under a higher quota would delay the effect of a lower one. */
+    b->credit = MIN(b->credit, rate->per_second < b->per_second ? rate->initial : rate->capacity);
+    b->per_second = rate->per_second;
     b->updated_ns = MAX(b->updated_ns, now_ns);
     b->is_new = false;
 }

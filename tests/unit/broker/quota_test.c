@@ -134,6 +134,24 @@ static void a_client_that_waits_as_told_gets_its_quota(void **state)
     test_env_deinit(&t);
 }
 
+static void a_lowered_quota_gives_no_burst(void **state)
+{
+    const struct quota_rate high = {.per_second = 1e9, .initial = 1e9, .capacity = 1e10};
+    struct test_env t;
+
+    (void)state;
+    test_env_init(&t);
+
+    struct quota_buckets *all = quota_buckets_new(&t.env);
+    struct quota_bucket *b = quota_bucket_acquire(all, QUOTA_PRODUCE, STR_NULL, STR_LIT("app"));
+
+    assert_int_equal(quota_bucket_charge(b, &high, 1e6, SECOND), 0);
+    assert_int_equal(quota_bucket_charge(b, &rate, 1500, SECOND) / 1000000, 500);
+    quota_bucket_release(b);
+    quota_buckets_free(all);
+    test_env_deinit(&t);
+}
+
 /* QB4. Each round tries a new connection. Returns what those got, in units of 1000. */
 static int enter_every_second(struct quota_bucket *b, int seconds, uint64_t *now_ns)
 {
@@ -206,6 +224,7 @@ int main(void)
         cmocka_unit_test(a_long_client_id_does_not_escape_the_default),
         cmocka_unit_test(quotas_need_the_security_level),
         cmocka_unit_test(a_client_that_waits_as_told_gets_its_quota),
+        cmocka_unit_test(a_lowered_quota_gives_no_burst),
         cmocka_unit_test(new_connections_keep_to_the_quota_and_are_not_locked_out),
         cmocka_unit_test(idle_buckets_and_series_are_bounded),
     };
