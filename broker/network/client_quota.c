@@ -122,7 +122,7 @@ static bool is_exempt(const struct request *r)
         return authenticator_is_pending(conn_authenticator(r->conn));
     case API_SASL_HANDSHAKE:
     case API_SASL_AUTHENTICATE:
-        return true;
+        return r->listener->sasl != NULL;
     default:
         return false;
     }

@@ -220,6 +220,14 @@ def fetching(cluster):
 
 
 def request_time(cluster):
+    set_quota(cluster, {"client-id": "greeter"}, request_percentage=1e-6)
+    with client(cluster, "greeter") as conn:
+        for _ in range(2):
+            call(conn, "SaslHandshake", 1, {"Mechanism": "PLAIN"})
+    name = 'fluxmq_quota_throttled_total{quota="request_percentage"}'
+    check(any(node.metric(name) for node in cluster.nodes.values()),
+          "without SASL, a handshake is charged like any request")
+
     set_quota(cluster, {"client-id": "busy"}, request_percentage=1e-6)
     began = time.monotonic()
     with client(cluster, "busy") as conn:
