@@ -187,9 +187,9 @@ def test_dedicated_controllers_serve_without_a_broker(fluxmq):
         patiently(lambda: "1 partitions: 0 offline" in command(node, "status").stdout, what="a leader in the report")
         with connect(node) as conn:
             assert set_config(conn, 4, "cordoned.log.dirs", directory) == INVALID_CONFIG
-            assert cluster.ask(lambda broker: set_config(broker, 4, "cordoned.log.dirs", directory)) == 0
             tiered = wire.Topic("tiered", configs={"remote.storage.enable": "true"})
             assert "disabled in broker 4" in wire.create_topics(conn, [tiered], check=False)["tiered"][1]
+            assert cluster.ask(lambda broker: set_config(broker, 4, "cordoned.log.dirs", directory)) == 0
             cluster.kill(4)
             patiently(lambda: "1 offline" in command(node, "status").stdout, what="an offline partition")
             assert {b["BrokerId"]: b["Port"] for b in describe(conn)["Brokers"]} == {
