@@ -162,6 +162,10 @@ static void assign_active(struct assignment *a, bool stateful)
         if (is_stateful(a, a->mixed[k]) == stateful)
             give_active_near_state(a, a->mixed[k]);
     }
+    /* The random ids break ties. If the kept tasks did, then in a rolling replacement the first
+     * task would always go to the process that leaves next, and might never finish its restore. */
+    for (int32_t k = 0; k < a->process_count; k++)
+        queue_process(a, &a->processes[k]);
     for (int32_t k = 0; k < a->slot_count; k++) {
         struct process *p = CONTAINER_OF(heap_min(&a->processes_by_load), struct process, node);
 

@@ -205,6 +205,29 @@ static void a_task_returns_to_the_process_that_has_it_on_disk(void **state)
     team_deinit(&t);
 }
 
+/* A third instance joins, and then the oldest one leaves. If a task always went to the next one to
+ * leave, it might never have the time to restore its state. */
+static void no_task_follows_a_rolling_replacement(void **state)
+{
+    int stays[4] = {0};
+    struct team t;
+
+    (void)state;
+    team_init(&t, 0, 4, 1, 0);
+    for (int m = 0; m < MEMBERS_MAX; m++)
+        t.members[m].process = (uint64_t)(m * 5 % MEMBERS_MAX) + 1;
+    reassign(&t, 0, 2);
+    for (int oldest = 0; oldest + 3 <= MEMBERS_MAX; oldest++) {
+        reassign(&t, oldest, oldest + 3);
+        for (int32_t p = 0; p < 4 && oldest > 1; p++)
+            stays[p] += !holders(&t, (struct task){1, p}, TASK_ACTIVE, t.members[oldest].process);
+        reassign(&t, oldest + 1, oldest + 3);
+    }
+    for (int32_t p = 0; p < 4; p++)
+        assert_true(stays[p] > 0);
+    team_deinit(&t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -213,6 +236,7 @@ int main(void)
         cmocka_unit_test(a_new_member_gets_its_share_of_each_subtopology),
         cmocka_unit_test(the_last_process_to_join_gets_its_share_of_the_standbys),
         cmocka_unit_test(the_most_recent_state_wins),
+        cmocka_unit_test(no_task_follows_a_rolling_replacement),
         cmocka_unit_test(a_task_returns_to_the_process_that_has_it_on_disk),
     };
 
