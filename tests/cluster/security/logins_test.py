@@ -123,7 +123,7 @@ def response_forms(broker, provider):
         check_soon(lambda token=token: token_attempt(broker, token) == "in", f"a key set is read with {name}")
     for location, cause in [("/keys", "redirects too many times"),
                             (provider.keys_url.replace("http:", "https:"), "another scheme")]:
-        provider.responses = {"/keys": redirect(302, location)}
+        provider.responses["/keys"] = redirect(302, location)  # A running fetch still needs the other paths.
         check_soon(lambda cause=cause: cause in broker.log_since_start(), f"a fetch fails: {cause}")
     check(token_attempt(broker, token) == "in", "a failed fetch keeps the keys")
     provider.responses = {}
