@@ -5,6 +5,7 @@
 
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_providers.h"
+#include "broker/config/sasl_settings.h"
 #include "broker/os/cli_machine.h"
 #include "broker/text/pasted.h"
 #include "broker/text/words.h"
@@ -131,8 +132,10 @@ static void forget(struct client_settings *s, const char *key, size_t end)
 static bool set(struct client_settings *s, const char *key, const char *value, struct errmsg *why)
 {
     struct str text = config_trim(str_from(value));
-    bool is_path = client_settings_is_path(key); /* a wrong one is not found */
-    const char *mistake = client_settings_is_public(key) && !is_path ? pasted_mistake(text) : NULL;
+    /* If a wrong path or Kerberos name is used at all, it is not found. */
+    bool is_looked_up = client_settings_is_path(key) || starts_with(key, "sasl.kerberos.");
+    const char *mistake =
+        client_settings_is_public(key) && !is_looked_up ? pasted_mistake(text) : NULL;
 
     if (mistake != NULL) {
         errmsg_set(why, "the value of %s has %s; type it again", key, mistake);
@@ -332,6 +335,14 @@ bool client_settings_check_protocol(const struct client_settings *s, struct errm
 
 /* ---- using ---- */
 
+static bool is_for_another_mechanism(const struct client_settings *s, const char *key)
+{
+    enum sasl_mechanism m = SASL_GSSAPI;
+
+    return starts_with(key, "sasl.kerberos.") &&
+           sasl_mechanism_find(client_settings_value(s, "sasl.mechanism"), &m) && m != SASL_GSSAPI;
+}
+
 bool client_settings_resolve(struct client_settings *s, struct errmsg *why)
 {
     const struct config_arguments process = {.variables = (const char *const *)environ,
@@ -346,7 +357,8 @@ bool client_settings_resolve(struct client_settings *s, struct errmsg *why)
         struct property *p = &s->items[i];
 
         if (i != first && (is_known(p->key) || is_for_registry(s, p->key)) &&
-            !is_unused(p->key, protocol_of(s)) && !starts_with(p->key, "config.providers") &&
+            !is_unused(p->key, protocol_of(s)) && !is_for_another_mechanism(s, p->key) &&
+            !starts_with(p->key, "config.providers") &&
             config_resolve_client_value(&all, p, &process, s->arena, why) != ERR_NONE)
             return false;
     }

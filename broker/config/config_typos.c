@@ -519,7 +519,11 @@ enum err config_check_typing(const struct config *c, const struct config_key *k,
         return ERR_NONE;
     }
     if (k->effect == CONFIG_ACCEPTED && config_check_value(k, str_from(v->text), &fault))
-        return ERR_NONE; /* the value is not used */
+        return ERR_NONE;                                /* the value is not used */
+    if (strstr(k->name, "sasl.kerberos.") == k->name) { /* files without GSSAPI have these too */
+        config_warn(c->store, LOG_WARN, "%s: %s", place, mistake);
+        return ERR_NONE;
+    }
     errmsg_set(why, "%s: %s%s", place, mistake,
                config_list_has(STR_LIT("log.dirs,log.dir,metadata.log.dir"), k->name)
                    ? " (if the node has run with this value, first move its data out of the "

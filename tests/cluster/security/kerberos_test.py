@@ -281,6 +281,17 @@ def test_commands(node, kdc, tmp_path):
     assert "Cannot contact any KDC" in run(alice)
 
 
+def test_leftover_keys_do_not_hinder_another_mechanism(node, tmp_path):
+    leftovers = {"sasl.kerberos.service.name": '"kafka"'}
+    node.properties.update({**leftovers, RULES: "nonsense", "sasl.enabled.mechanisms": "PLAIN",
+                            JAAS.replace("gssapi", "plain"): sasl.jaas("PLAIN", user_a="b")})
+    path = client_file(tmp_path / "client", node.start(), {
+        **leftovers, "sasl.mechanism": "PLAIN", "sasl.username": "a", "sasl.password": "b",
+        "sasl.kerberos.keytab": "${env:NOT_SET}", "config.providers": "env",
+        "config.providers.env.class": "org.apache.kafka.common.config.provider.EnvVarConfigProvider"})
+    assert subprocess.call([node.binary, "topic", "list", "--command-config", path]) == 0
+
+
 @pytest.mark.light
 def test_brokers_log_in_at_each_other_and_bear_a_silent_kdc(fluxmq, kdc):
     properties = {**AUTHORIZER, "super.users": "User:kafka;User:ANONYMOUS", "inter.broker.listener.name": "SECURE",
