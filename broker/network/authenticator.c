@@ -14,6 +14,8 @@
 #define LOGGED_TEXT_BYTES_MAX 100
 /* A request header without a client id, and the length of the token. */
 #define TOKEN_HEADER_BYTES (REQUEST_HEADER_MIN + 2 + 4)
+/* The first byte of a GSSAPI exchange (RFC 2743, 3.1). No API key starts with it. */
+#define GSSAPI_INITIAL_TAG 0x60
 
 static void count(const struct authenticator *a, enum sasl_event event)
 {
@@ -174,6 +176,22 @@ struct iobuf *authenticator_token_frame(struct authenticator *a, size_t length, 
     store_be32(header + TOKEN_HEADER_BYTES - 4, (uint32_t)length);
     *have = TOKEN_HEADER_BYTES;
     return frame;
+}
+
+/* Older releases of sarama and franz-go send no SaslHandshake for GSSAPI, as Kafka 3 allows. */
+struct iobuf *authenticator_end_frame(struct authenticator *a, struct iobuf *frame)
+{
+    if (a->state != AUTHENTICATOR_HANDSHAKE || frame->ptr[0] != GSSAPI_INITIAL_TAG ||
+        !a->listener->sasl->enabled[SASL_GSSAPI] || a->listener->controller)
+        return frame;
+
+    size_t header_bytes = 0;
+    struct iobuf *request = authenticator_token_frame(a, frame->len, &header_bytes);
+
+    memcpy(worker_frame_bytes(request) + header_bytes, frame->ptr, frame->len);
+    iobuf_unref(frame);
+    authenticator_begin_exchange(a, SASL_GSSAPI, true);
+    return request;
 }
 
 static void on_deadline(struct loop_timer *t)

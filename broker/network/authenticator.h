@@ -73,6 +73,9 @@ MUST_USE bool authenticator_begin_frame(struct authenticator *a, size_t length);
 bool authenticator_expects_token(const struct authenticator *a);
 /* A receive buffer that starts with *have bytes which make a SaslAuthenticate of the token. */
 struct iobuf *authenticator_token_frame(struct authenticator *a, size_t length, size_t *have);
+/* While A1 applies: takes over a whole frame, and returns the frame to parse. If it is a Kerberos
+ * ticket in place of SaslHandshake, an exchange of bare tokens begins. */
+struct iobuf *authenticator_end_frame(struct authenticator *a, struct iobuf *frame);
 /* Counts and audits a failure that the caller logs. Returns false if one was recorded before. */
 bool authenticator_record(struct authenticator *a, const struct request *r, const char *cause);
 /* Returns false if the request may not start. The authenticator then ends it. */

@@ -568,6 +568,9 @@ static bool is_stray_sasl_message(const struct conn *c, const struct iobuf *fram
 
 static void frame_whole(struct conn *c)
 {
+    if (authenticator_is_pending(c->authenticator))
+        c->frame = authenticator_end_frame(c->authenticator, c->frame);
+
     struct iobuf *frame = c->frame;
     bool may_hold_password = is_stray_sasl_message(c, frame);
 

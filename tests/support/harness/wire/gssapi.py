@@ -42,7 +42,8 @@ class Client:
                    0, None, byref(Buffer.of(data)), None, byref(out), None, None)
         return out.read()
 
-    def login(self, conn: wire.Connection, bare: bool = False, choice: bytes = NO_LAYER, signs: bool = True) -> int:
+    def login(self, conn: wire.Connection, bare: bool = False, choice: bytes = NO_LAYER, signs: bool = True,
+              handshake: bool = True) -> int:
         """`choice` has the security layer and the authorization id. Returns the session's lifetime in milliseconds."""
         def send(data: bytes) -> sasl.Answer:
             answer = sasl.exchange_bare(conn, data) if bare else sasl.authenticate(conn, data)
@@ -50,7 +51,8 @@ class Client:
                 raise sasl.Refused(answer.error, answer.message)
             return answer
 
-        assert sasl.handshake(conn, "GSSAPI", 0 if bare else 1)[0] == 0
+        if handshake:
+            assert sasl.handshake(conn, "GSSAPI", 0 if bare else 1)[0] == 0
         answer, offer, signed = send(self.token), Buffer(), Buffer()
         if self.mutual:
             answer = send(self._advance(answer.data))
