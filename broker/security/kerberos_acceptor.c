@@ -29,6 +29,8 @@ struct kerberos_exchange {
     struct kerberos_failure failure;
 };
 
+enum key_scope { LISTENER_KEYS, WHOLE_KEYTAB };
+
 /* ---- the acceptor ---- */
 
 /* gss_acquire_cred_from() checks this too, but version 1.20 leaks memory if the key is missing. */
@@ -58,12 +60,12 @@ static bool has_key(const struct kerberos_acceptor *a, struct kerberos_failure *
     return code == 0;
 }
 
-static bool acquire_keys(const struct kerberos_acceptor *a, gss_cred_id_t *out,
-                         struct kerberos_failure *f)
+static bool acquire_keys(const struct kerberos_acceptor *a, enum key_scope scope,
+                         gss_cred_id_t *out, struct kerberos_failure *f)
 {
     const struct kerberos_settings *s = a->settings;
     gss_key_value_element_desc items[] = {{"rcache", a->replay_cache}, {"keytab", s->keytab}};
-    bool takes_any = strcmp(s->principal, "*") == 0;
+    bool takes_any = scope == WHOLE_KEYTAB || strcmp(s->principal, "*") == 0;
 
     return (takes_any || has_key(a, f)) &&
            kerberos_acquire(&a->library, takes_any ? NULL : s->principal, GSS_C_ACCEPT,
@@ -110,7 +112,7 @@ static bool check_keytab(const struct kerberos_acceptor *a, struct errmsg *why)
     struct kerberos_failure f;
     OM_uint32 minor = 0;
 
-    if (!acquire_keys(a, &keys, &f)) {
+    if (!acquire_keys(a, LISTENER_KEYS, &keys, &f)) {
         errmsg_set(why, "the key of %.80s cannot be read from the keytab %.120s: %s", s->principal,
                    s->keytab != NULL ? s->keytab : "of the system", f.text);
         return false;
@@ -218,24 +220,77 @@ static struct sasl_step offer_layers(struct kerberos_exchange *x)
     return (struct sasl_step){.outcome = SASL_CONTINUE, .text = kerberos_text_of(x->reply)};
 }
 
-static struct sasl_step take_ticket(struct kerberos_exchange *x, struct str message)
+static bool accept_ticket(struct kerberos_exchange *x, gss_cred_id_t keys, struct str message,
+                          gss_name_t *client)
 {
     const struct kerberos_library *k = &x->acceptor->library;
     gss_buffer_desc token = kerberos_buffer_of(message);
+    OM_uint32 minor = 0;
+    OM_uint32 major =
+        k->gss_accept_sec_context(&minor, &x->context, keys, &token, GSS_C_NO_CHANNEL_BINDINGS,
+                                  client, NULL, &x->reply, NULL, NULL, NULL);
+
+    return kerberos_gss_ok(k, major, &minor, &x->failure) && major == GSS_S_COMPLETE;
+}
+
+/* A context's target is the owner of the key that has decrypted the ticket, whatever service the
+ * ticket names. */
+static bool was_decrypted_by(struct kerberos_exchange *x, gss_cred_id_t keys)
+{
+    const struct kerberos_library *k = &x->acceptor->library;
+    gss_name_t owner = GSS_C_NO_NAME, target = GSS_C_NO_NAME;
+    OM_uint32 minor = 0;
+    int is_equal = 0;
+    OM_uint32 major = k->gss_inquire_cred(&minor, keys, &owner, NULL, NULL, NULL);
+
+    if (major == GSS_S_COMPLETE)
+        major =
+            k->gss_inquire_context(&minor, x->context, NULL, &target, NULL, NULL, NULL, NULL, NULL);
+    if (major == GSS_S_COMPLETE)
+        major = k->gss_compare_name(&minor, owner, target, &is_equal);
+    (void)k->gss_release_name(&minor, &target);
+    (void)k->gss_release_name(&minor, &owner);
+    return major == GSS_S_COMPLETE && is_equal != 0;
+}
+
+/* A keytab that was made from a password often has the right key under a wrong version number, and
+ * Java accepts that. The library ignores the numbers only if it may try the whole keytab. */
+static bool accept_any_key_version(struct kerberos_exchange *x, gss_cred_id_t keys,
+                                   struct str message, gss_name_t *client)
+{
+    const struct kerberos_library *k = &x->acceptor->library;
+    gss_cred_id_t all_keys = GSS_C_NO_CREDENTIAL;
+    OM_uint32 minor = 0;
+
+    (void)k->gss_release_buffer(&minor, &x->reply);
+    (void)k->gss_delete_sec_context(&minor, &x->context, GSS_C_NO_BUFFER);
+
+    bool ok = acquire_keys(x->acceptor, WHOLE_KEYTAB, &all_keys, &x->failure) &&
+              accept_ticket(x, all_keys, message, client) && was_decrypted_by(x, keys);
+
+    if (ok)
+        x->failure = (struct kerberos_failure){0};
+    (void)k->gss_release_cred(&minor, &all_keys);
+    return ok;
+}
+
+static struct sasl_step take_ticket(struct kerberos_exchange *x, struct str message)
+{
+    const struct kerberos_library *k = &x->acceptor->library;
     gss_cred_id_t keys = GSS_C_NO_CREDENTIAL;
     gss_name_t client = GSS_C_NO_NAME;
     OM_uint32 minor = 0;
 
-    if (!acquire_keys(x->acceptor, &keys, &x->failure))
+    if (!acquire_keys(x->acceptor, LISTENER_KEYS, &keys, &x->failure))
         return retry("the listener's key cannot be read from its keytab");
 
-    OM_uint32 major =
-        k->gss_accept_sec_context(&minor, &x->context, keys, &token, GSS_C_NO_CHANNEL_BINDINGS,
-                                  &client, NULL, &x->reply, NULL, NULL, NULL);
+    bool is_valid = accept_ticket(x, keys, message, &client) ||
+                    (x->failure.code == KRB5KRB_AP_ERR_BADKEYVER &&
+                     accept_any_key_version(x, keys, message, &client));
     struct sasl_step step = {.outcome = SASL_CONTINUE, .text = kerberos_text_of(x->reply)};
 
     x->stage = AWAITS_ACKNOWLEDGEMENT;
-    if (!kerberos_gss_ok(k, major, &minor, &x->failure) || major != GSS_S_COMPLETE)
+    if (!is_valid)
         step = refuse_ticket(x->failure.code);
     else if (!map_client(x, client))
         step = reject("sasl.kerberos.principal.to.local.rules maps the principal to no user");

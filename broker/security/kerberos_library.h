@@ -18,11 +18,14 @@
     X(GSS_KRB5_NT_PRINCIPAL_NAME)                                                                  \
     X(gss_accept_sec_context)                                                                      \
     X(gss_acquire_cred_from)                                                                       \
+    X(gss_compare_name)                                                                            \
     X(gss_delete_sec_context)                                                                      \
     X(gss_display_name)                                                                            \
     X(gss_display_status)                                                                          \
     X(gss_import_name)                                                                             \
     X(gss_init_sec_context)                                                                        \
+    X(gss_inquire_context)                                                                         \
+    X(gss_inquire_cred)                                                                            \
     X(gss_mech_krb5)                                                                               \
     X(gss_release_buffer)                                                                          \
     X(gss_release_cred)                                                                            \
