@@ -3,6 +3,7 @@
 
 #include "broker/cli/output.h"
 #include "broker/client/acls.h"
+#include "broker/commands/acl_brokers.h"
 #include "broker/commands/acl_who_can.h"
 #include "broker/commands/commands.h"
 #include "broker/commands/lines.h"
@@ -221,6 +222,8 @@ static int carry_out(struct cli *cli, const struct acl_list *created,
     json_object_set_new(cli->result, "applied", json_true());
     cli_say(cli, "Created %d ACL%s and deleted %d.", created->n, words_plural(created->n),
             deleted->n);
+    if (acl_brokers_need_groups(created))
+        acl_brokers_compare(cli->admin, true);
     return EXIT_OK;
 }
 

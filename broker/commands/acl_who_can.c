@@ -5,6 +5,7 @@
 #include "broker/cli/output.h"
 #include "broker/client/acls.h"
 #include "broker/client/configs.h"
+#include "broker/commands/acl_brokers.h"
 #include "broker/config/config_keys.h"
 #include "broker/security/authorizer.h"
 #include "broker/text/rows.h"
@@ -201,6 +202,7 @@ int acls_run_who_can(struct cli *cli)
         admin_warn(cli->admin,
                    "super.users or allow.everyone.if.no.acl.found cannot be read from the "
                    "broker, so more principals may be allowed");
+    acl_brokers_compare(cli->admin, acl_brokers_need_groups(&q.acls));
     /* ACLs may exist before their topic does, so a missing topic is only worth a warning. */
     if (q.filter.resource == ACL_TOPIC && !str_eq(q.filter.name, ACL_WILDCARD) &&
         admin_topic(cli->admin, q.filter.name) == NULL && admin_topic_was_unknown(cli->admin))
@@ -281,6 +283,11 @@ static int explain(struct cli *cli, const struct question *q, const struct acl_t
     if (!is_complete)
         admin_warn(cli->admin, "super.users or allow.everyone.if.no.acl.found cannot be read from "
                                "the broker, and may allow it");
+    if (p->group_list.len > 0 && memchr(p->group_list.ptr, ',', (size_t)p->group_list.len) != NULL)
+        admin_warn(
+            cli->admin,
+            "note: a comma is part of a group's name; for several groups, repeat --member-of");
+    acl_brokers_compare(cli->admin, cli_has(cli, "--member-of"));
     return d.is_allowed ? EXIT_OK : EXIT_FINDING;
 }
 

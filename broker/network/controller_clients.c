@@ -77,7 +77,7 @@ bool controller_clients_admit(struct request *r)
         request_send(r);
         return false;
     }
-    request_audit_denial(r, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    request_audit_not_admitted(r, reason);
     if (key == API_DESCRIBE_CLUSTER || key == API_SASL_AUTHENTICATE)
         send_refusal(r, reason);
     else

@@ -57,7 +57,9 @@ static void record_denial(const struct request *r, enum acl_operation operation,
     struct audit_event e = event_of(r, AUDIT_DENIED, operation, resource, name);
 
     /* A request can also be denied for another resource, such as a group's hidden topic. */
-    if (!d.is_allowed)
+    if (!d.is_allowed && operation == ACL_IDEMPOTENT_WRITE) /* the fallback of KIP-679 */
+        e.reason = "the user may write to no topic; `fluxmq acl explain write TOPIC` says why";
+    else if (!d.is_allowed)
         e.reason = d.reason.text;
     else if (is_explicit && d.rule == AUTHORIZER_OPEN)
         e.reason = "allow.everyone.if.no.acl.found does not give this right";
@@ -74,6 +76,17 @@ void request_audit_explicit_denial(const struct request *r, enum acl_operation o
                                    enum acl_resource resource, struct str name)
 {
     record_denial(r, operation, resource, name, true);
+}
+
+void request_audit_not_admitted(const struct request *r, const char *reason)
+{
+    if (!request_is_audited(r))
+        return;
+
+    struct audit_event e = event_of(r, AUDIT_DENIED, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+
+    e.reason = reason;
+    audit_record(r->home->audit, &e);
 }
 
 static bool is_denial(enum err e)

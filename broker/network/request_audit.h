@@ -16,6 +16,8 @@ void request_audit_denial(const struct request *r, enum acl_operation operation,
 /* The same for authorize_explicitly(). */
 void request_audit_explicit_denial(const struct request *r, enum acl_operation operation,
                                    enum acl_resource resource, struct str name);
+/* The controller listener has refused the client. */
+void request_audit_not_admitted(const struct request *r, const char *reason);
 
 /* Records an administrative change that the principal was allowed to ask for. `error_code` is its
  * result as the response has it. The format says what was to be changed, and must not be given a

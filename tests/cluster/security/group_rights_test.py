@@ -10,12 +10,13 @@ from tests.cluster.share import dead_letter_rights_test as letters
 from tests.cluster.share import scenario
 from tests.cluster.share.dead_letters_test import OPT_IN, finish, letters_in, reject
 from tests.support.harness.broker import NotReady
+from tests.support.harness.cluster import Cluster
 from tests.support.harness.oauth_provider import Provider
 from tests.support.harness.registry import Registry
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import sasl, schema
-from tests.support.harness.wire.acls import TOPIC_DENIED, Acl, SecuredBroker, create_acls
+from tests.support.harness.wire.acls import AUTHORIZER, CLUSTER_DENIED, TOPIC_DENIED, Acl, SecuredBroker, create_acls
 
 CLAIM = "listener.name.users.sasl.oauthbearer.groups.claim.name"
 RULES = [Acl("Group:shop", "All", "Topic", "ord", "Prefixed"), Acl("carol", "Write", "Topic", "orders"),
@@ -147,6 +148,45 @@ def test_the_commands_explain(start, fluxmq):
     tool.out(*deny, "Group:far", "--deny-host", "10.0.0.0/8")
     codes = [explain("--member-of", "far", *host)[0] for host in ((), ("--host", "10.1.1.1"), ("--host", "::1"))]
     assert codes == [2, 1, 0]
+
+
+def test_the_commands_say_that_groups_have_no_effect(start, fluxmq):
+    for claim in "", "groups":
+        tool = Tool(fluxmq, start({CLAIM: claim}).bootstrap)
+        for line in ("create --yes --operation All --topic orders --deny-principal Group:far", "who-can write orders",
+                     "explain write orders --principal carol --member-of shop"):
+            done = tool.run("acl", *line.split())
+            assert (done.returncode, b"have no effect" in done.stderr) == (0, not claim), done
+    done = tool.run("acl", "explain", "write", "orders", "--principal", "carol", "--member-of", "shop,interns")
+    assert b"repeat --member-of" in done.stderr
+
+
+def test_the_commands_name_brokers_that_differ(fluxmq):
+    claim = "sasl.oauthbearer.groups.claim.name"
+    properties = {"authorizer.class.name": AUTHORIZER, "super.users": "User:ANONYMOUS;User:a", claim: "groups"}
+    with Cluster(3, properties, fluxmq=fluxmq, workers=1) as cluster:
+        cluster.nodes[2].properties["super.users"] = "User:a; User:ANONYMOUS"
+        cluster.nodes[3].properties.update({claim: "", "super.users": "User:ANONYMOUS"})
+        cluster.start()
+        tool = Tool(fluxmq, cluster.nodes[1].bootstrap)
+        done = tool.run("acl", "explain", "write", "t", "--principal", "a", "--member-of", "shop")
+        first, second = done.stderr.decode().splitlines()
+        assert done.returncode == 0
+        assert f'1 and 3 may decide differently, because {claim} is "groups" on the first and ""' in first
+        assert "1 and 3 may decide differently, because super.users" in second
+
+
+def test_the_audit_log_blames_no_missing_acl_for_other_causes(start):
+    node = start()
+    create_acls(node.admin, [Acl("Group:temps", "Write", "Topic", "*", permission="Deny")])
+    request = {"TransactionalId": None, "TransactionTimeoutMs": 1000}
+    assert schema.call(node.session("carol", groups="temps"), "InitProducerId", 1,
+                       request)["ErrorCode"] == CLUSTER_DENIED
+    with wire.Connection(node.host, node.controller_port) as conn:
+        assert schema.call(conn, "DescribeCluster", 1, {"EndpointType": 2})["ErrorCode"] == CLUSTER_DENIED
+    reasons = dict(node.audited("denied"))
+    assert "may write to no topic" in reasons["temps"]
+    assert "controller.client.access" in reasons[None]
 
 
 def test_the_schema_registry(start):

@@ -1,0 +1,16 @@
+/* broker/commands/acl_brokers.h -- warns if the brokers' own settings make them apply the cluster's
+ * ACLs differently.
+ *
+ * Thread: one.
+ */
+#ifndef FLUXMQ_BROKER_COMMANDS_ACL_BROKERS_H
+#define FLUXMQ_BROKER_COMMANDS_ACL_BROKERS_H
+
+#include "broker/client/acls.h"
+
+bool acl_brokers_need_groups(const struct acl_list *acls);
+/* Compares each live broker with the first. If the principal may not read their configuration, it
+ * says nothing. With `needs_groups`, it also checks how they read the groups of a token. */
+void acl_brokers_compare(struct admin *a, bool needs_groups);
+
+#endif
