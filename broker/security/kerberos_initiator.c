@@ -123,6 +123,8 @@ static const char *advice_for(krb5_error_code code)
         return "; check the realm and its KDCs in krb5.conf";
     case KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN:
         return "; check sasl.kerberos.service.name and the broker's host name";
+    case KRB5_KT_NOTFOUND:
+        return "; set sasl.kerberos.principal or the JAAS principal to one that `klist -k` shows";
     case KRB5_FCC_NOFILE:
     case KRB5_CC_NOTFOUND:
     case KRB5KRB_AP_ERR_TKT_EXPIRED:

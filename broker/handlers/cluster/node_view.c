@@ -109,11 +109,11 @@ static void add_silent_leaders(struct request *r, struct peer_view *v)
         fetchers != NULL ? fetchers_silent_leaders(fetchers, STALLED_MS, silent, PROBLEMS_MAX) : 0;
 
     for (int i = 0; i < count; i++)
-        add_problem(
-            v, "silent_leader",
-            request_text(
-                r, "cannot fetch from node %d, which has not responded to it for %" PRId64 " s",
-                silent[i].id, silent[i].for_ms / 1000));
+        add_problem(v, "silent_leader",
+                    request_text(r,
+                                 "cannot fetch from node %d for %" PRId64
+                                 " s: it gets no response, or cannot log in",
+                                 silent[i].id, silent[i].for_ms / 1000));
 }
 
 /* The caller may have got in through another listener, or in a place that is reserved for nodes. */

@@ -10,6 +10,7 @@ import urllib.request
 import pytest
 
 from tests.cluster.clients import scenarios
+from tests.cluster.operations.outage_views_test import status_says
 from tests.cluster.security.sasl_nodes import add_listener, connect
 from tests.support.harness import kerberos, stock_tools
 from tests.support.harness.broker import Broker, NotReady, free_ports
@@ -271,6 +272,7 @@ def test_commands(node, kdc, tmp_path):
     assert run({"sasl.jaas.config": f'{MODULE} useTicketCache=true ticketCache="{cache}";'}) == "ok"
     assert "AUTHORIZATION_FAILED" in run(with_keytab("bob", kdc.add("bob")))
     assert "no suitable keys for bob" in run(with_keytab("bob", keytab))
+    assert "set sasl.kerberos.principal" in run({"sasl.kerberos.keytab": keytab})
     assert "absent' not found" in run(with_keytab("alice", tmp_path / "absent"))
     assert "alice@OTHER.TEST" in run(with_keytab("alice@OTHER.TEST", keytab))
     assert f"mq/localhost@{REALM} not found" in run({**alice, "sasl.kerberos.service.name": "mq"})
@@ -294,7 +296,7 @@ def test_leftover_keys_do_not_hinder_another_mechanism(node, tmp_path):
 
 @pytest.mark.light
 def test_brokers_log_in_at_each_other_and_bear_a_silent_kdc(fluxmq, kdc):
-    properties = {**AUTHORIZER, "super.users": "User:kafka;User:ANONYMOUS", "inter.broker.listener.name": "SECURE",
+    properties = {**AUTHORIZER, "super.users": "User:ANONYMOUS", "inter.broker.listener.name": "SECURE",
                   "connections.max.reauth.ms": 2000, "min.insync.replicas": 1}
     with Cluster(3, properties, fluxmq=fluxmq, workers=1) as cluster:
         for broker in cluster.nodes.values():
@@ -305,6 +307,7 @@ def test_brokers_log_in_at_each_other_and_bear_a_silent_kdc(fluxmq, kdc):
         cluster.create("local", replicas=[[2]])
         for i in (2, 3):
             wait_logged(cluster.nodes[i], "the KDC has not responded")
+        status_says(cluster.nodes[1], 1, "node 2 cannot fetch from node 1 .* cannot log in")
         assert produce(cluster, "local", [b"served"]) == 0
         assert cluster.stop(3) == 0
         kdc.resume()
