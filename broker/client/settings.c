@@ -39,6 +39,7 @@ static const char idle_keys[] =
 static const char *const other_names[][2] = {
     {"metadata.broker.list", "bootstrap.servers"},
     {"brokers", "bootstrap.servers"},
+    {"bootstrap.controllers", "bootstrap.servers"}, /* as --bootstrap-controller is --bootstrap */
     {"sasl.mechanisms", "sasl.mechanism"},
     {"ssl.ca.location", "ssl.truststore.location"},
     {"sasl.oauthbearer.client.id", "sasl.oauthbearer.client.credentials.client.id"},

@@ -277,8 +277,10 @@ static void find_nodes(struct timeline_reader *r)
 static void update_state(struct timeline_reader *r, struct timeline_node *n)
 {
     n->state = TIMELINE_NO_LISTENER;
-    errmsg_set(&n->why, "it is a dedicated controller or lacks this listener; name its address in "
-                        "--bootstrap, or run `fluxmq events --dir` on its machine");
+    errmsg_set(
+        &n->why,
+        "it lacks this listener, as a dedicated controller lacks a broker's and the reverse; name "
+        "its address in --bootstrap, or run `fluxmq events --dir` on its machine");
     for (struct endpoint *e = r->endpoints; e < r->endpoints + r->endpoint_count; e++) {
         bool is_another = e->connection != NULL && e->responder >= 0 && e->responder != n->id;
         enum timeline_state state = is_another ? TIMELINE_UNREACHABLE : e->result.state;

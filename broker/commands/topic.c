@@ -290,6 +290,8 @@ static bool delete_one(struct cli *cli, struct str name, const struct uuid *id)
 
     int16_t error_code = admin_first_error(API_DELETE_TOPICS, r, &message);
 
+    if (error_code == ERR_TOPIC_DELETION_DISABLED)
+        message = STR_LIT("the broker or a controller has delete.topic.enable=false");
     if (error_code != 0 &&
         !(error_code == ERR_UNKNOWN_TOPIC_OR_PARTITION && admin_was_resent(cli->admin))) {
         admin_refused(cli->admin, error_code, message, "delete topic %.*s", STR_ARG(name));

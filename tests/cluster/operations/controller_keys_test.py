@@ -53,6 +53,7 @@ def test_a_broker_inherits_what_it_does_not_set(fluxmq):
         assert create(c, 2, "asked") == 0
         assert [shape(c, 2, "asked"), shape(c, 2, "automatic"), shape(c, 3, "own")] == [(3, 1), (3, 1), (2, 1)]
         assert [delete(c, 2, "asked"), delete(c, 3, "asked")] == [DELETION_DISABLED, 0]
+        assert "a controller has delete.topic.enable=false" in run(plain, "topic delete automatic --yes").stderr
 
         text = "node 3 has delete.topic.enable=true, but controller 1 has false"
         status_says(plain, 0, text, "node 3 has unclean.leader.election.enable=true, but controller 1 has false")

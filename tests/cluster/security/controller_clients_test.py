@@ -205,6 +205,10 @@ def test_dedicated_controllers_serve_without_a_broker(fluxmq):
         assert [(n["id"], n["fenced"]) for n in json.loads(done.stdout)["nodes"]] == [(4, True)]
         events = json.loads(command(node, "events", "--json").stdout)["events"]
         assert {e["node"] for e in events if e["kind"] == "node_started"} >= set(cluster.controllers)
+        assert "node 4 has are missing: it lacks this listener" in command(node, "events").stderr
+        done = subprocess.run([node.binary, "status", "-X", f"bootstrap.controllers={address(node)}"],
+                              capture_output=True, text=True, timeout=PATIENCE, check=False)
+        assert "node 4 is fenced" in done.stdout
         cluster.start([4])
         resource = {"ResourceType": 4, "ResourceName": "4", "ConfigurationKeys": ["max.connections"]}
         response = cluster.ask(lambda broker: schema.call(broker, "DescribeConfigs", 4, {"Resources": [resource]}))
