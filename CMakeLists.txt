@@ -201,7 +201,7 @@ room(raft-meta fluxmq_protocol dep_raft dep_uv dep_crypto dep_re2)
 file(GLOB_RECURSE node_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} broker/*.c broker/*.cc)
 list(REMOVE_ITEM node_sources broker/main.c broker/packaging/old_glibc.c)
 set(outer_sources ${node_sources})
-set(outer_folders "^broker/(cli|commands|console|http|moves|status)/")
+set(outer_folders "^broker/(cli|commands|console|http|lab|moves|status)/")
 list(FILTER node_sources EXCLUDE REGEX ${outer_folders})
 list(FILTER outer_sources INCLUDE REGEX ${outer_folders})
 library(fluxmq_node "${node_sources}" fluxmq_replication fluxmq_raft_meta m dep_uv dep_event dep_ssl

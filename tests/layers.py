@@ -17,10 +17,11 @@ BELOW_NETWORK = ["network", "events", "security", "context", "config"]
 ARROWS = {
     "broker": {
         "main": ["commands", "cli"],
-        "commands": ["http", ".", "moves", "status", "cli", "links", "client", "cluster", "tls", "schemas",
+        "commands": ["http", ".", "lab", "moves", "status", "cli", "links", "client", "cluster", "tls", "schemas",
                      "planner", "events", "security", "context", "config", "text", "os"],
         ".": ["tls", "handlers", "healing", "links", "cluster", "txn", "share", "groups", "registry",
               "replicas", "tier", *BELOW_NETWORK, "text", "os"],
+        "lab": ["cli", "client", "config", "text", "os"],
         "moves": ["cli", "client", "planner", "config", "text", "os"],
         "http": ["console", "registry", "tls", *BELOW_NETWORK],
         "console": ["status", "client", "tls", "schemas", "security", "context", "config", "text"],
