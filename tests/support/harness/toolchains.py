@@ -106,15 +106,17 @@ def java(version):
     return prepare
 
 
-def go_program(cache):
+def go_program(cache, source=None):
+    """Builds the matrix's client, or the program in the file `source` with the same libraries."""
     need("go")
     found = re.search(r"go(\d+)\.(\d+)", run(["go", "version"], cwd="/"))
     # go.mod pins the newest libraries, which want Go 1.26; older.mod those for Go 1.21.
     mod = "go.mod" if (int(found[1]), int(found[2])) >= (1, 26) else "older.mod"
-    files = [*sorted(glob.glob("go/*.go", root_dir=HERE)), f"go/{mod}", f"go/{mod.replace('.mod', '.sum')}"]
+    sources = [source] if source else sorted(glob.glob("go/*.go", root_dir=HERE))
+    files = [*sources, f"go/{mod}", f"go/{mod.replace('.mod', '.sum')}"]
 
     def build(directory):
-        run(["go", "build", f"-modfile={mod}", "-ldflags=-w", "-o", f"{directory}/client", "."],
+        run(["go", "build", f"-modfile={mod}", "-ldflags=-w", "-o", f"{directory}/client", source or "."],
             cwd=os.path.join(HERE, "go"),
             env={**os.environ, "GOFLAGS": "-mod=readonly -buildvcs=false", "GOTOOLCHAIN": "local"})
 
