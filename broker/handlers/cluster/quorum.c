@@ -58,6 +58,18 @@ static void fill_replica(const struct request *r, int32_t leader_id,
     out->last_caught_up_timestamp = leads ? request_unix_ms(r) : v->last_caught_up_ms;
 }
 
+/* A new broker may serve before the leader has reported its first heartbeat. */
+static void fill_own_progress(struct request *r, const struct quorum_view *q,
+                              struct quorum_voter_view *own)
+{
+    const struct image *i = request_image(r);
+    const struct broker_image *b = image_broker(i, own->node_id);
+
+    own->log_end_offset = MIN((int64_t)image_index(i) + 1, q->high_watermark);
+    if (b != NULL && !b->fenced) /* it has fetched all up to the command that unfenced it */
+        own->last_fetch_ms = own->last_caught_up_ms = b->state_ms;
+}
+
 /* KIP-853: where the voters' controller listeners are. */
 static void send_with_nodes(struct request *r)
 {
@@ -113,9 +125,8 @@ void handle_describe_quorum(struct request *r)
     for (int k = 0; k < q.observer_count; k++) {
         struct quorum_voter_view *v = &q.observers[k];
 
-        /* A new broker may serve before the leader has reported its first heartbeat. */
         if (v->node_id == r->home->config->node_id && v->log_end_offset < 0)
-            v->log_end_offset = MIN((int64_t)image_index(request_image(r)) + 1, q.high_watermark);
+            fill_own_progress(r, &q, v);
         fill_replica(r, q.leader_id, &p->observers.v[k], v);
     }
     send_with_nodes(r);

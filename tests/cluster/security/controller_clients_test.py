@@ -221,7 +221,11 @@ def test_a_new_broker_knows_the_quorum_when_it_serves(fluxmq):
         for i in (2, 3, 4):
             cluster.add(i)
             cluster.start([i])
-            assert cluster.ask(wire.describe_quorum, [i]).observers[i][1] > 0
+            with cluster.nodes[i].connect() as conn:
+                (topic,) = schema.call(conn, "DescribeQuorum", 2, {
+                    "Topics": [{"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}]})["Topics"]
+            (own,) = (o for o in topic["Partitions"][0]["Observers"] if o["ReplicaId"] == i)
+            assert min(own["LogEndOffset"], own["LastFetchTimestamp"], own["LastCaughtUpTimestamp"]) > 0
 
 
 def test_clients_leave_room_for_nodes(fluxmq):

@@ -228,8 +228,8 @@ def without_library(folder):
     return {"LD_LIBRARY_PATH": str(folder)}
 
 
-def test_start_names_the_mistake(fluxmq, kdc, tmp_path):
-    os.environ["ASAN_OPTIONS"] = "detect_leaks=0"  # After any failed start, the process exits without freeing its node.
+def test_start_names_the_mistake(fluxmq, kdc, tmp_path, monkeypatch):
+    monkeypatch.setenv("ASAN_OPTIONS", "detect_leaks=0")  # After a failed start, the process does not free its node.
     (tmp_path / "broken.conf").write_text("[libdefaults\n")
     for properties, environment, cause in [
             ({JAAS: jaas(SERVICE, tmp_path / "absent")}, {}, "absent' not found"),
