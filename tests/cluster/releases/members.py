@@ -73,8 +73,10 @@ class Consumer(Group):
         self.commit(7)
 
     def read(self):
-        return {"group": plain(self.describe("ConsumerGroupDescribe", 1)), "offsets": self.offsets(),
-                "configs": self.configs(share.GROUP_RESOURCE, self.name)}
+        group = plain(self.describe("ConsumerGroupDescribe", 1))
+        for member in group["Members"]:  # Without an expression, Kafka sends the empty string, and 0.3.0 sends null.
+            member["SubscribedTopicRegex"] = member["SubscribedTopicRegex"] or None
+        return {"group": group, "offsets": self.offsets(), "configs": self.configs(share.GROUP_RESOURCE, self.name)}
 
     def use(self):
         beat = self.heartbeat()
