@@ -52,6 +52,7 @@ SYSTEM_FILES = {
     "broker/commands/repair.c", "broker/commands/verify.c",
     "broker/http/http_jobs.c", "broker/http/http_listener.c", "broker/http/http_listener.h",
     "broker/console/console_hosts.c", "broker/console/console_probe.c",
+    "broker/lab/feed.c", "broker/lab/report_file.c", "broker/lab/timeline.c",
     "storage/os/disk_posix.c", "storage/os/disk_posix.h", "storage/os/disk_pages.c", "storage/os/disk_listing.c",
     "storage/os/disk_gate.c",
     "raft-meta/libraft/raft_aio.c", "raft-meta/libraft/raft_disk_uv.c", "raft-meta/libraft/raft_disk_uv.h",

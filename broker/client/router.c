@@ -125,6 +125,9 @@ static void limit_versions(const struct admin *a, struct connection *connection)
     connection_limit(connection, API_OFFSET_FETCH, a->lists_groups ? 9 : 7);
     connection_limit(connection, API_FIND_COORDINATOR, 3);
     connection_limit(connection, API_DELETE_TOPICS, 5);
+    /* With this version of Produce, a transaction uses the protocol from before KIP-890. */
+    connection_limit(connection, API_ADD_PARTITIONS_TO_TXN, 3);
+    connection_limit(connection, API_END_TXN, 4);
 }
 
 static int open_ms(const struct admin *a)

@@ -5,6 +5,7 @@
 #ifndef FLUXMQ_BROKER_LAB_IDENTITY_H
 #define FLUXMQ_BROKER_LAB_IDENTITY_H
 
+#include "protocol/base/buffer.h"
 #include "protocol/records/record_batch.h"
 
 struct identity {
@@ -14,5 +15,16 @@ struct identity {
 
 /* Parses "key", "header:NAME" or "json:FIELD". Dots in FIELD lead into nested objects. */
 MUST_USE bool identity_parse(const char *text, struct identity *out, struct errmsg *why);
+
+/* The bytes of the record that hold its identity, or null. A JSON string has its quotes. The value
+ * may have Confluent's framing, and is not validated beyond what leads to the field. */
+struct str identity_locate(const struct identity *id, const struct record *r);
+/* The identity in the form that is compared, or null. In JSON, 7, 7.0, "7" and "\u0037" are equal,
+ * because an application may encode the record again. It points into the record or `scratch`. */
+struct str identity_read(const struct identity *id, const struct record *r, struct buffer *scratch);
+/* Appends a replacement for what identity_locate() has returned. It is made from `number`, and has
+ * the same shape: a number, a UUID, binary or text. */
+void identity_invent(const struct identity *id, struct str old, uint32_t number,
+                     struct buffer *out);
 
 #endif

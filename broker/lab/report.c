@@ -1,0 +1,107 @@
+#include "broker/lab/report.h"
+
+#include "broker/cli/output.h"
+#include "broker/lab/report_file.h"
+#include "broker/lab/report_writer.h"
+#include "broker/text/rows.h"
+
+#define PRINTED_MAX 20 /* anomalies of each kind */
+
+/* Returns whether there is any reason now. */
+static bool add_reasons(json_t *reasons, const char *of_run, json_t *of_check)
+{
+    if (of_run != NULL)
+        json_array_append_new(reasons, json_of_text(str_from(of_run)));
+    if (of_check != NULL)
+        json_array_extend(reasons, of_check);
+    return json_array_size(reasons) > 0;
+}
+
+json_t *report_new(const struct report_run *run, struct lab_timeline *t, json_t *check)
+{
+    json_t *reasons = json_array();
+    bool is_invalid = add_reasons(reasons, run->failure, json_object_get(check, "failures"));
+    bool is_valid = !add_reasons(reasons, run->doubt, json_object_get(check, "doubts"));
+    const char *otherwise = is_invalid ? "invalid" : "unknown";
+    json_t *report = json_pack("{ss so sI si so so so?}", "verdict", is_valid ? "valid" : otherwise,
+                               "reasons", reasons, "seed", (json_int_t)run->seed, "nodes",
+                               run->nodes, "command", json_of_text(str_from(run->command)),
+                               "repeat", json_of_text(str_from(run->repeat)), "check", check);
+
+    CHECK(json_object_update_new(report, lab_timeline_json(t)) == 0);
+    return report;
+}
+
+int report_exit_code(const json_t *report)
+{
+    struct str verdict = row_text(report, "verdict");
+
+    if (str_eq_lit(verdict, "valid"))
+        return EXIT_OK;
+    return str_eq_lit(verdict, "invalid") ? EXIT_FINDING : EXIT_UNREACHABLE;
+}
+
+void report_print(const json_t *report, FILE *out)
+{
+    report_put_text(&(struct report_writer){out, false, report}, PRINTED_MAX);
+}
+
+/* "unknown" is an error, because CI would show a skipped test as a success. */
+void report_junit(const json_t *report, FILE *out)
+{
+    const struct report_writer w = {out, true, report};
+    const json_t *check = json_object_get(report, "check");
+    int code = report_exit_code(report);
+    const char *element = code == EXIT_FINDING ? "failure" : "error";
+
+    fprintf(
+        out,
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n"
+        "<testsuite name=\"fluxmq lab\" tests=\"1\" failures=\"%d\" errors=\"%d\" skipped=\"0\"",
+        code == EXIT_FINDING, code == EXIT_UNREACHABLE);
+    report_put(&w, report,
+               " time=\"{duration_ms}\">\n"
+               "<properties><property name=\"seed\" value=\"{seed}\"/></properties>\n"
+               "<testcase classname=\"fluxmq.lab\" time=\"{duration_ms}\" name=\"");
+    report_put(&w, check,
+               json_is_object(check) ? "{promise} from {input} to {output}\">\n"
+                                     : "the command under faults\">\n");
+    if (code != EXIT_OK) {
+        fprintf(out, "<%s", element);
+        report_put(&w, report, " type=\"{verdict}\"");
+        report_put(&w, json_array_get(json_object_get(report, "reasons"), 0), " message=\"{}\">");
+        report_put_text(&w, INT64_MAX);
+        fprintf(out, "</%s>\n", element);
+    }
+    fputs("<system-out>", out);
+    report_put_each(&w, json_object_get(report, "faults"),
+                    "Fault {number} at {at_ms} s ({name}: {text})\n");
+    if (code == EXIT_OK)
+        report_put_text(&w, INT64_MAX);
+    fputs("</system-out>\n</testcase>\n</testsuite>\n</testsuites>\n", out);
+}
+
+static void write_json(const json_t *report, FILE *out)
+{
+    cli_write_json(out, report, true);
+}
+
+bool report_write(const json_t *report, const char *dir, struct errmsg *why)
+{
+    static const struct {
+        const char *name;
+        void (*write)(const json_t *report, FILE *out);
+    } forms[] = {
+        {"timeline.html", report_page}, {"junit.xml", report_junit}, {"report.json", write_json}};
+
+    for (size_t i = 0; i < ARRAY_COUNT(forms); i++) {
+        FILE *file = report_file_open(dir, forms[i].name, why);
+
+        if (file == NULL)
+            return false;
+        forms[i].write(report, file);
+        if (!report_file_close(file, dir, forms[i].name, why))
+            return false;
+    }
+    return true;
+}

@@ -1,0 +1,39 @@
+#include "broker/lab/report_file.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+FILE *report_file_open(const char *dir, const char *name, struct errmsg *why)
+{
+    char *path;
+    int mkdir_error = 0;
+
+    CHECK(asprintf(&path, "%s/%s", dir[0] != '\0' ? dir : ".", name) >= 0);
+    for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+        *slash = '\0';
+        if (mkdir(path, 0777) != 0 && errno != EEXIST && mkdir_error == 0)
+            mkdir_error = errno;
+        *slash = '/';
+    }
+
+    FILE *file = fopen(path, "we");
+
+    if (file == NULL)
+        errmsg_set(why, "cannot write %s: %s", path,
+                   strerror(mkdir_error != 0 ? mkdir_error : errno));
+    free(path);
+    return file;
+}
+
+bool report_file_close(FILE *file, const char *dir, const char *name, struct errmsg *why)
+{
+    int error = ferror(file) ? EIO : 0;
+
+    if (fclose(file) != 0)
+        error = errno;
+    if (error != 0)
+        errmsg_set(why, "cannot write %s/%s: %s", dir, name, strerror(error));
+    return error == 0;
+}

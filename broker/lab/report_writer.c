@@ -1,0 +1,142 @@
+#include "broker/lab/report_writer.h"
+
+#include "broker/lab/verdict_core.h"
+#include "broker/text/rows.h"
+#include "protocol/base/utf8.h"
+
+int64_t report_number(const json_t *row, const char *key)
+{
+    return json_integer_value(json_object_get(row, key));
+}
+
+const json_t *report_fault_of(const json_t *report, const json_t *anomaly)
+{
+    return json_array_get(json_object_get(report, "faults"),
+                          (size_t)report_number(anomaly, "fault") - 1);
+}
+
+bool report_forbids(const json_t *check, const char *kind)
+{
+    const json_t *kinds = json_object_get(check, "forbidden");
+
+    for (size_t i = 0; i < json_array_size(kinds); i++)
+        if (str_eq_lit(row_value_text(json_array_get(kinds, i)), kind))
+            return true;
+    return false;
+}
+
+static void put_escaped(const struct report_writer *w, struct str text)
+{
+    char buffer[UTF8_ESCAPE_SIZE];
+
+    while (text.len > 0) {
+        char first = text.ptr[0];
+        struct str piece = utf8_escape_next(&text, UTF8_PLAIN, buffer);
+
+        if (first == '\\') /* identities are in their printable form already */
+            fputc(first, w->out);
+        else if (w->is_markup && first != '\0' && strchr("<>&\"'", first) != NULL)
+            fprintf(w->out, "&#%d;", first);
+        else if (str_eq_lit(piece, "\xef\xbf\xbe") || str_eq_lit(piece, "\xef\xbf\xbf"))
+            fprintf(w->out, "\\xef\\xbf\\x%02x", (unsigned char)piece.ptr[2]); /* not in XML */
+        else
+            fwrite(piece.ptr, 1, (size_t)piece.len, w->out);
+    }
+}
+
+void report_put(const struct report_writer *w, const json_t *row, const char *pattern)
+{
+    for (const char *brace; (brace = strchr(pattern, '{')) != NULL;) {
+        const char *key = brace + 1;
+        size_t size = strcspn(key, "}");
+        const json_t *value = size == 0 ? row : json_object_getn(row, key, size);
+
+        fwrite(pattern, 1, (size_t)(brace - pattern), w->out);
+        if (json_is_string(value))
+            put_escaped(w, row_value_text(value));
+        else if (!json_is_integer(value))
+            fputc('-', w->out);
+        else if (size > 3 && memcmp(key + size - 3, "_ms", 3) == 0)
+            fprintf(w->out, "%.2f", json_number_value(value) / 1000);
+        else
+            fprintf(w->out, "%lld", json_integer_value(value));
+        pattern = key + size + 1;
+    }
+    fputs(pattern, w->out);
+}
+
+void report_put_each(const struct report_writer *w, const json_t *rows, const char *pattern)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        report_put(w, json_array_get(rows, i), pattern);
+}
+
+static bool put_place(const struct report_writer *w, const json_t *place, const char *start)
+{
+    if (!json_is_object(place))
+        return false;
+    report_put(w, json_object_get(w->report, "check"), start);
+    report_put(w, place, "-{partition} offset {offset}");
+    return true;
+}
+
+void report_put_places(const struct report_writer *w, const json_t *anomaly)
+{
+    bool has_input = put_place(w, json_object_get(anomaly, "input"), "from {input}");
+
+    put_place(w, json_object_get(anomaly, "output"), has_input ? ", at {output}" : "at {output}");
+    put_place(w, json_object_get(anomaly, "earlier_output"),
+              str_eq_lit(row_text(anomaly, "kind"), "repeated") ? ", also at {output}"
+                                                                : ", overtaken by {output}");
+}
+
+static void put_anomalies(const struct report_writer *w, const json_t *check, const char *kind,
+                          int64_t limit)
+{
+    const json_t *rows = json_object_get(check, "anomalies"), *previous = NULL;
+    int64_t shown = 0, count = report_number(json_object_get(check, "counts"), kind);
+
+    for (size_t i = 0; i < json_array_size(rows) && shown < limit; i++) {
+        const json_t *row = json_array_get(rows, i), *fault = report_fault_of(w->report, row);
+
+        if (!str_eq_lit(row_text(row, "kind"), kind))
+            continue;
+        if (shown++ == 0 || fault != previous)
+            report_put(w, fault,
+                       fault != NULL ? "After fault {number} at {at_ms} s ({name}: {text}):\n"
+                                     : "After no known fault:\n");
+        previous = fault;
+        report_put(w, row, "  {kind} \"{id}\" ");
+        report_put_places(w, row);
+        fputc('\n', w->out);
+    }
+    if (shown == 0 && count > 0)
+        fprintf(w->out, "Allowed by the promise: %lld %s.\n", (long long)count, kind);
+    else if (count > shown)
+        fprintf(w->out, "%lld more %s; --report DIR names all in DIR/anomalies.jsonl.\n",
+                (long long)(count - shown), kind);
+}
+
+void report_put_text(const struct report_writer *w, int64_t limit)
+{
+    const json_t *check = json_object_get(w->report, "check");
+
+    report_put(w, w->report,
+               "Faults that took effect: {fault_count} in {duration_ms} s, with seed {seed}.\n");
+    if (json_is_object(check)) {
+        report_put(w, check,
+                   "Records: {input_records} in {input} and {output_records} in {output}, "
+                   "checked for {promise} by {id}.\n");
+        if (report_number(check, "skipped_tombstones") > 0)
+            report_put(w, check,
+                       "Tombstones, which have no JSON to check: {skipped_tombstones}.\n");
+        for (enum anomaly_kind kind = 0; kind < ANOMALY_KINDS; kind++)
+            put_anomalies(w, check, anomaly_name(kind), limit);
+    }
+    report_put_each(w, json_object_get(w->report, "risks"),
+                    "Risky setting {setting} of client \"{client_id}\": {text}\n");
+    if (row_text(w->report, "repeat").len > 0)
+        report_put(w, w->report, "To repeat the schedule: {repeat}\n");
+    report_put(w, w->report, "Verdict: {verdict}\n");
+    report_put_each(w, json_object_get(w->report, "reasons"), "  {}\n");
+}

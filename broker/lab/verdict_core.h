@@ -1,0 +1,89 @@
+/* broker/lab/verdict_core.h -- compares an output with its input, by 64-bit hashes of identities.
+ *
+ * The caller passes the input, then the output, and then the input again if records are lost. Each
+ * pass goes through one partition after the other, in the order of the offsets.
+ *
+ * V1  An anomaly is reported only if the records that could not be read cannot explain it.
+ * V2  Whatever could hide an anomaly is a doubt.
+ * V3  Memory is at most 70 bytes for each input record. The output and the anomalies take none.
+ *
+ * Thread: one; no I/O.
+ */
+#ifndef FLUXMQ_BROKER_LAB_VERDICT_CORE_H
+#define FLUXMQ_BROKER_LAB_VERDICT_CORE_H
+
+#include <jansson.h>
+
+#include "broker/lab/identity.h"
+
+#define VERDICT_IDENTITIES_MAX 25000000
+
+enum anomaly_kind {
+    ANOMALY_LOST,
+    ANOMALY_REPEATED,   /* the output has more copies than the input */
+    ANOMALY_REORDERED,  /* its first copy follows that of a later input record with its key */
+    ANOMALY_ABORTED,    /* the input has it only in an aborted transaction */
+    ANOMALY_UNEXPECTED, /* the input does not have it */
+    ANOMALY_KINDS,
+};
+
+struct record_place {
+    int32_t partition; /* -1: none */
+    int64_t offset;
+};
+
+struct anomaly {
+    enum anomaly_kind kind;
+    struct str id;
+    struct record_place input, output;
+    /* In the output: the first copy of a repeated record, or the record that has overtaken. A lost
+     * record has its nearest neighbours in the input that are not lost. */
+    struct record_place before, after;
+};
+
+struct verdict_side {
+    /* The caller sets these, at the latest before the first record that follows a gap. */
+    bool has_gaps, has_open_transaction;
+    int64_t records, tombstones, unreadable;
+    struct record_place first_unreadable;
+};
+
+/* Items that begin with their hash, in the order of their insertion. */
+struct verdict_table {
+    char *items;
+    uint32_t *slots; /* an item's index plus 1 */
+    size_t item_size, count, slot_count;
+};
+
+/* Set the first group of fields, zero the rest, and call verdict_core_init(). */
+struct verdict_core {
+    struct identity identity;
+    unsigned forbidden; /* a bit for each enum anomaly_kind */
+    bool has_caught_up;
+    void (*on_anomaly)(void *ctx, const struct anomaly *a); /* also those that are allowed */
+    void *ctx;
+
+    struct verdict_side input, output;
+    int64_t counts[ANOMALY_KINDS];
+    int64_t matched, missing, ambiguous, ordered_pairs, scattered;
+    bool is_over_limit;
+    struct verdict_table entries, keys;
+    struct buffer scratch;
+    size_t gap_end; /* the entry after the current run of lost records */
+    struct record_place gap_before, gap_after;
+};
+
+void verdict_core_init(struct verdict_core *c);
+void verdict_core_deinit(struct verdict_core *c);
+
+typedef void verdict_pass(struct verdict_core *c, int32_t partition, const struct record *r,
+                          bool is_aborted);
+verdict_pass verdict_core_on_input, verdict_core_on_output, verdict_core_on_input_again;
+/* Call it after the output. Returns whether records are lost, which the third pass then names. */
+bool verdict_core_end_output(struct verdict_core *c);
+/* Appends a sentence for each way in which the promise is broken, and for each doubt. */
+void verdict_core_explain(const struct verdict_core *c, json_t *failures, json_t *doubts);
+
+const char *anomaly_name(enum anomaly_kind kind);
+
+#endif

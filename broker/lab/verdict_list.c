@@ -1,0 +1,106 @@
+#include "broker/lab/verdict_list.h"
+
+#include "protocol/base/utf8.h"
+
+static int32_t written_in(const struct verdict_list *l, struct record_place p)
+{
+    return p.partition < 0
+               ? -1
+               : lab_timeline_produced_in(l->timeline, l->output, p.partition, p.offset);
+}
+
+static int32_t fetched_in(const struct verdict_list *l, struct record_place p, int32_t latest)
+{
+    return lab_timeline_fetched_in(l->timeline, l->input, p.partition, p.offset, latest);
+}
+
+/* The record was lost after it was fetched and its predecessor was written, and before its
+ * successor was written. The fetch alone says little, because consumers fetch far ahead. */
+static int32_t fault_of_loss(const struct verdict_list *l, const struct anomaly *a)
+{
+    int32_t last = lab_timeline_fault_count(l->timeline), to = written_in(l, a->after);
+    /* A consumer that resumes behind the record can get its batch again, so that period is out. */
+    int32_t fetched = fetched_in(l, a->input, to < 0 ? last : to - 1);
+
+    if (fetched < 0)
+        fetched = fetched_in(l, a->input, to);
+
+    int32_t from = MAX(written_in(l, a->before), fetched);
+
+    if (from < 0 && to < 0)
+        return 0;
+    return lab_timeline_suspect(l->timeline, from, to < 0 ? last : to);
+}
+
+static int32_t fault_of(const struct verdict_list *l, const struct anomaly *a)
+{
+    if (a->kind == ANOMALY_LOST)
+        return fault_of_loss(l, a);
+
+    int32_t written = written_in(l, a->output), other = written_in(l, a->before);
+
+    if (written < 0) /* with acks=0, the wire shows no offset */
+        written = fetched_in(l, a->input, INT32_MAX);
+    if (a->kind == ANOMALY_ABORTED) {
+        /* The application can be faster than the abort, which completes the fault. */
+        int32_t fault = lab_timeline_last(l->timeline, "aborted-input", written + 1);
+
+        return fault > 0 ? fault
+                         : lab_timeline_last(l->timeline, "aborted-input",
+                                             lab_timeline_fault_count(l->timeline));
+    }
+    if (other < 0)
+        other = written;
+    return lab_timeline_suspect(l->timeline, MIN(written, other), MAX(written, other));
+}
+
+static void add_place(struct buffer *line, const char *key, struct record_place p)
+{
+    if (p.partition < 0)
+        buffer_printf(line, ",\"%s\":null", key);
+    else
+        buffer_printf(line, ",\"%s\":{\"partition\":%d,\"offset\":%lld}", key, p.partition,
+                      (long long)p.offset);
+}
+
+/* It writes the JSON itself, because a tree for each of millions of lines is slow. */
+static void format(struct buffer *line, const struct anomaly *a, int32_t fault)
+{
+    char id[VERDICT_ID_BYTES_MAX + sizeof "..."];
+
+    if (!utf8_escape(a->id, UTF8_PLAIN, id, VERDICT_ID_BYTES_MAX + 1))
+        memcpy(id + strlen(id), "...", sizeof "...");
+    buffer_printf(line, "{\"kind\":\"%s\",\"id\":", anomaly_name(a->kind));
+    buffer_add_json_string(line, str_from(id));
+    add_place(line, "input", a->input);
+    add_place(line, "output", a->output);
+    add_place(line, "earlier_output", a->kind == ANOMALY_LOST ? a->output : a->before);
+    if (fault > 0)
+        buffer_printf(line, ",\"fault\":%d}\n", fault);
+    else
+        buffer_add_text(line, ",\"fault\":null}\n");
+}
+
+void verdict_list_add(void *ctx, const struct anomaly *a)
+{
+    struct verdict_list *l = ctx;
+
+    if ((l->kinds >> a->kind & 1) == 0)
+        return;
+
+    int32_t fault = fault_of(l, a);
+    bool is_kept = l->counts[a->kind]++ < VERDICT_LISTED_MAX;
+    struct buffer line;
+
+    l->by_fault[fault]++;
+    l->omitted += !is_kept;
+    if (!is_kept && l->file == NULL)
+        return;
+    buffer_init(&line, INT32_MAX);
+    format(&line, a, fault);
+    if (is_kept)
+        CHECK(json_array_append_new(l->rows, json_loadb(line.ptr, line.size, 0, NULL)) == 0);
+    if (l->file != NULL)
+        fwrite(line.ptr, 1, line.size, l->file);
+    buffer_deinit(&line);
+}
