@@ -1,0 +1,121 @@
+/* tests/fuzz/lab_verdict_fuzz.c -- a line each for --id and --promise, and then any bytes.
+ *
+ * If the options are valid, the bytes are a record and a line of --input-file. Otherwise they are
+ * each text of a report. A JSON identity must agree with jansson, the JUnit XML must be
+ * well-formed, and the page must gain no markup.
+ */
+#include <expat.h>
+#include <stdlib.h>
+
+#include "broker/lab/feed_record.h"
+#include "broker/lab/report.h"
+#include "broker/lab/verdict.h"
+#include "broker/lab/verdict_list.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void try_record(struct identity id, struct str text)
+{
+    struct bytes bytes = {(const uint8_t *)text.ptr, text.len};
+    struct record r = {.key = bytes, .value = bytes};
+    json_t *tree = json_loadb(text.ptr, (size_t)text.len, JSON_REJECT_DUPLICATES, NULL);
+    struct feed_record f;
+    struct buffer scratch;
+
+    buffer_init(&scratch, INT32_MAX);
+    feed_record_init(&f, id);
+
+    struct str found = identity_read(&id, &r, &scratch), wanted = row_text(tree, id.name);
+
+    /* jansson overlooks a zero byte after a number. */
+    if (id.kind == IDENTITY_JSON && strchr(id.name, '.') == NULL && !str_is_null(wanted) &&
+        memchr(text.ptr, 0, (size_t)text.len) == NULL)
+        CHECK(str_eq(found, wanted));
+    if (feed_record_imitate(&f, &r, 7) && tree != NULL)
+        CHECK(identity_read(&id, &(struct record){.key = f.record.key, .value = f.record.value},
+                            &scratch)
+                  .len > 0);
+    if (feed_record_parse(&f, text, 1))
+        CHECK(f.record.value.len >= 0 && f.record.value.len <= text.len);
+    feed_record_make(&f, 1);
+    json_decref(tree);
+    tree = json_loadb(f.text.ptr, f.text.size, JSON_REJECT_DUPLICATES, NULL);
+    CHECK(tree != NULL);
+    json_decref(tree);
+    feed_record_deinit(&f);
+    buffer_deinit(&scratch);
+}
+
+static char *render(struct str text, void (*form)(const json_t *report, FILE *out))
+{
+    char *terminated = strndup(text.ptr, (size_t)text.len), *result;
+    struct lab_timeline *t = lab_timeline_new();
+    struct verdict_list list = {t, text, text, ~0U, json_array()};
+    struct report_run run = {1, 3, terminated, terminated, terminated, terminated};
+    size_t size;
+    FILE *out = open_memstream(&result, &size);
+
+    lab_timeline_fault(t, terminated, "%s", terminated);
+    lab_timeline_event(t, terminated, "%s", terminated);
+    lab_timeline_risk(t, terminated, text, terminated);
+    verdict_list_add(&list, &(struct anomaly){.kind = ANOMALY_REPEATED, .id = text});
+
+    json_t *report = report_new(
+        &run, t, json_pack("{so so}", "anomalies", list.rows, "input", json_of_text(text)));
+
+    json_object_set_new(report, "duration_ms", json_integer(1000));
+    form(report, out);
+    CHECK(fclose(out) == 0 && strlen(result) == size);
+    json_decref(report);
+    lab_timeline_free(t);
+    free(terminated);
+    return result;
+}
+
+static int markup_of_page(struct str text)
+{
+    char *page = render(text, report_page);
+    int count = 0;
+
+    for (const char *at = page; (at = strpbrk(at, "<>'\"")) != NULL; at++)
+        count++;
+    free(page);
+    return count;
+}
+
+static void try_report(struct str text)
+{
+    char *xml = render(text, report_junit);
+    XML_Parser parser = XML_ParserCreate(NULL);
+
+    CHECK(XML_Parse(parser, xml, (int)strlen(xml), true) == XML_STATUS_OK);
+    XML_ParserFree(parser);
+    free(xml);
+    CHECK(markup_of_page(text) == markup_of_page(STR_LIT("plain")));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct str rest = {(const char *)data, (int32_t)size}, first, second;
+    struct errmsg why = {""};
+
+    if (size == 0 || !words_split(&rest, '\n', &first) || !words_split(&rest, '\n', &second) ||
+        str_is_null(rest))
+        return 0;
+
+    char *id = strndup(first.ptr, (size_t)MIN(first.len, 1000)),
+         *promise = strndup(second.ptr, (size_t)second.len);
+    struct verdict_options o = {"in", "out", id, promise};
+
+    if (verdict_options_parse(&o, &why)) {
+        try_record(o.identity, rest);
+    } else {
+        CHECK(why.text[0] != '\0');
+        try_report(rest);
+    }
+    free(promise);
+    free(id);
+    return 0;
+}
