@@ -46,6 +46,9 @@ SYSTEM_FILES = {
     # These three use the calendar of <time.h>, and not its clocks.
     "broker/cli/times.c", "broker/schemas/avro_time.c", "broker/os/http_time.c",
     "broker/status/gather.c", "broker/status/transactions.c",
+    "broker/lab/arguments.c", "broker/lab/control.c", "broker/lab/directory.c", "broker/lab/feeder.c",
+    "broker/lab/lab.c", "broker/lab/lab_app.c", "broker/lab/lab_watch.c", "broker/lab/nodes.c", "broker/lab/ports.c",
+    "broker/lab/process.c", "broker/lab/process.h", "broker/lab/relay.c",
     "broker/commands/archive.c", "broker/commands/backup.c", "broker/commands/dump.c",
     "broker/commands/files.c", "broker/commands/format.c",
     "broker/commands/health.c", "broker/commands/predecessor.c", "broker/commands/recover.c",

@@ -91,8 +91,8 @@ static bool open_file(struct feed *f, const char *path, struct errmsg *why)
     return e != ERR_MALFORMED && f->total > 0;
 }
 
-struct feed *feed_new(const struct verdict_options *o, int64_t records, const char *file,
-                      struct errmsg *why)
+struct feed *lab_feed_new(const struct verdict_options *o, int64_t records, const char *file,
+                          struct errmsg *why)
 {
     struct feed *f = xcalloc(1, sizeof *f);
 
@@ -106,11 +106,11 @@ struct feed *feed_new(const struct verdict_options *o, int64_t records, const ch
             return f;
         errmsg_set(why, "the input can have at most %d records", VERDICT_IDENTITIES_MAX);
     }
-    feed_free(f);
+    lab_feed_free(f);
     return NULL;
 }
 
-void feed_free(struct feed *f)
+void lab_feed_free(struct feed *f)
 {
     if (f == NULL)
         return;

@@ -13,9 +13,9 @@ struct feed;
 /* The input is the lines of `file`, or `records` made-up records if that is NULL. With 0 records,
  * the feed serves only feed_abort(). It uses `input` and `identity` of the options. It checks the
  * whole file, and returns NULL for a usage error. */
-struct feed *feed_new(const struct verdict_options *o, int64_t records, const char *file,
-                      struct errmsg *why);
-void feed_free(struct feed *f);
+struct feed *lab_feed_new(const struct verdict_options *o, int64_t records, const char *file,
+                          struct errmsg *why);
+void lab_feed_free(struct feed *f);
 int64_t feed_remaining(const struct feed *f);
 
 /* Writes up to `count` more records to the topic, which must exist, and waits until they are

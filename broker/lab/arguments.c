@@ -1,0 +1,190 @@
+#include "broker/lab/arguments.h"
+
+#include <inttypes.h>
+#include <uv.h>
+
+#include "broker/lab/nodes.h"
+#include "broker/text/words.h"
+#include "protocol/base/buffer.h"
+
+#define PARTITIONS          3
+#define PARTITIONS_MAX      1000
+#define SUITE_DEADLINE_MS   600000
+#define VERDICT_DEADLINE_MS 180000
+#define DEADLINE_MS_MAX     (365 * INT64_C(86400000))
+
+static bool refuse(struct cli *cli, const char *text)
+{
+    admin_fail(cli->admin, EXIT_USAGE, "%s", text);
+    return false;
+}
+
+static const char **values_of(struct cli *cli, const char *flag)
+{
+    const char **all = admin_alloc(cli->admin, (size_t)cli->options.given_count + 1, sizeof *all);
+
+    for (int at = 0, n = 0; (all[n] = cli_options_next(&cli->options, flag, &at)) != NULL;)
+        n++;
+    return all;
+}
+
+/* The words as a shell would take them. */
+static const char *quoted(struct admin *a, const char *const *words, int count)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=:,./@%";
+    struct buffer b;
+
+    buffer_init(&b, INT32_MAX);
+    for (int i = 0; i < count; i++) {
+        const char *word = words[i];
+        const char *quote = word[0] != '\0' && word[strspn(word, plain)] == '\0' ? "" : "'";
+
+        buffer_printf(&b, "%s%s", i > 0 ? " " : "", quote);
+        for (; *word != '\0'; word++)
+            buffer_add_str(&b, *word == '\'' ? STR_LIT("'\\''") : (struct str){word, 1});
+        buffer_add_text(&b, quote);
+    }
+
+    const char *text = admin_printf(a, "%.*s", STR_ARG(buffer_str(&b))).ptr;
+
+    buffer_deinit(&b);
+    return text;
+}
+
+static void read_command(struct cli *cli, struct lab_options *o)
+{
+    struct admin *a = cli->admin;
+    const char *const *argv = (const char *const *)cli->program->argv;
+    int count = cli->options.operand_count;
+    const char *text =
+        admin_printf(a, "%s lab run --seed %" PRId64, quoted(a, argv, 1), o->seed).ptr;
+
+    o->command = admin_alloc(a, (size_t)count + 1, sizeof *o->command);
+    for (int i = 0; i < count; i++)
+        o->command[i] = cli->options.operands[i];
+    if (count == 0)
+        return;
+    o->command_text = quoted(a, o->command, count);
+    for (int i = 0; i < cli->options.given_count; i++) {
+        const struct cli_option *given = &cli->options.given[i];
+        const char *words[] = {given->flag->name, given->value};
+
+        if (strcmp(words[0], "--seed") != 0)
+            text = admin_printf(a, "%s %s", text, quoted(a, words, given->flag->value ? 2 : 1)).ptr;
+    }
+    if (o->is_run)
+        o->repeat_text = admin_printf(a, "%s -- %s", text, o->command_text).ptr;
+}
+
+static bool read_nodes(struct cli *cli, struct lab_options *o)
+{
+    o->nodes = (int32_t)cli_number(cli, "--nodes", 3);
+    o->overrides = values_of(cli, "--override");
+    o->node_configs = values_of(cli, "--node-config");
+    for (const char **text = o->overrides; *text != NULL; text++)
+        if (!nodes_check_override(*text, &cli->admin->why))
+            return false;
+    if (o->node_configs[0] == NULL)
+        return true;
+    for (o->nodes = 0; o->node_configs[o->nodes] != NULL;)
+        o->nodes++;
+    if (o->nodes > LAB_NODES_MAX)
+        return refuse(cli, "--node-config: a lab has at most 7 nodes");
+    if (cli->options.operand_count > 0)
+        return refuse(cli, "--node-config and a command exclude each other");
+    return cli_at_most_one(cli, "--node-config --nodes --faults --topic --input --report");
+}
+
+static bool read_topics(struct cli *cli, struct lab_options *o)
+{
+    o->topics = admin_alloc(cli->admin, (size_t)cli->options.given_count + 2, sizeof *o->topics);
+    for (const char **text = values_of(cli, "--topic"); *text != NULL; text++) {
+        struct lab_topic *t = &o->topics[o->topic_count++];
+        struct str rest = str_from(*text);
+
+        t->partitions = PARTITIONS;
+        words_split(&rest, ':', &t->name);
+        if (t->name.len < 1 || t->name.len >= LAB_NAME_SIZE ||
+            (!str_is_null(rest) && !parse_int32(rest, &t->partitions)) || t->partitions < 1 ||
+            t->partitions > PARTITIONS_MAX)
+            return refuse(cli, "--topic: expected NAME or NAME:PARTITIONS, with 1 to 1000 of them");
+    }
+    if (o->verdict.input != NULL) {
+        o->topics[o->topic_count++] = (struct lab_topic){str_from(o->verdict.input), PARTITIONS};
+        o->topics[o->topic_count++] = (struct lab_topic){str_from(o->verdict.output), PARTITIONS};
+    }
+    return true;
+}
+
+static bool read_faults(struct cli *cli, struct lab_options *o)
+{
+    struct str rest = str_from(cli_flag(cli, "--faults")), text;
+
+    if (str_is_null(rest) && o->is_run)
+        return true;
+    o->faults = admin_alloc(cli->admin, FAULTS_MAX, sizeof *o->faults);
+    if (str_eq_lit(rest, "none"))
+        return true;
+    while (words_split(&rest, ',', &text)) {
+        if (o->fault_count == FAULTS_MAX)
+            return refuse(cli, "--faults: a lab takes at most 64 faults");
+
+        struct fault *f = &o->faults[o->fault_count++];
+
+        if (!fault_parse(text, o->nodes, f, &cli->admin->why) ||
+            !lab_allows(o, f, &cli->admin->why))
+            return false;
+        if (f->kind == FAULT_HEAL)
+            return refuse(cli, "--faults: heal is no fault; a fault ends after for=DURATION");
+    }
+    return true;
+}
+
+bool arguments_read_verdict(struct cli *cli, struct verdict_options *v)
+{
+    *v = (struct verdict_options){cli_flag(cli, "--input"), cli_flag(cli, "--output"),
+                                  cli_flag(cli, "--id"), .promise = cli_flag(cli, "--promise")};
+    if (v->input != NULL && v->output != NULL)
+        return verdict_options_parse(v, &cli->admin->why);
+    if (v->input != NULL || v->output != NULL || v->id != NULL || v->promise != NULL ||
+        cli_has(cli, "--records") || cli_has(cli, "--input-file"))
+        return refuse(cli, "a verdict needs both --input and --output");
+    return true;
+}
+
+const char *arguments_report_dir(struct cli *cli)
+{
+    const char *dir = cli_flag(cli, "--report");
+    char here[PATH_MAX];
+
+    if (dir == NULL || dir[0] == '/' || uv_cwd(here, &(size_t){sizeof here}) != 0)
+        return dir;
+    return admin_printf(cli->admin, "%s/%s", here, dir).ptr;
+}
+
+bool arguments_read(struct cli *cli, struct lab_options *o)
+{
+    o->dir = cli_flag(cli, "--dir");
+    o->report_dir = cli_flag(cli, "--report");
+    o->seed = cli_number(cli, "--seed", (int64_t)(uv_hrtime() / 1000 % 1000000));
+    o->detaches = !o->is_run && !cli_has(cli, "--foreground");
+    o->ends_with_stdin = cli_has(cli, "--until-stdin-closes");
+    o->keeps_stdout = cli->json;
+    if (o->is_run)
+        o->deadline_ms = cli_has(cli, "--input") ? VERDICT_DEADLINE_MS : SUITE_DEADLINE_MS;
+    if (o->ends_with_stdin && o->detaches)
+        return refuse(cli, "--until-stdin-closes needs --foreground");
+    read_command(cli, o);
+    if (!cli_flag_duration(cli, "--deadline", &o->deadline_ms) || !read_nodes(cli, o) ||
+        !arguments_read_verdict(cli, &o->verdict) || !read_topics(cli, o) || !read_faults(cli, o) ||
+        !cli_at_most_one(cli, "--records --input-file"))
+        return false;
+    if (cli_has(cli, "--deadline") && (o->deadline_ms < 1 || o->deadline_ms > DEADLINE_MS_MAX))
+        return refuse(cli, "--deadline: expected a duration from 1ms to 365d");
+    if (o->verdict.input == NULL)
+        return true;
+    o->feed = lab_feed_new(&o->verdict, cli_number(cli, "--records", 0),
+                           cli_flag(cli, "--input-file"), &cli->admin->why);
+    return o->feed != NULL;
+}

@@ -1,0 +1,36 @@
+/* broker/lab/calls.h -- what the lab asks of its cluster, as an operator would.
+ *
+ * Thread: one. Calls block, and record their failure in `a`.
+ */
+#ifndef FLUXMQ_BROKER_LAB_CALLS_H
+#define FLUXMQ_BROKER_LAB_CALLS_H
+
+#include "broker/client/router.h"
+#include "broker/lab/traffic.h"
+
+/* A topic that exists is no failure. */
+MUST_USE bool calls_create_topic(struct admin *a, struct str name, int32_t partitions,
+                                 int32_t nodes);
+/* Whether each node knows all nodes, and sees every replica in sync. */
+bool calls_is_whole(struct admin *a, int32_t nodes);
+/* The coordinator of a group or a transactional id, or -1. */
+int32_t calls_coordinator(struct admin *a, const char *key, bool is_group);
+/* Gives another leader to the partitions of a topic, or of all for "", that a node leads, or any
+ * for 0. Returns how many have moved. */
+int32_t calls_move_leaders(struct admin *a, const char *topic, int32_t node);
+/* Removes the members with this client id, or all for "". Returns their number. */
+int32_t calls_remove_members(struct admin *a, const char *group, const char *client_id);
+/* Takes the transactional id over, as a second instance would. That aborts its transaction. */
+bool calls_fence(struct admin *a, const char *transactional_id);
+
+enum backlog {
+    BACKLOG_NONE,
+    BACKLOG_SOME,        /* also if a request has failed */
+    BACKLOG_UNCOMMITTED, /* no group has an offset in the input */
+};
+
+/* Whether the groups have committed every record of their topics, other than the output. */
+enum backlog calls_backlog(struct admin *a, const struct traffic_names *groups, const char *input,
+                           const char *output);
+
+#endif

@@ -1,0 +1,29 @@
+/* broker/lab/feeder.h -- writes the input on its own thread, because a fault may block it.
+ *
+ * Thread: the main thread.
+ */
+#ifndef FLUXMQ_BROKER_LAB_FEEDER_H
+#define FLUXMQ_BROKER_LAB_FEEDER_H
+
+#include "broker/lab/feed.h"
+
+struct feeder;
+
+struct feeder_state {
+    int64_t remaining; /* records that have not been acknowledged */
+    bool is_busy, is_aborting, has_failed;
+    int32_t aborted; /* the result of the last feed_abort() */
+    struct errmsg why;
+};
+
+/* It borrows `feed`. */
+struct feeder *feeder_new(struct feed *feed, const struct node_addresses *nodes);
+/* It interrupts the process's waits (os/interrupt.h), so call it when the lab ends. */
+void feeder_free(struct feeder *f);
+
+/* These return at once. */
+void feeder_write(struct feeder *f, int64_t count);
+void feeder_abort(struct feeder *f);
+struct feeder_state feeder_state(struct feeder *f);
+
+#endif

@@ -1,0 +1,213 @@
+#include "broker/lab/traffic.h"
+
+#include <stdio.h>
+
+#include "broker/lab/message.h"
+
+static size_t topic_count(const struct traffic *t)
+{
+    return MIN(t->topics_seen, (size_t)TRAFFIC_TOPICS_MAX);
+}
+
+struct str traffic_topic_name(const struct traffic *t, struct str name, const struct uuid *id)
+{
+    if (name.len > 0)
+        return name;
+    for (size_t i = 0; i < topic_count(t); i++)
+        if (uuid_eq(&t->topics[i].id, id))
+            return str_from(t->topics[i].name);
+    return STR_EMPTY;
+}
+
+bool traffic_has_topic(const struct traffic *t, const struct codec_struct *d, void *message,
+                       const char *topic)
+{
+    /* A topic that was created again has several ids. */
+    for (size_t i = 0; i < topic_count(t); i++)
+        if (strcmp(t->topics[i].name, topic) == 0 &&
+            message_has_topic(d, message, topic, &t->topics[i].id))
+            return true;
+    return message_has_topic(d, message, topic, NULL);
+}
+
+static void remember(struct traffic_names *names, char copy[LAB_NAME_SIZE], struct str name)
+{
+    int32_t at = 0;
+
+    if (name.len < 1 || name.len >= LAB_NAME_SIZE)
+        return;
+    while (at < names->n && at < TRAFFIC_NAMES_MAX - 1 && !str_eq_lit(name, names->v[at]))
+        at++;
+    names->n = MAX(names->n, at + 1);
+    memmove(names->v + 1, names->v, (size_t)at * LAB_NAME_SIZE);
+    snprintf(names->v[0], LAB_NAME_SIZE, "%.*s", STR_ARG(name));
+    memcpy(copy, names->v[0], LAB_NAME_SIZE);
+}
+
+static void risk(struct traffic *t, const struct traffic_request *q, const char *setting,
+                 const char *text)
+{
+    lab_timeline_risk(t->timeline, setting, str_from(q->client_id), text);
+}
+
+static void on_produce(struct traffic *t, struct traffic_request *q, struct produce_request *r,
+                       int64_t now_ms)
+{
+    q->acks = r->acks;
+    if (t->output != NULL && traffic_has_topic(t, q->api->request, r, t->output))
+        t->progress.output_ms = now_ms;
+    if (r->acks == 0) {
+        t->progress.produced_ms = now_ms;
+        risk(t, q, "acks=0", "The producer does not learn that a record was lost.");
+    } else if (r->acks == 1) {
+        risk(t, q, "acks=1", "An acknowledged record can be lost if its leader fails.");
+    }
+    for (int32_t i = 0; i < r->topic_data.n; i++) {
+        for (int32_t p = 0; p < r->topic_data.v[i].partition_data.n; p++) {
+            struct records rest = r->topic_data.v[i].partition_data.v[p].records;
+            struct message_batch batch = {0};
+
+            if (message_next_batch(&rest, &batch) && batch.producer_id < 0)
+                risk(t, q, "enable.idempotence=false", "A retry can repeat or reorder records.");
+            if (q->batch_count < TRAFFIC_BATCHES_MAX)
+                q->record_counts[q->batch_count++] = batch.count;
+        }
+    }
+}
+
+void traffic_on_request(struct traffic *t, struct traffic_request *q, void *request, int64_t now_ms)
+{
+    int16_t key = q->api->key;
+
+    if (key < TRAFFIC_APIS)
+        t->progress.has_used[key] = true;
+    if (t->progress.first_request_ms == 0)
+        t->progress.first_request_ms = now_ms;
+    if (key == API_PRODUCE || key == API_FETCH || key == API_SHARE_FETCH)
+        t->progress.polled_ms = now_ms;
+    remember(&t->groups, q->group, message_text(q->api->request, request, "GroupId"));
+    remember(&t->transactional_ids, q->transactional_id,
+             message_text(q->api->request, request, "TransactionalId"));
+    switch (key) {
+    case API_PRODUCE:
+        on_produce(t, q, request, now_ms);
+        break;
+    case API_FETCH:
+        q->reads_uncommitted = ((struct fetch_request *)request)->isolation_level == 0;
+        break;
+    case API_END_TXN:
+        q->commits = ((struct end_txn_request *)request)->committed;
+        break;
+    case API_OFFSET_COMMIT:
+        q->commits = true;
+        if (t->progress.has_used[API_END_TXN] && t->output != NULL)
+            risk(t, q, "offsets outside the transaction",
+                 "A crash between the two commits repeats or loses records.");
+        break;
+    default:
+        break;
+    }
+}
+
+static void on_metadata(struct traffic *t, const struct metadata_response *r)
+{
+    for (int32_t i = 0; i < r->topics.n; i++) {
+        const struct uuid *id = &r->topics.v[i].topic_id;
+
+        if (r->topics.v[i].name.len < 1 || uuid_is_zero(id) ||
+            traffic_topic_name(t, STR_NULL, id).len > 0)
+            continue;
+
+        struct traffic_topic *topic = &t->topics[t->topics_seen++ % TRAFFIC_TOPICS_MAX];
+
+        topic->id = *id;
+        snprintf(topic->name, sizeof topic->name, "%.*s", STR_ARG(r->topics.v[i].name));
+    }
+}
+
+/* A node responds in the order of the request. */
+static void on_produced(struct traffic *t, const struct traffic_request *q,
+                        const struct produce_response *r)
+{
+    for (int32_t i = 0, at = 0; i < r->responses.n; i++) {
+        const struct produce_response_topic_produce_response *topic = &r->responses.v[i];
+        struct str name = traffic_topic_name(t, topic->name, &topic->topic_id);
+
+        for (int32_t k = 0; k < topic->partition_responses.n && at < q->batch_count; k++, at++) {
+            const struct produce_response_partition_produce_response *p =
+                &topic->partition_responses.v[k];
+
+            if (p->error_code == 0 && p->base_offset >= 0 && p->base_offset < INT64_MAX / 2)
+                lab_timeline_offsets(t->timeline, LAB_PRODUCED, name, p->index, p->base_offset,
+                                     p->base_offset + q->record_counts[at]);
+        }
+    }
+}
+
+static bool on_fetched(struct traffic *t, const struct traffic_request *q, struct str topic,
+                       const struct fetch_response_partition_data *p)
+{
+    struct records rest = p->records;
+    struct message_batch batch;
+    int64_t first = -1, end = -1;
+    bool is_transactional = false;
+
+    while (message_next_batch(&rest, &batch)) {
+        if (batch.is_control)
+            continue;
+        first = first < 0 ? batch.base_offset : first;
+        end = batch.base_offset + batch.count;
+        is_transactional |= batch.is_transactional;
+    }
+    if (first < 0 || end <= first || end - first > INT32_MAX)
+        return false;
+    if (is_transactional && q->reads_uncommitted)
+        risk(t, q, "isolation.level=read_uncommitted",
+             "The consumer also gets the records of aborted transactions.");
+    lab_timeline_offsets(t->timeline, LAB_FETCHED, topic, p->partition_index, first, end);
+    return true;
+}
+
+static bool on_fetch_response(struct traffic *t, const struct traffic_request *q,
+                              const struct fetch_response *r)
+{
+    bool has_records = false;
+
+    for (int32_t i = 0; i < r->responses.n; i++) {
+        const struct fetch_response_fetchable_topic_response *topic = &r->responses.v[i];
+        struct str name = traffic_topic_name(t, topic->topic, &topic->topic_id);
+
+        for (int32_t p = 0; p < topic->partitions.n; p++)
+            has_records |= on_fetched(t, q, name, &topic->partitions.v[p]);
+    }
+    return has_records;
+}
+
+bool traffic_on_response(struct traffic *t, const struct traffic_request *q, void *response,
+                         int64_t now_ms)
+{
+    struct traffic_progress *p = &t->progress;
+
+    if (q->api->key == API_FETCH) {
+        if (!on_fetch_response(t, q, response))
+            return false;
+        p->fetched_ms = now_ms;
+        return true;
+    }
+    if (q->api->key == API_METADATA)
+        on_metadata(t, response);
+    if (q->api->key == API_PRODUCE)
+        on_produced(t, q, response);
+    if (message_has_error(q->api->response, response))
+        return false;
+    if (q->api->key == API_PRODUCE)
+        p->produced_ms = now_ms;
+    if (q->commits) {
+        int64_t gap_ms = now_ms - p->committed_ms + 1;
+
+        if (p->committed_ms > 0 && (p->commit_gap_ms == 0 || gap_ms < p->commit_gap_ms))
+            p->commit_gap_ms = gap_ms;
+        p->committed_ms = now_ms;
+    }
+    return true;
+}
