@@ -93,7 +93,7 @@ static bool is_digits(struct str text)
 
 static struct str unquote(struct str token, struct buffer *scratch)
 {
-    if (!is_string(token))
+    if (token.ptr == NULL || !is_string(token))
         return STR_NULL;
     if (memchr(token.ptr, '\\', (size_t)token.len) == NULL)
         return (struct str){token.ptr + 1, token.len - 2};

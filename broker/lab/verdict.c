@@ -160,6 +160,7 @@ json_t *verdict_run(struct admin *a, const struct verdict_options *o, struct lab
 
     json_t *check = describe(o, &core, list);
 
+    json_object_set_new(check, "missing", json_of_count(has_read ? core.missing : -1));
     json_object_set_new(check, "failures", failures);
     json_object_set_new(check, "doubts", doubts);
     verdict_core_deinit(&core);
