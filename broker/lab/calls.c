@@ -209,6 +209,7 @@ static bool has_record(struct admin *a, const struct listed_partition *p, int64_
     struct fetch_request_fetch_partition *asked =
         ADMIN_ARRAY(a, q.topics.v->partitions, 1, fetch_request_fetch_partition);
 
+    q.topics.v->topic_id = p->topic_id;
     asked->partition = p->index;
     asked->partition_max_bytes = FETCH_BYTES;
     while (from < end) {

@@ -191,7 +191,7 @@ static bool rebalance(struct lab *lab, const struct trap *t, struct errmsg *why)
     for (int32_t i = 0; i < lab->groups.n && !has_group; i++)
         removed += calls_remove_members(a, lab->groups.v[i], "");
     if (removed == 0)
-        return refuse(why, "no group has a member");
+        return refuse(why, a->why.text[0] != 0 ? a->why.text : "no group has a member");
     lab_timeline_fault(lab->timeline, "rebalance", "ended the session of %d group member%s%s",
                        removed, words_plural(removed), t->where);
     return true;

@@ -15,6 +15,7 @@ struct admin *lab_admin(struct lab *lab, int64_t timeout_ms)
     nodes_connect(&lab->nodes, &lab->admin);
     arena_reset(&lab->arena);
     lab->admin.timeout_ms = timeout_ms;
+    lab->admin.why.text[0] = '\0';
     return &lab->admin;
 }
 

@@ -41,7 +41,7 @@ struct str message_text(const struct codec_struct *d, const void *message, const
 
 static bool is_topic_name(const struct codec_field *f, void *value, const void *name)
 {
-    return is_field(f, CODEC_STRING, "Name Topic") && str_eq_lit(*(struct str *)value, name);
+    return is_field(f, CODEC_STRING, "name topic") && str_eq_lit(*(struct str *)value, name);
 }
 
 static bool is_topic_id(const struct codec_field *f, void *value, const void *id)
@@ -58,7 +58,7 @@ bool message_has_topic(const struct codec_struct *d, void *message, const char *
 
 static bool is_error(const struct codec_field *f, void *value, UNUSED const void *ctx)
 {
-    return is_field(f, CODEC_INT16, "ErrorCode") && *(int16_t *)value != 0;
+    return is_field(f, CODEC_INT16, "errorCode") && *(int16_t *)value != 0;
 }
 
 bool message_has_error(const struct codec_struct *d, void *response)
@@ -68,9 +68,9 @@ bool message_has_error(const struct codec_struct *d, void *response)
 
 static bool fail_field(const struct codec_field *f, void *value, const void *error)
 {
-    if (is_field(f, CODEC_INT16, "ErrorCode"))
+    if (is_field(f, CODEC_INT16, "errorCode"))
         *(int16_t *)value = err_to_wire(*(const enum err *)error);
-    else if (is_field(f, CODEC_INT16, "ProducerEpoch"))
+    else if (is_field(f, CODEC_INT16, "producerEpoch"))
         *(int16_t *)value = -1;
     else if (f->type == CODEC_INT64) /* offsets, times and producer ids */
         *(int64_t *)value = -1;

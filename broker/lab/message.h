@@ -7,7 +7,7 @@
 
 #include "protocol/wire/api.h"
 
-/* A string at the top of the message, such as "GroupId", or the null string. */
+/* A string at the top of the message, such as "groupId", or the null string. */
 struct str message_text(const struct codec_struct *d, const void *message, const char *field);
 /* Whether the message has the topic's name, or its id unless that is NULL. */
 bool message_has_topic(const struct codec_struct *d, void *message, const char *name,

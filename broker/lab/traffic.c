@@ -85,9 +85,9 @@ void traffic_on_request(struct traffic *t, struct traffic_request *q, void *requ
         t->progress.first_request_ms = now_ms;
     if (key == API_PRODUCE || key == API_FETCH || key == API_SHARE_FETCH)
         t->progress.polled_ms = now_ms;
-    remember(&t->groups, q->group, message_text(q->api->request, request, "GroupId"));
+    remember(&t->groups, q->group, message_text(q->api->request, request, "groupId"));
     remember(&t->transactional_ids, q->transactional_id,
-             message_text(q->api->request, request, "TransactionalId"));
+             message_text(q->api->request, request, "transactionalId"));
     switch (key) {
     case API_PRODUCE:
         on_produce(t, q, request, now_ms);
