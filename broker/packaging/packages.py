@@ -1,6 +1,7 @@
 """packages.py BUILD -- packs the release binary of a build folder, and prints the paths of the files that it writes.
 
-CPack makes the tarball, the .deb and the RPM, as packaging.cmake describes. The wheel holds the tarball's binary.
+CPack makes the tarball, the .deb and the RPM, as packaging.cmake describes. The wheel holds the tarball's binary,
+and the package in python/.
 """
 
 import base64
@@ -22,9 +23,11 @@ Name: fluxmq
 Version: {version}
 Summary: A message broker that speaks the Kafka protocol
 License: Apache-2.0
+Requires-Python: >=3.8
 
-This wheel installs the program `fluxmq`. It has no Python module.
+This wheel installs the program `fluxmq`, and the pytest fixture `fluxmq_lab`, which gives a test a cluster with faults.
 """
+PYTHON = Path(__file__).with_name("python")
 
 
 def needed_glibc(binary: Path) -> tuple[int, int]:
@@ -52,6 +55,9 @@ def write_wheel(tarball: Path, glibc: tuple[int, int]) -> None:
     _, version, _, machine = tarball.name.removesuffix(".tar.gz").split("-")
     name, tag = f"fluxmq-{version}", f"py3-none-manylinux_{glibc[0]}_{glibc[1]}_{machine}"
     files = wheel_files(tarball, name)
+    for source in [*sorted(PYTHON.glob("fluxmq/*.py")), PYTHON / "fluxmq/py.typed"]:
+        files[f"fluxmq/{source.name}"] = source.read_bytes()
+    files[f"{name}.dist-info/entry_points.txt"] = b"[pytest11]\nfluxmq_lab = fluxmq.pytest_plugin\n"
     files[f"{name}.dist-info/METADATA"] = WHEEL_DESCRIPTION.format(version=version).encode()
     files[f"{name}.dist-info/WHEEL"] = (
         f"Wheel-Version: 1.0\nGenerator: fluxmq\nRoot-Is-Purelib: false\nTag: {tag}\n".encode())
