@@ -2,7 +2,7 @@
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
 from bench.lines import flush, links, operator, ordinary, rewinds, schemas, security, share, tier, transactions
-from bench.lines import healing
+from bench.lines import healing, lab
 
 SETS = {
     "ordinary": ordinary.LINES,
@@ -26,6 +26,7 @@ SETS = {
     "scale": scale.LINES,
     "partitions": partitions.LINES,
     "healing": healing.LINES,
+    "lab": lab.LINES,
     "operator": operator.LINES,
 }
 LINES = {name: line for lines in SETS.values() for name, line in lines.items()}

@@ -21,6 +21,7 @@ FIGURES = {
     "p50": "p50 in ms",
     "p99": "p99 in ms",
     "rss_mb": "resident MB",
+    "pss_mb": "MB with shared pages counted once",
     "device_kb": "KB to the device per record",
     "device_mb_per_s": "MB/s to the device",
     "from_disk": "% read from the disk",

@@ -64,6 +64,21 @@ def rss_mb(pid: int, kind: str = "VmRSS") -> float:
     return _number(f"/proc/{pid}/status", kind) * 1024 / 1e6
 
 
+def pss_mb(pid: int) -> float:
+    """A page that several processes map is divided among them."""
+    return _number(f"/proc/{pid}/smaps_rollup", "Pss") * 1024 / 1e6
+
+
+def with_descendants(pid: int) -> list[int]:
+    parents, family = {}, [pid]
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        with suppress(OSError):  # The process has ended.
+            parents[int(name)] = _number(f"/proc/{name}/status", "PPid")
+    for member in family:
+        family += [child for child, parent in parents.items() if parent == member]
+    return family
+
+
 def device_written() -> int:
     """Bytes that the whole machine has sent to block devices, with the file system's journal."""
     return _number("/proc/vmstat", "pgpgout") * 1024
