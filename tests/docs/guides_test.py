@@ -9,6 +9,7 @@ page can use fixed ports, and no node outlives the script. Files outside that di
 
 A script with the line `# needs: --old` is a long test. It finds the binary of the last release in $OLD.
 A script with the line `# needs: --kafka` finds the folder with Kafka's jars in $KAFKA.
+A script with the line `# needs: --clients` has a `python3` with Kafka clients.
 """
 
 import collections
@@ -21,14 +22,14 @@ from pathlib import Path
 import pytest
 
 from tests.docs.product import ROOT
-from tests.support.harness import checks
+from tests.support.harness import checks, toolchains
 
 SCRIPTS = ROOT / "tests/docs/guide_scripts"
 FUNCTIONS = ROOT / "tests/docs/guide_functions.sh"
 HEADING_OR_BLOCK = re.compile(r"^#+ +(?P<title>[^\n]*)|^ *```(?P<language>\w*)\n(?P<code>.*?)^ *```$", re.M | re.S)
 NAMESPACES = ["unshare", "--net", "--mount-proc", "--pid", "--kill-child"]
 HANG_SECONDS = 300
-MARKS = {"--old": [pytest.mark.slow, pytest.mark.old_release], "--kafka": [pytest.mark.kafka]}
+MARKS = {"--old": [pytest.mark.slow, pytest.mark.old_release], "--kafka": [pytest.mark.kafka], "--clients": []}
 
 
 def blocks(page):
@@ -46,6 +47,8 @@ def run_script(script, fluxmq, old, kafka, directory):
     """Returns the script's exit code, or None if it hangs."""
     environment = {"PATH": f"{directory}/bin:{os.environ['PATH']}", "HOME": str(directory / "work"), "LC_ALL": "C",
                    "GUIDE": str(directory), "ROOT": str(ROOT), "OLD": old or "", "KAFKA": kafka or ""}
+    if "# needs: --clients" in script.read_text():
+        environment["PATH"] = f"{toolchains.python_packages(toolchains.Cache())}/bin:{environment['PATH']}"
     (directory / "bin/fluxmq").symlink_to(fluxmq)
     as_root = [] if os.geteuid() == 0 else ["--map-root-user"]
     command = [*NAMESPACES, *as_root, "bash", "-c", 'source "$1"; source "$2"', "guide", FUNCTIONS, script]

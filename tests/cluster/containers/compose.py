@@ -153,7 +153,7 @@ def check_compose(engine, program, tools):
 
 
 def check_guide(engine, program, _):
-    (text,) = re.findall(r"(?s)```yaml\n(.*?)```", (ROOT / "docs/deploy/testing-applications.md").read_text())
+    (text,) = re.findall(r"(?s)```yaml\n(.*?)```", (ROOT / "docs/reference/kafka-image.md").read_text())
     file = engine.directory / "guide.yaml"
     file.write_text(f"name: guide\n{text}")
     project = Project(engine, program, file)

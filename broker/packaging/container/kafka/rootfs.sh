@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # rootfs.sh DIR -- turns the root file system that ../rootfs.sh has made into that of the variant `kafka`.
 #
-# It adds a shell, the scripts of this folder and the paths of Kafka's images (docs/deploy/testing-applications.md).
+# It adds a shell, the scripts of this folder and the paths of Kafka's images (docs/reference/kafka-image.md).
 # Run it as root on Debian, with the packages busybox, jq and netcat-openbsd.
 set -euo pipefail
 

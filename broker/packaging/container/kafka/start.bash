@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What the start scripts share (docs/deploy/testing-applications.md). They ask the node for its configuration, because a key can come
+# What the start scripts share (docs/reference/kafka-image.md). They ask the node for its configuration, because a key can come
 # from a file, from a config provider and from variables with several spellings.
 
 IMAGE_FILE=/etc/kafka/kafka.properties

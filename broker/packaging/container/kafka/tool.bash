@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What the stand-ins for Kafka's tools share (docs/deploy/testing-applications.md).
+# What the stand-ins for Kafka's tools share (docs/reference/kafka-image.md).
 #
 # An argument is only ever passed on as one quoted word. It never reaches eval, an arithmetic expression without a
 # check, or the text of a jq program. Every failure exits with 1, as in Kafka's tools.
