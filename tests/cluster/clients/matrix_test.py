@@ -3,6 +3,7 @@
     ./dev test clients/matrix::test_whole_matrix [--clients a,b]
     ./dev test clients/matrix::test_whole_matrix --bootstrap HOST:PORT      a broker that is already running
     ./dev test clients/matrix::test_whole_matrix --kafka-broker LIBDIR      Apache Kafka, the control
+    ./dev test clients/matrix::test_whole_matrix --lab 1                    through the relay of `fluxmq lab`
 """
 import concurrent.futures
 import contextlib
@@ -11,6 +12,7 @@ import shutil
 
 import pytest
 
+from broker.packaging.python.fluxmq import Lab
 from tests.cluster.clients import groups, scenarios, transactions
 from tests.cluster.clients.driver import ClientError
 from tests.cluster.clients.scenarios import CLIENT_SECONDS_MAX, GROUPS
@@ -23,6 +25,7 @@ OPTIONS = {
     "clients": Option(",".join(toolchains.CLIENTS), "names, separated by commas"),
     "bootstrap": Option(None, "use the broker that runs at this HOST:PORT"),
     "kafka_broker": KAFKA_BROKER,
+    "lab": Option(0, "use a lab with this many nodes; most scenarios need a single one"),
     "work": Option(None, "keep plans, notes, reads and logs in this directory"),
     "jobs": Option(2, "clients at the same time"),
     "groups": Option(False, "test_whole_matrix runs only the consumer groups"),
@@ -47,6 +50,10 @@ def serving(options, work):
     """Yields the address of the broker."""
     if options.bootstrap:
         yield options.bootstrap
+        return
+    if options.lab:
+        with Lab(nodes=options.lab, overrides=BROKER, binary=options.fluxmq) as options.running_lab:
+            yield options.running_lab.bootstrap_servers.split(",")[0]
         return
     with brokers.Broker(properties=BROKER, heap="768m", **brokers.broker_choice(options)) as broker:
         yield broker.start().bootstrap
@@ -125,6 +132,26 @@ def test_a_group_changes_its_protocol(options, tmp_path):
 def test_tampering_is_noticed(options, tmp_path):
     with started_clients(options, tmp_path) as clients:
         with_each(clients, scenarios.tampered, options.jobs)
+
+
+@pytest.mark.heavy
+@pytest.mark.options(lab=3)
+def test_a_fault_of_the_lab_reaches_each_client(options, tmp_path):
+    def write_and_read(c):
+        topic = c.create("lab")
+        options.running_lab.delay(api="Produce", topic=topic, nth=1)
+        c.keep(topic, c.produce(topic, c.plan(topic, 90)))
+
+    with started_clients(options, tmp_path) as clients:
+        with_each(clients, lambda c: c.scenario("lab", write_and_read), options.jobs)
+        assert options.running_lab.check().report["fault_count"] == len(clients)
+
+
+@pytest.mark.slow
+@pytest.mark.heavy
+@pytest.mark.options(lab=1)
+def test_all_scenarios_through_the_relay(options, tmp_path):
+    test_whole_matrix(options, tmp_path)
 
 
 @pytest.mark.slow

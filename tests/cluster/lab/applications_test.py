@@ -59,6 +59,14 @@ class Run:
         return self.code == 0 and self.result["verdict"] == "valid"
 
 
+def test_a_lost_response_repeats_records_only_without_idempotence(fluxmq, tmp_path):
+    bug, twin = (Run(fluxmq, tmp_path, "ledger", has_bug, 1, "--faults", "lost-response:api=Produce:nth=1")
+                 for has_bug in (True, False))
+    assert bug.is_caught(), bug.result
+    assert bug.result["check"]["anomalies"][0]["fault"] == 1
+    assert twin.is_valid(), twin.result
+
+
 @pytest.mark.slow
 @pytest.mark.timeout(4 * 3600)
 def test_seeds(options, tmp_path, record_property):

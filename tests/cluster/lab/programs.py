@@ -1,6 +1,15 @@
 """Builds a program of one Python, Java or Go file with the clients of the matrix."""
 
+import re
+
 from tests.support.harness import toolchains
+from tests.support.harness.provision import ROOT
+
+
+def example(language):
+    """The guide's code in that language."""
+    (code,) = re.findall(rf"(?s)```{language}\n(.*?)```", (ROOT / "docs/deploy/testing-applications.md").read_text())
+    return code
 
 
 def command_of(source):

@@ -107,16 +107,17 @@ def java(version):
 
 
 def go_program(cache, source=None):
-    """Builds the matrix's client, or the program in the file `source` with the same libraries."""
+    """Builds the matrix's client, or the program or test in the file `source` with the same libraries."""
     need("go")
     found = re.search(r"go(\d+)\.(\d+)", run(["go", "version"], cwd="/"))
     # go.mod pins the newest libraries, which want Go 1.26; older.mod those for Go 1.21.
     mod = "go.mod" if (int(found[1]), int(found[2])) >= (1, 26) else "older.mod"
     sources = [source] if source else sorted(glob.glob("go/*.go", root_dir=HERE))
     files = [*sources, f"go/{mod}", f"go/{mod.replace('.mod', '.sum')}"]
+    verb = ["test", "-c", "-vet=off"] if source and source.endswith("_test.go") else ["build"]
 
     def build(directory):
-        run(["go", "build", f"-modfile={mod}", "-ldflags=-w", "-o", f"{directory}/client", source or "."],
+        run(["go", *verb, f"-modfile={mod}", "-ldflags=-w", "-o", f"{directory}/client", source or "."],
             cwd=os.path.join(HERE, "go"),
             env={**os.environ, "GOFLAGS": "-mod=readonly -buildvcs=false", "GOTOOLCHAIN": "local"})
 
@@ -132,9 +133,7 @@ def kcat(_):
     return [sys.executable, os.path.join(HERE, "python/kcat_client.py")]
 
 
-def python_packages(cache):
-    pins = "python/requirements.txt"
-
+def python_packages(cache, pins="python/requirements.txt"):
     def build(directory):
         run([sys.executable, "-m", "venv", directory])
         run([f"{directory}/bin/pip", "install", "--no-input", "--quiet",
