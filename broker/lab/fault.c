@@ -32,7 +32,7 @@ static const struct {
 #define COORDINATOR                                                                                \
     ERR_NOT_COORDINATOR, ERR_COORDINATOR_NOT_AVAILABLE, ERR_COORDINATOR_LOAD_IN_PROGRESS
 
-/* L2: an error after the request is one that leaves the outcome open. Errors that claim a state,
+/* LB2: an error after the request is one that leaves the outcome open. Errors that claim a state,
  * such as a fenced producer, are missing, because other faults bring that state about. The first
  * error of a row is the default, and clients retry it. */
 static const struct error_row {

@@ -375,7 +375,7 @@ static void clean_up(struct lab *lab)
 int lab_main(const struct lab_options *o, struct admin *a, json_t **report)
 {
     signal(SIGPIPE, SIG_IGN);
-    signal(SIGCHLD, SIG_DFL); /* L1 needs children that stay until they are reaped */
+    signal(SIGCHLD, SIG_DFL); /* LB1 needs children that stay until they are reaped */
 
     int ready = -1, code = o->detaches ? process_detach(&ready) : -1;
 

@@ -94,7 +94,7 @@ static bool is_output_whole(struct lab *lab, const struct verdict_options *v)
     return is_whole;
 }
 
-/* L7: silence alone proves nothing, because the application may be slow. Either its commits cover
+/* LB7: silence alone proves nothing, because the application may be slow. Either its commits cover
  * the input, or nothing is missing in the output. */
 bool lab_has_caught_up(struct lab *lab, const struct verdict_options *v)
 {

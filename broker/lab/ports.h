@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-/* L4: while this socket is open, the kernel gives its port to no program that asks for a free one.
+/* LB4: while this socket is open, the kernel gives its port to no program that asks for a free one.
  * The socket does not listen, so a node or the relay can, and otherwise connections are refused. */
 int port_reserve(int *port);
 int port_listen(int port);

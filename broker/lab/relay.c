@@ -228,7 +228,7 @@ static bool link_watch(struct relay *r, struct link *l, struct pollfd *p)
 
 static void link_serve(struct relay *r, struct link *l, const struct pollfd *p)
 {
-    /* L6: a request that waits in the relay is dropped if its sender gives up. */
+    /* LB6: a request that waits in the relay is dropped if its sender gives up. */
     l->is_closed |= ((p[CALLER].revents | p[NODE].revents) & (POLLRDHUP | POLLHUP | POLLERR)) != 0;
     for (int from = CALLER; from <= NODE && !l->is_closed; from++) {
         struct flow *f = &l->flows[from];

@@ -146,7 +146,7 @@ static struct wire_gap *find_gap(struct wire *w, const struct wire_gap *like, in
     return NULL;
 }
 
-/* L3: a node accepts any sequence from a producer that it does not know. So if the relay refuses a
+/* LB3: a node accepts any sequence from a producer that it does not know. So if the relay refuses a
  * first batch, it also refuses the batches behind it. Returns whether the request has one. */
 static bool track_gaps(struct wire *w, const struct passage *p, bool is_refused)
 {
