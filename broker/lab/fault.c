@@ -74,6 +74,13 @@ const char *fault_name(enum fault_kind kind)
     return kinds[kind].name;
 }
 
+int32_t fault_nodes_min(enum fault_kind kind)
+{
+    if (kind == FAULT_MOVE_COORDINATOR)
+        return 3; /* the quorum must outlive the coordinator's node */
+    return kind == FAULT_MOVE_LEADER ? 2 : 1;
+}
+
 bool fault_is_on_wire(const struct fault *f)
 {
     return f->kind == FAULT_DELAY || f->kind == FAULT_LOST_RESPONSE || f->kind == FAULT_ERROR;

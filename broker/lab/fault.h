@@ -47,6 +47,7 @@ struct fault {
 
 MUST_USE bool fault_parse(struct str text, int32_t nodes, struct fault *out, struct errmsg *why);
 const char *fault_name(enum fault_kind kind);
+int32_t fault_nodes_min(enum fault_kind kind);
 /* Whether the relay causes the fault by itself. */
 bool fault_is_on_wire(const struct fault *f);
 /* Whether the fault waits for a request. */

@@ -15,14 +15,36 @@
 
 /* ---- the schedule ---- */
 
+static int64_t arm(struct lab *lab, const struct fault *f)
+{
+    int64_t id = wire_arm(relay_lock(lab->nodes.relay), f);
+
+    relay_unlock(lab->nodes.relay);
+    return id;
+}
+
+static void take_step(struct lab *lab, const struct schedule_order *order)
+{
+    struct errmsg why;
+
+    if (order->review != REVIEW_NONE && lab_is_promise_broken(lab, order->review == REVIEW_LOSS)) {
+        lab_timeline_event(lab->timeline, "lab",
+                           "ended the schedule early, because the output has anomalies");
+        lab->schedule.state = SCHEDULE_OVER;
+    } else if (lab_allows(lab->o, &order->fault, &why)) {
+        lab->scheduled_trap = arm(lab, &order->fault);
+        lab->schedule.patience_from_ms = clock_now_ms();
+    }
+}
+
 static void follow_schedule(struct lab *lab)
 {
     struct feeder_state feed = lab->feeds ? feeder_state(lab->feeder) : (struct feeder_state){0};
     struct wire *w = relay_lock(lab->nodes.relay);
     struct trap *trap = wire_trap(w, lab->scheduled_trap);
-    struct schedule_view v = {clock_now_ms(), &w->traffic.progress, MAX(lab->app.started_ms, 1),
+    struct schedule_view v = {clock_now_ms(), &w->traffic.progress,
+                              lab->app.restart_ms != 0 ? INT64_MAX : MAX(lab->app.started_ms, 1),
                               feed.remaining, .is_armed = trap != NULL && trap->sprung_ms == 0};
-    struct errmsg why;
 
     v.is_disturbed = (trap != NULL && !v.is_armed) || lab->is_mending;
     for (const struct trap *t = w->traps; t < w->traps + FAULTS_MAX; t++)
@@ -33,37 +55,34 @@ static void follow_schedule(struct lab *lab)
     struct schedule_order order = schedule_next(&lab->schedule, &v);
     int64_t count = feed.remaining > 0 && !feed.is_busy ? schedule_feed(&lab->schedule, &v) : 0;
 
-    if (order.action == SCHEDULE_ARM && lab_allows(lab->o, &order.fault, &why))
-        lab->scheduled_trap = wire_arm(w, &order.fault);
     if (order.action == SCHEDULE_DISARM && trap != NULL) {
         lab_timeline_event(lab->timeline, "lab", "no request has set off %s",
                            fault_name(trap->fault.kind));
         wire_disarm(w, trap);
     }
     relay_unlock(lab->nodes.relay);
+    if (order.action == SCHEDULE_ARM)
+        take_step(lab, &order);
     if (feed.has_failed)
         errmsg_set(&lab->doubt, "the lab could not write the input: %s", feed.why.text);
     else if (count > 0)
         feeder_write(lab->feeder, count);
 }
 
-static int64_t arm(struct lab *lab, const struct fault *f)
-{
-    int64_t id = wire_arm(relay_lock(lab->nodes.relay), f);
-
-    relay_unlock(lab->nodes.relay);
-    return id;
-}
-
 static void start_schedule(struct lab *lab)
 {
     const struct lab_options *o = lab->o;
     const char *promise = o->verdict.promise;
-    struct schedule_options options = {o->seed, o->faults, o->fault_count, o->verdict.input != NULL,
-                                       promise != NULL && strstr(promise, "ordered") != NULL};
+    struct schedule_options options = {o->seed,
+                                       o->faults,
+                                       o->fault_count,
+                                       o->verdict.input != NULL,
+                                       promise != NULL && strstr(promise, "ordered") != NULL,
+                                       .nodes = o->nodes,
+                                       .output = o->verdict.output};
 
     if (o->feed != NULL) {
-        lab->feeds = feed_remaining(o->feed) > 0;
+        lab->feeds = options.is_fed = feed_remaining(o->feed) > 0;
         lab->feeder = feeder_new(o->feed, &lab_admin(lab, LAB_REQUEST_MS)->bootstrap);
     }
     for (int32_t i = 0; i < o->fault_count; i++) {

@@ -44,7 +44,7 @@ void lab_app_abort_transactions(struct lab *lab)
 
 /* Does at once what the timeouts of the dead application's sessions and transactions would do. In
  * a lab that is up, a transaction may be that of another client. */
-static void prepare_restart(struct lab *lab)
+static void end_sessions(struct lab *lab)
 {
     struct admin *a = lab_admin(lab, LAB_REQUEST_MS);
 
@@ -53,6 +53,10 @@ static void prepare_restart(struct lab *lab)
         calls_remove_members(a, lab->groups.v[i], "");
     if (lab->o->is_run && lab->progress.has_used[API_TXN_OFFSET_COMMIT])
         lab_app_abort_transactions(lab);
+}
+
+static void prepare_restart(struct lab *lab)
+{
     lab->app.restart_ms = clock_now_ms() + (int64_t)BACKOFF_MS * lab->app.futile_runs;
 }
 
@@ -123,8 +127,12 @@ void lab_app_tend(struct lab *lab)
 
     if (process_reap(&lab->app.process))
         on_exit_of_app(lab);
-    if (lab->app.restart_ms != 0 && clock_now_ms() >= lab->app.restart_ms &&
-        !lab_app_start(lab, &why))
+    /* The coordinator may be the node that has a fault. */
+    if (lab->app.restart_ms == 0 ||
+        clock_now_ms() < lab->app.restart_ms + (lab->is_mending ? LAB_REQUEST_MS : 0))
+        return;
+    end_sessions(lab);
+    if (!lab_app_start(lab, &why))
         lab->failure = why;
 }
 

@@ -18,11 +18,10 @@ bool lab_allows(const struct lab_options *o, const struct fault *f, struct errms
         return refuse(why, "kill-app needs a lab that was started with a command");
     if (f->kind == FAULT_ABORTED_INPUT && o->verdict.input == NULL)
         return refuse(why, "aborted-input needs a lab that was started with --input and --output");
-    if (f->kind == FAULT_MOVE_LEADER && o->nodes < 2)
-        return refuse(why, "move-leader needs at least two nodes");
-    if (f->kind == FAULT_MOVE_COORDINATOR && o->nodes < 3)
-        return refuse(why, "move-coordinator needs at least three nodes");
-    return true;
+    if (o->nodes >= fault_nodes_min(f->kind))
+        return true;
+    errmsg_set(why, "%s needs at least %d nodes", fault_name(f->kind), fault_nodes_min(f->kind));
+    return false;
 }
 
 /* Lets the frame that the trap holds go on. */
@@ -216,6 +215,8 @@ static bool kill_app(struct lab *lab, const struct trap *t, struct errmsg *why)
         return refuse(why, "the application does not run");
     lab_timeline_fault(lab->timeline, "kill-app", "killed the application%s", t->where);
     lab_app_kill(lab);
+    release(lab, t);
+    lab_app_tend(lab);
     return true;
 }
 

@@ -42,7 +42,7 @@ struct lab {
     struct traffic_progress progress;
     struct traffic_names groups, transactional_ids;
 
-    int64_t deadline_ms, disturbed_ms;
+    int64_t deadline_ms, disturbed_ms, review_ms;
     int64_t asked_ms, probed_ms; /* by lab_has_caught_up() */
     /* The first makes the result invalid, and ends a run. The second ends any lab, as unknown. */
     struct errmsg failure, doubt;
@@ -57,6 +57,9 @@ void lab_observe(struct lab *lab);
 bool lab_tick(struct lab *lab);
 /* Waits until all nodes are ready, and all replicas are in sync. */
 bool lab_await_whole(struct lab *lab);
+/* Looks at the output so far. With `awaits_commit`, it also finds records that the application
+ * has committed but not written. */
+bool lab_is_promise_broken(struct lab *lab, bool awaits_commit);
 /* Whether the application has finished its work, so that a missing record is lost. */
 bool lab_has_caught_up(struct lab *lab, const struct verdict_options *v);
 

@@ -4,8 +4,10 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include "broker/lab/verdict_core.h"
 #include "broker/os/interrupt.h"
 
+#define REVIEW_SHARE  5 /* reviews take at most a fifth of the time */
 #define ASK_MS        250
 #define QUIET_MS      1000
 #define LONG_QUIET_MS 6000
@@ -84,14 +86,45 @@ bool lab_await_whole(struct lab *lab)
     return false;
 }
 
-static bool is_output_whole(struct lab *lab, const struct verdict_options *v)
+struct probe {
+    bool is_broken;
+    int64_t missing; /* -1: not known */
+};
+
+static struct probe probe_output(struct lab *lab, const struct verdict_options *v)
 {
-    json_t *check = verdict_run(lab_admin(lab, LAB_REQUEST_MS), v, lab->timeline, true, NULL);
-    const json_t *lost = json_object_get(json_object_get(check, "counts"), "lost");
-    bool is_whole = json_is_integer(lost) && json_integer_value(lost) == 0;
+    json_t *check = verdict_run(lab_admin(lab, LAB_REQUEST_MS), v, lab->timeline, false, NULL);
+    const json_t *missing = json_object_get(check, "missing");
+    struct probe p = {json_array_size(json_object_get(check, "failures")) > 0,
+                      json_is_integer(missing) ? json_integer_value(missing) : -1};
 
     json_decref(check);
-    return is_whole;
+    return p;
+}
+
+bool lab_is_promise_broken(struct lab *lab, bool awaits_commit)
+{
+    const struct verdict_options *v = &lab->o->verdict;
+    int64_t began_ms = clock_now_ms();
+    bool is_committed = false;
+
+    if (began_ms < lab->review_ms && !awaits_commit)
+        return false;
+
+    struct probe p = probe_output(lab, v);
+
+    lab->review_ms = began_ms + REVIEW_SHARE * (clock_now_ms() - began_ms);
+    awaits_commit &= (v->forbidden & 1U << ANOMALY_LOST) != 0;
+    while (awaits_commit && !p.is_broken && p.missing > 0 && !is_committed &&
+           clock_now_ms() - began_ms < LONG_QUIET_MS && lab_tick(lab)) {
+        lab_observe(lab);
+        is_committed = !feeder_state(lab->feeder).is_busy &&
+                       calls_backlog(lab_admin(lab, LAB_REQUEST_MS), &lab->groups, v->input,
+                                     v->output) == BACKLOG_NONE;
+        clock_sleep_ms(is_committed ? QUIET_MS : ASK_MS);
+        p = probe_output(lab, v);
+    }
+    return p.is_broken || (is_committed && p.missing > 0);
 }
 
 /* LB7: silence alone proves nothing, because the application may be slow. Either its commits cover
@@ -128,8 +161,12 @@ bool lab_has_caught_up(struct lab *lab, const struct verdict_options *v)
     /* With a backlog, the application may yet repeat the records that it has not committed. */
     if (backlog == BACKLOG_SOME && !is_long_quiet)
         return false;
-    if (!is_finished && lab->probed_ms > MAX(active_ms, p->committed_ms))
+    if (!is_finished && lab->probed_ms > MAX(active_ms, p->committed_ms) &&
+        now_ms - lab->probed_ms < LONG_QUIET_MS)
         return false;
-    lab->probed_ms = now_ms;
-    return is_output_whole(lab, v);
+
+    bool is_whole = probe_output(lab, v).missing == 0;
+
+    lab->probed_ms = clock_now_ms();
+    return is_whole;
 }

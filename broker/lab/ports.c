@@ -1,12 +1,15 @@
 #include "broker/lab/ports.h"
 
 #include <dirent.h>
+#include <errno.h>
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <errno.h>
 #include <unistd.h>
 
 static struct sockaddr_in loopback(int port)
@@ -100,26 +103,63 @@ static bool has_socket(int pid, const char *inode)
     return is_found;
 }
 
-int port_find_peer(int fd, const int *pids, int count)
+static bool ask_kernel(const struct sockaddr_in *from, const struct sockaddr_in *to, char inode[32])
 {
-    struct sockaddr_in own = {0}, peer = {0};
-    char ends[64], line[256], inode[32] = "";
+    const struct {
+        struct nlmsghdr header;
+        struct inet_diag_req_v2 body;
+    } request = {{sizeof request, SOCK_DIAG_BY_FAMILY, .nlmsg_flags = NLM_F_REQUEST},
+                 {AF_INET, IPPROTO_TCP, .idiag_states = ~0U,
+                  .id = {from->sin_port,
+                         to->sin_port,
+                         {from->sin_addr.s_addr},
+                         {to->sin_addr.s_addr},
+                         .idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}}}};
+    struct {
+        struct nlmsghdr header;
+        struct inet_diag_msg body;
+    } response = {0};
+    int fd = socket(AF_NETLINK, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
 
-    if (getsockname(fd, (struct sockaddr *)&own, &(socklen_t){sizeof own}) != 0 ||
-        getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) != 0)
-        return -1;
-    snprintf(ends, sizeof ends, "%08X:%04X %08X:%04X", peer.sin_addr.s_addr, ntohs(peer.sin_port),
-             own.sin_addr.s_addr, ntohs(own.sin_port));
+    if (fd < 0)
+        return false;
+    if (send(fd, &request, sizeof request, 0) > 0)
+        recv(fd, &response, sizeof response, 0);
+    close(fd);
+    if (response.header.nlmsg_type != SOCK_DIAG_BY_FAMILY)
+        return false;
+    snprintf(inode, 32, "%u", response.body.idiag_inode);
+    return true;
+}
 
+/* For a kernel without sock_diag. It is slow if the machine has many sockets. */
+static void search_table(const struct sockaddr_in *from, const struct sockaddr_in *to,
+                         char inode[32])
+{
     FILE *table = fopen("/proc/net/tcp", "re");
+    char ends[64], line[256];
 
     if (table == NULL)
-        return -1;
+        return;
+    snprintf(ends, sizeof ends, "%08X:%04X %08X:%04X", from->sin_addr.s_addr, ntohs(from->sin_port),
+             to->sin_addr.s_addr, ntohs(to->sin_port));
     while (fgets(line, sizeof line, table) != NULL)
         if (strstr(line, ends) != NULL &&
             sscanf(line, "%*s %*s %*s %*s %*s %*s %*s %*s %*s %31s", inode) == 1)
             break;
     fclose(table);
+}
+
+int port_find_peer(int fd, const int *pids, int count)
+{
+    struct sockaddr_in own = {0}, peer = {0};
+    char inode[32] = "";
+
+    if (getsockname(fd, (struct sockaddr *)&own, &(socklen_t){sizeof own}) != 0 ||
+        getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) != 0)
+        return -1;
+    if (!ask_kernel(&peer, &own, inode))
+        search_table(&peer, &own, inode);
     for (int i = 0; i < count; i++)
         if (pids[i] > 0 && has_socket(pids[i], inode))
             return i;

@@ -1,8 +1,8 @@
 /* broker/lab/process.h -- the lab's child processes, and the guardian that cleans up after it.
  *
- * LB1: a signal goes only to the group of a child that has not been reaped, so its id is not reused.
- * The kernel kills each child when the lab dies. The guardian then kills the application's other
- * processes, and deletes the lab's directory.
+ * LB1: a signal goes only to the group of a child that has not been reaped, so its id is not
+ * reused. The kernel kills each child when the lab dies. The guardian then kills the application's
+ * other processes, and deletes the lab's directory.
  *
  * Thread: the main thread, because a child dies with the thread that has started it.
  */

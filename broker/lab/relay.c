@@ -181,7 +181,7 @@ static bool is_cut(struct relay *r, struct link *l)
         return is_any_cut;
     if (l->origin < 0 && r->now_ms >= l->lookup_ms) {
         l->origin = port_find_peer(l->fds[CALLER], pids, LAB_NODES_MAX);
-        l->lookup_ms = r->now_ms + LOOKUP_MS;
+        l->lookup_ms = clock_now_ms() + LOOKUP_MS;
     }
     return l->origin < 0 || r->nodes[l->origin].is_cut_from_nodes;
 }

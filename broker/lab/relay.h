@@ -1,8 +1,8 @@
 /* broker/lab/relay.h -- carries every connection to a node: those of clients frame by frame through
  * wire.h, and those of other nodes and of the registry's clients as bytes.
  *
- * LB5: each direction of a connection holds one frame. Frames above RELAY_SMALL_BYTES wait for their
- * share of RELAY_BYTES_MAX, of which requests and responses have one each.
+ * LB5: each direction of a connection holds one frame. Frames above RELAY_SMALL_BYTES wait for
+ * their share of RELAY_BYTES_MAX, of which requests and responses have one each.
  *
  * Thread: it runs its own. Only one other thread may call these functions.
  */

@@ -1,9 +1,12 @@
 #include "broker/lab/schedule.h"
 
+#include <stdio.h>
+
 enum {
     AUTO_COMMIT_MS = 5000,               /* the clients' default */
     PATIENCE_MS = AUTO_COMMIT_MS + 1500, /* for a request of an application that is connected */
     MILD_UNTIL_MS = 35000,               /* the default round then leaves out its mild steps */
+    REVIEW_FROM_MS = 20000,
     SUITE_GAP_MS = 1000,
     STEP_MS = 2000, /* the input is spread as if each step took this long */
     FEED_MS = 100,
@@ -14,46 +17,52 @@ enum {
 enum { AT_WORK = -1, AT_COMMIT = -2, AT_OFFSETS = -3, AT_HEARTBEAT = -4 };
 
 enum row_flag {
-    RIDDEN_OUT = 1,  /* clients hide it from the application */
-    MILD = 2,        /* it seldom shows what the others do not, so it comes last */
-    SETTLES = 4,     /* its damage lasts only if the application commits before the next fault */
-    HOLDS = 8,       /* the request waits until a commit could have overtaken it */
-    NEEDS_WORK = 16, /* see struct fault */
-    REORDERS = 32,   /* later batches may overtake the failed one, whatever the application does */
-    SUITE_ONLY = 64,
+    RIDDEN_OUT = 1, /* clients hide it from the application */
+    SETTLES = 2,    /* its damage lasts only if the application commits before the next fault */
+    HOLDS = 4,      /* the request waits until a commit could have overtaken it */
+    NEEDS_WORK = 8, /* see struct fault */
+    REORDERS = 16,  /* later batches may overtake the failed one, whatever the application does */
+    SUITE_ONLY = 32,
 };
 
+/* For a verdict, the seed orders the steps within each stage. The steps that show most in the least
+ * time come first, because an application may be slow to restart or have little input. */
+enum stage { CHEAP, HARSH, FURTHER, MILD };
+
 static const struct schedule_row {
+    enum stage stage;
     enum fault_kind kind;
     int aim;
     enum fault_moment when;
     unsigned flags;
-    int64_t for_ms;
+    int32_t for_ms;
     enum err error;
 } rows[] = {
-    {FAULT_LOST_RESPONSE, AT_WORK, FAULT_AFTER, RIDDEN_OUT | SUITE_ONLY, 0, 0},
-    {FAULT_LOST_RESPONSE, API_PRODUCE, FAULT_AFTER, 0, 0, 0},
-    {FAULT_LOST_RESPONSE, AT_COMMIT, FAULT_AFTER, 0, 0, 0},
-    {FAULT_ERROR, API_PRODUCE, FAULT_AFTER, RIDDEN_OUT, 0, 0},
-    {FAULT_ERROR, API_PRODUCE, FAULT_BEFORE, SETTLES | REORDERS, 0, ERR_UNKNOWN_SERVER_ERROR},
-    {FAULT_ERROR, API_HEARTBEAT, FAULT_BEFORE, SETTLES | NEEDS_WORK, 0, ERR_REBALANCE_IN_PROGRESS},
-    {FAULT_KILL_APP, API_PRODUCE, FAULT_BEFORE, HOLDS, 0, 0},
-    {FAULT_KILL_APP, AT_COMMIT, FAULT_BEFORE, 0, 0, 0},
-    {FAULT_KILL_APP, AT_COMMIT, FAULT_AFTER, 0, 0, 0},
-    {FAULT_REBALANCE, AT_HEARTBEAT, FAULT_BEFORE, SETTLES | NEEDS_WORK, 0, 0},
-    {FAULT_REBALANCE, AT_OFFSETS, FAULT_BEFORE, SETTLES, 0, 0},
-    {FAULT_FENCE_PRODUCER, API_END_TXN, FAULT_BEFORE, SETTLES, 0, 0},
-    {FAULT_ABORTED_INPUT, API_FETCH, FAULT_AFTER, 0, 0, 0},
+    {CHEAP, FAULT_LOST_RESPONSE, AT_WORK, FAULT_AFTER, RIDDEN_OUT | SUITE_ONLY, 0, 0},
+    {CHEAP, FAULT_LOST_RESPONSE, API_PRODUCE, FAULT_AFTER, 0, 0, 0},
+    {CHEAP, FAULT_ERROR, API_PRODUCE, FAULT_AFTER, RIDDEN_OUT, 0, 0},
+    {CHEAP, FAULT_ABORTED_INPUT, API_PRODUCE, FAULT_BEFORE, 0, 0, 0},
+    {HARSH, FAULT_KILL_APP, API_PRODUCE, FAULT_BEFORE, HOLDS, 0, 0},
+    {HARSH, FAULT_KILL_APP, AT_COMMIT, FAULT_BEFORE, 0, 0, 0},
+    {HARSH, FAULT_KILL_APP, AT_COMMIT, FAULT_AFTER, 0, 0, 0},
+    {HARSH, FAULT_ERROR, API_PRODUCE, FAULT_BEFORE, SETTLES | REORDERS, 0,
+     ERR_UNKNOWN_SERVER_ERROR},
+    {HARSH, FAULT_REBALANCE, AT_HEARTBEAT, FAULT_BEFORE, SETTLES | NEEDS_WORK, 0, 0},
+    {FURTHER, FAULT_ERROR, API_HEARTBEAT, FAULT_BEFORE, SETTLES | NEEDS_WORK, 0,
+     ERR_REBALANCE_IN_PROGRESS},
+    {FURTHER, FAULT_REBALANCE, AT_OFFSETS, FAULT_BEFORE, SETTLES, 0, 0},
+    {FURTHER, FAULT_LOST_RESPONSE, AT_COMMIT, FAULT_AFTER, 0, 0, 0},
+    {FURTHER, FAULT_FENCE_PRODUCER, API_END_TXN, FAULT_BEFORE, SETTLES, 0, 0},
     /* These two last longer than a node's session, so that its partitions get other leaders. */
-    {FAULT_ISOLATE, AT_WORK, FAULT_BEFORE, RIDDEN_OUT, 4500, 0},
-    {FAULT_PAUSE, AT_WORK, FAULT_AFTER, RIDDEN_OUT | MILD, 4000, 0},
-    {FAULT_KILL, AT_WORK, FAULT_AFTER, RIDDEN_OUT | MILD, 1000, 0},
-    {FAULT_STOP, AT_WORK, FAULT_AFTER, RIDDEN_OUT | MILD, 500, 0},
-    {FAULT_ERROR, AT_WORK, FAULT_BEFORE, RIDDEN_OUT | MILD, 0, 0},
-    {FAULT_DELAY, AT_WORK, FAULT_BEFORE, RIDDEN_OUT | MILD, 1000, 0},
-    {FAULT_MOVE_LEADER, AT_WORK, FAULT_BEFORE, RIDDEN_OUT | MILD, 0, 0},
-    {FAULT_MOVE_COORDINATOR, AT_COMMIT, FAULT_BEFORE, RIDDEN_OUT | MILD, 0, 0},
-    {FAULT_ROLLING_RESTART, AT_WORK, FAULT_AFTER, RIDDEN_OUT | MILD, 0, 0},
+    {FURTHER, FAULT_ISOLATE, AT_WORK, FAULT_BEFORE, RIDDEN_OUT, 5000, 0},
+    {MILD, FAULT_PAUSE, AT_WORK, FAULT_AFTER, RIDDEN_OUT, 4000, 0},
+    {MILD, FAULT_KILL, AT_WORK, FAULT_AFTER, RIDDEN_OUT, 1000, 0},
+    {MILD, FAULT_STOP, AT_WORK, FAULT_AFTER, RIDDEN_OUT, 500, 0},
+    {MILD, FAULT_ERROR, AT_WORK, FAULT_BEFORE, RIDDEN_OUT, 0, 0},
+    {MILD, FAULT_DELAY, AT_WORK, FAULT_BEFORE, RIDDEN_OUT, 1000, 0},
+    {MILD, FAULT_MOVE_LEADER, AT_WORK, FAULT_BEFORE, RIDDEN_OUT, 0, 0},
+    {MILD, FAULT_MOVE_COORDINATOR, AT_COMMIT, FAULT_BEFORE, RIDDEN_OUT, 0, 0},
+    {MILD, FAULT_ROLLING_RESTART, AT_WORK, FAULT_AFTER, RIDDEN_OUT, 0, 0},
 };
 
 /* SplitMix64. */
@@ -85,6 +94,8 @@ static bool is_wanted(const struct schedule_options *o, const struct schedule_ro
 {
     if (chosen != NULL && (chosen->kind != row->kind || schedule_leaves_out(chosen)))
         return false;
+    if (o->nodes < fault_nodes_min(row->kind))
+        return false;
     if (o->has_verdict)
         return (row->flags & (SUITE_ONLY | (o->checks_order ? REORDERS : 0))) == 0;
     return (row->flags & RIDDEN_OUT) != 0 || (chosen != NULL && !fault_is_on_wire(chosen));
@@ -92,9 +103,12 @@ static bool is_wanted(const struct schedule_options *o, const struct schedule_ro
 
 static uint64_t rank_of(const struct schedule *s, const struct schedule_step *step)
 {
-    uint64_t is_late = s->options.has_verdict && (step->row->flags & MILD) != 0;
+    uint64_t stage = step->row->stage;
 
-    return is_late << 63 | step->random >> 1;
+    /* If the application sets the pace, it may have ended before its next heartbeat. */
+    if (!s->options.is_fed && (step->row->flags & NEEDS_WORK) != 0)
+        stage = MILD;
+    return (s->options.has_verdict ? stage << 62 : 0) | step->random >> 2;
 }
 
 static void plan_round(struct schedule *s)
@@ -130,8 +144,10 @@ void schedule_init(struct schedule *s, const struct schedule_options *o, int64_t
 }
 
 /* Finds the API by which this application does what the row aims at. */
-static bool find_api(const struct schedule_row *row, const bool *has_used, struct fault *f)
+static bool find_api(const struct schedule_row *row, const struct traffic_progress *p,
+                     struct fault *f)
 {
+    const bool *has_used = p->has_used;
     int key = row->aim;
 
     if (key == AT_WORK) {
@@ -149,8 +165,8 @@ static bool find_api(const struct schedule_row *row, const bool *has_used, struc
     else if (key == AT_HEARTBEAT)
         key = has_used[API_JOIN_GROUP] ? API_HEARTBEAT : API_CONSUMER_GROUP_HEARTBEAT;
     f->api = api_find((int16_t)key);
-    if (key == API_PRODUCE)
-        return true;
+    if (key == API_PRODUCE) /* only acks=all has an error after the append */
+        return row->kind != FAULT_ERROR || row->when != FAULT_AFTER || p->has_acks_all;
     return has_used[key] || (key == API_HEARTBEAT && has_used[API_JOIN_GROUP]) ||
            (key == API_OFFSET_COMMIT && has_used[API_OFFSET_FETCH] && has_used[API_PRODUCE]);
 }
@@ -174,7 +190,7 @@ static bool make_fault(const struct schedule_step *step, const struct schedule_v
         f->for_ms = row->for_ms;
     if (f->for_ms == 0 && (row->flags & HOLDS) != 0 && v->progress->has_used[API_OFFSET_COMMIT])
         f->for_ms = MIN(gap_ms, AUTO_COMMIT_MS) + 300;
-    return find_api(row, v->progress->has_used, f);
+    return find_api(row, v->progress, f);
 }
 
 static void enter(struct schedule *s, bool aims, int64_t now_ms)
@@ -184,9 +200,22 @@ static void enter(struct schedule *s, bool aims, int64_t now_ms)
     s->worked_ms = 0;
 }
 
-/* Takes the first step that fits what the application has done so far. */
-static bool take_step(struct schedule *s, const struct schedule_view *v, struct fault *f)
+static enum schedule_review review_before(struct schedule *s, const struct schedule_row *row,
+                                          const struct schedule_view *v)
 {
+    if (!s->options.is_fed || s->options.faults != NULL || v->now_ms - s->began_ms < REVIEW_FROM_MS)
+        return REVIEW_NONE;
+    if (row->stage < FURTHER || s->has_reviewed_loss)
+        return REVIEW_OUTPUT;
+    s->has_reviewed_loss = true;
+    return REVIEW_LOSS;
+}
+
+/* Takes the first step that fits what the application has done so far. */
+static bool take_step(struct schedule *s, const struct schedule_view *v,
+                      struct schedule_order *order)
+{
+    struct fault *f = &order->fault;
     bool is_late = s->options.has_verdict && s->options.faults == NULL &&
                    v->now_ms - s->began_ms > MILD_UNTIL_MS;
 
@@ -196,11 +225,15 @@ static bool take_step(struct schedule *s, const struct schedule_view *v, struct 
 
         if (!make_fault(&s->steps[i], v, f))
             continue;
-        if (is_late && (flags & MILD) != 0) {
+        if (is_late && s->steps[i].row->stage == MILD) {
             s->omitted++;
             continue;
         }
-        s->awaits_commit = (flags & SETTLES) != 0 && v->progress->committed_ms > 0;
+        s->awaits_commit =
+            (flags & SETTLES) != 0 && (v->progress->committed_ms > 0 || v->unfed == 0);
+        if (s->options.has_verdict && f->api != NULL && f->api->key == API_PRODUCE)
+            snprintf(f->topic, sizeof f->topic, "%s", s->options.output);
+        order->review = review_before(s, s->steps[i].row, v);
         s->taken++;
         s->step_count--;
         memmove(&s->steps[i], &s->steps[i + 1], (size_t)(s->step_count - i) * sizeof *s->steps);
@@ -216,6 +249,9 @@ static bool has_recovered(struct schedule *s, const struct schedule_view *v)
 
     /* If the lab sets the pace, it first watches one whole cycle of the application. */
     if (s->taken == 0 && v->unfed == 0)
+        return true;
+    /* If input is scarce, the next fault hits the retry of the same records. */
+    if (s->options.has_verdict && !s->awaits_commit && v->unfed < 3 * (int64_t)s->step_count)
         return true;
     if (s->worked_ms == 0 && work_ms > s->since_ms)
         s->worked_ms = work_ms;
@@ -246,7 +282,7 @@ struct schedule_order schedule_next(struct schedule *s, const struct schedule_vi
     } else if (s->state == SCHEDULE_AIMING || (v->is_disturbed && s->taken > 0)) {
         enter(s, false, v->now_ms);
     } else if (has_recovered(s, v) || is_overdue) {
-        if (take_step(s, v, &order.fault)) {
+        if (take_step(s, v, &order)) {
             order.action = SCHEDULE_ARM;
             enter(s, true, v->now_ms);
         } else if (!s->options.has_verdict) {

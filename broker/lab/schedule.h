@@ -15,7 +15,9 @@ struct schedule_options {
     const struct fault *faults; /* borrowed; NULL means the default faults */
     int32_t fault_count;
     bool has_verdict; /* then there is one round, and otherwise rounds follow each other */
-    bool checks_order;
+    bool checks_order, is_fed;
+    int32_t nodes;
+    const char *output; /* the topic, if there is a verdict */
 };
 
 struct schedule_view {
@@ -28,7 +30,12 @@ struct schedule_view {
     bool awaits_aimed;  /* a fault that the user has aimed still waits for its request */
 };
 
+/* A slow round ends early if the promise is broken already. To see a loss, the lab must first let
+ * the application catch up. */
+enum schedule_review { REVIEW_NONE, REVIEW_OUTPUT, REVIEW_LOSS };
+
 struct schedule_order {
+    enum schedule_review review; /* before the fault is armed */
     enum { SCHEDULE_WAIT, SCHEDULE_ARM, SCHEDULE_DISARM } action;
     struct fault fault;
 };
@@ -44,7 +51,7 @@ struct schedule {
     int32_t step_count; /* of those that are left */
     int32_t taken, taken_before_round, omitted;
     enum { SCHEDULE_RECOVERING, SCHEDULE_AIMING, SCHEDULE_OVER } state;
-    bool awaits_commit;
+    bool awaits_commit, has_reviewed_loss;
     int64_t began_ms, since_ms, worked_ms, patience_from_ms, fed_ms;
 };
 

@@ -54,6 +54,8 @@ static void on_produce(struct traffic *t, struct traffic_request *q, struct prod
                        int64_t now_ms)
 {
     q->acks = r->acks;
+    t->progress.has_acks_all |= r->acks == -1;
+    t->progress.has_used[API_END_TXN] |= r->transactional_id.len > 0;
     if (t->output != NULL && traffic_has_topic(t, q->api->request, r, t->output))
         t->progress.output_ms = now_ms;
     if (r->acks == 0) {

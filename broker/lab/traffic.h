@@ -23,7 +23,8 @@ struct traffic_names {
 
 /* The times are those of the last such event, or 0. */
 struct traffic_progress {
-    bool has_used[TRAFFIC_APIS];
+    bool has_used[TRAFFIC_APIS]; /* EndTxn counts from the first record of a transaction */
+    bool has_acks_all;
     int64_t first_request_ms;
     int64_t polled_ms;     /* a Fetch or a Produce was sent */
     int64_t fetched_ms;    /* records were fetched */

@@ -142,7 +142,7 @@ def test_a_request_takes_effect_although_its_response_is_lost(single):
     for api, request in [("EndTxn", lambda c: txn.end(c, producer, True)), ("Produce", lambda c: produce(c, "b")),
                          ("OffsetCommit", lambda c: groups.commit(c, "g", {A: 7}))]:
         single.fault(f"lost-response:api={api}")
-        with pytest.raises(ConnectionError):
+        with pytest.raises(wire.WireError, match="closed"):
             request(single.connect())
     patiently(lambda: txn.read_committed(conn, A) == ([b"v"], True))
     assert single.end("b") == 1
@@ -207,7 +207,7 @@ def test_kill_app_at_a_commit(fluxmq, tmp_path, when, committed):
         patiently(pids.read_text)
         groups.consumer_join(lab.connect(), "members", "member", ["a"])
         lab.fault(f"kill-app:api=OffsetCommit:when={when}")
-        with pytest.raises(ConnectionError):
+        with pytest.raises(wire.WireError, match="closed"):
             groups.commit(lab.connect(), "g", {A: 5})
         patiently(lambda: [state_of(pid) for pid in pids.read_text().split()] == [None, "S"])
         assert groups.fetch(lab.connect(), "g") == (0, committed)

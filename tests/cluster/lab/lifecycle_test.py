@@ -65,6 +65,7 @@ def test_a_slow_application_has_lost_nothing(fluxmq):
         lab.fault("kill-app")
         lab.fault("heal")
         patiently(lambda: lab.end() == 10)
+        wire.produce(lab.connect(), "b", 0, batch(b"1"))
         done = lab.ask("check", "--deadline", "1500ms")
         assert (done.returncode, "had not caught up" in done.stdout) == (3, True)
 
