@@ -15,7 +15,7 @@
 #define FIRST_STEP_MS 25
 
 struct range {
-    int64_t first, end;
+    int64_t first, last_batch, end;
     int32_t period;
 };
 
@@ -218,6 +218,7 @@ static void add_range(struct lab_timeline *t, uint64_t hash, int64_t first, int6
 
     if (last != NULL && last->period == t->fault_count) {
         last->first = MIN(last->first, first);
+        last->last_batch = MAX(last->last_batch, first);
         last->end = MAX(last->end, end);
         return;
     }
@@ -228,7 +229,7 @@ static void add_range(struct lab_timeline *t, uint64_t hash, int64_t first, int6
         hmap_insert(&t->traces, &trace->node, hash);
     }
     trace->ranges = xrealloc(trace->ranges, ((size_t)trace->count + 1) * sizeof *trace->ranges);
-    trace->ranges[trace->count++] = (struct range){first, end, t->fault_count};
+    trace->ranges[trace->count++] = (struct range){first, first, end, t->fault_count};
     t->range_count++;
 }
 
@@ -263,6 +264,20 @@ int32_t lab_timeline_produced_in(struct lab_timeline *t, struct str topic, int32
     }
     pthread_mutex_unlock(&t->lock);
     return period;
+}
+
+bool lab_timeline_ends_period(struct lab_timeline *t, struct str topic, int32_t partition,
+                              int64_t offset)
+{
+    pthread_mutex_lock(&t->lock);
+
+    const struct trace *trace = find_trace(t, trace_hash(LAB_PRODUCED, topic, partition));
+    bool is_last = false;
+
+    for (int32_t i = 0; trace != NULL && i < trace->count && trace->ranges[i].first <= offset; i++)
+        is_last = offset >= trace->ranges[i].last_batch && trace->ranges[i].period < t->fault_count;
+    pthread_mutex_unlock(&t->lock);
+    return is_last;
 }
 
 int32_t lab_timeline_fetched_in(struct lab_timeline *t, struct str topic, int32_t partition,

@@ -52,6 +52,9 @@ int32_t lab_timeline_fault_count(struct lab_timeline *t);
 /* The period in which an offset was written, or -1 if the wire did not show it. */
 int32_t lab_timeline_produced_in(struct lab_timeline *t, struct str topic, int32_t partition,
                                  int64_t offset);
+/* Whether the offset is in the last batch that its partition acknowledged before a fault. */
+bool lab_timeline_ends_period(struct lab_timeline *t, struct str topic, int32_t partition,
+                              int64_t offset);
 /* The last period up to `latest` in which an offset was fetched, or -1. */
 int32_t lab_timeline_fetched_in(struct lab_timeline *t, struct str topic, int32_t partition,
                                 int64_t offset, int32_t latest);

@@ -157,6 +157,7 @@ json_t *verdict_run(struct admin *a, const struct verdict_options *o, struct lab
     if (report_dir != NULL &&
         (list->file == NULL || !report_file_close(list->file, report_dir, ANOMALIES_FILE, &why)))
         json_array_append_new(doubts, json_of_text(str_from(why.text)));
+    rows_sort(list->rows, "fault kind");
 
     json_t *check = describe(o, &core, list);
 

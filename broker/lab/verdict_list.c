@@ -29,6 +29,10 @@ static int32_t fault_of_loss(const struct verdict_list *l, const struct anomaly 
 
     if (from < 0 && to < 0)
         return 0;
+    /* The successor may have reached another node just before the fault stopped this record. */
+    if (from >= to &&
+        lab_timeline_ends_period(l->timeline, l->output, a->after.partition, a->after.offset))
+        return lab_timeline_suspect(l->timeline, MAX(fetched, to - 1), to + 1);
     return lab_timeline_suspect(l->timeline, from, to < 0 ? last : to);
 }
 

@@ -114,11 +114,11 @@ def misbehave(lab):
 
 def test_each_anomaly_is_named_with_its_fault(lab):
     result = misbehave(lab)
-    assert named(result) == [("reordered", "5", 2), ("repeated", "6", 2), ("lost", MARKUP + "\\x00\\x1b\\xff\ufffe", 1)]
-    repeated = result["check"]["anomalies"][1]
+    assert named(result) == [("lost", MARKUP + "\\x00\\x1b\\xff\ufffe", 1), ("reordered", "5", 2), ("repeated", "6", 2)]
+    repeated = result["check"]["anomalies"][2]
     assert [repeated[place]["offset"] for place in ("input", "earlier_output", "output")] == [5, 3, 5]
     lines = (lab.report / "anomalies.jsonl").read_text().splitlines()
-    assert [json.loads(line) for line in lines] == result["check"]["anomalies"]
+    assert [json.loads(line) for line in sorted(lines)] == result["check"]["anomalies"]
     line = f'lost "{ODD_ID_SHOWN}" from in-0 offset 2'
     assert line in ElementTree.parse(lab.report / "junit.xml").findtext(".//failure")
     text = lab.call("check", *TOPICS, "--id", "header:id").stdout
@@ -221,7 +221,7 @@ def test_the_page_in_chromium(lab, options):
         if options.screenshots:
             page.screenshot(path=options.screenshots / "lab.png", full_page=True)
         assert page.locator("h1").inner_text() == "Verdict: invalid"
-        assert page.locator("#anomalies code").all_inner_texts() == ["5", "6", ODD_ID_SHOWN]
+        assert page.locator("#anomalies code").all_inner_texts() == [ODD_ID_SHOWN, "5", "6"]
         assert MARKUP in page.locator("#risks code").all_inner_texts()
         assert page.locator("img, script").count() == 0
         assert page.locator("#timeline .produced i").count() > 0

@@ -288,6 +288,27 @@ static void an_anomaly_names_the_fault_that_explains_it(UNUSED void **state)
     lab_timeline_free(t);
 }
 
+/* 4 was in flight together with 5 at the kill, but 2 was lost earlier. */
+static void a_loss_among_the_last_writes_belongs_to_the_next_fault(UNUSED void **state)
+{
+    struct lab_timeline *t = lab_timeline_new();
+    struct verdict_list list = {t, STR_LIT("in"), STR_LIT("out"), EVERYTHING, json_array()};
+    struct verdict_core c = strict();
+
+    lab_timeline_fault(t, "rebalance", "a fault");
+    lab_timeline_offsets(t, LAB_FETCHED, list.input, 0, 0, 5);
+    lab_timeline_offsets(t, LAB_PRODUCED, list.output, 0, 0, 2);
+    lab_timeline_offsets(t, LAB_PRODUCED, list.output, 0, 2, 3);
+    lab_timeline_fault(t, "kill-app", "a fault");
+    c.on_anomaly = verdict_list_add;
+    c.ctx = &list;
+    assert_string_equal(verdict(c, "12345", "135"), "invalid");
+    assert_int_equal(list.by_fault[1], 1);
+    assert_int_equal(list.by_fault[2], 1);
+    json_decref(list.rows);
+    lab_timeline_free(t);
+}
+
 static void the_timeline_is_bounded(UNUSED void **state)
 {
     struct lab_timeline *t = lab_timeline_new();
@@ -372,6 +393,7 @@ int main(void)
         cmocka_unit_test(a_repeated_identity_hides_nothing),
         cmocka_unit_test(what_is_not_known_is_neither_valid_nor_lost),
         cmocka_unit_test(an_anomaly_names_the_fault_that_explains_it),
+        cmocka_unit_test(a_loss_among_the_last_writes_belongs_to_the_next_fault),
         cmocka_unit_test(the_timeline_is_bounded),
         cmocka_unit_test(a_json_identity_survives_another_encoder),
         cmocka_unit_test(an_aborted_record_has_the_shape_of_the_input),
