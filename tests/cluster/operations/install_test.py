@@ -10,6 +10,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from tests.docs.manual_test import split_page
 from tests.support.harness.checks import check
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -41,7 +42,7 @@ def manual(folder):
     check((folder / "docs/operate/upgrades.md").exists() and not (folder / "docs/internals").exists(),
           "the users' pages are installed, and the internals are not")
     broken = [f"{page.relative_to(folder)}: {target}" for page in sorted(folder.rglob("*.md"))
-              for target in re.findall(r"\]\((?![a-z]+:)([^)#\s]+)[^)\s]*\)", page.read_text())
+              for target in re.findall(r"\]\((?![a-z]+:)([^)#\s]+)[^)\s]*\)", split_page(page.read_text())[0])
               if not (page.parent / target).exists()]
     check(not broken, "each link in them leads to an installed file", broken)
 

@@ -425,9 +425,11 @@ def test_the_metrics_move_with_the_leadership(start_tiered: Start) -> None:
 
 def test_only_one_large_batch_exceeds_the_limits_of_a_fetch(start_tiered: Start) -> None:
     c = start_tiered(properties=PATIENT)
-    c.create_tiered("t", partitions=3, configs=BY_TIME)
-    for partition in range(3):
-        c.wait_offloaded("t", partition, above=c.fill("t", mib=0.2, partition=partition) - 1)
+    c.create_tiered("t", partitions=3)
+    ends = [c.fill("t", mib=0.2, partition=partition) for partition in range(3)]
+    configure(c, BY_TIME)  # only now, so that each partition has its batches in one object
+    for partition, end in enumerate(ends):
+        c.wait_offloaded("t", partition, above=end - 1)
         c.check_readable("t", partition)
     offsets = {("t", partition): 0 for partition in range(3)}
     with c.nodes[1].connect() as conn:
