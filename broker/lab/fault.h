@@ -41,7 +41,9 @@ struct fault {
     int32_t node, nth;
     enum err error;
     int64_t for_ms, by_ms;
-    bool needs_work; /* only while fetched records are not committed; set by the schedule */
+    /* Set by the schedule: until then, a request matches only if fetched records are uncommitted.
+     */
+    int64_t needs_work_until_ms;
     char topic[LAB_NAME_SIZE], client_id[LAB_NAME_SIZE];
 };
 

@@ -157,7 +157,7 @@ static void serve_fault(struct lab *lab, int fd, const struct fault *f)
                         NULL);
 }
 
-static void serve_check(struct lab *lab, int fd, const struct control_request *q)
+static json_t *check_now(struct lab *lab, const struct control_request *q)
 {
     const struct verdict_options *v = q->verdict.input != NULL ? &q->verdict : &lab->o->verdict;
     bool has_caught_up = false;
@@ -177,7 +177,7 @@ static void serve_check(struct lab *lab, int fd, const struct control_request *q
         relay_lock(lab->nodes.relay)->traffic.output = lab->o->verdict.output;
         relay_unlock(lab->nodes.relay);
     }
-    control_respond(fd, EXIT_OK, judge(lab, v, has_caught_up, q->report_dir), NULL);
+    return judge(lab, v, has_caught_up, q->report_dir);
 }
 
 static void serve_control(struct lab *lab)
@@ -195,7 +195,7 @@ static void serve_control(struct lab *lab)
     } else if (q.action == CONTROL_FAULT) {
         serve_fault(lab, fd, &q.fault);
     } else {
-        serve_check(lab, fd, &q);
+        control_respond(fd, EXIT_OK, check_now(lab, &q), NULL);
     }
     json_decref(q.json);
 }
@@ -355,14 +355,19 @@ static int stay_up(struct lab *lab, struct admin *a)
 
     while (turn(lab))
         serve_control(lab);
-    lab_app_stop(lab);
+
+    bool is_wanted = lab->is_interrupted;
+
+    lab->is_interrupted = false; /* only a signal cuts the last check short */
     if (lab->o->report_dir != NULL) {
-        json_t *report = judge(lab, NULL, false, NULL);
+        struct control_request q = {.report_dir = lab->o->report_dir, .wait_ms = LAB_REQUEST_MS};
+        json_t *report = check_now(lab, &q);
 
         is_written = report_write(report, lab->o->report_dir, &a->why);
         json_decref(report);
     }
-    if (!lab->is_interrupted)
+    lab_app_stop(lab);
+    if (!is_wanted)
         return admin_fail(a, EXIT_UNREACHABLE, "%s",
                           lab->doubt.text[0] != '\0' ? lab->doubt.text : "the deadline has passed");
     return is_written ? EXIT_OK : EXIT_FINDING;

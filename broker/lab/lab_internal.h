@@ -31,7 +31,7 @@ struct lab {
     struct lab_nodes nodes;
     struct lab_app app;
     struct feeder *feeder;
-    bool feeds, is_up, is_interrupted;
+    bool feeds, is_up, is_interrupted, has_stdin_closed;
     bool is_mending; /* a node has a fault, or is not yet in sync again */
     struct schedule schedule;
     int64_t scheduled_trap;

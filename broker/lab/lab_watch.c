@@ -63,8 +63,9 @@ bool lab_tick(struct lab *lab)
 {
     clock_sleep_ms(LAB_TICK_MS);
     watch_nodes(lab);
-    lab->is_interrupted |=
-        interrupt_is_pending() || (lab->o->ends_with_stdin && has_stdin_closed());
+    if (lab->o->ends_with_stdin && !lab->has_stdin_closed && has_stdin_closed())
+        lab->is_interrupted = lab->has_stdin_closed = true;
+    lab->is_interrupted |= interrupt_is_pending();
     return !lab->is_interrupted && lab->doubt.text[0] == '\0' && clock_now_ms() < lab->deadline_ms;
 }
 

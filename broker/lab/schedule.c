@@ -182,7 +182,8 @@ static bool make_fault(const struct schedule_step *step, const struct schedule_v
     f->when = row->when;
     f->error = row->error;
     /* An application that commits at once has hardly ever any uncommitted work. */
-    f->needs_work = (row->flags & NEEDS_WORK) != 0 && !is_brisk;
+    if ((row->flags & NEEDS_WORK) != 0 && !is_brisk)
+        f->needs_work_until_ms = v->now_ms + PATIENCE_MS / 2;
     f->nth = is_brisk && v->unfed > 100 && (row->flags & NEEDS_WORK) == 0
                  ? 1 + (int32_t)(step->random % 3)
                  : 1;

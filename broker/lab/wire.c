@@ -122,7 +122,8 @@ static bool matches(const struct wire *w, const struct fault *f, const struct pa
 
     if (f->kind == FAULT_ERROR ? error_for(f, p) == ERR_NONE : wants_after != is_after)
         return false;
-    if (f->needs_work && w->traffic.progress.fetched_ms <= w->traffic.progress.committed_ms)
+    if (p->now_ms < f->needs_work_until_ms &&
+        w->traffic.progress.fetched_ms <= w->traffic.progress.committed_ms)
         return false;
     return fits_api(f, q->api->key, p->when) &&
            (f->node == 0 || !fault_is_on_wire(f) || f->node == p->session->node) &&

@@ -70,6 +70,13 @@ def test_a_slow_application_has_lost_nothing(fluxmq):
         assert (done.returncode, "had not caught up" in done.stdout) == (3, True)
 
 
+def test_the_report_of_a_lab_that_was_up_has_the_verdict(fluxmq, tmp_path):
+    with Lab(fluxmq, "--nodes", 1, *VERDICT, "--promise", "exactly-once", "--report", tmp_path) as lab:
+        for topic in "abb":
+            wire.produce(lab.connect(), topic, 0, batch())
+    assert json.loads((tmp_path / "report.json").read_text())["check"]["counts"]["repeated"] == 1
+
+
 def test_the_printed_command_repeats_the_schedule(fluxmq):
     code, first = run(fluxmq, PRODUCE + " # it's quoted", "--faults", "lost-response,error,delay")
     done = subprocess.run(shlex.split(first["repeat"]), capture_output=True, check=True)
