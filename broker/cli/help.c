@@ -55,9 +55,14 @@ static void print_flags(FILE *out, const struct cli_flag *f)
 static void print_usage(FILE *out, const char *start, const struct cli_command *command,
                         const struct cli_action *x)
 {
-    fprintf(out, "%s fluxmq %s%s%s%s%s [OPTION]...\n", start, command->name,
-            x->name != NULL ? " " : "", x->name != NULL ? x->name : "",
-            x->operands != NULL ? " " : "", x->operands != NULL ? x->operands : "");
+    fprintf(out, "%s fluxmq %s%s%s", start, command->name, x->name != NULL ? " " : "",
+            x->name != NULL ? x->name : "");
+    if (x->operands == NULL)
+        fputs(" [OPTION]...\n", out);
+    else if (strstr(x->operands, "-- ") != NULL) /* no option can follow "--" */
+        fprintf(out, " [OPTION]... %s\n", x->operands);
+    else
+        fprintf(out, " %s [OPTION]...\n", x->operands);
 }
 
 static void print_examples(FILE *out, const char *examples, bool only_first)

@@ -29,6 +29,15 @@ static void on_run_ready(void *ctx, const json_t *lab)
                json_integer_value(json_object_get(lab, "seed")));
 }
 
+static void on_run_fault(void *ctx, const json_t *fault)
+{
+    const struct cli *cli = ctx;
+
+    admin_warn(cli->admin, "fault %lld (%.*s: %.*s)",
+               json_integer_value(json_object_get(fault, "number")),
+               STR_ARG(row_text(fault, "name")), STR_ARG(row_text(fault, "text")));
+}
+
 static void on_up_ready(void *ctx, const json_t *lab)
 {
     const struct cli *cli = ctx;
@@ -45,7 +54,8 @@ static void on_up_ready(void *ctx, const json_t *lab)
 static int run_lab(struct cli *cli)
 {
     bool is_run = strcmp(cli->options.action->name, "run") == 0;
-    struct lab_options o = {is_run, .on_ready = is_run ? on_run_ready : on_up_ready, .ctx = cli};
+    struct lab_options o = {is_run, .on_ready = is_run ? on_run_ready : on_up_ready,
+                            .on_fault = is_run ? on_run_fault : NULL, .ctx = cli};
 
     if (!arguments_read(cli, &o))
         return EXIT_USAGE;
@@ -97,6 +107,8 @@ static int run_check(struct cli *cli)
                        v.output, "id", v.id, "promise", v.promise, "report",
                        arguments_report_dir(cli), "wait_ms", (json_int_t)MIN(wait_ms, INT32_MAX))))
         return cli->admin->failure;
+    if (!cli->json)
+        report_print_faults(cli->result, stdout);
     return show_report(cli);
 }
 

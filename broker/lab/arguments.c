@@ -3,7 +3,9 @@
 #include <inttypes.h>
 #include <uv.h>
 
+#include "broker/config/config_keys.h"
 #include "broker/lab/nodes.h"
+#include "broker/lab/report.h"
 #include "broker/text/words.h"
 #include "protocol/base/buffer.h"
 
@@ -77,13 +79,27 @@ static void read_command(struct cli *cli, struct lab_options *o)
         o->repeat_text = admin_printf(a, "%s -- %s", text, o->command_text).ptr;
 }
 
+/* A node would only warn of an unknown key, in a log that the lab deletes. */
+static bool check_key(const char *override, struct errmsg *why)
+{
+    struct nearest nearest = {.typed = {override, (int32_t)strcspn(override, "=")}};
+
+    if (config_key_find(nearest.typed) != NULL)
+        return true;
+    for (int i = 0; i < config_broker_key_count; i++)
+        nearest_offer(&nearest, str_from(config_broker_keys[i].name));
+    errmsg_set(why, "--override: a node has no key %.*s%s", STR_ARG(nearest.typed),
+               nearest_hint(&nearest));
+    return false;
+}
+
 static bool read_nodes(struct cli *cli, struct lab_options *o)
 {
     o->nodes = (int32_t)cli_number(cli, "--nodes", 3);
     o->overrides = values_of(cli, "--override");
     o->node_configs = values_of(cli, "--node-config");
     for (const char **text = o->overrides; *text != NULL; text++)
-        if (!nodes_check_override(*text, &cli->admin->why))
+        if (!nodes_check_override(*text, &cli->admin->why) || !check_key(*text, &cli->admin->why))
             return false;
     if (o->node_configs[0] == NULL)
         return true;
@@ -182,6 +198,8 @@ bool arguments_read(struct cli *cli, struct lab_options *o)
         return false;
     if (cli_has(cli, "--deadline") && (o->deadline_ms < 1 || o->deadline_ms > DEADLINE_MS_MAX))
         return refuse(cli, "--deadline: expected a duration from 1ms to 365d");
+    if (o->report_dir != NULL && !report_prepare(o->report_dir, &cli->admin->why))
+        return false;
     if (o->verdict.input == NULL)
         return true;
     o->feed = lab_feed_new(&o->verdict, cli_number(cli, "--records", 0),

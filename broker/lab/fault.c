@@ -8,6 +8,7 @@
 
 #define AIM             "api nth topic client-id when"
 #define DURATION_MS_MAX 86400000
+#define CHOICES_BYTES   340 /* one more name of an error still fits into a message */
 
 static const struct {
     const char *name, *keys;
@@ -129,7 +130,7 @@ static bool choose_error(struct fault *f, struct str name, struct errmsg *why)
         for (const enum err *e = error_rows[i].errors; *e != ERR_NONE; e++) {
             if (is_named(name, err_name(*e)))
                 f->error = *e;
-            if (!words_have(choices.ptr, str_from(err_name(*e))))
+            if (choices.size < CHOICES_BYTES && !words_have(choices.ptr, str_from(err_name(*e))))
                 buffer_printf(&choices, " %s", err_name(*e));
         }
         is_found = str_is_null(name) || f->error != ERR_NONE;
@@ -171,7 +172,7 @@ static const char *set_key(struct fault *f, struct str key, struct str value, in
 
         return units_parse_duration(value, ms) && *ms >= 1 && *ms <= DURATION_MS_MAX
                    ? NULL
-                   : "a duration from 1ms to 1d";
+                   : "a duration with its unit, from 1ms to 1d";
     }
     if (value.len < 1 || value.len >= LAB_NAME_SIZE)
         return "a name of 1 to 255 bytes";

@@ -136,7 +136,17 @@ static json_t *judge(struct lab *lab, const struct verdict_options *v, bool has_
                             lab->timeline, has_caught_up, report_dir);
     else if (run.doubt == NULL && wants_faults && lab_timeline_fault_count(lab->timeline) == 0)
         run.doubt = "no fault took effect";
-    return report_new(&run, lab->timeline, check);
+    if (run.doubt == NULL)
+        run.doubt = text_or_null(&lab->missed);
+
+    json_t *report = report_new(&run, lab->timeline, check);
+
+    lab_observe(lab);
+    if (report_exit_code(report) != EXIT_OK && lab->progress.first_request_ms == 0)
+        json_array_append_new(json_object_get(report, "reasons"),
+                              json_string("no client has reached the lab; check that the "
+                                          "application connects to $KAFKA_BOOTSTRAP_SERVERS"));
+    return report;
 }
 
 /* ---- control ---- */
@@ -340,6 +350,7 @@ static json_t *run(struct lab *lab)
                            lab->schedule.omitted);
     lab->deadline_ms = INT64_MAX;
     lab_end_faults(lab);
+    lab_announce_faults(lab);
     lab_app_stop(lab);
     if (v->input != NULL && lab_await_whole(lab)) {
         lab_observe(lab);

@@ -32,6 +32,8 @@ struct lab_options {
 
     /* Called with the directory, the addresses and the nodes. */
     void (*on_ready)(void *ctx, const json_t *lab);
+    /* Called for each fault that has taken effect. May be NULL. */
+    void (*on_fault)(void *ctx, const json_t *fault);
     void *ctx;
 };
 

@@ -173,7 +173,7 @@ static bool move_leaders(struct lab *lab, const struct trap *t, struct errmsg *w
         calls_move_leaders(lab_admin(lab, LAB_REQUEST_MS), t->fault.topic, t->fault.node);
 
     if (moved == 0)
-        return refuse(why, "no such partition has another in-sync replica");
+        return refuse(why, "no partition matches, or none has another in-sync replica");
     lab_timeline_fault(lab->timeline, "move-leader", "moved the leader of %d partition%s%s", moved,
                        words_plural(moved), t->where);
     return true;
@@ -247,6 +247,15 @@ static bool abort_input(struct lab *lab, struct errmsg *why)
 
 /* ---- any fault ---- */
 
+/* The user withdraws the faults that still wait, so they leave no doubt. */
+static bool heal_by_hand(struct lab *lab, struct errmsg *why)
+{
+    bool is_whole = lab_heal(lab);
+
+    lab->missed.text[0] = '\0';
+    return is_whole || refuse(why, "the cluster has not recovered");
+}
+
 static bool cause(struct lab *lab, const struct trap *t, struct errmsg *why)
 {
     switch (t->fault.kind) {
@@ -274,7 +283,7 @@ static bool cause(struct lab *lab, const struct trap *t, struct errmsg *why)
         return abort_input(lab, why);
     default:
         CHECK(t->fault.kind == FAULT_HEAL);
-        return lab_heal(lab) || refuse(why, "the cluster has not recovered");
+        return heal_by_hand(lab, why);
     }
 }
 
@@ -320,9 +329,11 @@ void lab_end_faults(struct lab *lab)
     struct wire *w = relay_lock(lab->nodes.relay);
 
     for (struct trap *t = w->traps; t < w->traps + FAULTS_MAX; t++) {
-        if (t->id != 0 && t->sprung_ms == 0 && t->id != lab->scheduled_trap)
-            lab_timeline_event(lab->timeline, "lab", "no request has set off %s",
-                               fault_name(t->fault.kind));
+        if (t->id != 0 && t->sprung_ms == 0 && t->id != lab->scheduled_trap) {
+            errmsg_set(&lab->missed, "no request has set off %s; check the keys that aim it",
+                       fault_name(t->fault.kind));
+            lab_timeline_event(lab->timeline, "lab", "%s", lab->missed.text);
+        }
         wire_disarm(w, t);
     }
     relay_unlock(lab->nodes.relay);

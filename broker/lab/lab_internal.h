@@ -46,6 +46,8 @@ struct lab {
     int64_t asked_ms, probed_ms; /* by lab_has_caught_up() */
     /* The first makes the result invalid, and ends a run. The second ends any lab, as unknown. */
     struct errmsg failure, doubt;
+    struct errmsg missed; /* names a fault that the user has aimed, and that no request has met */
+    int32_t announced;    /* the number of the last fault that `on_fault` has got */
 };
 
 /* ---- lab_watch.c ---- */
@@ -53,6 +55,7 @@ struct lab {
 /* The lab's client, newly pointed at the healthy nodes. Earlier responses are freed. */
 struct admin *lab_admin(struct lab *lab, int64_t timeout_ms);
 void lab_observe(struct lab *lab);
+void lab_announce_faults(struct lab *lab);
 /* Sleeps for a tick, and watches the nodes. Returns false if the lab must end. */
 bool lab_tick(struct lab *lab);
 /* Waits until all nodes are ready, and all replicas are in sync. */

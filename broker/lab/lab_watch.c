@@ -32,6 +32,19 @@ void lab_observe(struct lab *lab)
     relay_unlock(lab->nodes.relay);
 }
 
+void lab_announce_faults(struct lab *lab)
+{
+    while (lab->o->on_fault != NULL) {
+        json_t *fault = lab_timeline_fault_json(lab->timeline, lab->announced + 1);
+
+        if (fault == NULL)
+            return;
+        lab->o->on_fault(lab->o->ctx, fault);
+        lab->announced++;
+        json_decref(fault);
+    }
+}
+
 static void watch_nodes(struct lab *lab)
 {
     struct lab_nodes *all = &lab->nodes;
@@ -63,6 +76,7 @@ bool lab_tick(struct lab *lab)
 {
     clock_sleep_ms(LAB_TICK_MS);
     watch_nodes(lab);
+    lab_announce_faults(lab);
     if (lab->o->ends_with_stdin && !lab->has_stdin_closed && has_stdin_closed())
         lab->is_interrupted = lab->has_stdin_closed = true;
     lab->is_interrupted |= interrupt_is_pending();

@@ -41,6 +41,17 @@ int report_exit_code(const json_t *report)
     return str_eq_lit(verdict, "invalid") ? EXIT_FINDING : EXIT_UNREACHABLE;
 }
 
+static void put_faults(const struct report_writer *w)
+{
+    report_put_each(w, json_object_get(w->report, "faults"),
+                    "Fault {number} at {at_ms} s ({name}: {text})\n");
+}
+
+void report_print_faults(const json_t *report, FILE *out)
+{
+    put_faults(&(struct report_writer){out, false, report});
+}
+
 void report_print(const json_t *report, FILE *out)
 {
     report_put_text(&(struct report_writer){out, false, report}, PRINTED_MAX);
@@ -74,8 +85,7 @@ void report_junit(const json_t *report, FILE *out)
         fprintf(out, "</%s>\n", element);
     }
     fputs("<system-out>", out);
-    report_put_each(&w, json_object_get(report, "faults"),
-                    "Fault {number} at {at_ms} s ({name}: {text})\n");
+    put_faults(&w);
     if (code == EXIT_OK)
         report_put_text(&w, INT64_MAX);
     fputs("</system-out>\n</testcase>\n</testsuite>\n</testsuites>\n", out);
@@ -86,14 +96,26 @@ static void write_json(const json_t *report, FILE *out)
     cli_write_json(out, report, true);
 }
 
+static const struct {
+    const char *name;
+    void (*write)(const json_t *report, FILE *out);
+} forms[] = {
+    {"timeline.html", report_page}, {"junit.xml", report_junit}, {"report.json", write_json}};
+
+bool report_prepare(const char *dir, struct errmsg *why)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(forms); i++) {
+        FILE *file = report_file_open(dir, forms[i].name, why);
+
+        if (file == NULL || !report_file_close(file, dir, forms[i].name, why))
+            return false;
+        report_file_remove(dir, forms[i].name);
+    }
+    return true;
+}
+
 bool report_write(const json_t *report, const char *dir, struct errmsg *why)
 {
-    static const struct {
-        const char *name;
-        void (*write)(const json_t *report, FILE *out);
-    } forms[] = {
-        {"timeline.html", report_page}, {"junit.xml", report_junit}, {"report.json", write_json}};
-
     for (size_t i = 0; i < ARRAY_COUNT(forms); i++) {
         FILE *file = report_file_open(dir, forms[i].name, why);
 

@@ -29,9 +29,13 @@ json_t *report_new(const struct report_run *run, struct lab_timeline *t, json_t 
 int report_exit_code(const json_t *report);
 
 void report_print(const json_t *report, FILE *out);
+void report_print_faults(const json_t *report, FILE *out);
 void report_page(const json_t *report, FILE *out);
 void report_junit(const json_t *report, FILE *out);
 /* Creates the directory if needed, and writes timeline.html, junit.xml and report.json. */
 MUST_USE bool report_write(const json_t *report, const char *dir, struct errmsg *why);
+/* Fails if the directory cannot be written. Removes an earlier report, which would pass for that of
+ * a lab that is killed. */
+MUST_USE bool report_prepare(const char *dir, struct errmsg *why);
 
 #endif

@@ -5,12 +5,27 @@
 #include <string.h>
 #include <sys/stat.h>
 
-FILE *report_file_open(const char *dir, const char *name, struct errmsg *why)
+static char *path_of(const char *dir, const char *name)
 {
     char *path;
-    int mkdir_error = 0;
 
     CHECK(asprintf(&path, "%s/%s", dir[0] != '\0' ? dir : ".", name) >= 0);
+    return path;
+}
+
+void report_file_remove(const char *dir, const char *name)
+{
+    char *path = path_of(dir, name);
+
+    (void)remove(path);
+    free(path);
+}
+
+FILE *report_file_open(const char *dir, const char *name, struct errmsg *why)
+{
+    char *path = path_of(dir, name);
+    int mkdir_error = 0;
+
     for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
         if (mkdir(path, 0777) != 0 && errno != EEXIST && mkdir_error == 0)

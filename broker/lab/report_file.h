@@ -14,5 +14,6 @@
 FILE *report_file_open(const char *dir, const char *name, struct errmsg *why);
 /* Returns false if any write has failed. */
 MUST_USE bool report_file_close(FILE *file, const char *dir, const char *name, struct errmsg *why);
+void report_file_remove(const char *dir, const char *name);
 
 #endif

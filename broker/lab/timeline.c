@@ -131,6 +131,16 @@ int32_t lab_timeline_fault(struct lab_timeline *t, const char *name, const char 
     return number;
 }
 
+json_t *lab_timeline_fault_json(struct lab_timeline *t, int32_t fault)
+{
+    pthread_mutex_lock(&t->lock);
+
+    json_t *row = json_deep_copy(json_array_get(t->faults, (size_t)fault - 1));
+
+    pthread_mutex_unlock(&t->lock);
+    return row;
+}
+
 void lab_timeline_end(struct lab_timeline *t, int32_t fault)
 {
     pthread_mutex_lock(&t->lock);

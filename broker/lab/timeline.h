@@ -49,6 +49,8 @@ void lab_timeline_offsets(struct lab_timeline *t, enum lab_flow flow, struct str
                           int32_t partition, int64_t first, int64_t end);
 
 int32_t lab_timeline_fault_count(struct lab_timeline *t);
+/* A new copy of the fault's row, or NULL if the list lacks it. */
+json_t *lab_timeline_fault_json(struct lab_timeline *t, int32_t fault);
 /* The period in which an offset was written, or -1 if the wire did not show it. */
 int32_t lab_timeline_produced_in(struct lab_timeline *t, struct str topic, int32_t partition,
                                  int64_t offset);

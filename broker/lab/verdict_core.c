@@ -345,7 +345,9 @@ static void explain_doubts(const struct verdict_core *c, json_t *doubts)
     }
     explain_side(&c->input, "input", doubts);
     explain_side(&c->output, "output", doubts);
-    if (!c->has_caught_up)
+    if (!c->has_caught_up && c->missing == 0)
+        say(doubts, "the application had not caught up");
+    else if (!c->has_caught_up)
         say(doubts, "the application had not caught up, and the output lacks %lld record%s so far",
             RECORDS(c->missing));
     if (c->matched == 0 && c->input.records > 0 && c->output.records > 0)
