@@ -36,6 +36,7 @@ struct link {
     int node, origin; /* indexes; the origin is -1 until it is known */
     int64_t lookup_ms;
     bool is_closed;
+    bool is_half_closed; /* an HTTP client has sent everything, and may still read */
     struct wire_session session;
 };
 
@@ -149,7 +150,13 @@ static void read_bytes(struct relay *r, struct link *l, int from)
     struct flow *f = &l->flows[from];
 
     CHECK(flow_allocate(r, l, from, RELAY_SMALL_BYTES));
-    f->size = f->received = moved(l, recv(l->fds[from], f->data, f->size, 0));
+
+    ssize_t result = recv(l->fds[from], f->data, f->size, 0);
+    bool half_closes = result == 0 && from == CALLER && l->lane == LANE_REGISTRY &&
+                       shutdown(l->fds[NODE], SHUT_WR) == 0;
+
+    l->is_half_closed |= half_closes;
+    f->size = f->received = half_closes ? 0 : moved(l, result);
     if (f->size == 0)
         flow_clear(r, l, from);
 }
@@ -196,7 +203,7 @@ static bool may_read(const struct link *l, int from)
     if (l->lane == LANE_CLIENT && from == CALLER &&
         (l->session.awaits_response || l->flows[NODE].received > 0))
         return false;
-    return !is_whole(&l->flows[from]);
+    return !is_whole(&l->flows[from]) && !(from == CALLER && l->is_half_closed);
 }
 
 static bool lacks_memory(const struct flow *f)
@@ -223,13 +230,18 @@ static bool link_watch(struct relay *r, struct link *l, struct pollfd *p)
     }
     if (waits && l->session.awaits_response)
         p[CALLER].events |= POLLRDHUP;
+    if (l->is_half_closed && p[NODE].events == 0)
+        p[NODE].fd = -1; /* poll() would report POLLHUP without a pause */
     return waits || is_stalled;
 }
 
 static void link_serve(struct relay *r, struct link *l, const struct pollfd *p)
 {
+    /* After a half close, POLLHUP comes while the rest of the response is still unread. */
+    int events = p[CALLER].revents | (l->is_half_closed ? 0 : p[NODE].revents);
+
     /* LB6: a request that waits in the relay is dropped if its sender gives up. */
-    l->is_closed |= ((p[CALLER].revents | p[NODE].revents) & (POLLRDHUP | POLLHUP | POLLERR)) != 0;
+    l->is_closed |= (events & (POLLRDHUP | POLLHUP | POLLERR)) != 0;
     for (int from = CALLER; from <= NODE && !l->is_closed; from++) {
         struct flow *f = &l->flows[from];
         bool reads = may_read(l, from) && ((p[from].revents & POLLIN) != 0 || lacks_memory(f));
@@ -285,7 +297,9 @@ static void accept_link(struct relay *r, int listener)
         return;
     }
 
-    int fd = r->link_count < limit ? port_connect(r->nodes[node].bound[lane]) : -1;
+    /* poll() fails if it gets more entries than the process may have descriptors. */
+    bool can_poll = 1 + LISTENERS + 2 * (r->link_count + 1) <= (size_t)sysconf(_SC_OPEN_MAX);
+    int fd = can_poll && r->link_count < limit ? port_connect(r->nodes[node].bound[lane]) : -1;
 
     if (fd < 0) {
         close(caller);
