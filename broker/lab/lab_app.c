@@ -4,6 +4,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "broker/os/interrupt.h"
+
 #define AFTERMATH_MS    45000 /* above the clients' timeout for a request */
 #define FUTILE_RUNS_MAX 5
 #define BACKOFF_MS      200
@@ -138,9 +140,13 @@ void lab_app_tend(struct lab *lab)
 
 void lab_app_stop(struct lab *lab)
 {
+    /* A test runner such as pytest tears its fixtures down after SIGINT, but not after SIGTERM. */
+    bool is_sigint = lab->o->is_run && interrupt_is_sigint();
+
     if (lab->app.process.pid != 0)
-        lab_timeline_event(lab->timeline, "application", "sent SIGTERM to the application");
-    process_signal(&lab->app.process, SIGTERM);
+        lab_timeline_event(lab->timeline, "application", "sent %s to the application",
+                           is_sigint ? "SIGINT" : "SIGTERM");
+    process_signal(&lab->app.process, is_sigint ? SIGINT : SIGTERM);
     process_end(&lab->app.process, STOP_MS);
     lab->app.restart_ms = 0;
 }

@@ -1,5 +1,6 @@
 #include "broker/lab/process.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -10,6 +11,8 @@
 
 #include "broker/lab/directory.h"
 #include "broker/os/clock.h"
+
+#define DEATH_MS 5000 /* a process in the kernel may outlast SIGKILL */
 
 static void send_number(int fd, int number)
 {
@@ -106,15 +109,74 @@ bool process_start(struct process *p, const struct process_options *o, struct er
     return p->pid != 0;
 }
 
+/* The next name in a folder of /proc that is a positive number. At the end, it closes the folder
+ * and returns 0. */
+static int next_number(DIR *dir)
+{
+    if (dir == NULL)
+        return 0;
+    for (const struct dirent *e; (e = readdir(dir)) != NULL;) {
+        int number = (int)strtol(e->d_name, NULL, 10);
+
+        if (number > 0)
+            return number;
+    }
+    closedir(dir);
+    return 0;
+}
+
+/* In a container without an init process, an orphan stays a zombie for ever. */
+static bool is_alive(int pid)
+{
+    char path[32], text[128] = "";
+
+    snprintf(path, sizeof path, "/proc/%d/stat", pid);
+
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+    if (fd < 0)
+        return false;
+
+    const char *name_end = read(fd, text, sizeof text - 1) > 0 ? strrchr(text, ')') : NULL;
+
+    close(fd);
+    return name_end != NULL && strncmp(name_end, ") Z", 3) != 0;
+}
+
+/* A session can have several groups, because timeout(1) and shells with job control start their
+ * own. Each process gets the signal once. Returns whether any of them is alive. */
+static bool signal_session(int leader, int signal)
+{
+    bool is_any_alive = false;
+
+    kill(-leader, signal);
+
+    DIR *all = opendir("/proc");
+
+    for (int pid; (pid = next_number(all)) != 0;)
+        if (getsid(pid) == leader && kill(pid, getpgid(pid) == leader ? 0 : signal) == 0)
+            is_any_alive |= is_alive(pid);
+    return is_any_alive;
+}
+
+/* It repeats the signal, because a process may fork during a pass. */
+static void kill_session(int leader)
+{
+    int64_t end_ms = clock_now_ms() + DEATH_MS;
+
+    while (signal_session(leader, SIGKILL) && clock_now_ms() < end_ms)
+        clock_sleep_ms(5);
+}
+
 void process_signal(const struct process *p, int signal)
 {
     if (p->pid > 0)
-        kill(-p->pid, signal);
+        signal_session(p->pid, signal);
 }
 
 static void kill_and_reap(struct process *p)
 {
-    process_signal(p, SIGKILL);
+    kill_session(p->pid);
     if (p->guardian != NULL)
         send_number(p->guardian->pipe, 0);
 
@@ -125,12 +187,16 @@ static void kill_and_reap(struct process *p)
     p->pid = 0;
 }
 
-bool process_reap(struct process *p)
+static bool has_ended(int child)
 {
     siginfo_t info = {0};
 
-    if (p->pid == 0 || waitid(P_PID, (id_t)p->pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
-        info.si_pid == 0)
+    return waitid(P_PID, (id_t)child, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0;
+}
+
+bool process_reap(struct process *p)
+{
+    if (p->pid == 0 || !has_ended(p->pid))
         return false;
     kill_and_reap(p);
     return true;
@@ -140,10 +206,12 @@ void process_end(struct process *p, int64_t grace_ms)
 {
     int64_t end_ms = clock_now_ms() + grace_ms;
 
-    while (p->pid != 0 && !process_reap(p) && clock_now_ms() < end_ms)
+    if (p->pid == 0)
+        return;
+    /* A wrapper script ends at once, while the program that it has started still cleans up. */
+    while (clock_now_ms() < end_ms && (!has_ended(p->pid) || signal_session(p->pid, 0)))
         clock_sleep_ms(5);
-    if (p->pid != 0)
-        kill_and_reap(p);
+    kill_and_reap(p);
 }
 
 /* A caller that reads the lab's output to its end must not wait for this process. */
@@ -158,16 +226,16 @@ static void leave_terminal(void)
 
 static _Noreturn void guard(int pipe, const char *dir)
 {
-    int group = 0;
+    int leader = 0;
 
     signal(SIGINT, SIG_IGN);
     signal(SIGTERM, SIG_IGN);
     prctl(PR_SET_NAME, "lab-guardian");
     leave_terminal();
-    while (receive_number(pipe, &group))
+    while (receive_number(pipe, &leader))
         continue;
-    if (group > 0)
-        kill(-group, SIGKILL);
+    if (leader > 0)
+        kill_session(leader);
     /* A node that is dying may still create a file. */
     for (int i = 0; i < 100 && !directory_remove(dir); i++)
         clock_sleep_ms(50);
@@ -193,12 +261,25 @@ void guardian_stop(struct guardian *g)
     g->pid = 0;
 }
 
+/* A test runner may wait for the end of a pipe that it has passed on as a further descriptor. The
+ * lab's own descriptors all have FD_CLOEXEC. */
+static void close_inherited(void)
+{
+    DIR *all = opendir("/proc/self/fd");
+
+    for (int fd; (fd = next_number(all)) != 0;)
+        if (fd > STDERR_FILENO && fcntl(fd, F_GETFD) == 0)
+            close(fd);
+}
+
 int process_detach(int *ready)
 {
     int pid = fork_with_pipe(true, ready), code = EXIT_FAILURE;
 
-    if (pid == 0)
+    if (pid == 0) {
+        close_inherited();
         return -1;
+    }
     if (pid < 0) {
         perror("fluxmq lab: cannot start a process");
         return code;

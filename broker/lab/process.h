@@ -1,6 +1,6 @@
 /* broker/lab/process.h -- the lab's child processes, and the guardian that cleans up after it.
  *
- * LB1: a signal goes only to the group of a child that has not been reaped, so its id is not
+ * LB1: a signal goes only to the session of a child that has not been reaped, so its id is not
  * reused. The kernel kills each child when the lab dies. The guardian then kills the application's
  * other processes, and deletes the lab's directory.
  *
@@ -34,9 +34,9 @@ struct process_options {
 
 MUST_USE bool process_start(struct process *p, const struct process_options *o, struct errmsg *why);
 void process_signal(const struct process *p, int signal);
-/* If the process has ended, this kills the rest of its group and returns true, once. */
+/* If the process has ended, this kills the rest of its session and returns true, once. */
 bool process_reap(struct process *p);
-/* Waits for the process to end, and kills it after `grace_ms`. */
+/* Waits for all processes of its session to end, and kills them after `grace_ms`. */
 void process_end(struct process *p, int64_t grace_ms);
 
 /* Call it before the lab has threads or sockets. */

@@ -53,3 +53,8 @@ bool interrupt_is_pending(void)
     return sigaction(SIGUSR2, NULL, &marker) == 0 && marker.sa_handler == on_interrupt &&
            (has_default_action(SIGINT) || has_default_action(SIGTERM));
 }
+
+bool interrupt_is_sigint(void)
+{
+    return interrupt_is_pending() && has_default_action(SIGINT);
+}

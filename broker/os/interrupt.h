@@ -13,5 +13,6 @@ void interrupt_catch(void);
 /* The same, but the process also ends if it is still running 5 s after the signal. */
 void interrupt_catch_briefly(void);
 bool interrupt_is_pending(void);
+bool interrupt_is_sigint(void);
 
 #endif
