@@ -12,7 +12,8 @@ from tests.support.harness.wire import groups, txn
 from tests.support.harness.wire import kafka as wire
 
 A = ("a", 0)
-NOT_LEADER, TIMED_OUT, TOO_LARGE, NOT_COORDINATOR, NOT_ENOUGH_REPLICAS, UNKNOWN_MEMBER, FENCED = 6, 7, 10, 16, 19, 25, 90
+NOT_LEADER, TIMED_OUT, TOO_LARGE, NOT_COORDINATOR = 6, 7, 10, 16
+NOT_ENOUGH_REPLICAS, UNKNOWN_MEMBER, FENCED = 19, 25, 90
 
 
 @pytest.fixture
