@@ -47,13 +47,18 @@ class Run:
                 [fluxmq, "lab", "run", "--json", "--seed", str(seed), "--input", "in", "--output", "out", "--id",
                  "json:id", "--promise", promise, "--records", "2000", "--report", folder, *lab_options, "--",
                  *command], stdout=subprocess.PIPE, stderr=log, text=True, check=False)
-        self.seed, self.code, self.seconds = seed, done.returncode, time.monotonic() - began
+        self.name, self.seed, self.code, self.seconds = name, seed, done.returncode, time.monotonic() - began
         (folder / "result.json").write_text(done.stdout)
         self.result = json.loads(done.stdout or "{}")
         print(f"{folder.name}: exit {self.code} after {self.seconds:.0f} s, {self.result.get('verdict')}", flush=True)
 
     def is_caught(self):
-        return self.code == 1 and self.result["check"]["counts"][self.anomaly] > 0
+        found = self.result.get("check")
+        if self.code != 1 or not found or not found["counts"][self.anomaly]:
+            return False
+        blamed = {fault["name"] for fault in self.result["faults"] if found["by_fault"][fault["number"]]}
+        # A kill also makes the ledger repeat records, but its bug is the retry.
+        return self.name != "ledger" or bool(blamed & {"lost-response", "error"})
 
     def is_valid(self):
         return self.code == 0 and self.result["verdict"] == "valid"

@@ -28,7 +28,6 @@ def test_hangs(fluxmq_lab):
 USES_EACH_FAULT = """
 import os, subprocess, sys
 import pytest
-from fluxmq import Lab, LabError
 
 pytestmark = pytest.mark.fluxmq_lab(nodes=1)
 
@@ -40,7 +39,7 @@ def test_each_fault(fluxmq_lab):
         number, where = next(numbers), ["-b", os.environ["KAFKA_BOOTSTRAP_SERVERS"]]
         subprocess.run(["kcat", *where, "-Pt", "in", "-K:", "-Xenable.idempotence=true"], input=b"%d:x" % number,
                        check=True)
-        subprocess.run(["kcat", *where, "-Ct", "out", f"-c{number + 1}"], check=True)
+        subprocess.run(["kcat", *where, "-Ct", "out", f"-c{number + 1}"], check=True, timeout=300)
 
     pass_a_record()
     faults = {

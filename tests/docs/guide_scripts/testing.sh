@@ -10,7 +10,7 @@ seq 100 | fluxmq produce orders -b "$KAFKA_BOOTSTRAP_SERVERS"
 echo "read $(fluxmq consume orders --until-end -b "$KAFKA_BOOTSTRAP_SERVERS" | wc -l)"
 END
 chmod +x run-tests
-run run-your-tests-under-faults.1
+run run-your-tests-under-faults.1 's/--topic/--seed 1 &/'
 prints '^read 100$'
 
 cp "$ROOT/tests/cluster/lab/applications/invoices.py" .
