@@ -36,6 +36,7 @@ OPTIONS = {
 # Groups notice sooner than by default what happened to their members. With KIP-848 the broker sets the pace.
 BROKER = {
     "num.partitions": 3,
+    "auto.create.topics.enable": "false",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
     "group.initial.rebalance.delay.ms": 0,
     "group.consumer.min.session.timeout.ms": groups.SESSION_MS,
