@@ -116,6 +116,27 @@ static const char *text_or_null(const struct errmsg *m)
     return m->text[0] != '\0' ? m->text : NULL;
 }
 
+/* What the wire says about a verdict that is not valid, or NULL. */
+static const char *hint_for(struct lab *lab, bool is_behind)
+{
+    const struct traffic_progress *p = &lab->progress;
+
+    lab_observe(lab);
+    if (p->first_request_ms == 0)
+        return "no client has reached the lab; check that the application connects to "
+               "$KAFKA_BOOTSTRAP_SERVERS";
+    if (lab->feeds && p->produced_ms > 0 && p->output_ms == 0)
+        return "the application has written only to other topics; check --output";
+    if (is_behind && lab->app.is_finished && lab->feeds && feeder_state(lab->feeder).remaining > 0)
+        return "the command ended before the lab had written all input; let it wait for more, or "
+               "commit its offsets so that it can run again";
+    if (is_behind && p->output_ms > 0 && !p->has_used[API_OFFSET_COMMIT] &&
+        !p->has_used[API_TXN_OFFSET_COMMIT])
+        return "the application has committed no offset, so the lab cannot tell a lost record "
+               "from a late one";
+    return NULL;
+}
+
 static json_t *judge(struct lab *lab, const struct verdict_options *v, bool has_caught_up,
                      const char *report_dir)
 {
@@ -140,12 +161,10 @@ static json_t *judge(struct lab *lab, const struct verdict_options *v, bool has_
         run.doubt = text_or_null(&lab->missed);
 
     json_t *report = report_new(&run, lab->timeline, check);
+    const char *hint = hint_for(lab, check != NULL && !has_caught_up);
 
-    lab_observe(lab);
-    if (report_exit_code(report) != EXIT_OK && lab->progress.first_request_ms == 0)
-        json_array_append_new(json_object_get(report, "reasons"),
-                              json_string("no client has reached the lab; check that the "
-                                          "application connects to $KAFKA_BOOTSTRAP_SERVERS"));
+    if (hint != NULL && report_exit_code(report) != EXIT_OK)
+        json_array_append_new(json_object_get(report, "reasons"), json_string(hint));
     return report;
 }
 

@@ -66,3 +66,21 @@ def test_heal_withdraws_a_fault_that_has_missed(fluxmq):
         lab.fault("heal")
         done = command(fluxmq, "check", "--dir", lab.dir)
         assert (done.returncode, done.stdout.startswith("Fault 1 at ")) == (0, True)
+
+
+def test_an_application_that_writes_to_another_topic(fluxmq):
+    done = run(fluxmq, PRODUCE + "; false", "--input", "b", "--output", "typo", "--records", 1, "--faults", "none")
+    assert "check --output" in done.stdout
+
+
+def test_an_application_without_commits(fluxmq):
+    with Lab(fluxmq, "--nodes", 1, *VERDICT) as lab:
+        for topic, key in [("a", b"1"), ("a", b"2"), ("b", b"1")]:
+            wire.produce(lab.connect(), topic, 0, batch(key))
+        assert "has committed no offset" in lab.ask("check", "--deadline", "1ms").stdout
+
+
+def test_a_command_that_ends_before_its_input(fluxmq):
+    faults = ",".join(["delay"] * 60)  # the input is spread over them
+    done = run(fluxmq, PRODUCE, "--input", "b", "--output", "a", "--records", 1000, "--faults", faults)
+    assert (done.returncode, "ended before the lab had written all input" in done.stdout) == (3, True)
