@@ -7,9 +7,10 @@
 
 static char *path_of(const char *dir, const char *name)
 {
-    char *path;
+    size_t size = strlen(dir) + sizeof "./" + strlen(name);
+    char *path = xmalloc(size);
 
-    CHECK(asprintf(&path, "%s/%s", dir[0] != '\0' ? dir : ".", name) >= 0);
+    (void)snprintf(path, size, "%s/%s", dir[0] != '\0' ? dir : ".", name);
     return path;
 }
 
