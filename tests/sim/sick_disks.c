@@ -5,6 +5,7 @@
 #include "tests/sim/faults.h"
 #include "tests/sim/outage.h"
 #include "tests/sim/world/disk_sim.h"
+#include "tests/sim/world/net.h"
 
 #define POLL_NS      SIM_MS(20)
 #define STALLS       3
@@ -162,6 +163,8 @@ void sick_disks_run(struct run *r)
                         .node = 1 + (int)sim_below(r->sim, DICE_FAULTS, (uint64_t)r->node_count)};
 
     outage_await_recovery(r, sim_now(r->sim));
+    while (sim_now(r->sim) < net_resent_ns(sim_net(r->sim)))
+        fiber_sleep(r->sim, POLL_NS);
     /* A follower joins the ISR at the high watermark. Its lag counts on from the last fault until a
      * Fetch has reached the log's end. */
     fiber_sleep(r->sim, SIM_MS(r->plan.fetch_wait_ms) + SIM_S(1));

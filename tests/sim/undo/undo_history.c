@@ -214,9 +214,11 @@ static uint8_t inherited_marks(const struct undo_history *h, const struct undo_t
     bool is_owed = is_range ? r->offset >= p->start_offset && r->offset < p->end_offset
                             : !has(source, record, MARK_DOOMED) &&
                                   (p->lack == KEPT_LACKS_NOTHING || p->lack == KEPT_LACKS_MARKERS);
-    bool is_committed = !r->is_transactional || (is_range ? has(source, record, MARK_STABLE)
-                                                          : has(source, record, MARK_COMMITTED) &&
-                                                                p->lack == KEPT_LACKS_NOTHING);
+    /* A record beyond a range comes along only in the last batch, and has that batch's outcome. */
+    bool is_committed =
+        !r->is_transactional ||
+        (is_range ? r->offset < p->end_offset && has(source, record, MARK_STABLE)
+                  : has(source, record, MARK_COMMITTED) && p->lack == KEPT_LACKS_NOTHING);
 
     return (uint8_t)(MARK_WRITTEN | (is_owed ? source->marks[record] & MARK_ACKED : 0) |
                      (is_committed ? MARK_COMMITTED : 0));

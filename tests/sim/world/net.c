@@ -88,6 +88,7 @@ struct net_process {
 struct net {
     struct sim *sim;
     uint64_t latency_ns; /* typical, of this run */
+    uint64_t resent_ns;
     size_t window_bytes, least_window_bytes;
     bool cut[MACHINES_MAX][MACHINES_MAX], dialed[MACHINES_MAX][MACHINES_MAX];
     int cut_port[MACHINES_MAX][MACHINES_MAX];
@@ -364,6 +365,7 @@ static void resume_stalled(struct net *n)
                 continue;
             p->stalled = false;
             p->last_when = sim_now(n->sim) + sim_delay_ns(n->sim, DICE_NET, RESENT_AFTER_NS);
+            n->resent_ns = MAX(n->resent_ns, p->last_when);
             for (size_t i = 0; i < p->segment_count; i++)
                 p->segments[(p->segment_head + i) % p->segment_capacity].when = p->last_when;
             schedule_delivery(c, side);
@@ -767,6 +769,11 @@ void net_cut_port(struct net *n, int from, int to, int port)
 {
     n->cut_port[from][to] = port;
     resume_stalled(n);
+}
+
+uint64_t net_resent_ns(const struct net *n)
+{
+    return n->resent_ns;
 }
 
 bool net_has_dialed(const struct net *n, int from, int to)

@@ -40,6 +40,8 @@ void net_set_least_window(struct net *n, size_t bytes);
 /* New connections to this machine are refused (its process is there and answers nothing). */
 void net_refuse(struct net *n, int machine, bool refuse);
 
+/* When the last segment arrives that a cut has held. That can be seconds after its end. */
+uint64_t net_resent_ns(const struct net *n);
 /* Whether the machine `from` has ever tried to connect to `to`. */
 bool net_has_dialed(const struct net *n, int from, int to);
 
