@@ -88,6 +88,10 @@ def fetching(batches: int, records: int) -> Prepare:
         offsets = (n * 151 % batches * records for n in itertools.count())
 
         def step() -> None:
+            # The kernel may reclaim idle pages, and a Fetch that finds a cold page is served twice.
+            for file in Path(cluster.nodes[COUNTED].log_dirs[0], f"{topic}-0").glob("0*"):
+                with file.open("rb") as data:
+                    data.read(batches * len(batch))
             (partition,) = wire.fetch(conn, [(topic, [(0, next(offsets))])], partition_bytes=len(batch))
             if len(partition.records) != len(batch):
                 raise WireError(f"a Fetch from {topic} did not return one batch")
