@@ -56,7 +56,7 @@ def test_pauses_do_not_change_the_counts(fluxmq, monkeypatch):
 @pytest.mark.packages("valgrind")
 def test_groups_in_a_token_cost_a_produce_little(fluxmq, record_property):
     without_groups, with_groups = token_groups.count(fluxmq)
-    record_property("note", f"A Produce takes {with_groups} instructions with 200 groups, and {without_groups} without.")
+    record_property("note", f"Produce takes {with_groups} instructions with 200 groups, and {without_groups} without.")
     assert 0 < with_groups <= 1.05 * without_groups
 
 
