@@ -58,15 +58,15 @@ struct verdict_table {
 /* Set the first group of fields, zero the rest, and call verdict_core_init(). */
 struct verdict_core {
     struct identity identity;
-    unsigned forbidden; /* a bit for each enum anomaly_kind */
-    bool has_caught_up;
     void (*on_anomaly)(void *ctx, const struct anomaly *a); /* also those that are allowed */
     void *ctx;
+    unsigned forbidden; /* a bit for each enum anomaly_kind */
+    bool has_caught_up;
 
+    bool is_over_limit;
     struct verdict_side input, output;
     int64_t counts[ANOMALY_KINDS];
     int64_t matched, missing, ambiguous, ordered_pairs, scattered;
-    bool is_over_limit;
     struct verdict_table entries, keys;
     struct buffer scratch;
     size_t gap_end; /* the entry after the current run of lost records */
