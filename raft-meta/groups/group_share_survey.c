@@ -7,7 +7,7 @@
 
 int32_t group_share_heartbeat_interval_max_ms(const struct group_share *g, int32_t lock_ms)
 {
-    return group_share_member_count(g) > 1 ? MAX(lock_ms / 3, 1) : INT32_MAX;
+    return group_share_member_count(g) > 1 ? MAX(lock_ms / 4, 1) : INT32_MAX;
 }
 
 bool group_share_survey_is_due(const struct group_share *g, uint64_t now_ns)

@@ -12,7 +12,7 @@
  *       survey is due at once if a topic is newly assigned, and the assignments wait for it.
  *
  * A backlog counts after a tenth of the lock time, and the next survey is due after another tenth.
- * One heartbeat begins it and the next one carries the result, which takes two thirds at most.
+ * Up to two heartbeats begin surveys, and a third carries the result. That takes three quarters.
  *
  * A loan ends when the lent partitions have had no backlog for a lock time. It is stored as a part
  * of the assignment, so a new coordinator leaves it until it makes the next assignments.

@@ -125,7 +125,7 @@ def an_idle_member_is_lent_the_partition_of_a_stuck_one_until_it_has_no_backlog(
     with share.Consumer(q.broker, q.name, q.name) as idle:
         (own,) = idle.assignment
         assert q.member().gets_nothing()  # It has fetched once, and now hangs.
-        assert share.heartbeat(q.conn, q.name, idle.member_id, idle.member_epoch)["HeartbeatIntervalMs"] == 333
+        assert share.heartbeat(q.conn, q.name, idle.member_id, idle.member_epoch)["HeartbeatIntervalMs"] == 250
         q.produce(1, partition=1 - own)
         patiently(lambda: assignment() == [0, 1], what="a loan")
         patiently(lambda: idle.acknowledge(idle.take(1)) == {0}, what="an acceptance")
