@@ -65,7 +65,8 @@ static const struct subject working_subjects[] = {
      "log.cleaner.*,log.cleanup.*,log.deleted.*,log.retention.*,log.salvage.*"},
     {"Tiered storage", "See [Tiered storage](../operate/tiered-storage.md).", "remote.*"},
     {"Replication and leaders",
-     "See [Durability](../concepts/durability.md) and [Failover](../concepts/failover.md).",
+     "See [Durability](../concepts/durability.md) and "
+     "[Failover](../concepts/overview.md#failover).",
      "replica*,num.replica.*,follower.*,leader.*,auto.leader.*,unclean.*"},
     {"Consumer groups", "A group can override some of these with [group keys](#group-keys).",
      "group.*,offset*"},
