@@ -5,6 +5,7 @@ from bench.lines import flush, links, operator, ordinary, rewinds, schemas, secu
 from bench.lines import healing, lab
 
 SETS = {
+    "production": ordinary.PRODUCTION_LINES,
     "ordinary": ordinary.LINES,
     "core": core.LINES,
     "single": clients.SINGLE,
@@ -34,5 +35,5 @@ SHAPES = ["flush-one", "idle", "consumer", "spread", "many"]
 NAMES = {name: [name] for name in LINES} | {name: list(lines) for name, lines in SETS.items()}
 NAMES |= {"shapes": SHAPES, "all": list(LINES)}
 NEED_JAVA = ["java", "java-lz4", "minute", "minute-lz4", "single-java", "quotas"]
-NEED_JAVA += ["ordinary-java", "ordinary-java-highest", "share-cpu", "share-failover"]
+NEED_JAVA += ["production-java", "ordinary-java", "ordinary-java-highest", "share-cpu", "share-failover"]
 NEED_BASELINE = ["security-plaintext", "schemas-memory", "transactions-plain"]

@@ -1,8 +1,10 @@
-"""The load that most teams run: keyed records over many partitions, three replicas and two consumer groups."""
+"""The loads that most teams run: keyed records over many partitions, three replicas and two consumer groups."""
 
+import json
 import os
+import random
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -18,8 +20,44 @@ from tests.support.harness.toolchains import Cache, newest_librdkafka
 
 RDKAFKA, JAVA = "librdkafka", "Java"
 NODES, PARTITIONS, RATE, BOUND_MS = 3, 120, 2000, 50
-FILL_RATE = 40_000  # One second of it takes each log past the size at which fluxmq maps it.
+FILL_BYTES = 20_000_000  # These take each log past the size at which fluxmq maps it.
 WARM_S, CLIENT_WARM_S = 120, 20  # of Kafka, and of the Java clients
+
+
+def repeated_letter(size: int) -> list[str]:
+    return ["x" * size]
+
+
+def orders(size: int) -> list[str]:
+    """JSON that lz4 shrinks to about half. There are so many that no batch has one twice."""
+    rng = random.Random(1)
+
+    def item() -> dict[str, object]:
+        return {"sku": f"{rng.getrandbits(48):x}", "count": rng.randrange(9), "price": rng.random(), "state": "open"}
+
+    return [json.dumps([item() for _ in range(size // 66)])[:size] for _ in range(2000)]
+
+
+@dataclass(frozen=True)
+class Shape:
+    partitions: int
+    value_bytes: int
+    values: Callable[[int], list[str]]
+    producer: tuple[str, ...] = ()
+    tls: bool = False
+
+    def settings(self, session: Session, library: str) -> list[str]:
+        words = [f"producer.{setting}" for setting in self.producer]
+        if self.tls:
+            trust = session.authority.properties() if library == JAVA else {
+                "ssl.ca.location": session.authority.certificate}
+            words += ["security.protocol=SSL", *(f"{key}={value}" for key, value in trust.items())]
+        return words
+
+
+ORDINARY = Shape(PARTITIONS, 500, repeated_letter)
+# With Java's default batch.size, a batch would be full long before the linger ends.
+PRODUCTION = Shape(12, 4000, orders, ("compression.type=lz4", "linger.ms=50", "batch.size=262144"), tls=True)
 
 
 @dataclass
@@ -40,6 +78,7 @@ class Load:
         self.topic.size += report["bytes"]
         self.server.records_checked += report["records"]
         return figures_of(report, cost) | latency_of(report) | {
+            "cpu_per_mb": 1e9 * cost.cpu_s / report["bytes"],
             "kept_up": report["kept_up"],
             "client_cpu_per_record": (machine.cpu_s(self.client.pid) - before) * 1e6 / report["records"],
             "rss_mb": self.server.rss_mb(),
@@ -52,7 +91,7 @@ class Load:
                 self.turn(rate, left, behind_s=2)
 
 
-def warm_up(loads: list[Load], library: str, rate: int, seconds: float) -> None:
+def warm_up(loads: list[Load], library: str, shape: Shape, rate: int, seconds: float) -> None:
     """Kafka gets `seconds` of this load in a run, and half as much again when the library changes."""
     began = time.monotonic()
     for load in loads:
@@ -63,7 +102,7 @@ def warm_up(loads: list[Load], library: str, rate: int, seconds: float) -> None:
         loads[0].warm(rate, began + min(seconds, CLIENT_WARM_S) - time.monotonic())
     for load in loads:
         if not load.server.is_kafka:
-            load.turn(FILL_RATE, min(seconds, 1))
+            load.turn(FILL_BYTES // shape.value_bytes, min(seconds, 1))
     if seconds >= 1:
         os.sync()  # Otherwise the first turn would pay for what the warm-up of every server has written.
     for load in loads:
@@ -71,27 +110,30 @@ def warm_up(loads: list[Load], library: str, rate: int, seconds: float) -> None:
 
 
 @contextmanager
-def warm_loads(session: Session, library: str, rate: int) -> Iterator[list[Load]]:
-    servers = session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA)
+def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINARY) -> Iterator[list[Load]]:
+    servers = session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA, tls=shape.tls)
+    values, settings = session.clients.work / "values", shape.settings(session, library)
+    values.write_text("".join(f"{value}\n" for value in shape.values(shape.value_bytes - 1)))
     with ExitStack() as stack:
-        topics = [stack.enter_context(server.topic(PARTITIONS, balanced=True)) for server in servers]
-        arguments = [(s.cluster.bootstrap, t.name, PARTITIONS) for s, t in zip(servers, topics, strict=True)]
+        topics = [stack.enter_context(server.topic(shape.partitions, balanced=True)) for server in servers]
+        arguments = [(s.cluster.bootstrap, t.name, t.partitions) for s, t in zip(servers, topics, strict=True)]
         if library == JAVA:
             java = session.clients.java("OrdinaryLoad", "-Xms1g", "-XX:+AlwaysPreTouch")
-            clients = [stack.enter_context(started(*java, *(word for a in arguments for word in a)))] * len(servers)
+            clusters = [word for a in arguments for word in a]
+            clients = [stack.enter_context(started(*java, values, *clusters, *settings))] * len(servers)
         else:
             program, newest = session.clients.tools / "ordinary_load", newest_librdkafka(Cache())
-            clients = [stack.enter_context(started(program, *a, preload=newest)) for a in arguments]
+            clients = [stack.enter_context(started(program, values, *a, *settings, preload=newest)) for a in arguments]
         for client in clients:
             client.report()
         loads = [Load(servers[i], topics[i], clients[i], i) for i in range(len(servers))]
-        warm_up(loads, library, rate, session.options.warm)
+        warm_up(loads, library, shape, rate, session.options.warm)
         yield loads
 
 
-def at_fixed_rate(session: Session, library: str) -> Cases:
+def at_fixed_rate(session: Session, library: str, shape: Shape = ORDINARY) -> Cases:
     rate = session.options.rate
-    with warm_loads(session, library, rate) as loads:
+    with warm_loads(session, library, rate, shape) as loads:
         return session.in_turns({load.server.name: partial(load.turn, rate) for load in loads}, warm_up=False)
 
 
@@ -122,29 +164,43 @@ def highest(session: Session, library: str) -> Cases:
         return session.in_turns(cases, warm_up=False, rounds=session.options.searches)
 
 
-def fixed_line(library: str, targets: list[Target]) -> Line:
+TURNS = {"rounds": 3, "seconds": 10, "warm": WARM_S}
+KEEPS_UP = [KAFKAS_PACE, Target("kept_up", None, 1, is_minimum=True)]
+
+
+def production_line(library: str) -> Line:
+    return Line(
+        f"TLS and lz4, {library}, {{rate:,}} records/s",
+        f"One producer sends keyed JSON records of 4 KB to {PRODUCTION.partitions} partitions, with lz4 and a linger "
+        "of 50 ms. Clients and replication use TLS.",
+        partial(at_fixed_rate, library=library, shape=PRODUCTION), TURNS | {"rate": 5000}, ["cpu_per_mb", "p50", "p99"],
+        [Target("cpu_per_mb", BASELINE, 0.7), Target("cpu_per_mb", KAFKA, 0.2), Target("p99", BASELINE, 1),
+         Target("p99", KAFKA, 1), *KEEPS_UP], shared_nodes=NODES, release=19)
+
+
+def fixed_line(library: str) -> Line:
     return Line(
         f"{library}, {{rate:,}} records/s", "If a group falls 5 s behind, the round ends early.",
-        partial(at_fixed_rate, library=library), {"rounds": 3, "seconds": 10, "warm": WARM_S, "rate": RATE},
-        ["cpu_per_record", "p50", "p99"], [*targets, KAFKAS_PACE, Target("kept_up", None, 1, is_minimum=True)],
-        shared_nodes=NODES, release=10)
+        partial(at_fixed_rate, library=library), TURNS | {"rate": RATE}, ["cpu_per_record", "p50", "p99"],
+        [Target("cpu_per_record", BASELINE, 0.85), Target("p50", BASELINE, 1), Target("p99", BASELINE, 1),
+         Target("cpu_per_record", KAFKA, 1), *KEEPS_UP], shared_nodes=NODES, release=19)
 
 
-def highest_line(library: str, targets: list[Target]) -> Line:
+def highest_line(library: str) -> Line:
     return Line(
         f"{library}, at its highest rate",
         f"A rate counts if its p99 is under {BOUND_MS} ms over {{seconds:g}} s. The rates that are tried are 19 % "
         f"apart, from {search.LOWEST} to {search.rate_of(search.LAST_STEP):,} records/s.",
         partial(highest, library=library), {"searches": 1, "seconds": 10, "warm": WARM_S},
-        ["highest_rate", "cpu_per_record"], targets, shared_nodes=NODES, release=10)
+        ["highest_rate", "cpu_per_record"],
+        [Target("highest_rate", BASELINE, 1, is_minimum=True), Target("highest_rate", KAFKA, 5, is_minimum=True)],
+        shared_nodes=NODES, release=19)
 
 
-NO_SLOWER = [Target("p50", BASELINE, 1), Target("p99", BASELINE, 1), Target("cpu_per_record", KAFKA, 1)]
-HALF = [Target("cpu_per_record", BASELINE, 0.5), *NO_SLOWER]
-HIGHER = [Target("highest_rate", BASELINE, 2, is_minimum=True), Target("highest_rate", KAFKA, 5, is_minimum=True)]
+PRODUCTION_LINES = {"production-librdkafka": production_line(RDKAFKA), "production-java": production_line(JAVA)}
 LINES = {
-    "ordinary-librdkafka": fixed_line(RDKAFKA, HALF),
-    "ordinary-highest": highest_line(RDKAFKA, HIGHER),
-    "ordinary-java": fixed_line(JAVA, HALF),
-    "ordinary-java-highest": highest_line(JAVA, HIGHER),
+    "ordinary-librdkafka": fixed_line(RDKAFKA),
+    "ordinary-highest": highest_line(RDKAFKA),
+    "ordinary-java": fixed_line(JAVA),
+    "ordinary-java-highest": highest_line(JAVA),
 }

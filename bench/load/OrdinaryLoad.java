@@ -2,8 +2,11 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.locks.LockSupport;
@@ -19,11 +22,11 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /**
  * The load of ordinary_load.c from Kafka's Java clients, with the same turns and reports.
  *
- * <p>The arguments are {@code BOOTSTRAP TOPIC PARTITIONS}, once for each cluster, so that one warm JVM serves
- * all of them. A fourth number in a turn is the index of its cluster.
+ * <p>The arguments are the same too, but {@code BOOTSTRAP TOPIC PARTITIONS} comes once for each cluster, so that one
+ * warm JVM serves all of them. A fourth number in a turn is the index of its cluster.
  */
 public final class OrdinaryLoad {
-    private static final int VALUE_BYTES = 500;
+    private static final String OF_PRODUCER = "producer.";
     private static final long TICK_US = 500;
     private static final long TIMEOUT_US = 100_000_000;
 
@@ -34,11 +37,10 @@ public final class OrdinaryLoad {
         long digest;
         volatile long records;
 
-        Group(String bootstrap, String topic, int number) {
-            consumer = new KafkaConsumer<>(
-                    Map.of("bootstrap.servers", bootstrap, "group.id", topic + "-" + number,
-                            "auto.offset.reset", "earliest"),
-                    new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        Group(Map<String, Object> common, String topic, int number) {
+            Map<String, Object> config = new HashMap<>(common);
+            config.putAll(Map.of("group.id", topic + "-" + number, "auto.offset.reset", "earliest"));
+            consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
             consumer.subscribe(List.of(topic));
             setDaemon(true);
         }
@@ -57,16 +59,26 @@ public final class OrdinaryLoad {
     }
 
     private final String topic;
+    private final byte[][] values;
     private final KafkaProducer<byte[], byte[]> producer;
     private final List<Group> groups;
     private long nextKey, sent;
     private long digest; // The producer's network thread adds to it. It is read after flush().
 
-    private OrdinaryLoad(String bootstrap, String topic) {
+    private OrdinaryLoad(byte[][] values, String bootstrap, String topic, List<String> settings) {
         this.topic = topic;
-        producer = new KafkaProducer<>(
-                Map.of("bootstrap.servers", bootstrap), new ByteArraySerializer(), new ByteArraySerializer());
-        groups = List.of(new Group(bootstrap, topic, 0), new Group(bootstrap, topic, 1));
+        this.values = values;
+        Map<String, Object> common = new HashMap<>(Map.of("bootstrap.servers", bootstrap)), own = new HashMap<>();
+        for (String setting : settings) {
+            String[] pair = setting.split("=", 2);
+            if (setting.startsWith(OF_PRODUCER))
+                own.put(pair[0].substring(OF_PRODUCER.length()), pair[1]);
+            else
+                common.put(pair[0], pair[1]);
+        }
+        own.putAll(common);
+        producer = new KafkaProducer<>(own, new ByteArraySerializer(), new ByteArraySerializer());
+        groups = List.of(new Group(common, topic, 0), new Group(common, topic, 1));
         groups.forEach(Thread::start);
     }
 
@@ -90,8 +102,8 @@ public final class OrdinaryLoad {
     }
 
     private void send(Integer partition, long dueUs) {
-        byte[] key = Long.toString(nextKey++).getBytes(StandardCharsets.US_ASCII), value = new byte[VALUE_BYTES];
-        Arrays.fill(value, (byte) 'x');
+        byte[] value = values[(int) (nextKey % values.length)]; // The producer copies it before send() returns.
+        byte[] key = Long.toString(nextKey++).getBytes(StandardCharsets.US_ASCII);
         ByteBuffer.wrap(value).putLong(dueUs);
         long content = factor(key) * factor(value);
         producer.send(new ProducerRecord<>(topic, partition, key, value), (stored, error) -> {
@@ -137,7 +149,8 @@ public final class OrdinaryLoad {
             g.records = 0;
         }
         long[] us = all.sorted().toArray();
-        System.out.println("{\"records\": " + sent + ", \"bytes\": " + sent * VALUE_BYTES + ", \"seconds\": " + seconds
+        long bytes = sent * values[0].length;
+        System.out.println("{\"records\": " + sent + ", \"bytes\": " + bytes + ", \"seconds\": " + seconds
                 + ", \"kept_up\": " + (keptUp ? 1 : 0) + ", \"p50_us\": " + us[us.length / 2] + ", \"p99_us\": "
                 + us[(int) (us.length * 0.99)] + ", \"p999_us\": " + us[(int) (us.length * 0.999)] + "}");
         sent = 0;
@@ -146,11 +159,14 @@ public final class OrdinaryLoad {
 
     public static void main(String[] args) throws Exception {
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> die(error));
-        OrdinaryLoad[] loads = new OrdinaryLoad[args.length / 3];
-        Arrays.setAll(loads, i -> new OrdinaryLoad(args[3 * i], args[3 * i + 1]));
+        byte[][] values = Files.readAllLines(Path.of(args[0])).stream()
+                .map(line -> (line + "\n").getBytes(StandardCharsets.US_ASCII)).toArray(byte[][]::new);
+        List<String> settings = Arrays.stream(args).skip(1).filter(word -> word.contains("=")).toList();
+        OrdinaryLoad[] loads = new OrdinaryLoad[(args.length - 1 - settings.size()) / 3];
+        Arrays.setAll(loads, i -> new OrdinaryLoad(values, args[3 * i + 1], args[3 * i + 2], settings));
         for (int i = 0; i < loads.length; i++) {
             long began = nowUs();
-            for (int partition = 0; partition < Integer.parseInt(args[3 * i + 2]); partition++)
+            for (int partition = 0; partition < Integer.parseInt(args[3 * i + 3]); partition++)
                 loads[i].send(partition, began);
             loads[i].endTurn(began, true);
         }

@@ -1,10 +1,11 @@
 /* bench/load/ordinary_load.c -- one librdkafka producer sends keyed records on a schedule, and two
  * consumer groups read them.
  *
- *   ordinary_load BOOTSTRAP TOPIC PARTITIONS
+ *   ordinary_load VALUES BOOTSTRAP TOPIC PARTITIONS [SETTING=VALUE]...
  *
- * The topic must be empty. The clients have default settings, except that the producer is
- * idempotent and a new group starts at the beginning of the topic.
+ * The topic must be empty. The lines of the file VALUES, which are of one length, are sent in turn.
+ * The producer is idempotent, and a new group starts at the beginning of the topic. A SETTING is
+ * for all clients, unless it begins with "producer.".
  *
  * The first turn sends one record to each partition. After it, each line of standard input starts
  * a turn: RECORDS_PER_SECOND MILLISECONDS BEHIND_MS. If a group falls BEHIND_MS behind the
@@ -27,7 +28,7 @@
 #include "bench/load/raw_client.h"
 
 #define GROUPS      2
-#define VALUE_BYTES 500
+#define OF_PRODUCER "producer."
 #define TICK_US     500 /* The producer wakes at most this often. */
 #define TIMEOUT_MS  100000
 
@@ -43,7 +44,9 @@ struct group {
 struct load {
     rd_kafka_t *producer;
     rd_kafka_topic_t *topic;
-    uint8_t value[VALUE_BYTES]; /* begins with the time at which it is due */
+    char **settings; /* those of the command line; ends with NULL */
+    char *values;
+    size_t value_bytes, value_count;
     uint64_t next_key, sent, digest;
     struct group groups[GROUPS];
 };
@@ -52,7 +55,7 @@ static uint64_t digest_of(const rd_kafka_message_t *m)
 {
     if (m->err != RD_KAFKA_RESP_ERR_NO_ERROR)
         fail("a record failed: %s", rd_kafka_err2str(m->err));
-    if (m->len != VALUE_BYTES)
+    if (m->len < sizeof(uint64_t))
         fail("a value has %zu bytes", m->len);
     return value_factor(m->key, m->key_len) * value_factor(m->payload, m->len) *
            position_factor(m->partition, m->offset);
@@ -89,11 +92,11 @@ static void *consume(void *argument)
 
 static void send_one(struct load *l, int32_t partition, uint64_t due_us)
 {
-    char key[24];
+    char key[24], *value = l->values + l->next_key % l->value_count * l->value_bytes;
     size_t length = (size_t)snprintf(key, sizeof key, "%" PRIu64, l->next_key++);
 
-    store_be64(l->value, due_us);
-    while (rd_kafka_produce(l->topic, partition, RD_KAFKA_MSG_F_COPY, l->value, VALUE_BYTES, key,
+    store_be64((uint8_t *)value, due_us);
+    while (rd_kafka_produce(l->topic, partition, RD_KAFKA_MSG_F_COPY, value, l->value_bytes, key,
                             length, NULL) != 0) {
         if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL)
             fail("cannot send a record: %s", rd_kafka_err2str(rd_kafka_last_error()));
@@ -160,12 +163,39 @@ static void end_turn(struct load *l, uint64_t began_us, bool kept_up)
     }
     printf("{\"records\": %" PRIu64 ", \"bytes\": %" PRIu64
            ", \"seconds\": %.6f, \"kept_up\": %d, \"client\": \"%s\"",
-           l->sent, l->sent * VALUE_BYTES, (double)(now_us() - began_us) / 1e6, kept_up,
+           l->sent, l->sent * l->value_bytes, (double)(now_us() - began_us) / 1e6, kept_up,
            rd_kafka_version_str());
     latencies_finish(&all);
     puts("}");
     fflush(stdout);
     l->sent = l->digest = 0;
+}
+
+static void read_values(struct load *l, const char *path)
+{
+    FILE *file = fopen(path, "r");
+    size_t capacity = 0;
+    ssize_t size = file ? getdelim(&l->values, &capacity, '\0', file) : -1;
+
+    if (size <= 0)
+        fail("cannot read values from %s", path);
+    fclose(file);
+    l->value_bytes = strcspn(l->values, "\n") + 1;
+    l->value_count = (size_t)size / l->value_bytes;
+    if (l->value_bytes < sizeof(uint64_t) || (size_t)size % l->value_bytes != 0)
+        fail("the lines of %s must have one length, of at least 8 bytes", path);
+}
+
+static void apply(rd_kafka_conf_t *conf, const char *setting)
+{
+    const char *equals = strchr(setting, '=');
+    char name[100], why[256];
+
+    if (equals == NULL)
+        fail("%s is not SETTING=VALUE", setting);
+    snprintf(name, sizeof name, "%.*s", (int)(equals - setting), setting);
+    if (rd_kafka_conf_set(conf, name, equals + 1, why, sizeof why) != RD_KAFKA_CONF_OK)
+        fail("%s", why);
 }
 
 /* `settings` has names and values in turn, and ends with NULL. */
@@ -178,6 +208,12 @@ static rd_kafka_t *new_client(struct load *l, rd_kafka_type_t type, const char *
     for (; *settings != NULL; settings += 2)
         if (rd_kafka_conf_set(conf, settings[0], settings[1], why, sizeof why) != RD_KAFKA_CONF_OK)
             fail("%s", why);
+    for (char **s = l->settings; *s != NULL; s++) {
+        if (strncmp(*s, OF_PRODUCER, strlen(OF_PRODUCER)) != 0)
+            apply(conf, *s);
+        else if (type == RD_KAFKA_PRODUCER)
+            apply(conf, *s + strlen(OF_PRODUCER));
+    }
     rd_kafka_conf_set_opaque(conf, l);
     if (type == RD_KAFKA_PRODUCER)
         rd_kafka_conf_set_dr_msg_cb(conf, on_delivered);
@@ -216,14 +252,15 @@ static void start_clients(struct load *l, const char *bootstrap, const char *top
 int main(int argc, char **argv)
 {
     static struct load l;
-    long partitions = argc == 4 ? strtol(argv[3], NULL, 10) : 0;
+    long partitions = argc >= 5 ? strtol(argv[4], NULL, 10) : 0;
     uint64_t began_us = now_us();
     char line[100];
 
     if (partitions < 1)
-        fail("usage: ordinary_load BOOTSTRAP TOPIC PARTITIONS");
-    memset(l.value, 'x', sizeof l.value);
-    start_clients(&l, argv[1], argv[2]);
+        fail("usage: ordinary_load VALUES BOOTSTRAP TOPIC PARTITIONS [SETTING=VALUE]...");
+    read_values(&l, argv[1]);
+    l.settings = argv + 5;
+    start_clients(&l, argv[2], argv[3]);
     for (int32_t partition = 0; partition < partitions; partition++)
         send_one(&l, partition, began_us);
     end_turn(&l, began_us, true);

@@ -16,6 +16,7 @@ FIGURES = {
     "slowest_second": "records in the slowest second",
     "mb_per_s": "MB/s",
     "cpu_per_gb": "CPU s per GB",
+    "cpu_per_mb": "CPU ms per MB before compression",
     "cpu_per_record": "CPU µs per record",
     "client_cpu_per_record": "clients' CPU µs per record",
     "p50": "p50 in ms",

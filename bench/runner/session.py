@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +15,7 @@ from bench.runner import machine
 from bench.runner.clients import Client, Clients, Report, started
 from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, Cases, Figures, case_name
 from bench.runner.servers import Cost, FloorCluster, Server, Settings
+from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import Cluster
 
 Turns = Mapping[str, Callable[[float], Figures]]  # for each case, a function that gets the length of a turn
@@ -58,6 +59,20 @@ class Session:
         server.cluster.start()
         return server
 
+    @cached_property
+    def authority(self) -> Authority:
+        return Authority(self.clients.work)
+
+    def start_with_tls(self, kind: str, nodes: int, properties: Settings) -> Server:
+        """Its one listener for clients and replication uses TLS."""
+        protocols = {"listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:SSL"}
+        server = self.add(kind, nodes, properties={**properties, **protocols})
+        server.cluster.properties |= self.authority.issue("/CN=node", [server.first.host]).properties()
+        for node in server.cluster.nodes.values():
+            node.tls = self.authority.client()
+        server.cluster.start()
+        return server
+
     def start_both(self, nodes: int = 1, properties: Settings | None = None) -> list[Server]:
         """Starts fluxmq, and Kafka if this run has it."""
         return [self.start(kind, nodes, properties=properties) for kind in self.kinds(FLUXMQ, KAFKA)]
@@ -85,12 +100,14 @@ class Session:
         missing = {KAFKA: self.options.alone or self.options.kafka is None, BASELINE: self.options.baseline is None}
         return [kind for kind in wanted if not missing.get(kind)]
 
-    def shared_servers(self, nodes: int, *wanted: str) -> list[Server]:
+    def shared_servers(self, nodes: int, *wanted: str, tls: bool = False) -> list[Server]:
         """Servers that stay for the next line, so that Kafka starts once and its JVM stays warm."""
-        kinds = self.kinds(*wanted)
+        if any(bool(server.first.tls) != tls for server in self.shared):
+            self.stop_shared()
+        kinds, start = self.kinds(*wanted), self.start_with_tls if tls else self.start
         for kind in kinds:
             if not any(server.name == kind for server in self.shared):
-                self.shared.append(self.start(kind, nodes, properties=PROMPT_DELETION if nodes == 1 else NO_DELAY))
+                self.shared.append(start(kind, nodes, properties=PROMPT_DELETION if nodes == 1 else NO_DELAY))
         return [server for kind in kinds for server in self.shared if server.name == kind]
 
     def single_nodes(self, *wanted: str) -> list[Server]:
