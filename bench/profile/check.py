@@ -24,11 +24,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from bench.profile import tls_listener
 from bench.profile.callgrind import THREAD, Callgrind
 from bench.profile.stepped_clock import SteppedClock
 from bench.profile.wide_fetch import TIMEOUT_S, WideFetch
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.broker import NotReady
+from tests.support.harness.wire import txn
+from tests.support.harness.broker import Broker, NotReady
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.provision import ROOT, build, install, old_release
 from tests.support.harness.wait import patiently
@@ -49,6 +51,7 @@ TIMESTAMP_MS = 1_700_000_000_000
 
 Step = Callable[[], object]
 Prepare = Callable[[Cluster, SteppedClock, str], Step]  # The string is the name of a new topic.
+Connect = Callable[..., wire.Connection]  # It gets a node and a timeout.
 Counts = dict[str, int]
 
 
@@ -57,11 +60,11 @@ def batch_of(records: int, with_headers: bool = False) -> bytes:
     return bytes(wire.encode_batch([(key, b"v" * 100, headers)] * records, TIMESTAMP_MS))
 
 
-def producing(replicas: list[int], batch: bytes) -> Prepare:
+def producing(replicas: list[int], batch: bytes, connect: Connect = Broker.connect) -> Prepare:
     """The first replica leads. With acks=all, each step includes one Fetch of each follower."""
 
     def prepare(cluster: Cluster, clock: SteppedClock, topic: str) -> Step:
-        conn = cluster.nodes[replicas[0]].connect(timeout=TIMEOUT_S)
+        conn = connect(cluster.nodes[replicas[0]], timeout=TIMEOUT_S)
 
         def accepts() -> bool:
             """the first Produce to a new topic"""
@@ -75,7 +78,7 @@ def producing(replicas: list[int], batch: bytes) -> Prepare:
     return prepare
 
 
-def fetching(batches: int, records: int) -> Prepare:
+def fetching(batches: int, records: int, connect: Connect = Broker.connect) -> Prepare:
     """Fills a partition. Each step then fetches one batch. The steps jump, so that each needs the index."""
 
     def prepare(cluster: Cluster, clock: SteppedClock, topic: str) -> Step:
@@ -84,7 +87,7 @@ def fetching(batches: int, records: int) -> Prepare:
         for _ in range(batches):
             clock.wait_until_idle()  # Otherwise the mapped part of the segment depends on a race with the pool.
             produce()
-        conn = cluster.nodes[COUNTED].connect(timeout=TIMEOUT_S)
+        conn = connect(cluster.nodes[COUNTED], timeout=TIMEOUT_S)
         offsets = (n * 151 % batches * records for n in itertools.count())
 
         def step() -> None:
@@ -108,6 +111,30 @@ def without_session(waits: bool, rotates: bool = False) -> Prepare:
         return lambda: consumer.step(clock.wait_until_idle)
 
     return prepare
+
+
+def transacting(cluster: Cluster, clock: SteppedClock, topic: str) -> Step:
+    """Each step writes a record and commits it, as in KIP-890 part 2. The counted node leads and coordinates."""
+    producing([COUNTED], batch_of(1))(cluster, clock, topic)
+    conn = cluster.nodes[COUNTED].connect(timeout=TIMEOUT_S)
+
+    def require(error: int, api: str) -> None:
+        if error:
+            raise wire.KafkaError(error, api)
+
+    with clock.running():
+        name = next(name for name in map(str, range(100, 200)) if txn.find_coordinator(conn, name) == (0, COUNTED))
+        error, producer = txn.init(conn, name)
+    require(error, "InitProducerId")
+
+    def step() -> None:
+        nonlocal producer
+        require(txn.produce(conn, producer, (topic, 0), 0, b"v" * 100, version=12), "Produce")
+        clock.wait_until_idle()
+        error, producer = txn.end(conn, producer, commit=True, version=5)
+        require(error, "EndTxn")
+
+    return step
 
 
 @dataclass(frozen=True)
@@ -134,6 +161,10 @@ HOT_PATHS = [
     HotPath("1,000 partitions, record ready", without_session(waits=False), {"Produce and Fetch": THREAD}, 10),
     HotPath("1,000 partitions, woken", without_session(waits=True), {"Produce and Fetch": THREAD}, 10),
     HotPath("1,000 partitions, rotating", without_session(waits=True, rotates=True), {"Produce and Fetch": THREAD}, 10),
+    HotPath("TLS, Produce of 100 records", producing([COUNTED], batch_of(100), tls_listener.connect),
+            {"request": THREAD}, 40),
+    HotPath("TLS, Fetch of 400 records", fetching(20, 400, tls_listener.connect), {"request": THREAD}, 40),
+    HotPath("Transaction", transacting, {"Produce, EndTxn and marker": THREAD}, 40),
 ]
 
 
@@ -166,6 +197,7 @@ def count(binary: str, paths: list[HotPath], adjust: Callable[[Cluster], None] =
         callgrind = Callgrind(Path(folder))
         cluster.patience = TIMEOUT_S
         cluster.add(COUNTED).wrapper = callgrind.wrapper
+        tls_listener.add(cluster.nodes[COUNTED], Path(folder))
         adjust(cluster)
         clock = SteppedClock(cluster, Path(folder))
         with clock.running():
