@@ -20,7 +20,9 @@ def one_round(fluxmq: str) -> Figures:
     with Lab(nodes=NODES, topics=["sample:3"], binary=fluxmq) as lab:
         ready_s = time.monotonic() - began
         where = ["sample", "--bootstrap", lab.bootstrap_servers]
-        subprocess.run([fluxmq, "produce", *where], input=lines, check=True)
+        produced = subprocess.run([fluxmq, "produce", *where], input=lines, capture_output=True, check=False)
+        if produced.returncode:
+            raise Failed(f"fluxmq produce ended with {produced.returncode}: {produced.stderr.decode()}")
         if sorted(subprocess.check_output([fluxmq, "consume", *where, "--until-end"]).split()) != sorted(lines.split()):
             raise Failed("the lab has not returned the records that it acknowledged")
         pids = machine.with_descendants(lab.pid)
