@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.lines import failover
-from bench.lines.catalog import LINES, NAMES, NEED_BASELINE, NEED_JAVA, SETS, SHAPES
+from bench.lines.catalog import HEADLINE, LINES, NAMES, NEED_BASELINE, NEED_JAVA, SETS, SHAPES
 from bench.lines.core import TURNS
 from bench.report import results
 from bench.runner.servers import TOPIC_PARTITIONS
@@ -117,10 +117,13 @@ def as_flags(options: dict[str, Any]) -> list[str]:
 
 
 def listing(o: argparse.Namespace) -> str:
-    rows = {name: " ".join(NAMES[name]) for name in [*SETS, "shapes"]} | {"all": "every line (hours; needs root)"}
+    rows = {name: " ".join(NAMES[name]) for name in ["headline", *SETS, "shapes"]}
+    rows["all"] = "every line (hours; needs root)"
     if o.names or o.only:
-        rows = {name: f"{line.title}. {line.method} ".format(**line.options) + " ".join(as_flags({**line.options}))
-                for name, line in LINES.items() if name in o.lines}
+        rows = {}
+        for name in o.lines:
+            line, own = LINES[name], own_options(o, name)
+            rows[name] = f"{line.title}. {line.method} ".format(**own) + " ".join(as_flags(own))
     return "names:\n" + "\n".join(
         textwrap.fill(f"  {name:22}{text}", 120, subsequent_indent=" " * 24, break_on_hyphens=False)
         for name, text in rows.items())
@@ -167,12 +170,19 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     return o
 
 
+def own_options(o: argparse.Namespace, name: str) -> dict[str, Any]:
+    """The command line overrides the set `headline`, which overrides the line's defaults."""
+    of_set = HEADLINE.get(name, {}) if "headline" in o.names else {}
+    own = {key: getattr(o, key, of_set.get(key, default)) for key, default in LINES[name].options.items()}
+    return own | {"alone": o.alone or "alone" in of_set}
+
+
 def of_line(o: argparse.Namespace, name: str) -> argparse.Namespace:
-    own = {key: getattr(o, key, default) for key, default in LINES[name].options.items()}
-    return argparse.Namespace(**vars(o) | TURNS | own)
+    return argparse.Namespace(**vars(o) | TURNS | own_options(o, name))
 
 
 def command_of(o: argparse.Namespace, name: str) -> str:
     """The command that repeats a line."""
-    changed = {key: getattr(o, key) for key, usual in LINES[name].options.items() if getattr(o, key, usual) != usual}
-    return " ".join(["./dev bench", name, *as_flags(changed | {"alone": o.alone or not o.kafka})])
+    own = own_options(o, name)
+    changed = {key: own[key] for key, usual in LINES[name].options.items() if own[key] != usual}
+    return " ".join(["./dev bench", name, *as_flags(changed | {"alone": own["alone"] or not o.kafka})])

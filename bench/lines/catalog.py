@@ -32,8 +32,24 @@ SETS = {
 }
 LINES = {name: line for lines in SETS.values() for name, line in lines.items()}
 SHAPES = ["flush-one", "idle", "consumer", "spread", "many"]
+# The lines of the manual's table (bench/report/headline.py), with the options that keep their run short.
+HEADLINE: dict[str, dict[str, object]] = {
+    "production-librdkafka": {},
+    "production-java": {},
+    "ordinary-librdkafka": {},
+    "single-librdkafka": {"seconds": 3},
+    "transactions-rate": {"seconds": 3},
+    "commits-rate": {},
+    "compaction-latency": {"alone": True},
+    "tier-produce": {},
+    "failover-kill": {"trials": 5, "clients": ["librdkafka"]},
+    "failover-cut": {"trials": 5, "clients": ["librdkafka"]},
+    "scale-start": {"alone": True},
+    "scale-idle": {"alone": True},
+    "lab": {},
+}
 NAMES = {name: [name] for name in LINES} | {name: list(lines) for name, lines in SETS.items()}
-NAMES |= {"shapes": SHAPES, "all": list(LINES)}
+NAMES |= {"headline": [name for name in LINES if name in HEADLINE], "shapes": SHAPES, "all": list(LINES)}
 NEED_JAVA = ["java", "java-lz4", "minute", "minute-lz4", "single-java", "quotas"]
 NEED_JAVA += ["production-java", "ordinary-java", "ordinary-java-highest", "share-cpu", "share-failover"]
 NEED_BASELINE = ["security-plaintext", "schemas-memory", "transactions-plain"]

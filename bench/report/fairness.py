@@ -9,6 +9,7 @@ from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, MIRROR_MAKER, MIRROR_M
 
 COMPILER_SHARE = 0.1  # A JVM whose JIT compiler takes more of its CPU time is not warm.
 QUEUED_MS = 50  # A median latency above this means that requests piled up.
+KEYED = ordinary.LINES | ordinary.PRODUCTION_LINES
 
 
 def is_warm(cases: Cases, case: str) -> bool:
@@ -19,20 +20,23 @@ def is_warm(cases: Cases, case: str) -> bool:
 def is_comparable(name: str, result: Result, kafka_case: str) -> bool:
     """Whether Kafka is known to have been warm, kept up with the load, and ran as many rounds as fluxmq.
 
-    In the ordinary load, how well it keeps up is the result. It is shown after a full warm-up, with its caveats()."""
+    With keyed records, how well it keeps up is the result. It is shown after a full warm-up, with its caveats().
+    Its highest rate is never shown, because pauses of JVMs that lack cores decide that search."""
     cases = result.cases
     if len(cases[kafka_case]) != len(cases.get(kafka_case.replace(KAFKA, FLUXMQ, 1), [])):
         return False
-    if name in ordinary.LINES:
+    if values(cases, kafka_case, "highest_rate"):
+        return False
+    if name in KEYED:
         return bool(result.options["warm"] >= ordinary.WARM_S)
     return is_warm(cases, kafka_case) and (summary(cases, kafka_case, "p50") or 0) <= QUEUED_MS
 
 
 def caveats(shown: Results) -> list[str]:
-    """What a reader must know to judge these results of the ordinary load."""
-    runs, sentences = [result for name, result in shown.items() if name in ordinary.LINES], []
+    """What a reader must know to judge these results with keyed records."""
+    runs, sentences = [result for name, result in shown.items() if name in KEYED], []
     if beside := [result for result in runs if KAFKA in result.cases]:
-        sentences.append(f"Kafka first ran the load for at least {min(r.options['warm'] for r in beside):g} s.")
+        sentences.append(f"Kafka first got keyed records for at least {min(r.options['warm'] for r in beside):g} s.")
         share = max(summary(r.cases, KAFKA, "compiler_share") or 0 for r in beside)
         if share > COMPILER_SHARE:
             sentences.append(f"Its JIT compiler still took up to {100 * share:.0f} % of its CPU time. That time is not "

@@ -11,8 +11,8 @@ import pytest
 
 from bench import options as command_line
 from bench.lines import ordinary
-from bench.lines.catalog import LINES, NAMES
-from bench.report import publish, results, tables
+from bench.lines.catalog import HEADLINE, LINES, NAMES
+from bench.report import headline, publish, results
 from bench.runner import search
 from bench.runner.clients import Failed
 from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER
@@ -22,6 +22,8 @@ from tests.support.harness import checks
 from tests.support.harness.wire import kafka as wire
 
 FLAGS_OF_SETS = {
+    "headline": "--rounds 1",
+    "production": "--rounds 1 --seconds 1 --warm 1 --rate 9",
     "ordinary": "--rounds 1 --searches 2 --seconds 1 --warm 1 --rate 9",
     "single": "--rounds 1 --warm 0 --records 9 --paced 9",
     "cluster": "--rounds 1 --warm 0 --records 9 --paced 9",
@@ -119,6 +121,20 @@ def test_the_ordinary_load_gives_up_and_notices_a_foreign_record(session, test_r
             load.turn(10_000, 0.2, behind_s=600)
 
 
+@pytest.mark.build("release", "ordinary_load")
+@pytest.mark.parametrize("library", [ordinary.RDKAFKA,
+                                     pytest.param(ordinary.JAVA, marks=[pytest.mark.kafka, pytest.mark.slow])])
+def test_the_production_load_is_compressed_and_gets_a_cluster_with_tls(session, test_runner, library):
+    session.options.warm, session.clients.jars = 0.01, test_runner.kafka
+    session.shared_servers(ordinary.NODES, FLUXMQ)
+    with ordinary.warm_loads(session, library, 100, ordinary.PRODUCTION) as (load,):
+        assert load.turn(100, 0.2, behind_s=600)["kept_up"]
+        assert load.server.first.tls and load.topic.size == 4000 * load.server.records_checked
+        with load.server.first.connect() as conn:
+            (stored,) = wire.fetch(conn, [(load.topic.name, [(0, 0)])], partition_bytes=1)
+        assert 1200 < len(stored.records) < 2800  # the first batch, which has one record
+
+
 @pytest.mark.build("release", "floor", "fetch_load", "produce_load")
 def test_a_consumer_can_follow_the_floor(session):
     (floor,) = session.single_nodes(FLOOR)
@@ -140,18 +156,54 @@ def test_the_search_finds_only_a_rate_that_holds():
         assert limit / 5 <= searched(10**9, limit) <= limit
 
 
-def test_the_headline_shows_a_warmed_kafka_however_it_fared():
-    def headline(warm):
-        line = replace(results.load(results.PUBLISHED)["tail"], options={"warm": warm, "seconds": 10, "rate": 2000})
-        run = {name: replace(line, cases=cases) for name in ordinary.LINES}
-        return " ".join(tables.block("headline", run).split())
+@pytest.mark.parametrize("name", ["production-librdkafka", "ordinary-librdkafka"])
+def test_the_headline_shows_a_warmed_kafka_however_it_fared(name):
+    def text(warm):
+        line = replace(results.load(results.PUBLISHED)["tail"], options={"warm": warm, "rate": 2000}, cases=cases)
+        return " ".join(publish.block("readme", {name: line}).split())
 
-    cases = {FLUXMQ: [{"p50": 1.11, "highest_rate": 8000}],
-             KAFKA: [{"p50": 777, "highest_rate": 0, "kept_up": 0, "compiler_share": 0.3}]}
-    for expected in ("| 1.11 | 777 | 1 × 10 s |", "| 8,000 | None |", "120 s", "30 %", "Kafka fell behind"):
-        assert expected in headline(120)
-    assert "777" not in headline(60)
-    assert Target("highest_rate", KAFKA, 5, is_minimum=True).verdict(cases) == MET
+    cpu = {"cpu_per_mb": 200, "cpu_per_record": 200}
+    cases = {FLUXMQ: [cpu | {"p99": 1.11}], KAFKA: [cpu | {"p99": 777, "kept_up": 0, "compiler_share": 0.3}]}
+    for expected in ("| 200 / 1.11 | 200 / 777 |", "120 s", "30 %", "Kafka fell behind"):
+        assert expected in text(120)
+    assert "777" not in text(60)
+
+
+def test_kafkas_highest_rate_is_judged_but_not_published():
+    for rate in (0, 777):
+        cases = {FLUXMQ: [{"highest_rate": 8000}], KAFKA: [{"highest_rate": rate}]}
+        line = replace(results.load(results.PUBLISHED)["ordinary-highest"], cases=cases)
+        text = publish.block("ordinary-highest", {"ordinary-highest": line})
+        assert "8,000" in text and KAFKA not in text
+        assert Target("highest_rate", KAFKA, 5, is_minimum=True).verdict(cases) == MET
+
+
+def test_the_set_headline_has_the_lines_of_the_manual_and_its_own_options(parse):
+    assert {figure.line for row in headline.ROWS for figure in row.figures} == HEADLINE.keys()
+    assert all(own.keys() <= {"alone", *LINES[name].options} for name, own in HEADLINE.items())
+    for words, trials in (("failover", 20), ("headline", 5), ("headline --trials 7", 7)):
+        assert command_line.of_line(parse(words), "failover-kill").trials == trials
+
+
+@pytest.mark.parametrize("origin", ["version", "machine"])
+def test_publish_mixes_no_origins_in_the_headline(origin, tmp_path, monkeypatch):
+    def published(*names, flags=()):
+        run = tmp_path / f"{len(names)}-{names[0]}.json"
+        results.merge_into(run, {name: replace(before[name], **{origin: "the newer"}) for name in names})
+        return publish.main([str(run), *flags]) == 0
+
+    stored, page = results.load(results.PUBLISHED), tmp_path / "page.md"
+    page.write_text("<!-- bench:headline -->\n<!-- /bench -->")
+    monkeypatch.setattr(results, "PUBLISHED", tmp_path / "published.json")
+    monkeypatch.setattr(publish, "PAGES", [page])
+    monkeypatch.setattr(publish, "draw", lambda *_: None)
+    lines = ["scale-start", "scale-idle", "lab"]
+    before = {name: replace(stored[name], version="older", machine="older") for name in [*lines, "tail"]}
+    results.merge_into(results.PUBLISHED, before)
+    assert not published("lab", "tail") and results.load(results.PUBLISHED) == before
+    assert published("tail") and "fluxmq lab" in page.read_text()
+    assert published("lab", flags=["--partial"]) and "fluxmq lab" not in page.read_text()
+    assert published(*lines) and "fluxmq lab" in page.read_text() and "the newer" in page.read_text()
 
 
 def test_against_another_binary():
@@ -186,10 +238,11 @@ def test_fairness():
         ("ran fewer rounds", [{"p50": 7.77, "compiler_share": 0}], False),
         ("may not be warm", [{"p50": 7.77}] * 3, False),
     ):
-        run = {"tail": replace(tail, cases={FLUXMQ: [{"p50": 1.11}] * 3, KAFKA: rounds})}
-        for block in ("headline", "tail"):
-            text = tables.block(block, run)
-            is_right = "1.11" in text and ("77" in text) == is_shown
+        ours, theirs = [{"p50": 1.11, "p99": 1.11}] * 3, [figures | {"p99": 7.77} for figures in rounds]
+        run = {"compaction-latency": replace(tail, cases={FLUXMQ: ours, f"{FLUXMQ} alone": ours, KAFKA: theirs})}
+        for block in ("headline", "compaction-latency"):
+            text = publish.block(block, run)
+            is_right = "1.11" in text and ("7.77" in text) == is_shown
             checks.check(is_right, f"the {block} table {'shows' if is_shown else 'omits'} a Kafka that {what}", text)
 
 
@@ -197,7 +250,7 @@ def test_only_a_warm_mirror_maker_is_published():
     line = results.load(results.PUBLISHED)["tail"]
     for share, is_shown in ((0.05, True), (0.2, False)):
         cases = {FLUXMQ: [{"cpu_per_gb": 1.11}], MIRROR_MAKER: [{"cpu_per_gb": 7.77, "compiler_share": share}]}
-        text = tables.block("links-cpu", {"links-cpu": replace(line, cases=cases)})
+        text = publish.block("links-cpu", {"links-cpu": replace(line, cases=cases)})
         assert "1.11" in text and ("7.77" in text) == is_shown
 
 
@@ -218,8 +271,8 @@ def test_a_partial_run_replaces_only_its_valid_lines(tmp_path):
     run = {"tail": newer, "small": replace(before["small"], cases={}, error="records were lost")}
     after = results.merge_into(tmp_path / "results.json", publish.worth_keeping(run))
     assert after == before | {"tail": newer}
-    assert "(version 9.9.9)" in tables.block("tail", after)
-    assert "another machine" in " ".join(tables.block("setup", after).split())
+    assert "| abc |" in publish.block("tail", after)
+    assert "another machine" in " ".join(publish.block("setup", after).split())
 
 
 def test_a_name_selects_its_lines_and_takes_their_flags(parse):
