@@ -272,8 +272,9 @@ static bool refuse_key(const char *key, struct errmsg *why)
         if (strcmp(key, instead[i][0]) == 0)
             nearest = (struct nearest){.found = true, .best = str_from(instead[i][1])};
     errmsg_set(why, "%s is not a setting of the connection%s", key,
-               nearest.found ? nearest_hint(&nearest)
-                             : "; docs/operate/connecting.md lists those, and --help the options");
+               nearest.found
+                   ? nearest_hint(&nearest)
+                   : "; docs/reference/command-details.md lists those, and --help the options");
     return false;
 }
 

@@ -1,8 +1,9 @@
-"""Rewrites the generated tables of the manual from what the binary reports. `./dev docs` runs it."""
+"""Rewrites the generated tables of the manual from the binary and its sources. `./dev docs` runs it."""
 
 import argparse
 import re
 
+from tests.docs.code_tables import CODE_TABLES
 from tests.docs.command_reference import command_reference
 from tests.docs.product import ROOT, ask
 
@@ -30,13 +31,28 @@ TABLES = [
 ]
 
 
+def split_at_table(text, name):
+    """Returns the text before a generated table, the table, and the text after it."""
+    begin, end = f"<!-- begin generated {name}: run ./dev docs -->", f"<!-- end generated {name} -->"
+    head, rest = text.split(begin)
+    table, tail = rest.split(end)
+    return head + begin + "\n\n", table, "\n\n" + end + tail
+
+
+def pages_of_code_tables():
+    pages = {table.page: (ROOT / table.page).read_text() for table in CODE_TABLES}
+    for table in CODE_TABLES:
+        head, old, tail = split_at_table(pages[table.page], table.name)
+        pages[table.page] = head + "\n".join(table.rows(old)) + tail
+    return pages
+
+
 def current_pages(product):
     """Yields each page that has a generated table, with the text that it should have."""
     for page, name, table in TABLES:
-        begin, end = f"<!-- begin generated {name}: run ./dev docs -->", f"<!-- end generated {name} -->"
-        head, rest = (ROOT / page).read_text().split(begin)
-        _, tail = rest.split(end)
-        yield page, "\n".join([head + begin, "", *table(product), "", end + tail])
+        head, _, tail = split_at_table((ROOT / page).read_text(), name)
+        yield page, head + "\n".join(table(product)) + tail
+    yield from pages_of_code_tables().items()
 
 
 def main():

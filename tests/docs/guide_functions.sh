@@ -63,3 +63,32 @@ hosts() {
     } >"$GUIDE/hosts"
     mount --bind "$GUIDE/hosts" /etc/hosts
 }
+
+# start_node ID: starts a node of a cluster whose first voter is node 1. Its ports are 9092 and 9093, plus 100 for each
+# further id, and its directory is data-ID.
+pids=()
+start_node() {
+    local port=$((8992 + 100 * $1))
+    cat >"$1.properties" <<TEXT
+process.roles=broker,controller
+node.id=$1
+controller.quorum.voters=1@127.0.0.1:9093
+controller.listener.names=CONTROLLER
+listeners=PLAINTEXT://127.0.0.1:$port,CONTROLLER://127.0.0.1:$((port + 1))
+log.dirs=$PWD/data-$1
+cluster.secret=the-secret-of-this-guide
+# A busy machine must not fence a node between two commands.
+broker.session.timeout.ms=30000
+TEXT
+    fluxmq server --config "$1.properties" --metrics-port "964$1" >>"$1.log" 2>&1 &
+    pids[$1]=$!
+}
+
+# stop_node ID
+stop_node() {
+    kill "${pids[$1]}"
+    wait "${pids[$1]}"
+}
+
+# status_says PATTERN: the report matches this basic regular expression, which may span lines.
+status_says() { { fluxmq status || true; } | grep -z "$1"; }

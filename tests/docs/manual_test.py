@@ -13,6 +13,9 @@ import os
 import re
 import subprocess
 
+import pytest
+
+from tests.docs.code_tables import CodeTable, UnexplainedError
 from tests.docs.generate import current_pages
 from tests.docs.product import ROOT, ask
 from tests.support.harness import checks
@@ -235,3 +238,13 @@ def test_the_users_pages_stand_alone():
     found = list(manual_faults({name: (ROOT / name).read_text() for name in files if name.endswith(".md")}))
     checks.check(not found, f"the users' pages link only to each other, and {INDEX} links to each",
                  "".join(f"\n    {line}" for line in found))
+
+
+def test_a_table_follows_the_code_and_keeps_its_explanations():
+    facts = {"a": ("0",), "b": ("1",), "c": ("0",)}
+    table = CodeTable("page", "kinds", ("Kind", "Code", "Text"), lambda: facts)
+    old = "| Kind | Code | Text |\n| --- | --- | --- |\n| a, b, c | 0 | Wait. |\n| gone | 1 | Stop. |"
+    assert table.rows(old)[2:] == ["| a, c | 0 | Wait. |", "| b | 1 | Wait. |"]
+    facts["new"] = ("1",)
+    with pytest.raises(UnexplainedError, match="explains new"):
+        table.rows(old)

@@ -1,4 +1,4 @@
-"""`fluxmq events`: its merge, its notes, its rights and --follow (docs/operate/events.md)."""
+"""`fluxmq events`: its merge, its notes, its rights and --follow (docs/reference/events.md)."""
 
 import contextlib
 import glob
@@ -58,7 +58,7 @@ def following(t, **streams):
 def test_the_manual_has_every_kind():
     header = (ROOT / "broker/events/event.h").read_text()
     kinds = re.findall(r"EVENT_(\w+),", header[header.index("enum event_kind {"):header.index("EVENT_KIND_COUNT")])
-    page = (ROOT / "docs/operate/events.md").read_text()
+    page = (ROOT / "docs/reference/events.md").read_text()
     assert kinds and [kind for kind in kinds if f"`{kind.lower()}`" not in page] == []
 
 

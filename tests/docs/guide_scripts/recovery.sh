@@ -2,7 +2,6 @@
 # page: docs/operate/recovery.md
 #
 # Node 1 is the only voter. Node 3 is elected with 400 of the 1,000 records that node 2 has.
-pids=()
 
 # These need a lost quorum. tests/cluster/operations/disaster_test.py takes such steps.
 skip a-majority-of-the-voters-is-lost.{1,2} all-voters-are-lost.{1,2,3} after-the-recovery.1 \
@@ -10,27 +9,6 @@ skip a-majority-of-the-voters-is-lost.{1,2} all-voters-are-lost.{1,2,3} after-th
 # These need a bucket. The tests in tests/cluster/tier/ take such steps.
 skip rehearse-a-restore.1 claim-the-prefix.1 restore-topics-from-the-bucket.{1,2} restore-a-topic-that-was-adopted.1
 
-start_node() { # start_node ID
-    local port=$((8992 + 100 * $1))
-    cat >"$1.properties" <<TEXT
-process.roles=broker,controller
-node.id=$1
-controller.quorum.voters=1@127.0.0.1:9093
-controller.listener.names=CONTROLLER
-listeners=PLAINTEXT://127.0.0.1:$port,CONTROLLER://127.0.0.1:$((port + 1))
-log.dirs=$PWD/data-$1
-cluster.secret=the-secret-of-this-guide
-TEXT
-    fluxmq server --config "$1.properties" --metrics-port "964$1" >>"$1.log" 2>&1 &
-    pids[$1]=$!
-}
-
-stop_node() { # stop_node ID
-    kill "${pids[$1]}"
-    wait "${pids[$1]}"
-}
-
-status_says() { { fluxmq status || true; } | grep -z "$1"; }
 has_lost_records() { [ "$(jq -r .value orders.jsonl)" = "$(seq 401 1000)" ] || fail "the export is wrong"; }
 
 for id in 1 2 3; do start_node "$id"; done

@@ -55,7 +55,8 @@ static const struct subject working_subjects[] = {
     {"Storage", "See [Disks](../operate/disks.md).",
      "log.dir*,cordoned.log.dirs,alter.log.dirs.*,replica.alter.log.dirs.*,metadata.log.dir,adopt."
      "log.dirs,num.recovery.*,log.flush.*"},
-    {"Topic policy", "See [Topic policy](../operate/topic-policy.md).", "topic.policy.*"},
+    {"Topic policy", "See [Topic policy](../operate/commands.md#set-a-topic-policy).",
+     "topic.policy.*"},
     {"Creating and deleting topics", "These keys apply to all topics.",
      "auto.create.*,delete.topic.*,num.partitions,default.replication.factor"},
     {"Defaults for topics",
@@ -248,8 +249,8 @@ static void write_risks_of(FILE *out, const char *owner, const struct config_key
 static void write_risks(FILE *out)
 {
     fputs("\n## Keys that can delete records\n\n"
-          "These changes [need a confirmation](../operate/topics-and-groups.md#changes-that-can-"
-          "delete-records).\nSo does deleting the key, if its default could be such a value.\n\n"
+          "These changes [need a confirmation](plans.md#when-the-command-asks).\n"
+          "So does deleting the key, if its default could be such a value.\n\n"
           "| Key | Of a | Change | `fluxmq config` asks |\n| --- | --- | --- | --- |\n",
           out);
     write_risks_of(out, "topic", config_topic_keys, config_topic_key_count);
