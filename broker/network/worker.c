@@ -169,6 +169,7 @@ static void on_tick(struct loop_timer *t)
         return;
     }
     conn_check_idle(w, now_ns);
+    decompressor_spares_clear(&w->pool_decompressors);
     if (w->index == 0) {
         struct image *i = worker_image(w);
 
@@ -312,6 +313,7 @@ void worker_free(struct worker *w)
         free(atomic_load(&w->metrics.apis[i]));
     histogram_deinit(&w->metrics.rebalances);
     histogram_deinit(&w->metrics.turns);
+    decompressor_spares_clear(&w->pool_decompressors);
     topic_settings_cache_free(w->topic_settings);
     decompressor_deinit(w->decompressor);
     for (int i = 0; i < service_count(w); i++)

@@ -16,6 +16,7 @@
 #include "protocol/base/list.h"
 #include "protocol/base/stream_batch.h"
 #include "protocol/base/metrics.h"
+#include "protocol/records/decompressor_spares.h"
 #include "raft-meta/image/image.h"
 
 struct api_table;
@@ -129,6 +130,7 @@ struct worker {
     /* Produce's, kept from one request to the next. */
     struct topic_settings_cache *topic_settings;
     struct decompressor *decompressor;
+    struct decompressor_spares pool_decompressors;
     struct coordinator *coordinator; /* of the groups that are this worker's */
     struct topic_searcher *searcher;
     struct txn_coordinator *txns;

@@ -12,7 +12,8 @@
 #define GZIP_WINDOW_BITS   (15 + 16) /* + 16: a gzip header, nothing else */
 #define GZIP_FRAMING_BYTES 18        /* a member's header and trailer */
 
-#define LZ4_FRAME_MAGIC 0x184d2204u /* little endian, as is zstd's */
+#define LZ4_FRAME_MAGIC 0x184d2204u        /* little endian, as is zstd's */
+#define LZ4_BLOCK_BYTES ((size_t)64 << 10) /* of the Java client and librdkafka */
 
 /* What a worker's context may keep between inputs: the window of zstd's usual levels fits. */
 #define ZSTD_KEPT_BYTES_MAX   ((size_t)4 << 20)
@@ -238,6 +239,9 @@ static enum err read_gzip(struct decompressor *d, uint8_t *out, size_t size, siz
 
 static enum err read_lz4(struct decompressor *d, uint8_t *out, size_t size, size_t *got)
 {
+    /* If less than a block's space is left, the library decodes into its own buffer and copies. */
+    if (size > LZ4_BLOCK_BYTES)
+        size -= size % LZ4_BLOCK_BYTES;
     while (d->frame_open && *got == 0) {
         size_t used = d->in_left;
         *got = size;

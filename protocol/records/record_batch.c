@@ -145,7 +145,8 @@ enum err record_batch_next(struct record_batch_iterator *it, struct record_batch
  * compressed one it is a piece of the output, refilled as it is used up; it grows only to hold a
  * record that is asked for whole, and then only as its bytes arrive. */
 
-#define WINDOW_BYTES_FIRST ((size_t)16 << 10)
+/* A block of lz4 fits behind the rest of a record, so it is decoded in place (compress.c). */
+#define WINDOW_BYTES_FIRST ((size_t)80 << 10)
 
 enum err record_iterator_init(struct record_iterator *it, const struct record_batch *b,
                               enum record_iterator_mode mode, struct decompressor *scratch,

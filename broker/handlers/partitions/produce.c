@@ -471,8 +471,10 @@ static bool is_transactional(const struct append *a, struct record_batch *b)
 static void validate_on_pool(struct request *r)
 {
     struct produce *s = produce_of(r);
+    struct decompressor *scratch = decompressor_spares_take(&r->worker->pool_decompressors);
 
-    validate(&s->appends[s->next], NULL, 0);
+    validate(&s->appends[s->next], scratch, 0);
+    decompressor_spares_put(&r->worker->pool_decompressors, scratch);
 }
 
 static void check_leader_later(struct request *r, void (*look)(struct request *r))

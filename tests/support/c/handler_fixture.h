@@ -530,6 +530,7 @@ static int fixture_teardown(void **state)
     topic_settings_cache_free(f->worker.topic_settings);
     decompressor_deinit(f->worker.decompressor);
     free(f->worker.decompressor);
+    decompressor_spares_clear(&f->worker.pool_decompressors);
     test_env_deinit(&f->t);
     free(f);
     return 0;

@@ -197,6 +197,7 @@ static void large_compressed_batches_go_to_the_pool(void **state)
     produce(f);
     expect_end(f, SENT);
     assert_int_equal(f->pool_jobs, 1);
+    assert_non_null(atomic_load(&f->worker.pool_decompressors.slots[0])); /* for the next job */
     assert_int_equal(answer(f, 0)->base_offset, 100);
     assert_int_equal(answer(f, 1)->base_offset, 100);
 }

@@ -9,6 +9,8 @@
 #include <zstd.h>
 #include <cmocka.h>
 
+#include "protocol/records/decompressor_spares.h"
+
 #define LIMIT ((size_t)8 << 20)
 
 static const int codecs[] = {COMPRESSION_NONE, COMPRESSION_GZIP, COMPRESSION_SNAPPY,
@@ -494,6 +496,55 @@ static void bombs_stop_at_the_limit(void **state)
     free(zeros);
 }
 
+/* A part of a block would go through the library's own buffer. */
+static void lz4_is_read_in_whole_blocks(void **state)
+{
+    enum { BLOCK = 64 << 10, SIZE = 3 * BLOCK };
+    uint8_t *text = sample(SIZE);
+    struct decompressor d;
+    struct iobuf *packed;
+    size_t got;
+    (void)state;
+
+    assert_int_equal(compress_all(COMPRESSION_LZ4, 1, text, SIZE, &packed), ERR_NONE);
+    decompressor_init(&d);
+    assert_int_equal(decompressor_start(&d, COMPRESSION_LZ4, packed->ptr, packed->len, LIMIT),
+                     ERR_NONE);
+    assert_int_equal(decompressor_read(&d, text, SIZE - 1, &got), ERR_NONE);
+    assert_int_equal(got, SIZE - BLOCK);
+    decompressor_deinit(&d);
+    iobuf_unref(packed);
+    free(text);
+}
+
+/* Takes one decompressor more than there are spares. Returns how many had a context already. */
+static int use_spares(struct decompressor_spares *spares)
+{
+    struct decompressor *taken[DECOMPRESSOR_SPARES_MAX + 1];
+    int reused = 0;
+
+    for (size_t i = 0; i < ARRAY_COUNT(taken); i++) {
+        taken[i] = decompressor_spares_take(spares);
+        reused += taken[i]->zstd != NULL;
+        assert_int_equal(decompressor_start(taken[i], COMPRESSION_ZSTD, NULL, 0, LIMIT), ERR_NONE);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(taken); i++)
+        decompressor_spares_put(spares, taken[i]);
+    return reused;
+}
+
+static void spares_keep_their_contexts_until_they_are_cleared(void **state)
+{
+    static struct decompressor_spares spares;
+    (void)state;
+
+    assert_int_equal(use_spares(&spares), 0);
+    assert_int_equal(use_spares(&spares), DECOMPRESSOR_SPARES_MAX);
+    decompressor_spares_clear(&spares);
+    assert_int_equal(use_spares(&spares), 0);
+    decompressor_spares_clear(&spares);
+}
+
 static void unknown_codecs_are_unsupported(void **state)
 {
     struct decompressor d;
@@ -534,6 +585,8 @@ int main(void)
         cmocka_unit_test(linked_lz4_blocks_are_refused),
         cmocka_unit_test(zstd_with_the_largest_window_is_read),
         cmocka_unit_test(bombs_stop_at_the_limit),
+        cmocka_unit_test(lz4_is_read_in_whole_blocks),
+        cmocka_unit_test(spares_keep_their_contexts_until_they_are_cleared),
         cmocka_unit_test(unknown_codecs_are_unsupported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

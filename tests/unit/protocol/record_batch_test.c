@@ -580,19 +580,20 @@ static void wrong_offset_deltas_are_put_right(void **state)
 /* Data behind the last record is also seen when that record ends just where the window does. */
 static void hidden_records_are_refused(void **state)
 {
-    enum { WINDOW = 16384, VALUE = WINDOW - 11 };
-    char *value = malloc(VALUE + 1);
+    enum { WINDOW = 80 << 10, BLOCKS = 64 << 10, FRAMING = 11 };
+    char *value = malloc(WINDOW);
     (void)state;
 
-    memset(value, 'v', VALUE);
-    value[VALUE] = '\0';
     for (int codec = 0; codec < 5; codec++) {
+        size_t filled = codec == COMPRESSION_LZ4 || codec == COMPRESSION_SNAPPY ? BLOCKS : WINDOW;
+        memset(value, 'v', WINDOW);
+        value[filled - FRAMING] = '\0';
         struct record_batch_builder builder;
         struct record_verdict v;
         record_batch_builder_init(&builder, 0);
         builder.codec = codec;
         record_batch_builder_add(&builder, NOW, BYTES_NULL, text(value), NULL, 0);
-        assert_int_equal(builder.records_size, WINDOW);
+        assert_int_equal(builder.records_size, filled);
         record_batch_builder_add(&builder, NOW, BYTES_NULL, text("hidden"), NULL, 0);
         struct sample s = finish(&builder);
         assert_int_equal(validate(&s, &v), ERR_NONE);
