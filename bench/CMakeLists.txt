@@ -12,7 +12,7 @@ endforeach()
 add_executable(plan_load load/plan_load.c)
 target_link_libraries(plan_load PRIVATE bench_client fluxmq_broker)
 
-add_executable(floor floor/floor.c floor/floor_log.c floor/floor_requests.c)
+add_executable(floor floor/floor.c floor/floor_codecs.c floor/floor_log.c floor/floor_requests.c)
 target_link_libraries(floor PRIVATE bench_client)
 
 # These are built only on request, so that a plain build does not need librdkafka.

@@ -2,10 +2,11 @@
  *
  *   floor PORT DIRECTORY
  *
- * It checks each batch's CRC and appends it. It does not look at the records, and has no segments,
- * index files, replicas, quotas or metrics. One thread reads from every connection that is ready,
- * syncs once if a topic needs it, and then sends the responses. It blocks while it sends, so it is
- * only for the benchmark's own clients, and it listens only on loopback.
+ * It checks each batch's CRC, decompresses it and appends it as it came. It does not look at the
+ * records, and has no segments, index files, replicas, quotas or metrics. One thread reads from
+ * every connection that is ready, syncs once if a topic needs it, and then sends the responses. It
+ * blocks while it sends, so it is only for the benchmark's own clients, and it listens only on
+ * loopback.
  */
 #include <netinet/in.h>
 #include <netinet/tcp.h>

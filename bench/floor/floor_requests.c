@@ -33,7 +33,8 @@ static void append(struct floor *f, struct floor_log *log, struct records record
         out->error_code = ERR_UNKNOWN_TOPIC_OR_PARTITION;
     } else if (records.len < 0 ||
                record_batch_parse(records.ptr, (size_t)records.len, &batch) != ERR_NONE ||
-               batch.size_bytes != records.len || !record_batch_crc_ok(&batch)) {
+               batch.size_bytes != records.len || !record_batch_crc_ok(&batch) ||
+               !floor_codecs_decompress(&f->codecs, &batch)) {
         out->error_code = ERR_CORRUPT_MESSAGE;
     } else {
         out->base_offset = floor_log_append(log, &batch);

@@ -1,11 +1,12 @@
 /* bench/floor/floor_requests.h -- the few Kafka requests that the floor answers.
  *
- * Produce checks the CRC and appends. Fetch never waits and has no sessions. ApiVersions, Metadata,
- * CreateTopics and DeleteTopics do just enough for a client to get that far.
+ * Produce checks the CRC, decompresses and appends. Fetch never waits and has no sessions.
+ * ApiVersions, Metadata, CreateTopics and DeleteTopics do just enough for a client to get that far.
  */
 #ifndef FLUXMQ_BENCH_FLOOR_REQUESTS_H
 #define FLUXMQ_BENCH_FLOOR_REQUESTS_H
 
+#include "bench/floor/floor_codecs.h"
 #include "bench/floor/floor_log.h"
 #include "protocol/base/arena.h"
 
@@ -24,6 +25,7 @@ struct floor {
     struct floor_topic topics[FLOOR_TOPICS_MAX];
     bool needs_sync;
     struct arena arena;
+    struct floor_codecs codecs;
 };
 
 /* A part of a log in a response. Its iobuf has no pointer, and `file_offset` is its position. */

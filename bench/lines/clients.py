@@ -7,7 +7,7 @@ from functools import partial
 
 from bench.runner import machine
 from bench.runner.clients import Failed, Report, output_of
-from bench.runner.figures import FLUXMQ, KAFKA, Cases, Figures, case_name
+from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, Cases, Figures, case_name
 from bench.runner.line import Line
 from bench.runner.servers import Server, Topic
 from bench.runner.session import Parts, Session, figures_of, latency_of, turns_of
@@ -67,7 +67,8 @@ def rdkafka_throughput(session: Session, nodes: int) -> Cases:
 
     settings = ["all"] if nodes == 1 else ["1", "all"]
     variants = {f"{name}, `acks={acks}`": (*size, acks) for name, size in SIZES.items() for acks in settings}
-    return session.in_turns(turns_of(session.shared_servers(nodes, FLUXMQ, KAFKA), variants, case))
+    kinds = [FLUXMQ, KAFKA, FLOOR] if nodes == 1 else [FLUXMQ, KAFKA]
+    return session.in_turns(turns_of(session.shared_servers(nodes, *kinds), variants, case))
 
 
 def java_throughput(session: Session) -> Cases:
@@ -129,7 +130,8 @@ PACES = "librdkafka sends 1,000 records of 100 B per second with `linger.ms=0`, 
 SINGLE = {
     "single-librdkafka": Line(
         "librdkafka", FILLS,
-        partial(rdkafka_throughput, nodes=1), TIMED | {"records": 16_000_000}, RATES, AHEAD, shared_nodes=1),
+        partial(rdkafka_throughput, nodes=1), TIMED | {"records": 16_000_000}, RATES,
+        [*AHEAD, Target("cpu_per_record", FLOOR, 1.2, variant="1 KB")], shared_nodes=1),
     "single-java": Line("Java", FILLS, java_throughput, TIMED | {"records": 4_000_000}, RATES, AHEAD, shared_nodes=1),
     "single-latency": Line(
         "One replica", PACES,

@@ -28,10 +28,18 @@ def large(what: str, shape: dict[str, int], is_warm: bool) -> Line:
         [KAFKAS_RATE, Target("cpu_per_gb", FLOOR, 1.3), Target("cpu_per_gb", KAFKA, 1)])
 
 
-def four_producers(what: str, load: java.Workload) -> Line:
+def compressed(name: str, codec: int) -> Line:
+    return shared(
+        f"Produce JSON with {name}",
+        "The producer has five requests in flight, with `acks=1`. Sizes and rates count bytes before compression.",
+        partial(produce.compressed, codec=codec), LONG, BY_BYTES,
+        [KAFKAS_RATE, Target("cpu_per_gb", FLOOR, 1.3), Target("cpu_per_gb", KAFKA, 1)])
+
+
+def four_producers(what: str, load: java.Workload, *more: Target) -> Line:
     return shared(
         f"Four Java producers, {what}", JAVA, partial(java.compared, load=load), LONG, BY_RECORDS,
-        [KAFKAS_RATE])
+        [KAFKAS_RATE, *more])
 
 
 def sustained(what: str, load: java.Workload, target: Target) -> Line:
@@ -45,6 +53,8 @@ LINES = {
     "16k-untouched": large("requests of 16 KB", produce.REQUESTS_16K, is_warm=False),
     "1m": large("1 KB records in requests of 1 MB", produce.REQUESTS_1M, is_warm=True),
     "1m-untouched": large("requests of 1 MB", produce.REQUESTS_1M, is_warm=False),
+    "lz4": compressed("lz4", produce.LZ4),
+    "zstd": compressed("zstd", produce.ZSTD),
     "small": shared(
         "Produce one 100 B record per request, on 64 connections",
         "Each of the 64 connections has one request in flight, with `acks=1`.",
@@ -68,7 +78,7 @@ LINES = {
         "One producer with `flush.messages=1`", FLUSHED,
         partial(produce.flushed, producers=1), LONG, BY_RECORDS, [KAFKAS_RATE, Target("device_kb", FLOOR, 1.5)]),
     "java": four_producers(JSON, java.JSON),
-    "java-lz4": four_producers(LZ4, java.LZ4),
+    "java-lz4": four_producers(LZ4, java.LZ4, Target("cpu_per_record", FLOOR, 1.3)),
     "minute": sustained("740 B", java.JSON, Target("rate", FLOOR, 0.9, is_minimum=True)),
     "minute-lz4": sustained("100 B with lz4", java.LZ4, Target("rate", None, 1_000_000, is_minimum=True)),
     "io-uring": Line(

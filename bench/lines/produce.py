@@ -10,11 +10,15 @@ from bench.runner import machine
 from bench.runner.clients import Failed
 from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.servers import Server, Topic
-from bench.runner.session import PROMPT_DELETION, Parts, Session, figures_of, latency_of
+from bench.runner.session import PROMPT_DELETION, Parts, Session, figures_of, latency_of, turns_of
 
 WITHOUT_URING = "fluxmq without io_uring"
 REQUESTS_16K = {"size": 100, "batch": 150, "depth": 5}
 REQUESTS_1M = {"size": 1024, "batch": 900, "depth": 5}
+LZ4, ZSTD = 3, 4
+JSON_BATCHES = {"16 KB": {"size": 250, "batch": 64}, "80 KB": {"size": 4000, "batch": 20},
+                "1 MB": {"size": 1000, "batch": 1000}}
+COMPRESSED_MB_PER_S = 400  # about what the log grows by
 TOPIC_MB = 5000  # After this much, a turn with large requests goes on in a new topic.
 REPORTING_S = 2.5  # Linux reports a free page to the host of a virtual machine within about this time.
 
@@ -37,6 +41,18 @@ def large_requests(session: Session, shape: dict[str, int], is_warm: bool) -> Ca
     mb_per_s = {server.name: 500.0 for server in servers}  # The last rate says how much memory to touch.
     # The line with warm memory comes first and has the same requests, so a JVM has seen them.
     return session.in_turns({server.name: partial(case, server) for server in servers}, warm_up=is_warm)
+
+
+def compressed(session: Session, codec: int) -> Cases:
+    def case(server: Server, shape: dict[str, int], seconds: float) -> Figures:
+        seconds = min(seconds, session.options.seconds)  # This bounds the log during a warm-up.
+        warm = machine.warm_memory(int(1e6 * COMPRESSED_MB_PER_S * seconds))
+        with server.topic() as topic, warm, server.cost() as cost:
+            report = server.produce(topic, seconds, codec=codec, depth=5, **shape)
+        return figures_of(report, cost)
+
+    variants = {f"batches of {name}": shape for name, shape in JSON_BATCHES.items()}
+    return session.in_turns(turns_of(session.single_nodes(FLUXMQ, KAFKA, FLOOR), variants, case))
 
 
 def one_record_each(server: Server, seconds: float) -> Figures:

@@ -12,11 +12,12 @@
  *                  many are in flight, and its latency counts from that time.
  *   ms=1000        stops sending after this time
  *   mb=0           stops sending after this many MB of values, if it is not 0
+ *   codec=0        Kafka's number of the codec. If it is not 0, the values are JSON text.
  *   values=HEX,HEX...  the records take these values in turn, instead of random ones of `size`
  *   schema_header=HEX  each record has this value in the header __value_schema_id
  *
- * Without `values`, the first value of each batch begins with the time at which it was due and with
- * a serial number.
+ * Without `values` and `codec`, the first value of each batch begins with the time at which it was
+ * due and with a serial number.
  * Prints one JSON object, which has the digest (digest.h) of the acknowledged records.
  */
 #include <inttypes.h>
@@ -60,13 +61,14 @@ struct connection {
 };
 
 struct load {
-    int64_t size, batch, connections, partitions, depth, acks, rate, ms, mb;
+    int64_t size, batch, connections, partitions, depth, acks, rate, ms, mb, codec;
     const char *values, *schema_header; /* NULL if they are not given */
-    int64_t first_size, batch_bytes;    /* of the values of a batch */
+    int64_t batch_bytes;                /* of the values of a batch */
     struct request *requests;           /* one for each partition */
     struct connection *conns;
     /* Over all records but the first: the sum of the value factors, and of factor * index. */
     uint64_t factors, indexed_factors;
+    uint64_t first_factor; /* of the first record, unless that is stamped */
     uint64_t began_us, sent, answered, digest;
     struct latencies latencies;
     struct arena arena;
@@ -85,6 +87,29 @@ static struct bytes take_hex(struct load *l, const char **hex)
     return (struct bytes){bytes, (int32_t)(digits / 2)};
 }
 
+static uint32_t next_random(uint64_t *noise)
+{
+    *noise = *noise * UINT64_C(6364136223846793005) + 1;
+    return (uint32_t)(*noise >> 32);
+}
+
+/* Events of a shop, cut off at `size`. lz4 shrinks them to about a third, and zstd to a fifth. */
+static void fill_with_json(uint8_t *value, size_t size, uint64_t *noise)
+{
+    static const char *const states[] = {"open", "paid", "shipped", "returned"};
+    char item[256];
+
+    for (size_t at = 0; at < size; at += strlen(item)) {
+        uint32_t order = next_random(noise), user = next_random(noise), r = next_random(noise);
+
+        snprintf(item, sizeof item,
+                 "{\"order\":\"%08x\",\"user\":\"user-%u\",\"time\":\"2026-03-14T09:26:53.%03uZ\","
+                 "\"count\":%u,\"price\":%u.%02u,\"state\":\"%s\"},",
+                 order, user % 1000000, r % 997, r % 9, r % 499, r % 100, states[r >> 30]);
+        memcpy(value + at, item, MIN(strlen(item), size - at));
+    }
+}
+
 static struct iobuf *make_batch(struct load *l)
 {
     struct record_batch_builder builder;
@@ -96,13 +121,16 @@ static struct iobuf *make_batch(struct load *l)
     int64_t now_ms = (int64_t)time(NULL) * 1000;
 
     record_batch_builder_init(&builder, 0);
+    builder.codec = (int)l->codec;
+    if (l->codec == COMPRESSION_LZ4)
+        builder.compression_level = 1; /* By default, clients use the fast compressor. */
     for (int64_t i = 0; i < l->batch; i++) {
         struct bytes value = {random, (int32_t)l->size};
 
-        for (int64_t k = 0; k < l->size; k++) {
-            noise = noise * UINT64_C(6364136223846793005) + 1;
-            random[k] = (uint8_t)(noise >> 56);
-        }
+        for (int64_t k = 0; k < l->size; k++)
+            random[k] = (uint8_t)(next_random(&noise) >> 24);
+        if (l->codec != COMPRESSION_NONE)
+            fill_with_json(random, (size_t)l->size, &noise);
         if (values != NULL) {
             value = take_hex(l, &values);
             values = *values == ',' ? values + 1 : l->values;
@@ -114,7 +142,7 @@ static struct iobuf *make_batch(struct load *l)
             l->factors += value_factor(value.ptr, (size_t)value.len);
             l->indexed_factors += value_factor(value.ptr, (size_t)value.len) * (uint64_t)i;
         } else {
-            l->first_size = value.len;
+            l->first_factor = value_factor(value.ptr, (size_t)value.len);
         }
     }
     if (record_batch_builder_finish(&builder, &batch) != ERR_NONE)
@@ -165,7 +193,8 @@ static struct request make_request(const struct load *l, const char *topic, int3
     }
     ioqueue_deinit(&out);
     r.batch = r.frame + r.frame_size - TRAILING_TAGS - batch->len;
-    r.stamp = r.batch + first_value_position(batch);
+    if (l->values == NULL && l->codec == COMPRESSION_NONE)
+        r.stamp = r.batch + first_value_position(batch);
     return r;
 }
 
@@ -175,7 +204,7 @@ static void send_one(struct load *l, struct connection *c, uint64_t due_us)
 
     if (c->sent - c->answered == IN_FLIGHT_MAX)
         fail("the broker is %d requests behind the rate", IN_FLIGHT_MAX);
-    if (l->values == NULL) {
+    if (r->stamp != NULL) {
         store_be64(r->stamp, due_us);
         store_be64(r->stamp + 8, l->sent);
         store_be32(
@@ -183,8 +212,8 @@ static void send_one(struct load *l, struct connection *c, uint64_t due_us)
             crc32c(0, r->batch + RECORD_BATCH_CRC_START, r->batch_size - RECORD_BATCH_CRC_START));
     }
     l->sent++;
-    c->ring[c->sent++ % IN_FLIGHT_MAX] =
-        (struct in_flight){due_us, value_factor(r->stamp, (size_t)l->first_size)};
+    c->ring[c->sent++ % IN_FLIGHT_MAX] = (struct in_flight){
+        due_us, r->stamp != NULL ? value_factor(r->stamp, (size_t)l->size) : l->first_factor};
     if (send(c->fd, r->frame, r->frame_size, MSG_NOSIGNAL) != (ssize_t)r->frame_size)
         fail("cannot send a request");
 }
@@ -321,6 +350,7 @@ int main(int argc, char **argv)
         {"rate", &l.rate},
         {"ms", &l.ms},
         {"mb", &l.mb},
+        {"codec", &l.codec},
         {NULL, NULL},
     };
     struct iobuf *batch;

@@ -107,6 +107,17 @@ def test_read_back(session):
         checks.check(fails_read_back(floor, fault), f"the read-back notices {what}")
 
 
+@pytest.mark.build("release", "floor", "fetch_load", "produce_load")
+def test_the_floor_decompresses(session):
+    (floor,) = session.single_nodes(FLOOR)
+    for codec in (3, 4):
+        with floor.topic() as topic, floor.first.connect() as conn:
+            floor.produce(topic, 60, mb=1, size=1000, batch=200, codec=codec)
+            only_labelled = wire.encode_batch([(b"key", b"value", [])], attributes=codec)
+            assert wire.produce(conn, topic.name, 0, only_labelled, check=False).error == 2  # CORRUPT_MESSAGE
+    assert floor.records_checked == 2000
+
+
 @pytest.mark.build("release", "ordinary_load")
 @pytest.mark.parametrize("library", [ordinary.RDKAFKA,
                                      pytest.param(ordinary.JAVA, marks=[pytest.mark.kafka, pytest.mark.slow])])
