@@ -3,14 +3,16 @@
 import time
 from collections import deque
 from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
 
-from bench.runner.clients import Failed
-from bench.runner.figures import BASELINE, FLUXMQ, Cases, Figures, case_name
+from bench.runner.clients import Failed, Report
+from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, Cases, Figures, case_name
 from bench.runner.line import Line
 from bench.runner.servers import Server, Topic
 from bench.runner.session import Session, figures_of, latency_of
 from bench.runner.targets import Target
+from tests.support.harness.block_device import CLOUD, Disk, why_not
 from tests.support.harness.sync_watch import fake_syncs
 from tests.support.harness.wire import kafka as wire
 
@@ -81,8 +83,69 @@ def line(title: str, nodes: int, is_modelled: bool) -> Line:
         ["p50", "p99", "rate", "cpu_per_record"], [Target("p50", None, BOUND_MS)] if is_modelled else [])
 
 
+Load = Callable[[Server, Topic, float], Report]
+
+
+def counted(server: Server, topic: Topic, disk: Disk, load: Load, seconds: float) -> Figures:
+    """The counts include what the load has left in the page cache."""
+    disk.sync()
+    disk.reset_counters()
+    with server.cost() as cost:
+        report = load(server, topic, seconds)
+    disk.sync()
+    device = disk.counters()
+    server.read(topic)
+    return figures_of(report, cost) | (latency_of(report) if "p50_us" in report else {}) | {
+        "device_per_byte": device.written_bytes / (report["records"] * VALUE_BYTES),
+        "device_ios": (device.reads + device.writes + device.flushes) / report["records"],
+    }
+
+
+def measure_device(session: Session, fs: str) -> Cases:
+    if reason := why_not(fs):
+        raise Failed(f"cannot make a block device, because {reason}")
+    o = session.options
+
+    def waiting(server: Server, topic: Topic, seconds: float) -> Report:
+        return server.produce(topic, seconds, connections=o.partitions, partitions=o.partitions, acks=-1)
+
+    def paced(server: Server, topic: Topic, seconds: float, rate: int) -> Report:
+        settings = f"ms={round(1000 * seconds)}", f"rate={rate}", "run=1", "enable.idempotence=true"
+        return server.rdkafka("produce", topic, *settings)
+
+    loads: dict[str, Load] = {"a producer for each partition": waiting}
+    loads |= {f"librdkafka, {rate:,} records/s": partial(paced, rate=rate) for rate in (max(o.rate // 20, 1), o.rate)}
+    turns: dict[str, Callable[[float], Figures]] = {}
+    with ExitStack() as stack:
+        for kind in session.kinds(FLUXMQ, KAFKA, BASELINE):
+            disk, server = stack.enter_context(Disk(fs)), session.add(kind)
+            stack.callback(server.first.kill)
+            server.first.log_dirs = [str(disk.path / "data")]
+            server.cluster.start()
+            topic = server.create(o.partitions, FLUSHED)
+            disk.set(**CLOUD)
+            for name, load in loads.items():
+                turns[case_name(kind, name)] = partial(counted, server, topic, disk, load)
+        return session.in_turns(turns)
+
+
+def device_line(name: str) -> Line:
+    return Line(
+        f"Writes to a device with {name}, {{partitions:,}} partitions with `flush.messages=1`",
+        f"Each server has a block device of its own, with {CLOUD['iops']:,} I/Os per second and a latency of "
+        f"{CLOUD['latency_ms']} ms. The values have {VALUE_BYTES} B. Either each partition has a producer that waits "
+        "for each record, or an idempotent librdkafka spreads its records over the partitions. A cache flush counts "
+        "as an I/O.",
+        partial(measure_device, fs=name.lower()),
+        {"rounds": 3, "seconds": 4, "warm": 20, "partitions": 100, "rate": 2000},
+        ["device_per_byte", "device_ios", "rate", "p50"],
+        [Target("device_per_byte", KAFKA, 1), Target("device_ios", KAFKA, 1)])
+
+
 LINES = {
     "flush-slow": line("One node with a slow disk", 1, is_modelled=True),
     "flush-slow-cluster": line("Three replicas on slow disks", 3, is_modelled=True),
     "flush-wide": line("One node", 1, is_modelled=False),
+    "flush-xfs": device_line("XFS"),
+    "flush-ext4": device_line("ext4"),
 }

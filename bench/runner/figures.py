@@ -24,6 +24,8 @@ FIGURES = {
     "rss_mb": "resident MB",
     "pss_mb": "MB with shared pages counted once",
     "device_kb": "KB to the device per record",
+    "device_per_byte": "bytes to the device per byte",
+    "device_ios": "I/Os per record",
     "device_mb_per_s": "MB/s to the device",
     "from_disk": "% read from the disk",
     "reader_mb_per_s": "cold reader's MB/s",
