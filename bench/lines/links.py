@@ -206,7 +206,7 @@ def lag(session: Session) -> Cases:
 # ---- memory ----
 
 BUFFER_BYTES = 64 << 20
-PARTITION_KB_MAX = 8  # as docs/links/README.md states
+PARTITION_KB_MAX = 8  # as docs/deploy/production.md states
 
 
 def memory_of(session: Session, kind: str, source: Server, topics: Sequence[Topic]) -> Figures:

@@ -1,5 +1,5 @@
 /* broker/client/links_json.h -- a link's description as JSON, for the commands, `fluxmq status` and
- * the console. docs/links/README.md has the fields.
+ * the console. docs/reference/link-reports.md has the fields.
  *
  * Thread: any; no state and no I/O. Ownership: the caller owns the results.
  */

@@ -1,7 +1,7 @@
 /* broker/commands/link_check.h -- `fluxmq link check`: what a link would not carry over.
  *
  * It only reads. If a question gets no answer, that is a finding too, so a clean report never rests
- * on something that was not examined. docs/links/check.md lists the checks.
+ * on something that was not examined. docs/reference/link-reports.md lists the checks.
  *
  * Thread: one. Calls block.
  */

@@ -1,5 +1,5 @@
 /* broker/commands/link_copy_back.h -- `fluxmq link copy-back`: produces the records that were
- * written after a promotion into the link's source. docs/links/go-back.md has the rules.
+ * written after a promotion into the link's source. See docs/reference/link-promotion.md.
  */
 #ifndef FLUXMQ_BROKER_COMMANDS_LINK_COPY_BACK_H
 #define FLUXMQ_BROKER_COMMANDS_LINK_COPY_BACK_H

@@ -1,7 +1,7 @@
 /* broker/config/sasl_settings.h -- Kafka's sasl.* keys and JAAS entries, checked and resolved.
  *
  * A broker's properties and a client's properties name the same things, so both are read through a
- * `struct sasl_source`. docs/security/authentication.md has the rules as users see them.
+ * `struct sasl_source`. docs/security/access.md has the rules as users see them.
  *
  * Invariant: a setting that asks for behaviour that fluxmq does not have is refused, never ignored.
  * Ownership: all results lie in the source's arena, or are borrowed from its values.

@@ -1,4 +1,4 @@
-/* broker/security/acl_file.h -- reads the JSON of acl.config.file (docs/security/authorization.md).
+/* broker/security/acl_file.h -- reads the JSON of acl.config.file (docs/security/access.md).
  *
  * The file is stricter than CreateAcls. It refuses an unknown field, and an ACL that could never
  * match, because a typing error in a denial would otherwise leave a resource open.

@@ -1,5 +1,5 @@
 /* broker/security/audit.h -- the audit log: one JSON line for each authentication failure, denial
- * and administrative change (docs/security/audit-log.md).
+ * and administrative change (docs/reference/audit-log.md).
  *
  * Invariants
  *  AU1  Every event is accounted for: the `count` fields of all lines add up to the number of

@@ -861,7 +861,7 @@ enum err transport_new(const struct transport_options *o, const struct peer_stat
     if (t->previous_secret != NULL)
         log_warn(o->logger, "peer",
                  "cluster.previous.secret is still accepted. Remove it when all nodes have the new "
-                 "cluster.secret (see docs/security/between-nodes.md)");
+                 "cluster.secret (see docs/security/README.md)");
     if (t->secret != NULL && strlen(o->secret) < SECRET_BYTES_MIN)
         log_warn(
             o->logger, "peer",

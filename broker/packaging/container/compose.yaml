@@ -1,4 +1,4 @@
-# Three nodes for development (docs/deploy/docker.md):
+# Three nodes for development (docs/deploy/install.md):
 #
 #   docker compose -f broker/packaging/container/compose.yaml up --build --wait
 #

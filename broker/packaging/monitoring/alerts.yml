@@ -514,7 +514,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The source of link {{ $labels.link }} has records that promoted topics of {{ $labels.job }} lack."
-          description: A producer still writes to the source, or a failover lost them. See docs/links/promote.md.
+          description: A producer still writes to the source, or a failover lost them. See docs/links/failover.md.
 
       # ---- Tiered storage ----
 
@@ -728,7 +728,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The schema registry of {{ $labels.job }} is more than 80 % full."
-          description: Delete unused subjects permanently, or raise the limits as docs/schemas/api.md describes.
+          description: Delete unused subjects permanently, or raise the limits as docs/reference/schema-api.md describes.
 
       - alert: FluxmqSchemaShareFillsUp
         expr: >-
@@ -738,4 +738,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A user holds more than 80 % of its share of the schema registry of {{ $labels.job }}."
-          description: The registry's route /usage names the user. See docs/schemas/api.md.
+          description: The registry's route /usage names the user. See docs/reference/schema-api.md.

@@ -1,4 +1,4 @@
-"""Admin clients on the controller listener (docs/security/between-nodes.md)."""
+"""Admin clients on the controller listener (docs/reference/controller-listener.md)."""
 
 import contextlib
 import json

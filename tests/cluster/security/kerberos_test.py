@@ -1,4 +1,4 @@
-"""Kerberos against MIT's KDC (docs/security/kerberos.md): clients, commands, replication, links and bad input."""
+"""Kerberos against MIT's KDC (docs/security/access.md): clients, commands, replication, links and bad input."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Rolling restarts change cluster.secret under load (docs/security/between-nodes.md)."""
+"""Rolling restarts change cluster.secret under load (docs/security/README.md)."""
 
 import os
 import socket

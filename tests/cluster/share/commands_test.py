@@ -260,7 +260,7 @@ def test_status_of_stuck_dead_letters(t, broker):
 
 @pytest.mark.slow
 def test_move_over_a_link(fluxmq):
-    """These are the steps of docs/links/offsets.md."""
+    """These are the steps of docs/deploy/migrate-from-kafka.md."""
     with Cluster(1, PROPERTIES, fluxmq=fluxmq) as old, Cluster(1, PROPERTIES, fluxmq=fluxmq) as new:
         old.start()
         new.start()

@@ -13,7 +13,7 @@ from tests.support.harness.wait import eventually
 
 pytestmark = pytest.mark.slow
 
-GUIDES = Path(__file__).resolve().parents[3] / "docs" / "deploy"
+GUIDES = Path(__file__).resolve().parents[3] / "docs"
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
               "super.users": "User:ANONYMOUS"}
 
@@ -39,7 +39,7 @@ class Guide:
 @pytest.mark.parametrize("is_planned", [False, True])
 def test_second_site(options, tmp_path, is_planned):
     with two_clusters(options.fluxmq) as (a, b):
-        guide = Guide("second-site.md", a, b, tmp_path)
+        guide = Guide("links/failover.md", a, b, tmp_path)
         a.create("orders", 1, 1)
         produce(a, "orders", [b"first"])
         guide.run("check", "create", "describe")
@@ -76,7 +76,7 @@ def test_second_site(options, tmp_path, is_planned):
 
 def test_way_in_and_back(options, tmp_path):
     with two_clusters(options.fluxmq, source_properties=AUTHORIZER, target_properties=AUTHORIZER) as (old, new):
-        guide = Guide("migrate-from-kafka.md", old, new, tmp_path)
+        guide = Guide("deploy/migrate-from-kafka.md", old, new, tmp_path)
         for topic in ("orders", "payments"):
             old.create(topic, 1, 1)
             produce(old, topic, [b"first"])

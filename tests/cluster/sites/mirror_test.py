@@ -1,7 +1,7 @@
-"""Runs the guides that use MirrorMaker 2, with the mm2.properties of docs/deploy/second-site.md.
+"""Runs the guides that use MirrorMaker 2, with the mm2.properties of docs/deploy/migrate-from-kafka.md.
 
-    failover    two fluxmq clusters; the active one is killed under load (docs/deploy/second-site.md)
-    migration   applications move from Apache Kafka to fluxmq under load (docs/deploy/migrate-from-kafka.md)
+    failover    two fluxmq clusters; the active one is killed under load
+    migration   applications move from Apache Kafka to fluxmq under load
 
 The first records of the source are deleted before mirroring begins. So offsets differ between the clusters, and a
 consumer that resumed at an untranslated offset would skip records.
@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.heavy]
 
 OPTIONS = {"mirror_maker": Option(None, "use the jars of MirrorMaker 2 in this folder", metavar="LIBDIR"),
            "plant": Option(False, "do not translate the offsets; the test must fail")}
-GUIDE = Path(__file__).resolve().parents[3] / "docs" / "deploy" / "second-site.md"
+GUIDE = Path(__file__).resolve().parents[3] / "docs" / "deploy" / "migrate-from-kafka.md"
 TOPIC, GROUP = "orders", "billing"
 PARTITIONS = range(3)
 DELETED = 100  # records of each partition

@@ -1,4 +1,4 @@
-"""Runs the guide to one cluster over three sites, with the properties of docs/deploy/second-site.md. It needs root.
+"""Runs the guide to one cluster over three sites, with the properties of docs/links/failover.md. It needs root.
 
 Six nodes run in three racks, with a delay between the racks. Under load, the rack of the quorum's leader loses all its
 packets, and later gets them back. Every acknowledged record must survive.
@@ -24,7 +24,7 @@ from tests.support.harness.wait import patiently
 from tests.support.harness.load.noted import NotedLoad, Tools, check_logs, plant
 
 OPTIONS = {"plant": Option(False, "falsify one acknowledgement; the test must fail")}
-GUIDE = Path(__file__).resolve().parents[3] / "docs" / "deploy" / "second-site.md"
+GUIDE = Path(__file__).resolve().parents[3] / "docs" / "links" / "failover.md"
 RACKS = {1: "site-a", 2: "site-b", 3: "site-c", 4: "site-a", 5: "site-b", 6: "site-c"}  # 1 to 3 vote
 DELAY_S = 0.01  # each way
 TOPIC, PARTITIONS = "orders", 12

@@ -2,6 +2,7 @@
 # page: docs/deploy/install.md
 
 skip build-the-packages.1 # tests/cluster/platforms/packages_test.py runs it
+skip docker.1 three-nodes-with-compose.1 # they need an engine; tests/cluster/containers tests both files
 
 # The test must not change the machine. So it creates no user, and /usr, /etc and /var are below its own directory.
 # tests/cluster/operations/install_test.py checks what `cmake --install` puts into a prefix.

@@ -8,3 +8,4 @@ run run-and-test-it.2 '/dev build/d; s/$/ 2>server.log \&/'
 eventually fluxmq health
 run run-and-test-it.3
 prints '^hello$'
+skip run-and-test-it.4 # testing.sh runs the same command

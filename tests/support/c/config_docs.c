@@ -75,18 +75,18 @@ static const struct subject working_subjects[] = {
     {"Transactions and idempotence", "See [Transactions](../concepts/transactions.md).",
      "transaction*,producer.*"},
     {"TLS", "See [TLS](../security/tls.md).", "ssl.*,tls.*"},
-    {"SASL", "See [Authentication](../security/authentication.md).",
+    {"SASL", "See [Logins](../security/access.md#logins).",
      "sasl.*,connection.failed.authentication.*,connections.max.reauth.ms,sasl.login.class"},
     {"OAuth", "These keys apply to the SASL mechanism OAUTHBEARER.",
      "sasl.oauthbearer.*,sasl.login.*"},
-    {"Security between nodes", "See [the guide](../security/between-nodes.md).",
+    {"Security between nodes", "See [the guide](../security/README.md#the-clusters-secret).",
      "cluster.secret,cluster.previous.secret,allow.insecure.peers,controller.plaintext.mode,"
      "controller.client.access,sasl.mechanism.controller.protocol"},
     {"ACLs, quotas and the audit log",
-     "See [Authorization](../security/authorization.md), [Quotas](../security/quotas.md) and\n"
-     "[the audit log](../security/audit-log.md).",
+     "See [ACLs](../security/access.md#acls), [Quotas](../security/quotas.md) and\n"
+     "[the audit log](audit-log.md).",
      "acl.*,authorizer.*,allow.everyone.*,super.users,quota.*,controller.quota.*,audit.*"},
-    {"The schema registry", "See [its listener](../schemas/listener.md).", "schema.registry.*"},
+    {"The schema registry", "See [the guide](../schemas/README.md).", "schema.registry.*"},
     {"Cluster links", "See [Cluster links](../links/README.md).", "link.*"},
     {"Logging, metrics and the console",
      "See [Monitoring](../operate/monitoring.md) and [the web console](../operate/console.md).",
