@@ -91,6 +91,13 @@ def tier_findings() -> Facts:
     return only_names(sorted(kinds + bucket_findings()))
 
 
+def link_findings() -> Facts:
+    places = {"IN_PLANS": "plans", "NOTE": "note", "PROBLEM": "problem"}
+    return {f"`{match[1]}`": (", ".join(place for flag, place in places.items() if flag in match[2]),)
+            for match in matches(r"\n +X\((\w+),([^,]*),", "broker/client/link_findings.h")
+            if "ON_DEMAND" not in match[2]}
+
+
 def status_fields() -> Facts:
     return only_names(words(r'(?:put|json_object_set_new)\(report,\s+("\w+")',
                             "broker/status/print_json.c", "broker/status/notes.c"))
@@ -117,6 +124,7 @@ CODE_TABLES = [
     CodeTable(FINDINGS, "node-problems", ("Kind", "Exit code", "What the line says, and what to do"), node_problems),
     CodeTable(FINDINGS, "tier-findings", ("Kind", "Cause and remedy"), tier_findings),
     CodeTable(FINDINGS, "status-fields", ("Field", "Content"), status_fields),
+    CodeTable("docs/reference/link-reports.md", "link-findings", ("Kind", "Also in", "Meaning"), link_findings),
     CodeTable(EVENTS, "events", ("Kind", "What happened"), event_kinds),
     CodeTable(EVENTS, "timeline-fields", ("Field", "Content"),
               lambda: packed_fields("events", "broker/client/timeline_reader.c")),
