@@ -21,7 +21,7 @@ from tests.support.harness.cluster import Cluster
 Turns = Mapping[str, Callable[[float], Figures]]  # for each case, a function that gets the length of a turn
 
 # With these, the files of a deleted topic and those past retention go at once, so logs stay bounded.
-NO_DELAY = {"log.segment.delete.delay.ms": 100}
+NO_DELAY = {"log.segment.delete.delay.ms": 100, "log.deleted.retention.ms": 0}
 PROMPT_DELETION = NO_DELAY | {"log.retention.check.interval.ms": 1000}
 
 

@@ -307,3 +307,11 @@ def test_a_node_that_dies_during_the_load_fails_the_line(session):
     with pytest.raises(Failed, match="node 1 of fluxmq ended with -9"), server.cost():
         server.first.process.kill()
         server.first.process.wait()
+
+
+def test_a_deleted_topic_is_not_kept_for_an_undo(session):
+    (server,) = session.single_nodes(FLUXMQ)
+    with server.topic() as topic, server.first.connect() as conn:
+        wire.produce(conn, topic.name, 0, wire.encode_batch([(None, b"value", [])]))
+        topic.size = 10**9  # The suite waits only for the removal of a large topic.
+    assert not server.files(topic)
