@@ -32,6 +32,7 @@
  * so that the rest is received in place. */
 #define LARGE_FRAME_BYTES WORKER_SCRATCH_BYTES
 #define SHORT_READ_BYTES  4096
+#define READ_AHEAD_BYTES  (2 * 1024 * 1024)
 #define SLOW_APPEND_MS    100
 #define PROBATION_MS      2000
 #define OWN_CLIENT_ID     "fluxmq" /* the prefix for fetchers, SASL logins and the command line */
@@ -770,7 +771,9 @@ bool conn_is_starved(const struct conn *c)
            c->inflight_bytes >= WORKER_SCRATCH_BYTES; /* small requests always get through */
 }
 
-/* Whether the Produce that is appending has waited long for its disk. */
+/* Whether the Produce that is appending has waited long for its disk, or has enough requests behind
+ * it. More of them would only take new memory, and leave the processor's cache before their turn.
+ */
 static bool has_slow_append(const struct conn *c)
 {
     struct list_node *n = c->passed != NULL ? c->passed->next : c->requests.head.next;
@@ -781,7 +784,8 @@ static bool has_slow_append(const struct conn *c)
     const struct request *r = list_entry(n, struct request, node);
 
     return r->state == REQUEST_STARTED && request_is_produce(r) &&
-           elapsed_ns(loop_now_ns(c->worker->loop), r->started_ns) >= ns_of_ms(SLOW_APPEND_MS);
+           (c->inflight_bytes - (int64_t)r->frame_bytes >= READ_AHEAD_BYTES ||
+            elapsed_ns(loop_now_ns(c->worker->loop), r->started_ns) >= ns_of_ms(SLOW_APPEND_MS));
 }
 
 /* The first request is under way, and may wait as long as its client likes: nothing behind it can

@@ -434,6 +434,28 @@ static void nothing_large_is_held_behind_one_that_waits(void **state)
     assert_int_equal(f->worker->inflight_bytes, 0);
 }
 
+/* librdkafka has no limit of requests in flight, and sends its whole queue (B3). */
+static void little_is_read_behind_a_produce_that_has_not_appended(void **state)
+{
+    struct fixture *f = *state;
+    struct script *s = f->script;
+
+    f->config.connection_inflight_bytes_max = 100 << 20;
+    feed_produce(f, 0, 1);
+    run(f);
+    while (s->in_at == s->in_size) {
+        s->in_at = s->in_size = 0;
+        feed_large(f, 1, 90000);
+        run(f);
+    }
+    assert_in_range(f->worker->inflight_bytes, 2 << 20, (2 << 20) + 100000);
+    request_appended(f->produce[0]);
+    run(f);
+    assert_int_equal(s->in_at, s->in_size);
+    answer_produce(f, 0);
+    assert_int_equal(f->worker->inflight_bytes, 0);
+}
+
 /* Where large requests follow each other, one is served before the next is received: all use one
  * buffer. */
 static void a_large_frame_is_served_at_once(void **state)
@@ -1508,6 +1530,7 @@ int main(void)
         CASE(unknown_api_versions_is_answered_like_kafka),
         CASE(frames_arrive_in_pieces),
         CASE(large_frames_arrive_in_pieces),
+        CASE(little_is_read_behind_a_produce_that_has_not_appended),
         CASE(a_large_frame_is_served_at_once),
         CASE(nothing_large_is_held_behind_one_that_waits),
         CASE(a_request_beyond_the_share_is_received),
