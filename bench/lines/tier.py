@@ -24,7 +24,7 @@ from tests.support.harness.wire import kafka as wire
 DELAY_MS, PATIENCE_S = 30, 600
 READER_THREADS = 10  # the default of remote.log.reader.threads
 CACHE_BYTES, READERS = 256 << 20, 100
-WRITER_MB_PER_S = 20
+WRITER_MB_PER_S, READER_MB_PER_S = 20, 100
 INTERVAL = "remote.log.manager.task.interval.ms"
 TIERED = {"remote.storage.enable": "true", "segment.bytes": str(32 << 20), "local.retention.ms": "1000"}
 BATCHES = {"size": 1024, "batch": 60}
@@ -84,7 +84,8 @@ def repeated_reads(server: Server, topic: Topic, rates: list[float]) -> Iterator
     def read() -> None:
         os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), NICE)
         while not done.is_set():
-            report = server.read(topic)
+            report = server.clients.run("fetch_load", server.first.port, topic.name, f"rate={READER_MB_PER_S}")
+            server.check(topic, report)
             rates.append(report["bytes"] / 1e6 / report["seconds"])
 
     done = threading.Event()
@@ -180,10 +181,11 @@ LINES = {
     "tier-produce": Line(
         "Produce beside uploads and a remote reader",
         f"A producer sends 1,000 batches of {WRITER_MB_PER_S} KB per second to a tiered topic, while a consumer reads "
-        "{megabytes:,} MB from the bucket again and again. The ratio is to the same producer without tiering and "
-        "without that consumer. The store and the consumer run at the lowest priority.",
+        f"{{megabytes:,}} MB from the bucket again and again, at {READER_MB_PER_S} MB/s. The ratio is to the same "
+        "producer without tiering and without that consumer. The store and the consumer run at the lowest priority.",
         produce_latency, {"rounds": 5, "seconds": 6, "megabytes": 600}, ["p50", "p99"],
-        [Target("p99", ALONE, 2)], relative_to=ALONE),
+        [Target("p99", ALONE, 2), Target("reader_mb_per_s", None, 0.95 * READER_MB_PER_S, is_minimum=True)],
+        relative_to=ALONE),
     "tier-memory": Line(
         f"{READERS} remote readers",
         f"Each consumer reads {{megabytes}} MB of its own topic from the bucket. The cache has its default limit of "

@@ -1,12 +1,13 @@
 /* bench/load/fetch_load.c -- reads topics from offset 0 without a client library, and checks them.
  *
- *   fetch_load PORT TOPIC... [follow=1] [stamped=1]
+ *   fetch_load PORT TOPIC... [follow=1] [stamped=1] [rate=N]
  *
  * It reads the partitions that this node leads up to their ends, in one fetch session and with the
  * Java consumer's size limits. A wrong CRC or a gap in the offsets ends it with exit code 1.
  *
  *   follow=1   At the end, prints a line and waits for new records until standard input is closed.
  *   stamped=1  The new records are produce_load's. Reports the time from when each was due.
+ *   rate=N     Reads at most N MB of values per second.
  *
  * Prints one JSON object, which has the digest (digest.h) of all records.
  */
@@ -48,6 +49,8 @@ struct reader {
     int32_t topic_count, session_id, session_epoch;
     uint8_t *frame;
     uint64_t records, bytes, digest, fetches;
+    uint64_t began_us;
+    int64_t mb_per_s; /* 0: no limit */
     bool is_timing, must_pause;
     struct latencies latencies;
     struct arena arena;
@@ -190,6 +193,14 @@ static void take_partition(struct reader *r, struct topic *t,
         fail("%.*s-%d has a malformed batch at offset %" PRId64, STR_ARG(t->name), index, before);
 }
 
+static void keep_to_rate(const struct reader *r)
+{
+    uint64_t due_us = r->began_us + r->bytes / (uint64_t)r->mb_per_s, now = now_us();
+
+    if (due_us > now)
+        poll(NULL, 0, (int)((due_us - now) / 1000));
+}
+
 /* Returns whether the response had records. */
 static bool fetch(struct reader *r, int32_t wait_ms)
 {
@@ -199,6 +210,8 @@ static bool fetch(struct reader *r, int32_t wait_ms)
     if (r->must_pause)
         poll(NULL, 0, WAIT_MS);
     r->must_pause = false;
+    if (r->mb_per_s > 0)
+        keep_to_rate(r);
     send_fetch(r, wait_ms);
     response = receive_fetch(r);
     if (response->error_code != 0)
@@ -251,11 +264,11 @@ int main(int argc, char **argv)
 {
     static struct reader r;
     int64_t follows = 0, stamped = 0;
-    const struct setting settings[] = {{"follow", &follows}, {"stamped", &stamped}, {NULL, NULL}};
-    uint64_t began_us;
+    const struct setting settings[] = {
+        {"follow", &follows}, {"stamped", &stamped}, {"rate", &r.mb_per_s}, {NULL, NULL}};
 
     if (argc < 3)
-        fail("usage: fetch_load PORT TOPIC... [follow=1] [stamped=1]");
+        fail("usage: fetch_load PORT TOPIC... [follow=1] [stamped=1] [rate=N]");
     arena_init(&r.arena, FRAME_MAX);
     r.fd = dial_loopback(argv[1]);
     r.frame = xmalloc(FRAME_MAX);
@@ -269,7 +282,7 @@ int main(int argc, char **argv)
             find_partitions(&r, &r.topics[r.topic_count++], argv[1]);
         }
     }
-    began_us = now_us();
+    r.began_us = now_us();
     read_to_the_end(&r);
     r.is_timing = stamped != 0;
     if (follows != 0)
@@ -277,7 +290,7 @@ int main(int argc, char **argv)
     printf("{\"records\": %" PRIu64 ", \"bytes\": %" PRIu64 ", \"digest\": %" PRIu64
            ", \"fetches\": %" PRIu64 ", \"session\": %d, \"seconds\": %.6f",
            r.records, r.bytes, r.digest, r.fetches, r.session_id,
-           (double)(now_us() - began_us) / 1e6);
+           (double)(now_us() - r.began_us) / 1e6);
     latencies_finish(&r.latencies);
     puts("}");
     return 0;
