@@ -28,6 +28,7 @@ static const uint64_t ceiling_share[WRITE_BACK_QUEUES] = {
 #define CATCHING_UP_TURN_EVERY 4
 #define PACE_CREDITS_PER_UNIT  32
 #define SLOW_STRIDES_PER_UNIT  8
+#define STRIDE_STEPS_MAX       4
 /* Recovery reads what lies above the recovery point, so a busy log is synced sooner
  * than by the clock. */
 #define SYNC_AFTER_UNITS 128
@@ -77,9 +78,12 @@ static bool is_slow(const struct log *l)
 
 static uint64_t stride_of(const struct log *l, int halvings)
 {
-    uint64_t unit = unit_of(l);
+    uint64_t stride = unit_of(l) >> halvings;
 
-    return MIN(unit >> halvings, is_slow(l) ? unit / SLOW_STRIDES_PER_UNIT : unit);
+    while (is_slow(l) && stride > unit_of(l) / SLOW_STRIDES_PER_UNIT &&
+           stride > STRIDE_STEPS_MAX * l->step_bytes)
+        stride /= 2;
+    return stride;
 }
 
 /* WB5. For the lag, the golden ratio spreads any run of partition numbers evenly. */
@@ -482,6 +486,12 @@ static void serve(const struct log_dir *d, struct log *l)
         l->dir->calls->request_sync(l->dir, l, SYNC_BEHIND);
 }
 
+static bool has_queued_logs(const struct dir_write_back *d)
+{
+    return !list_empty(&d->queues[WRITE_BACK_IN_SYNC]) ||
+           !list_empty(&d->queues[WRITE_BACK_CATCHING_UP]);
+}
+
 static void run_job(struct job *job)
 {
     struct write_back_job *j = CONTAINER_OF(job, struct write_back_job, job);
@@ -495,7 +505,14 @@ static void run_job(struct job *job)
     serve(d, l);
     wake_held(d);
     log_unref(l);
-    log_dir_submit(d, JOB_SYNC, job); /* behind the syncs that wait for a thread */
+    mutex_lock(&d->lock);
+    bool goes_on = j->busy = has_queued_logs(&d->write_back);
+
+    mutex_unlock(&d->lock);
+    if (goes_on)
+        log_dir_submit(d, JOB_SYNC, job); /* behind the syncs that wait for a thread */
+    else
+        d->calls->unref_manager(d->manager);
 }
 
 void log_write_back_start(struct log_dir *d)
@@ -505,8 +522,7 @@ void log_write_back_start(struct log_dir *d)
 
     wake_held(d);
     mutex_lock(&d->lock);
-    bool queued = !list_empty(&w->queues[WRITE_BACK_IN_SYNC]) ||
-                  !list_empty(&w->queues[WRITE_BACK_CATCHING_UP]);
+    bool queued = has_queued_logs(w);
 
     for (int i = 0; queued && idle == NULL && i < WRITE_BACK_JOBS; i++) {
         if (!w->jobs[i].busy)

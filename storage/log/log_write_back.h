@@ -16,7 +16,7 @@
  *      are throttled. They may append half of each of their pieces that is written. They may also
  *      append a little at each log_write_back_pace(), unless the backlog is above twice the limit.
  *  WB4 While both queues wait, replicas that are catching up get one piece in four.
- *  WB5 A stride is a unit, or an eighth of it for a slow log, whose folios are small. So many slow
+ *  WB5 A stride is a unit, or for a slow log at most 4 s of its rate, down to an eighth. So slow
  *      logs leave little for a sync. A slow log completes its strides a little later, by an
  *      amount of its own, or else all partitions of a keyed topic would do so at the same moment.
  *  WB6 The directory's dirty pages stay within its *budget*, which is its share of what the kernel

@@ -594,6 +594,23 @@ static void partitions_that_grow_together_are_written_back_in_turn(void **state)
     assert_true(written >= 16 * stride);
 }
 
+/* WB5. Each write-back wakes a thread, so it takes seconds of records, and only one job. */
+static void a_stride_grows_with_the_rate(void **state)
+{
+    struct fixture *x = *state;
+    int jobs = 0;
+
+    dir_of(x)->write_back.unit_bytes = WRITE_BACK_UNIT_BYTES;
+    for (uint64_t size = 0; size < 3 * WRITE_BACK_UNIT_BYTES; size += VALUE_BYTES) {
+        x->f.t.now_ns += ns_of_ms(3);
+        assert_true(append(x, x->f.log, false));
+        while (test_env_run_job(&x->f.t, JOB_SYNC))
+            jobs += size >= WRITE_BACK_UNIT_BYTES;
+    }
+    assert_int_equal(x->largest_write, WRITE_BACK_UNIT_BYTES / 2);
+    assert_int_equal(jobs, 4);
+}
+
 static void many_logs_take_turns_in_their_background_syncs(void **state)
 {
     struct fixture *x = *state;
@@ -637,6 +654,7 @@ int main(void)
         TEST(an_old_operation_on_a_working_disk_is_no_stall),
         TEST(a_disk_that_completes_no_sync_is_stalled),
         TEST(partitions_that_grow_together_are_written_back_in_turn),
+        TEST(a_stride_grows_with_the_rate),
         TEST(many_logs_take_turns_in_their_background_syncs),
     };
 
