@@ -137,7 +137,7 @@ def selected(o: argparse.Namespace) -> list[str]:
         wanted = {line for name in o.only for line in (NAMES | short)[name]}
     unwanted = {f"failover-{fault}" for fault in failover.FAULTS if o.faults and fault not in o.faults}
     unwanted |= set(NEED_JAVA if o.kafka == "" else []) | set([] if o.baseline else NEED_BASELINE)
-    unwanted |= {"commits-many"} if "kafka_broker" in o else set()
+    unwanted |= {"commits-many", "commits-cpu", "commits-slow"} if "kafka_broker" in o else set()
     return [name for name in LINES if name in wanted and (name not in unwanted or name in (o.only or o.names))]
 
 

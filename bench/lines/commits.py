@@ -10,12 +10,23 @@ from bench.runner.clients import Failed, started
 from bench.runner.figures import FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.line import Line
 from bench.runner.servers import Server, Topic
-from bench.runner.session import Session
+from bench.runner.session import Session, turns_of
 from bench.runner.targets import Target
+from tests.support.harness.sync_watch import fake_syncs
 from tests.support.harness.wait import patiently
 
 PARTITIONS = 10  # as in commit_load.c
 COMMITS_PER_S = 50_000
+SYNC_MS = 2
+SLOW_DISKS = f" The disks are a model, on which a sync takes {SYNC_MS} ms. Kafka does not sync for this load."
+A_THIRD = 0.333
+
+
+def on_slow_disks(session: Session) -> Server:
+    server = session.add(FLUXMQ, 3)
+    fake_syncs(server.cluster, SYNC_MS)
+    server.cluster.start()
+    return server
 
 
 def commit(server: Server, topic: Topic, groups: int, connections: int, seconds: float, crash: bool = False) -> Figures:
@@ -40,6 +51,19 @@ def steady(session: Session, which: int) -> Cases:
     server = session.start(KAFKA if o.kafka_broker else FLUXMQ, 3)
     case = partial(commit, server, server.create(PARTITIONS), o.groups, o.connections[which], o.seconds)
     return {server.name: [case(crash=number == o.rounds - 1) for number in range(o.rounds)]}
+
+
+def cost_of_commits(session: Session, is_slow: bool) -> Cases:
+    def case(server: Server, connections: int, seconds: float) -> Figures:
+        with server.cost() as cost:
+            figures = commit(server, topics[server], o.groups, connections, seconds)
+        offsets = figures["commit_rate"] * math.ceil(seconds)
+        return figures | {"cpu_per_offset": 1e6 * cost.cpu_s / offsets} | cost.warmth()
+
+    o = session.options
+    servers = [on_slow_disks(session)] if is_slow else session.shared_servers(3, FLUXMQ, KAFKA)
+    topics = {server: server.create(PARTITIONS) for server in servers}
+    return session.in_turns(turns_of(servers, {f"{n} connections": n for n in sorted(o.connections)}, case))
 
 
 def many_groups(session: Session) -> Cases:
@@ -67,8 +91,16 @@ def many_groups(session: Session) -> Cases:
 METHOD = "Each connection has one request in flight, which commits ten offsets to three nodes."
 OPTIONS = {"rounds": 3, "seconds": 5, "groups": 1000, "connections": [200, 40], "kafka_broker": None}
 SHOWN = ["commit_rate", "p50", "p99"]
+COST = {"rounds": 3, "groups": 1000, "connections": [200, 40]}
 
 LINES = {
+    "commits-cpu": Line(
+        "Offset commits of {groups:,} groups", METHOD,
+        partial(cost_of_commits, is_slow=False), COST | {"seconds": 3, "warm": 120}, [*SHOWN, "cpu_per_offset"],
+        [Target("commit_rate", KAFKA, 1, is_minimum=True), Target("cpu_per_offset", KAFKA, A_THIRD)], shared_nodes=3),
+    "commits-slow": Line(
+        f"Offset commits of {{groups:,}} groups, with syncs of {SYNC_MS} ms", METHOD + SLOW_DISKS,
+        partial(cost_of_commits, is_slow=True), COST | {"seconds": 1, "warm": 0}, [*SHOWN, "cpu_per_offset"]),
     "commits-latency": Line(
         "{groups:,} groups, {connections[1]} connections", METHOD,
         partial(steady, which=1), OPTIONS, SHOWN, [Target("p50", None, 10)]),

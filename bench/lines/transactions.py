@@ -5,6 +5,7 @@ import re
 from functools import partial
 
 from bench.lines.clients import transfer
+from bench.lines.commits import A_THIRD, SLOW_DISKS, SYNC_MS, on_slow_disks
 from bench.runner import machine
 from bench.runner.clients import Report, output_of
 from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, Cases, Figures, case_name
@@ -14,6 +15,7 @@ from bench.runner.session import Session, turns_of
 from bench.runner.targets import Target
 
 KINDS = {"records": "", "offsets": ", with an offset commit"}
+WARM_UP = [("offsets", 64), ("records", 16), ("offsets", 128), ("records", 64)] * 2
 
 
 def load(session: Session, server: Server, kind: str, threads: int, amount: float) -> Report:
@@ -21,18 +23,24 @@ def load(session: Session, server: Server, kind: str, threads: int, amount: floa
     return session.clients.run("txn_load", *where, kind, threads, max(1, math.ceil(amount)))
 
 
-def warm_clusters(session: Session) -> list[Server]:
-    servers = session.shared_servers(3, FLUXMQ, KAFKA)
-    for server in [server for server in servers if "transactions" not in server.warmed_by]:
+def warmed(session: Session, server: Server) -> Server:
+    """Kafka gets each kind of load several times, because new producers make its JIT compiler start over."""
+    if "transactions" not in server.warmed_by:
         server.warmed_by.add("transactions")
         server.cluster.create("transactions", replicas=[[1, 2, 3], [2, 3, 1], [3, 1, 2]] * 2)
         server.cluster.wait_in_sync()
+        loads = WARM_UP if server.is_kafka else WARM_UP[:1]
         with machine.compilers_first(server.pids):
-            load(session, server, "offsets", 64, session.options.warm if server.is_kafka else 1)
-    return servers
+            for kind, threads in loads:
+                load(session, server, kind, threads, session.options.warm / len(loads) if server.is_kafka else 1)
+    return server
 
 
-def back_to_back(session: Session) -> Cases:
+def warm_clusters(session: Session) -> list[Server]:
+    return [warmed(session, server) for server in session.shared_servers(3, FLUXMQ, KAFKA)]
+
+
+def back_to_back(session: Session, is_slow: bool) -> Cases:
     def case(server: Server, variant: tuple[str, int], seconds: float) -> Figures:
         with server.cost() as cost:
             report = load(session, server, *variant, seconds)
@@ -41,7 +49,8 @@ def back_to_back(session: Session) -> Cases:
 
     counts = session.options.producers
     variants = {f"{n} producer{'s' * (n > 1)}{more}": (kind, n) for kind, more in KINDS.items() for n in counts}
-    return session.in_turns(turns_of(warm_clusters(session), variants, case), warm_up=False)
+    servers = [warmed(session, on_slow_disks(session))] if is_slow else warm_clusters(session)
+    return session.in_turns(turns_of(servers, variants, case), warm_up=False)
 
 
 def one_commit(session: Session) -> Cases:
@@ -80,14 +89,18 @@ def plain(session: Session) -> Cases:
 
 
 COMMON = {"warm": 60, "protocol": "v2"}
+METHOD = "A transaction writes ten records of 100 B to each of two partitions with three replicas."
+RATE = {"protocol": "v2", "rounds": 3, "producers": [1, 16, 64]}
+SHOWN = ["transaction_rate", "cpu_per_transaction"]
 LINES = {
     "transactions-rate": Line(
-        "Transactions back to back",
-        "A transaction writes ten records of 100 B to each of two partitions with three replicas.",
-        back_to_back, COMMON | {"rounds": 3, "seconds": 10, "producers": [1, 16, 64]},
-        ["transaction_rate", "cpu_per_transaction"],
+        "Transactions back to back", METHOD,
+        partial(back_to_back, is_slow=False), RATE | {"seconds": 3, "warm": 160}, SHOWN,
         [*(Target("transaction_rate", KAFKA, times, is_minimum=True) for times in (1, 1.5)),
-         Target("cpu_per_transaction", KAFKA, 0.5)], shared_nodes=3),
+         Target("cpu_per_transaction", KAFKA, A_THIRD)], shared_nodes=3),
+    "transactions-slow": Line(
+        f"Transactions back to back, with syncs of {SYNC_MS} ms", METHOD + SLOW_DISKS,
+        partial(back_to_back, is_slow=True), RATE | {"seconds": 1}, SHOWN),
     # fluxmq syncs each decision and Kafka does not, so this line has no target.
     "transactions-commit": Line(
         "{commits} single commits", "A commit lasts from EndTxn to its response, or to a `read_committed` consumer.",

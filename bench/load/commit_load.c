@@ -24,7 +24,7 @@
 #define COMMIT_VERSION 8
 #define FETCH_VERSION  8
 #define FIND_VERSION   4
-#define AGAIN_US       10000000u
+#define AGAIN_US       30000000u
 #define ARENA_MAX      ((size_t)64 << 20)
 
 struct node {
@@ -230,7 +230,7 @@ static bool read_back(struct load *l)
     return all;
 }
 
-/* After all nodes were started again. */
+/* Waits until every group has a coordinator that responds, as after a start of the nodes. */
 static void read_again(struct load *l, const char *host, int port)
 {
     uint64_t end = now_us() + AGAIN_US;
@@ -260,8 +260,7 @@ int main(int argc, char **argv)
     count = atoi(argv[4]);
     l.offsets = xcalloc((size_t)l.group_count, sizeof *l.offsets);
     arena_init(&l.arena, ARENA_MAX);
-    if (!find_coordinators(&l, dial(host, port)))
-        fail("a group without coordinator");
+    read_again(&l, host, port);
     conns = xcalloc((size_t)count, sizeof *conns);
     for (int i = 0; i < count; i++) {
         conns[i].node = i % l.node_count;

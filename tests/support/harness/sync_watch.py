@@ -42,6 +42,8 @@ def watch_syncs(cluster):
 
 
 def fake_syncs(cluster, milliseconds):
-    """Call it before the start. Each sync then takes this long, whatever other syncs do, and writes nothing."""
+    """Call it before the start. Each sync then takes this long, whatever other syncs do, and writes nothing.
+
+    An append to the Raft log is written, and takes at least as long."""
     for node in cluster.nodes.values():
         _preload(node, SYNC_FAKE_MS=str(milliseconds))

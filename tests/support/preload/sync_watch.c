@@ -2,6 +2,7 @@
  *
  * SYNC_WATCH names a file, to which each sync appends the number of dirty bytes that it covers.
  * If SYNC_FAKE_MS is set, each sync takes that long, and neither it nor a write-back does any I/O.
+ * A synchronous write, as to the Raft log, is real, and takes at least that long.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -13,6 +14,8 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 #define REAL(name)    ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
@@ -74,6 +77,29 @@ int fsync(int fd)
 int fdatasync(int fd)
 {
     return sync_file(fd, REAL(fdatasync));
+}
+
+ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t offset)
+{
+    const char *ms = getenv("SYNC_FAKE_MS");
+    struct timespec end;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &end);
+
+    ssize_t written = syscall(SYS_pwritev, fd, parts, count, offset, 0);
+
+    if (ms && written > 0 && (fcntl(fd, F_GETFL) & O_DSYNC)) {
+        long ns = end.tv_nsec + 1000000 * strtol(ms, NULL, 10);
+
+        end = (struct timespec){end.tv_sec + ns / 1000000000, ns % 1000000000};
+        (void)clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &end, NULL);
+    }
+    return written;
+}
+
+ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t offset)
+{
+    return pwritev(fd, parts, count, offset);
 }
 
 int sync_file_range(int fd, off_t offset, off_t size, unsigned flags)
