@@ -466,8 +466,10 @@ MetaOutcome *fsm_retire_markers(struct fsm_step *s, int32_t node, const MetaReti
             proto_uuid(&item->topic_id, &at.topic) ? image_topic_by_id(s->after, &at.topic) : NULL;
         const struct partition_image *p = t != NULL ? topic_partition(t, at.partition) : NULL;
 
-        /* A later leader may lack the markers that a deposed one had. */
-        if (p == NULL || p->leader != node || p->leader_epoch != item->leader_epoch)
+        /* After an unclean election or a power failure, the leader may lack the markers that a
+         * deposed one had. It can write them again only while they are due. */
+        if (p == NULL ||
+            ((p->leader != node || p->leader_epoch != item->leader_epoch) && !MUTANT(560)))
             continue;
         txn_table_retire(image_edit_txns(s->after), &at, item->decision);
         txn_table_note_written(image_edit_txns(s->after), &at, item->written);

@@ -73,6 +73,7 @@ MUTANTS = {
     472: ("a restore elects a log that lacks planned records", "fsm_kept", "a_shorter_log_waits_for_a_fenced_broker"),
     480: ("a patch needs no proof", "batch_patch", "erased_batches_need_a_later_batch_of_the_same_history"),
     481: ("a leader remembers a repaired replica's end", "fsm", "a_repaired_replica_returns_in_a_new_leader_epoch"),
+    560: ("a deposed leader retires markers", "fsm_txn", "a_deposed_leader_retires_no_marker"),
 }
 
 

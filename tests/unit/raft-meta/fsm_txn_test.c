@@ -367,6 +367,27 @@ static void only_the_leader_retires_markers(void **state)
     assert_int_equal(table(m)->bytes, idle_bytes);
 }
 
+/* M560. The report was on its way while the partition lost its leader and got one again. */
+static void a_deposed_leader_retires_no_marker(void **state)
+{
+    struct meta *m = *state;
+    MetaTxnProducer p = init(m, ID);
+    int32_t epoch = partition_of(m, "t", 0)->leader_epoch;
+
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), REPLICATED_MARKERS_LEVEL);
+    assert_int_equal(enrol(m, p, 0), ERR_NONE);
+    assert_int_equal(end(m, p, true, V1), ERR_NONE);
+    assert_int_equal(meta_do(m, fence(m, 1)), ERR_NONE);
+    report(m, 0, 0, 1, 1, 1);
+    assert_int_equal(meta_do(m, unfence(m, 1)), ERR_NONE);
+    report(m, 0, epoch - partition_of(m, "t", 0)->leader_epoch, 1, 1, 1);
+    assert_int_equal(due_markers_count(due(m, 0)), 1);
+    assert_true(due_markers_may_be_unseen(due(m, 0), p.id));
+    assert_true(txn_table_has_unreplicated(table(m), p.id));
+    report(m, 0, 0, 1, 1, 1);
+    assert_null(due(m, 0));
+}
+
 static void a_transaction_is_complete_when_all_its_markers_are_replicated(void **state)
 {
     struct meta *m = *state;
@@ -776,6 +797,7 @@ int main(void)
         TEST(a_decision_queues_a_marker_for_each_partition),
         TEST(a_leader_finds_only_the_partitions_with_new_markers),
         TEST(only_the_leader_retires_markers),
+        TEST(a_deposed_leader_retires_no_marker),
         TEST(a_transaction_is_complete_when_all_its_markers_are_replicated),
         TEST(a_late_command_does_not_reach_the_next_transaction),
         TEST(a_timeout_aborts_and_fences),
