@@ -75,6 +75,8 @@ struct guard {
     bool delivering_entries, delivering_snapshot;
     raft_term snapshot_term;   /* the true one of the snapshot being delivered (G29) */
     raft_index delivered_last; /* of the AppendEntries being delivered (G1) */
+    raft_index delivered_over; /* the commit index before that message */
+    struct raft_append_entries_result last_result; /* that this follower has sent */
 
     struct guard_append *appends, *append_in_cb;
     raft_term append_term; /* of the newest append */
@@ -400,6 +402,17 @@ static void cap_result(struct guard *g, struct raft_append_entries_result *a)
     }
 }
 
+/* [H14 a] Whether the result only repeats the last one, in response to the news of its commit. That
+ * happens once for an index, so a lost result is repeated for the next heartbeat. */
+static bool only_confirms_commit(const struct guard *g, const struct raft_append_entries_result *a)
+{
+    const struct raft_append_entries_result *last = &g->last_result;
+
+    return g->delivering_entries && a->rejected == 0 && last->rejected == 0 &&
+           a->term == last->term && a->last_log_index == last->last_log_index &&
+           g->delivered_over < a->last_log_index && g->raft->commit_index == a->last_log_index;
+}
+
 /* A send that has been decided on; the library hears of it at the end of the event (G9). */
 static int complete_send(struct guard *g, struct raft_io_send *request, raft_io_send_cb cb,
                          int status)
@@ -473,6 +486,11 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
         return send_snapshot(g, request, m, cb);
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT && m->append_entries_result.rejected == 0)
         cap_result(g, &copy.append_entries_result);
+    if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
+        if (only_confirms_commit(g, &copy.append_entries_result))
+            return complete_send(g, request, cb, 0);
+        g->last_result = copy.append_entries_result;
+    }
     if (m->type == RAFT_IO_REQUEST_VOTE_RESULT && !m->request_vote_result.vote_granted &&
         m->request_vote_result.pre_vote == raft_tribool_true &&
         m->request_vote_result.term < g->raft->current_term && !MUTANT(1018)) /* G18 */
@@ -699,6 +717,7 @@ static void deliver(struct guard *g, struct raft_message *m)
             restart(g);
             return;
         }
+        g->delivered_over = g->raft->commit_index;
         g->delivered_last = a->prev_log_index + a->n_entries;
         rebase_entries(g, a);
         a->leader_commit =
@@ -1052,7 +1071,8 @@ static int guard_append(struct raft_io *io, struct raft_io_append *request,
     g->append_term = a->term;
     if (g->failed)
         return 0;
-    make_room(g);
+    if (entries[0].type != RAFT_COMMAND) /* find_room() or the proposer has just asked */
+        make_room(g);
     if (MUTANT(18)) /* the library frees its list when it is told */
         entries = memcpy(xcalloc(n, sizeof *entries), entries, n * sizeof *entries);
     rv = g->inner->append(g->inner, &a->inner, entries, n, on_append);

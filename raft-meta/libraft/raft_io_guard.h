@@ -75,7 +75,7 @@
  * And what the library lacks:
  *
  *  [H14 a] A leader tells each follower of a commit at once, as an empty AppendEntries that ends
- *      where that follower has acknowledged, and not with the next heartbeat.
+ *      where that follower has acknowledged, and not with the next heartbeat. It gets no response.
  *  [H14 b] A leader whose own disk does not finish an append for 2 election timeouts hands its
  *      leadership over; after a third it falls silent until the disk answers. Both happen only if
  *      another voter has had that entry on its disk for an election timeout.

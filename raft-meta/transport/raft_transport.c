@@ -553,8 +553,10 @@ static void read_some(struct peer_conn *c)
             c->in_capacity = MAX(2 * c->in_capacity, c->in_size + READ_BYTES);
             c->in = xrealloc(c->in, c->in_capacity);
         }
-        e = stream_read(c->stream, c->in + c->in_size,
-                        may_be_client ? 1 : c->in_capacity - c->in_size, &n);
+
+        size_t wanted = may_be_client ? 1 : c->in_capacity - c->in_size;
+
+        e = stream_read(c->stream, c->in + c->in_size, wanted, &n);
         if (e == ERR_AGAIN)
             return;
         if (e != ERR_NONE || n == 0) {
@@ -568,7 +570,8 @@ static void read_some(struct peer_conn *c)
         if (c->phase == PHASE_OPEN) /* a large frame on a slow link is not silence */
             c->heard_ns = now_ns(c->t);
         parse(c);
-        if (c->is_paused)
+        /* After a short read of whole frames, another would nearly always find nothing. */
+        if (c->is_paused || (n < wanted && c->in_size == 0))
             return;
     }
 }

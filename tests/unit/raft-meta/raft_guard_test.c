@@ -39,6 +39,7 @@ struct fixture {
     /* libraft */
     int ticks, received, appended, append_status, closed, sends_done, send_status;
     struct raft_message last_received;
+    struct raft_io_send answer;
     struct raft_io_snapshot_put install;
     struct raft_snapshot installed;
     void (*on_receive)(struct fixture *f);
@@ -364,6 +365,37 @@ static void append_asks_for_room(void **state)
     assert_int_equal(f->room_asked, 1);
     f->append_cb(f->append, 0);
     assert_int_equal(f->appended, 1);
+}
+
+static void commit_and_answer(struct fixture *f)
+{
+    struct raft_message m = {.type = RAFT_IO_APPEND_ENTRIES_RESULT,
+                             .server_id = 2,
+                             .server_address = ADDRESS,
+                             .append_entries_result = {.term = 3, .last_log_index = 10}};
+
+    f->raft.commit_index = f->last_received.append_entries.leader_commit;
+    f->answer.data = f;
+    assert_int_equal(f->io->send(f->io, &f->answer, &m, lib_send_done), 0);
+}
+
+/* [H14 a] A follower that has not acknowledged the index yet must respond. */
+static void a_heartbeat_gets_a_response_and_the_news_of_a_commit_gets_none(void **state)
+{
+    static const struct {
+        raft_index previous, commit;
+        int responses;
+    } steps[] = {{9, 9, 1}, {10, 9, 2}, {10, 9, 3}, {10, 10, 3}, {10, 10, 4}};
+    struct fixture *f = *state;
+
+    f->on_receive = commit_and_answer;
+    for (size_t i = 0; i < ARRAY_COUNT(steps); i++) {
+        struct raft_message m = append_entries(3, steps[i].previous, 0);
+
+        m.append_entries.leader_commit = steps[i].commit;
+        f->recv(&f->inner, &m);
+        assert_int_equal(f->sent_count, steps[i].responses);
+    }
 }
 
 /* G3: a failed append is final: told once, and libraft never hears of it. */
@@ -1008,6 +1040,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(acknowledgement_is_capped),
         TEST(follower_does_not_lead),
+        TEST(a_heartbeat_gets_a_response_and_the_news_of_a_commit_gets_none),
         TEST(failed_append_is_final),
         TEST(failed_term_is_final),
         TEST(nothing_is_acknowledged_behind_a_failed_cut),
