@@ -56,6 +56,8 @@ struct coordinator {
     bool expiring; /* this look is for offsets that nobody needs any more, too */
     int warned;    /* in it, of what retention takes from groups */
     struct loop_timer expiry;
+    struct group_options defaults; /* of a group without configs */
+    uint64_t defaults_index;       /* their image_configs_index(), or 0 */
 };
 
 /* A group while somebody belongs to it or asks for it. */
@@ -407,7 +409,7 @@ static bool policy_allows(struct str policy, const char *direction)
     return str_eq_nocase(policy, direction) || str_eq_nocase(policy, "bidirectional");
 }
 
-static struct group_options options_of(const struct live_group *g)
+static struct group_options read_options(const struct live_group *g)
 {
     const struct coordinator *c = g->owner;
     const struct config *config = c->worker->node->config;
@@ -435,6 +437,24 @@ static struct group_options options_of(const struct live_group *g)
                 .wide = is_wide(i),
             },
     };
+}
+
+/* A group without members is loaded for each of its commits. */
+static struct group_options options_of(const struct live_group *g)
+{
+    struct coordinator *c = g->owner;
+    const struct image *i = group_image_now(g);
+    const struct config_entry *entries;
+    int32_t count;
+
+    if (image_config_entries(i, CONFIG_GROUP, (struct str){g->id, g->id_size}, &entries, &count))
+        return read_options(g);
+    if (c->defaults_index == 0 || c->defaults_index != image_configs_index(i) ||
+        c->defaults.classic.wide != is_wide(i)) {
+        c->defaults_index = image_configs_index(i);
+        c->defaults = read_options(g);
+    }
+    return c->defaults;
 }
 
 /* The group as the image has it. NULL: this node's software cannot read that. */

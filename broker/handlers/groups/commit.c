@@ -14,8 +14,11 @@ bool commit_topic_begin(struct commit_topic *t, struct request *r, enum err refu
     MetaCommitOffsets__Topic *to = arena_alloc(&r->arena, sizeof *to);
     size_t count = (size_t)partition_count;
 
-    *t = (struct commit_topic){
-        .request = r, .image = target_topic(r, name, id), .error = refusal, .offsets = to};
+    *t = (struct commit_topic){.metadata_max = config_number(r->home->config, request_image(r),
+                                                             "offset.metadata.max.bytes"),
+                               .image = target_topic(r, name, id),
+                               .error = refusal,
+                               .offsets = to};
     if (t->error == ERR_NONE)
         t->error = id != NULL ? authorize_topic_id(r, ACL_READ, id, t->image)
                               : authorize(r, ACL_READ, ACL_TOPIC, name);
@@ -50,15 +53,15 @@ enum err commit_topic_add(struct commit_topic *t, int32_t partition,
     if (topic_partition(t->image, partition) == NULL)
         return ERR_UNKNOWN_TOPIC_OR_PARTITION;
     /* Despite its name, Kafka applies this limit to the length of a Java string. */
-    if (utf8_java_length(o->metadata) > config_number(t->request->home->config,
-                                                      request_image(t->request),
-                                                      "offset.metadata.max.bytes"))
+    if (utf8_java_length(o->metadata) > t->metadata_max)
         return ERR_OFFSET_METADATA_TOO_LARGE;
     to->partitions[n] = partition;
     to->offsets[n] = o->offset;
     to->leader_epochs[n] = o->leader_epoch;
     to->metadata[n] = proto_borrow(o->metadata);
-    to->n_partitions = to->n_offsets = to->n_leader_epochs = to->n_metadata = n + 1;
+    to->n_partitions = to->n_offsets = to->n_leader_epochs = n + 1;
+    if (o->metadata.len > 0 || to->n_metadata > 0) /* if all are empty, the command omits them */
+        to->n_metadata = n + 1;
     return ERR_NONE;
 }
 

@@ -6,7 +6,7 @@
 
 /* One topic of a request, while its valid offsets are collected for the command. */
 struct commit_topic {
-    const struct request *request;
+    int64_t metadata_max;
     const struct topic_image *image; /* NULL: there is no such topic */
     enum err error;                  /* of all its partitions */
     MetaCommitOffsets__Topic *offsets;
