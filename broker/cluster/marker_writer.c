@@ -51,6 +51,7 @@ struct marker_writer {
     struct hmap partitions;
     struct list all;            /* in the order of their coming, which the simulator can repeat */
     struct list ready, waiting; /* served in the next turn; served at the next poll */
+    struct list paused;         /* served at next_lazy_report_ns */
     struct list reports;        /* for the next command */
     struct loop_timer turn, poll, lazy_report;
     uint64_t poll_ns, next_lazy_report_ns;
@@ -186,6 +187,18 @@ static void note_safe(struct marker_writer *w, struct led_partition *p,
         set_goal(p, progress);
 }
 
+/* A poll during the pause would only wake the thread for news that it may not report yet. */
+static void await_replication(struct marker_writer *w, struct led_partition *p)
+{
+    if (list_linked(&p->in_queue) || env_now_ns(w->node->env) >= w->next_lazy_report_ns) {
+        enqueue(&w->waiting, p);
+        return;
+    }
+    enqueue(&w->paused, p);
+    if (!loop_timer_is_set(&w->lazy_report))
+        loop_timer_set(&w->lazy_report, w->next_lazy_report_ns);
+}
+
 /* If the partition goes offline before its next sync, the quorum must know which transactions are
  * complete in it. Otherwise InitProducerId would wait for them. */
 static void note_replicated(struct marker_writer *w, struct led_partition *p,
@@ -206,7 +219,7 @@ static void note_replicated(struct marker_writer *w, struct led_partition *p,
     }
     if (p->replicated < progress->decision && p->replication_polls < REPLICATION_POLLS_MAX) {
         p->replication_polls++;
-        enqueue(&w->waiting, p);
+        await_replication(w, p);
     }
 }
 
@@ -347,11 +360,6 @@ static MetaRetireMarkers__Item *item_of(struct own_proposal *o, const struct led
     return item;
 }
 
-static void on_lazy_report(struct loop_timer *t)
-{
-    propose(CONTAINER_OF(t, struct marker_writer, lazy_report));
-}
-
 static void propose(struct marker_writer *w)
 {
     if (!w->running || w->proposing || list_empty(&w->reports))
@@ -441,8 +449,17 @@ static void on_poll(struct loop_timer *t)
     run_on_newest(w);
 }
 
+static void on_lazy_report(struct loop_timer *t)
+{
+    struct marker_writer *w = CONTAINER_OF(t, struct marker_writer, lazy_report);
+
+    list_splice_back(&w->ready, &w->paused);
+    run_on_newest(w);
+}
+
 static void queue_all(struct marker_writer *w)
 {
+    list_splice_back(&w->ready, &w->paused);
     list_for_each (n, &w->all) {
         struct led_partition *p = list_entry(n, struct led_partition, in_all);
 
@@ -510,6 +527,7 @@ struct marker_writer *marker_writer_new(struct node *n)
     list_init(&w->all);
     list_init(&w->ready);
     list_init(&w->waiting);
+    list_init(&w->paused);
     list_init(&w->reports);
     return w;
 }

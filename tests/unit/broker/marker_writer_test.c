@@ -435,6 +435,24 @@ static void a_replicated_marker_is_reported_before_it_is_synced(void **state)
     assert_int_equal(log_durable_end_offset(f->l.log), 0);
 }
 
+static void a_waiting_init_producer_id_ends_the_pause_between_reports(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)edit(f);
+    image_put_feature(f->image, STR_LIT("fluxmq.version"), REPLICATED_MARKERS_LEVEL);
+    decide(f, 1, true);
+    replicate(f);
+    pass_time(f);
+    expect_replicated(f, 1, true);
+    decide(f, 2, true);
+    replicate(f);
+    assert_null(f->proposal);
+    edit(f)->urgent_decision = 2;
+    publish(f);
+    expect_replicated(f, 2, true);
+}
+
 /* M15 */
 static void a_new_leader_writes_the_markers_that_it_lacks(void **state)
 {
@@ -638,6 +656,7 @@ int main(void)
         TEST(a_waiting_init_producer_id_gets_an_early_sync),
         TEST(a_marker_of_the_older_protocol_is_reported_at_once),
         TEST(a_replicated_marker_is_reported_before_it_is_synced),
+        TEST(a_waiting_init_producer_id_ends_the_pause_between_reports),
         TEST(a_new_leader_writes_the_markers_that_it_lacks),
         TEST(a_new_leader_does_not_repeat_a_marker),
         TEST(markers_wait_for_room),
