@@ -23,6 +23,7 @@
 #include "raft-meta/controller/controller.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/image/image_edit.h"
+#include "raft-meta/quorum/gathering.h"
 #include "raft-meta/quorum/packing.h"
 #include "raft-meta/libraft/raft_change.h"
 #include "raft-meta/libraft/raft_disk_uv.h"
@@ -117,6 +118,8 @@ struct raft_node {
     int waiting_count;
     uint64_t waits_end_ns; /* raft_node_end_waits(); 0: not yet */
     uint64_t next_request_id;
+    struct gathering gathering;
+    struct loop_timer gathered;
     struct raft_apply apply;
     bool flying;
     struct list resolved; /* answered once the image is published (Q5) */

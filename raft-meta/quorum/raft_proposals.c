@@ -30,8 +30,14 @@ struct remote_barrier {
     int64_t request_id;
 };
 
+static void on_gathered(struct loop_timer *t)
+{
+    node_post_pump(CONTAINER_OF(t, struct raft_node, gathered));
+}
+
 void proposals_init(struct raft_node *n)
 {
+    loop_timer_init(&n->gathered, n->o.loop, on_gathered);
     list_init(&n->control);
     list_init(&n->bulk);
     list_init(&n->sent);
@@ -62,6 +68,16 @@ static bool has_room(const struct raft_node *n, const MetaCommand *c)
 static bool is_own(const struct raft_node *n, const struct submission *s)
 {
     return s->origin == n->o.node_id;
+}
+
+/* Those that come in the same turn join the same entry. */
+static void enqueue(struct raft_node *n, struct submission *s)
+{
+    n->waiting_count++;
+    list_push_back(list_for(n, s), &s->node);
+    if (node_leads(n))
+        gathering_on_command(&n->gathering, s->origin, s->command, node_now_ns(n));
+    node_post_pump(n);
 }
 
 /* ---- answering ---- */
@@ -133,6 +149,7 @@ static void finish_barriers(struct list *l, enum err e)
 
 void proposals_refuse(struct raft_node *n, enum err e)
 {
+    loop_timer_stop(&n->gathered);
     refuse_list(n, &n->control, e);
     refuse_list(n, &n->bulk, e);
     n->waiting_count = 0;
@@ -254,8 +271,10 @@ static void on_applied(struct raft_apply *request, int status, void *result)
 
     (void)result;
     n->flying = false;
-    if (status == 0)
+    if (status == 0) {
         raft_metrics_on_commit(n);
+        gathering_on_commit(&n->gathering, node_now_ns(n));
+    }
     if (status != 0 && (n->state == STATE_CLOSING || node_is_alone(n)))
         refuse_list(n, &n->sent, n->state == STATE_CLOSING ? ERR_CLOSED : ERR_REQUEST_TIMED_OUT);
     /* A deposed leader fails its entry after it has taken the new term, and before it steps down.
@@ -394,6 +413,19 @@ static bool pack_list(struct raft_node *n, struct packing *k, struct list *l)
     return true;
 }
 
+static bool waits_for_more(struct raft_node *n)
+{
+    uint64_t until_ns = gathering_until_ns(&n->gathering), now_ns = node_now_ns(n);
+
+    if (until_ns <= now_ns || !list_empty(&n->control)) {
+        loop_timer_stop(&n->gathered);
+        return false;
+    }
+    DCHECK(until_ns - now_ns <= GATHERING_NS_MAX);
+    loop_timer_set(&n->gathered, until_ns);
+    return true;
+}
+
 static void pack_and_fly(struct raft_node *n)
 {
     struct packing k;
@@ -402,7 +434,7 @@ static void pack_and_fly(struct raft_node *n)
         return;
     if (!list_empty(&n->sent))
         take_back(n);
-    if (list_empty(&n->control) && list_empty(&n->bulk))
+    if ((list_empty(&n->control) && list_empty(&n->bulk)) || waits_for_more(n))
         return;
 
     int64_t unix_ms = env_unix_ms(n->o.env);
@@ -423,6 +455,7 @@ static void pack_and_fly(struct raft_node *n)
     if (pack_list(n, &k, &n->control))
         (void)pack_list(n, &k, &n->bulk);
     counter_add(&n->refused, k.refused);
+    gathering_on_entry(&n->gathering, n->waiting_count > 0, node_now_ns(n));
     if (k.count > 0)
         fly(n, &k);
     packing_deinit(&k);
@@ -703,9 +736,7 @@ static bool serve_forward(struct raft_node *n, int32_t node_id, const struct pee
     s = xcalloc(1, sizeof *s);
     s->command = c;
     s->origin = node_id;
-    n->waiting_count++;
-    list_push_back(list_for(n, s), &s->node);
-    node_post_pump(n);
+    enqueue(n, s);
     return true;
 }
 
@@ -801,12 +832,9 @@ static void on_proposed(struct message *m)
     submission_withhold_principal(s, n->image);
     s->command->lane = p->lane;
     s->command->request_id = n->next_request_id++;
-    n->waiting_count++;
-    list_push_back(list_for(n, s), &s->node);
     if (!loop_timer_is_set(&n->sweep))
         loop_timer_set(&n->sweep, node_now_ns(n) + SWEEP_NS);
-    /* Those that came in the same turn join the same entry. */
-    node_post_pump(n);
+    enqueue(n, s);
 }
 
 void raft_node_propose(struct raft_node *n, struct proposal *p)
