@@ -149,25 +149,17 @@ void *message_response_to(const struct api_desc *api, const void *request, struc
 
 bool message_next_batch(struct records *rest, struct message_batch *out)
 {
-    enum { LAST_DELTA_AT = 23, PRODUCER_ID_AT = 43, SEQUENCE_AT = 53 };
-    enum { TRANSACTIONAL = 0x10, CONTROL = 0x20 };
-    const uint8_t *p = rest->ptr;
+    struct record_batch b;
 
-    if (rest->len < RECORD_BATCH_HEADER_SIZE)
+    if (rest->len <= 0 || record_batch_frame(rest->ptr, (size_t)rest->len, &b) != ERR_NONE)
         return false;
-
-    int64_t size = (int64_t)load_be32(p + RECORD_BATCH_LENGTH_AT) + RECORD_BATCH_PREFIX_SIZE;
-    uint16_t attributes = load_be16(p + RECORD_BATCH_CRC_START);
-
-    if (size < RECORD_BATCH_HEADER_SIZE || size > rest->len)
-        return false;
-    *out = (struct message_batch){.base_offset = MIN((int64_t)load_be64(p), INT64_MAX / 2),
-                                  .count = (int64_t)load_be32(p + LAST_DELTA_AT) + 1,
-                                  .producer_id = (int64_t)load_be64(p + PRODUCER_ID_AT),
-                                  .sequence = (int32_t)load_be32(p + SEQUENCE_AT),
-                                  .is_transactional = (attributes & TRANSACTIONAL) != 0,
-                                  .is_control = (attributes & CONTROL) != 0};
-    rest->ptr += size;
-    rest->len -= (int32_t)size;
+    *out = (struct message_batch){.base_offset = MIN(b.base_offset, INT64_MAX / 2),
+                                  .count = (int64_t)(uint32_t)b.last_offset_delta + 1,
+                                  .producer_id = b.producer_id,
+                                  .sequence = b.base_sequence,
+                                  .is_transactional = record_batch_is_transactional(&b),
+                                  .is_control = record_batch_is_control(&b)};
+    rest->ptr += b.size_bytes;
+    rest->len -= b.size_bytes;
     return true;
 }
