@@ -185,6 +185,8 @@ static void on_idle(uv_idle_t *h)
     uv_idle_stop(h);
 }
 
+static void timers_update(struct uv_env_loop *l);
+
 /* Runs before the loop sleeps. What timers did is a turn as well, and so is each round of mail. */
 static void on_prepare(uv_prepare_t *h)
 {
@@ -203,7 +205,7 @@ static void on_prepare(uv_prepare_t *h)
         }
         if (until_ns != 0 && monotonic_ns() >= until_ns) {
             uv_idle_start(&l->idle, on_idle);
-            return;
+            break;
         }
         run_mail(l);
         if (until_ns == 0)
@@ -211,6 +213,7 @@ static void on_prepare(uv_prepare_t *h)
     }
     if (until_ns != 0) /* or else timers would be late by the time that the mail took */
         uv_update_time(&l->uv);
+    timers_update(l);
 }
 
 static uint64_t uv_loop_now_ns(const struct loop *loop)
@@ -258,6 +261,17 @@ static void timers_arm(struct uv_env_loop *l)
     uv_timer_start(&l->timer, on_timer, wait_ms, 0);
 }
 
+/* A turn sets and stops many timers, so libuv's timer follows them only before the loop polls.
+ * Most requests end long before their timeouts, each of which is later than the one before. */
+static void timers_update(struct uv_env_loop *l)
+{
+    const struct heap_node *n = heap_min(&l->timers);
+
+    if (n != NULL &&
+        (n->key < l->armed_ns || (n->key > l->armed_ns && l->armed_ns <= l->now_ns + TIMER_FAR_NS)))
+        timers_arm(l);
+}
+
 static void on_timer(uv_timer_t *h)
 {
     struct uv_env_loop *l = h->data;
@@ -291,10 +305,7 @@ static void uv_timer_set_(struct loop_timer *t, uint64_t deadline_ns)
     if (heap_contains(n))
         heap_remove(&l->timers, n);
     heap_push(&l->timers, n, deadline_ns);
-    /* Most requests end long before their timeouts, each of which is later than the one before. */
-    if (l->armed_ns <= deadline_ns && l->armed_ns > l->now_ns + TIMER_FAR_NS)
-        return;
-    if (heap_min(&l->timers) == n)
+    if (deadline_ns <= l->now_ns) /* it need not wait for another poll */
         timers_arm(l);
 }
 
