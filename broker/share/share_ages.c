@@ -41,7 +41,7 @@ static bool read_header(const struct ioslice *s, uint8_t header[RECORD_BATCH_HEA
 
     if (s == NULL || s->len < RECORD_BATCH_HEADER_SIZE)
         return false;
-    if (s->buf->ptr != NULL) {
+    if (s->buf->file == NULL) {
         memcpy(header, s->buf->ptr + s->offset, RECORD_BATCH_HEADER_SIZE);
         return true;
     }

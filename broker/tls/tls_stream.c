@@ -3,6 +3,8 @@
 #include <openssl/err.h>
 #include <stdlib.h>
 
+#include "storage/os/disk_posix.h"
+
 #define RECORD_BYTES ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
 /* One system call moves several records. */
 #define READ_BUFFER_BYTES ((size_t)68 * 1024)
@@ -247,13 +249,17 @@ static enum err read_records(struct tls_stream *t, uint8_t *p, size_t size, size
 {
     size_t n = 0;
 
-    ERR_clear_error(); /* SSL_get_error() would see what other code has left on this thread */
-    t->read_budget = size + READ_BUFFER_BYTES;
-    while (*n_read < size && SSL_read_ex(t->ssl, p + *n_read, size - *n_read, &n) == 1)
-        *n_read += n;
-    if (*n_read == size) {
-        t->has_input = t->in != NULL || SSL_has_pending(t->ssl) == 1;
+    if (size == 0)
         return ERR_NONE;
+    t->read_budget = size + READ_BUFFER_BYTES;
+    if (ERR_peek_error() != 0) /* SSL_get_error() would see what other code has left */
+        ERR_clear_error();
+    while (SSL_read_ex(t->ssl, p + *n_read, size - *n_read, &n) == 1) {
+        *n_read += n;
+        t->has_input = t->in != NULL || SSL_has_pending(t->ssl) == 1;
+        /* Without input, OpenSSL would only allocate a buffer and free it again. */
+        if (*n_read == size || (!t->has_input && t->read_budget == 0))
+            return ERR_NONE;
     }
 
     enum err e = why_read_stopped(t);
@@ -314,10 +320,8 @@ static enum err copy_slice(struct tls_stream *t, const struct ioslice *slice, ui
     const struct iobuf *b = slice->buf;
     size_t n = 0;
 
-    if (b->ptr != NULL) {
-        memcpy(to, b->ptr + slice->offset, size);
-        return ERR_NONE;
-    }
+    if (b->ptr != NULL)
+        return disk_posix_copy(to, b->ptr + slice->offset, size) ? ERR_NONE : ERR_CLOSED;
     if (!t->was_loaded && !file_resident(b->file, b->file_offset + slice->offset, size)) {
         t->cold =
             (struct ioslice){iobuf_ref(slice->buf), slice->offset, MIN(slice->len, LOAD_BYTES_MAX)};
@@ -330,32 +334,34 @@ static enum err copy_slice(struct tls_stream *t, const struct ioslice *slice, ui
                : ERR_CLOSED;
 }
 
+static enum err encrypt(struct tls_stream *t, const uint8_t *plain, size_t size)
+{
+    if (size == 0 || SSL_write_ex(t->ssl, plain, size, &t->sealed_bytes) == 1)
+        return ERR_NONE;
+    ERR_clear_error();
+    return ERR_CLOSED;
+}
+
 /* Encrypts up to BATCH_BYTES from the front of `q`. Small slices share a record. */
 static enum err seal(struct tls_stream *t, const struct ioqueue *q)
 {
     const struct ioslice *slice = ioqueue_at(q, 0);
-    uint8_t gathered[BATCH_BYTES];
-    const uint8_t *plain = gathered;
-    size_t size = 0;
+    size_t most = MIN(q->bytes_total, BATCH_BYTES), size = 0;
+
+    /* OpenSSL never reads a mapped file, whose failure would end the process by SIGBUS. */
+    if (slice->buf->file == NULL && slice->len >= most)
+        return encrypt(t, slice->buf->ptr + slice->offset, most);
+
+    uint8_t gathered[most]; /* The hardened build touches each page of it. */
     enum err e = ERR_NONE;
 
-    if (slice->buf->ptr != NULL && (slice->len >= BATCH_BYTES || q->count == 1)) {
-        plain = slice->buf->ptr + slice->offset;
-        size = MIN(slice->len, BATCH_BYTES);
-    }
-    for (size_t i = 0; plain == gathered && e == ERR_NONE && size < BATCH_BYTES &&
-                       (slice = ioqueue_at(q, i)) != NULL;
-         i++) {
-        size_t n = MIN(slice->len, BATCH_BYTES - size);
+    for (size_t i = 1; e == ERR_NONE && size < most; slice = ioqueue_at(q, i++)) {
+        size_t n = MIN(slice->len, most - size);
 
         e = copy_slice(t, slice, gathered + size, n);
         size += e == ERR_NONE ? n : 0;
     }
-    if (e == ERR_CLOSED || (size > 0 && SSL_write_ex(t->ssl, plain, size, &t->sealed_bytes) != 1)) {
-        ERR_clear_error();
-        return ERR_CLOSED;
-    }
-    return ERR_NONE;
+    return e == ERR_CLOSED ? e : encrypt(t, gathered, size);
 }
 
 static enum err send_records(struct tls_stream *t, struct ioqueue *q)

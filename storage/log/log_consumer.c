@@ -86,13 +86,8 @@ struct walk {
 static enum err next_batch(struct walk *w, struct record_batch *b)
 {
     struct errmsg why;
-    enum err e;
+    enum err e = batch_reader_next(&w->reader, false, b, &why);
 
-    if (w->view->ptr != NULL) {
-        e = record_batch_parse(w->view->ptr + w->position, w->view->len - w->position, b);
-        return e == ERR_NONE && (b->record_count > 0 || record_batch_crc_ok(b)) ? e : ERR_CORRUPT;
-    }
-    e = batch_reader_next(&w->reader, false, b, &why);
     if (e != ERR_NONE || b->record_count > 0)
         return e;
     w->reader.position -= (uint64_t)b->size_bytes;
@@ -186,12 +181,8 @@ static enum err inspect_last(const struct walk *w, struct inspected_batch *out)
 {
     size_t size = (size_t)w->last.size_bytes, n = size;
     uint8_t *p = xmalloc(size);
-    enum err e = ERR_NONE;
+    enum err e = file_read(w->view->file, w->view->file_offset + last_position(w), p, size, &n);
 
-    if (w->view->ptr != NULL)
-        memcpy(p, w->view->ptr + last_position(w), size);
-    else
-        e = file_read(w->view->file, w->view->file_offset + last_position(w), p, size, &n);
     if (e == ERR_NONE && n == size) {
         out->base_offset = w->last.base_offset;
         out->crc = w->last.crc;

@@ -208,6 +208,11 @@ static bool store_mapped(uint8_t *to, const void *from, size_t size)
     return true;
 }
 
+bool disk_posix_copy(void *to, const void *from, size_t size)
+{
+    return store_mapped(to, from, size);
+}
+
 /* ---- windows ---- */
 
 static void window_unref(struct window *w)

@@ -22,6 +22,8 @@
 
 extern const struct disk_ops disk_posix_ops;
 
+/* As memcpy(), for memory that may be a view of a file. Returns false if the disk has failed. */
+MUST_USE bool disk_posix_copy(void *to, const void *from, size_t size);
 /* As sendfile(), but it does not wait for a blocked write to the file (disk_gate.h). */
 ssize_t disk_posix_send(struct file *f, int socket, uint64_t offset, size_t size);
 

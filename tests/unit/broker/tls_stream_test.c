@@ -6,6 +6,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -365,6 +366,37 @@ static void a_cold_range_is_loaded_on_another_loop(void **state)
     hang_up(&c);
 }
 
+/* A mapped page beyond the file's end raises SIGBUS, as one of a failed disk does. */
+static void a_failed_mapping_ends_only_its_connection(void **state)
+{
+    enum { STEP = 1 << 20 };
+    struct fixture *f = *state;
+    struct connection c;
+    struct ioqueue q;
+    struct errmsg why;
+    struct file *file;
+    struct iobuf *view;
+    char path[512];
+
+    assert_int_equal(
+        file_open(&f->t.env, test_env_path(&f->t, path, "log"), FILE_CREATE, &file, &why),
+        ERR_NONE);
+    assert_int_equal(file_write(file, 0, "small", 5, &why), ERR_NONE);
+    assert_int_equal(file_ready(file, STEP, &why), ERR_NONE);
+    assert_int_equal(file_write(file, 5, "batch", 5, &why), ERR_NONE);
+    assert_int_equal(file_view(file, 5, 5, &view), ERR_NONE);
+    assert_non_null(view->ptr);
+    assert_int_equal(truncate(path, 0), 0);
+    dial(f, &c, "node");
+    run(f);
+    ioqueue_init(&q);
+    ioqueue_push(&q, view, 0, 5);
+    assert_int_equal(stream_send(c.server, &q), ERR_CLOSED);
+    ioqueue_deinit(&q);
+    file_unref(file);
+    hang_up(&c);
+}
+
 static void a_certificate_for_another_host_is_refused(void **state)
 {
     struct fixture *f = *state;
@@ -458,6 +490,7 @@ int main(void)
         CASE(closing_after_the_queue_has_emptied_loses_nothing),
         CASE(input_that_openssl_holds_is_reported_as_readable),
         CASE(a_cold_range_is_loaded_on_another_loop),
+        CASE(a_failed_mapping_ends_only_its_connection),
         CASE(a_certificate_for_another_host_is_refused),
         CASE(a_stream_may_be_closed_during_a_step),
         CASE(stalled_handshakes_give_way_and_time_out),
