@@ -18,8 +18,9 @@
 #include "protocol/base/descriptors.h"
 #include "storage/os/disk_posix.h"
 
-#define IOVECS_MAX      64
-#define SMALL_BYTES_MAX ((size_t)16 * 1024) /* of files, in one sendmsg */
+#define IOVECS_MAX       64
+#define SMALL_BYTES_MAX  ((size_t)16 * 1024) /* of files, in one sendmsg */
+#define JOINED_BYTES_MAX ((size_t)4000)
 #define SENDFILE_BYTES_MAX                                                                         \
     (1u << 20) /* one call's share, so that one reader cannot hold a worker */
 #define SEND_BYTES_PER_CALL ((size_t)4 << 20)
@@ -189,7 +190,7 @@ static const uint8_t *slice_bytes(struct uv_stream *s, const struct ioslice *sl,
 /* Sends leading slices with one call, small ranges of files among them: a sendfile between two
  * sendmsg costs more than their copy, and a packet of its own, which wakes the peer once more.
  * -> -1 as sendmsg; 0: the first slice is for sendfile. */
-static ssize_t send_leading(struct uv_stream *s, const struct ioqueue *q)
+static __attribute__((noinline)) ssize_t send_leading(struct uv_stream *s, const struct ioqueue *q)
 {
     uint8_t room[SMALL_BYTES_MAX];
     struct iovec iov[IOVECS_MAX];
@@ -210,6 +211,28 @@ static ssize_t send_leading(struct uv_stream *s, const struct ioqueue *q)
     bool more = ioqueue_at(q, n) != NULL;
 
     return sendmsg(s->fd, &msg, MSG_NOSIGNAL | (more ? MSG_MORE : 0));
+}
+
+/* Returns as send_leading(). For a short response, a copy costs less than the kernel's vector. */
+static ssize_t send_memory(struct uv_stream *s, const struct ioqueue *q)
+{
+    const struct ioslice *sl = ioqueue_at(q, 0);
+    uint8_t joined[JOINED_BYTES_MAX];
+    size_t size = 0;
+
+    if (q->count == 1 && sl->buf->ptr != NULL)
+        return send(s->fd, sl->buf->ptr + sl->offset, sl->len, MSG_NOSIGNAL);
+    if (q->bytes_total > sizeof joined)
+        return send_leading(s, q);
+    for (size_t i = 1; sl != NULL; sl = ioqueue_at(q, i++)) {
+        if (sl->buf->file == NULL)
+            memcpy(joined + size, sl->buf->ptr + sl->offset, sl->len);
+        else if (sl->buf->ptr == NULL ||
+                 !disk_posix_copy(joined + size, sl->buf->ptr + sl->offset, sl->len))
+            return send_leading(s, q);
+        size += sl->len;
+    }
+    return send(s->fd, joined, size, MSG_NOSIGNAL);
 }
 
 static ssize_t send_file(struct uv_stream *s, const struct ioslice *sl)
@@ -241,10 +264,7 @@ static enum err uv_stream_send(struct stream *stream, struct ioqueue *q)
         if (s->loading != NULL || before - q->bytes_total >= SEND_BYTES_PER_CALL)
             return ERR_AGAIN;
 
-        /* Most responses are one piece of memory, for which the kernel need not copy a vector. */
-        ssize_t n = q->count == 1 && sl->buf->ptr != NULL
-                        ? send(s->fd, sl->buf->ptr + sl->offset, sl->len, MSG_NOSIGNAL)
-                        : send_leading(s, q);
+        ssize_t n = send_memory(s, q);
 
         if (n == 0)
             n = send_file(s, sl);
