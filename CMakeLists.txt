@@ -243,6 +243,9 @@ add_dependencies(fluxmq commit_header)
 if(FLUXMQ_STATIC)
     include(broker/packaging/old_glibc.cmake)
 endif()
+if(FLUXMQ_STATIC AND CMAKE_BUILD_TYPE STREQUAL Release)
+    include(broker/packaging/hot_functions.cmake)
+endif()
 include(broker/packaging/packaging.cmake)
 
 # Load for tests/cluster and bench, which run the release build.

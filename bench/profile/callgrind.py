@@ -32,6 +32,7 @@ class Callgrind:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
+        self.last_profile = ""
         self.wrapper = ["env", NO_STRING_INSTRUCTIONS, "valgrind", "--quiet", "--tool=callgrind", "--vgdb=no",
                         "--separate-threads=yes", "--separate-recs=1", "--compress-strings=no", "--compress-pos=no",
                         "--dump-line=no", "--toggle-collect=_int_malloc", "--toggle-collect=_int_free",
@@ -44,6 +45,6 @@ class Callgrind:
         dumps = list(self.folder.glob("counts.*"))
         if len(dumps) != 1:
             raise LookupError("callgrind found no function handle_list_groups. The binary must not be stripped.")
-        profile = dumps[0].read_text(errors="replace")
+        self.last_profile = dumps[0].read_text(errors="replace")
         dumps[0].unlink()
-        return instructions_by_function(profile)
+        return instructions_by_function(self.last_profile)

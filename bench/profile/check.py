@@ -24,7 +24,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.profile import tls_listener
+from bench.profile import hot_functions, tls_listener
 from bench.profile.callgrind import THREAD, Callgrind
 from bench.profile.stepped_clock import SteppedClock
 from bench.profile.wide_fetch import TIMEOUT_S, WideFetch
@@ -191,7 +191,8 @@ def count_path(path: HotPath, topic: str, cluster: Cluster, clock: SteppedClock,
     return {f"{path.name}: {part}": round(taken[function] / path.steps) for part, function in path.parts.items()}
 
 
-def count(binary: str, paths: list[HotPath], adjust: Callable[[Cluster], None] = lambda _: None) -> Counts:
+def count(binary: str, paths: list[HotPath], adjust: Callable[[Cluster], None] = lambda _: None,
+          on_profile: Callable[[str], None] = lambda _: None) -> Counts:
     counts: Counts = {}
     with tempfile.TemporaryDirectory() as folder, Cluster(1, NO_TIMEOUTS, fluxmq=binary, workers=1) as cluster:
         callgrind = Callgrind(Path(folder))
@@ -204,12 +205,13 @@ def count(binary: str, paths: list[HotPath], adjust: Callable[[Cluster], None] =
             cluster.start()
         for number, path in enumerate(paths):
             counts |= count_path(path, f"topic-{number}", cluster, clock, callgrind)
+            on_profile(callgrind.last_profile)
     return counts
 
 
-def count_all(binary: str, paths: list[HotPath]) -> Counts:
+def count_all(binary: str, paths: list[HotPath], on_profile: Callable[[str], None] = lambda _: None) -> Counts:
     """Only an older revision may lack a function. In the binary under test, that would hide a regression."""
-    counts = count(binary, paths)
+    counts = count(binary, paths, on_profile=on_profile)
     for name, instructions in counts.items():
         if instructions == 0:
             raise LookupError(f'Nothing was counted for "{name}". If its function was renamed, change HOT_PATHS.')
@@ -282,9 +284,12 @@ def run(options: argparse.Namespace) -> int:
     if not paths or (options.only and options.update):
         raise LookupError("--only needs a part of a path's name, and cannot be used with --update.")
     if options.update:
-        baseline = {"tools": tools_of(options.fluxmq), "instructions": count_all(options.fluxmq, paths)}
+        profiles: list[str] = []
+        counts = count_all(options.fluxmq, paths, profiles.append)
+        baseline = {"tools": tools_of(options.fluxmq), "instructions": counts}
         BASELINE.write_text(json.dumps(baseline, indent=2) + "\n")
-        print(f"Wrote {BASELINE.relative_to(ROOT)}.")
+        hot_functions.LIST.write_text(hot_functions.text_of(profiles))
+        print(f"Wrote {BASELINE.relative_to(ROOT)} and {hot_functions.LIST.relative_to(ROOT)}.")
         return 0
     against = options.against
     reference = count(binary_of(against), paths) if against else reference_for(options.fluxmq, paths)

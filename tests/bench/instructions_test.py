@@ -60,6 +60,12 @@ def test_groups_in_a_token_cost_a_produce_little(fluxmq, record_property):
     assert 0 < with_groups <= 1.05 * without_groups
 
 
+def test_the_hot_functions_lie_together(fluxmq):
+    symbols = subprocess.check_output(["objdump", "--syms", "--section=.text.hot", fluxmq], text=True).split()
+    assert {"handle_produce", "handle_fetch", "log_append", "tls_send", "mutex_lock"} <= set(symbols)
+    assert "handle_create_topics" not in symbols
+
+
 @pytest.mark.packages("git")
 def test_other_tools_compare_with_the_commit_of_the_baseline(monkeypatch, tmp_path):
     def git(*words):
