@@ -528,6 +528,8 @@ static void fill_raft_options(struct node *n, struct raft_node_options *o)
         .heartbeat_ms = c->heartbeat_ms,
         .session_timeout_ms = c->broker_session_timeout_ms,
         .session_heartbeat_ms = c->broker_heartbeat_interval_ms,
+        .fences_early = !config_is_set(c, "broker.session.timeout.ms") &&
+                        !config_is_set(c, "broker.heartbeat.interval.ms"),
         .vitals = vitals,
         .directory_vitals = directory_vitals,
         .demotion_ms = (int32_t)config_number(c, NULL, "log.dir.demotion.ms"),

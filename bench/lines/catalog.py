@@ -43,7 +43,7 @@ HEADLINE: dict[str, dict[str, object]] = {
     "compaction-latency": {"alone": True},
     "tier-produce": {},
     "failover-kill": {"trials": 5, "clients": ["librdkafka"]},
-    "failover-cut": {"trials": 5, "clients": ["librdkafka"]},
+    "failover-cut": {"trials": 5, "clients": ["raw", "librdkafka", "watchful"]},
     "scale-start": {"alone": True},
     "scale-idle": {"alone": True},
     "lab": {},

@@ -2,6 +2,8 @@
 
 The client `raw` retries at once. librdkafka and Java have their default retries (tests/cluster/producers/README.md).
 The client `ordinary` is librdkafka with one partition. It has no other traffic that would refresh its metadata.
+If a node is silent, the libraries wait for their timeout of 3 s. The client `watchful` is librdkafka that also asks
+for metadata every 200 ms. Except for the two kills, every second trial strikes the quorum's leader.
 With --baseline, the trials alternate between the two binaries.
 """
 
@@ -30,18 +32,22 @@ from tests.support.harness.wire import kafka as wire
 LED, FOLLOWED = 100, 20  # the victim's partitions
 SESSION_MS = REQUEST_MS = 3000  # broker.session.timeout.ms, and the request timeout of librdkafka and Java
 RAW, RDKAFKA, JAVA, ORDINARY = "no library", "librdkafka", "Java", "one partition, librdkafka"
+WATCHFUL = "refresh of 200 ms, librdkafka"
+SETTINGS = {WATCHFUL: ["topic.metadata.refresh.interval.ms=200", "metadata.max.age.ms=900000"]}
 CLIENTS = {  # the variant, the program, the partitions, and the ms between two records of a partition
     "raw": (RAW, "raw", LED + FOLLOWED, 20),
     "librdkafka": (RDKAFKA, "librdkafka", LED + FOLLOWED, 50),
     "java": (JAVA, "java", LED + FOLLOWED, 50),
     "ordinary": (ORDINARY, "librdkafka", 1, 5),
+    "watchful": (WATCHFUL, "librdkafka", LED + FOLLOWED, 50),
 }
-SILENT = {RAW: SESSION_MS + 1000} | dict.fromkeys((RDKAFKA, JAVA), SESSION_MS + 1000 + REQUEST_MS)
+ONLY_WITH = {"ordinary": ("kill", "raft"), "watchful": ("pause", "cut")}
+SILENT = {RAW: 2000} | dict.fromkeys((RDKAFKA, JAVA), SESSION_MS + 1000 + REQUEST_MS)
 FAULTS: dict[str, tuple[str, dict[str, int], dict[str, int]]] = {  # the title, and the median and longest ms allowed
     "kill": ("`kill -9`", {"": 400}, {RAW: 1000, RDKAFKA: 1000, JAVA: 1000, ORDINARY: 1200}),
     "raft": ("`kill -9` of the quorum's leader", {RAW: 600, RDKAFKA: 600, JAVA: 600, ORDINARY: 400}, {"": 1200}),
-    "pause": ("A hang (SIGSTOP)", {}, SILENT),
-    "cut": ("A silent loss of all links", {}, SILENT),
+    "pause": ("A hang (SIGSTOP)", {"": 2000}, SILENT),
+    "cut": ("A silent loss of all links", {"": 2000}, SILENT),
     "stop": ("A clean stop (SIGTERM)", {}, {RAW: 100, RDKAFKA: 250}),
 }
 
@@ -70,7 +76,8 @@ class Trials:
     def prepare(self, partitions: int) -> tuple[int, str]:
         """Chooses the victim, and creates a topic whose first partitions it leads."""
         leader, nodes = self.cluster.raft_leader(), set(self.cluster.nodes)
-        victim = self.random.choice(sorted({"raft": {leader}, "kill": nodes - {leader}}.get(self.fault, nodes)))
+        hits_leader = {"raft": True, "kill": False}.get(self.fault, self.server.topics_made % 2 == 0)
+        victim = leader if hits_leader else self.random.choice(sorted(nodes - {leader}))
         a, b = nodes - {victim}
         replicas = [[victim, a, b], [victim, b, a]] * (LED // 2) + [[a, b, victim], [b, a, victim]] * (FOLLOWED // 2)
         self.server.topics_made += 1
@@ -113,7 +120,7 @@ class Trials:
         c, (variant, program, partitions, interval_ms) = self.cluster, CLIENTS[client]
         victim, topic = self.prepare(partitions)
         a, b = set(c.nodes) - {victim}
-        load = NotedLoad(self.tools, program, c, topic, partitions, interval_ms)
+        load = NotedLoad(self.tools, program, c, topic, partitions, interval_ms, SETTINGS.get(variant, ()))
         try:
             load.wait_ready()
             # The ordinary client must meet the fault at any phase of librdkafka's timer of one second.
@@ -127,6 +134,8 @@ class Trials:
                         time.sleep((SESSION_MS + REQUEST_MS) / 1000 + 2)
                 time.sleep(1)
                 load.end()
+                if self.fault in ("pause", "cut"):  # A node that returns within its session was late, and not lost.
+                    time.sleep(max(0, began + SESSION_MS / 1000 + 0.5 - time.monotonic()))
         finally:
             load.kill()
         self.check(load)
@@ -141,7 +150,7 @@ def measure(session: Session, fault: str) -> Cases:
     """Kafka's nodes restart between the trials, so they never count as warm."""
     o = session.options
     cases: Cases = {}
-    clients = [client for client in o.clients if client != "ordinary" or fault in ("kill", "raft")]
+    clients = [client for client in o.clients if fault in ONLY_WITH.get(client, FAULTS)]
     programs = {CLIENTS[client][1] for client in clients}
     library = newest_librdkafka(Cache()) if "librdkafka" in programs and o.librdkafka == "newest" else None
     tools = Tools(str(session.clients.work), str(o.tools), o.kafka, programs, library)

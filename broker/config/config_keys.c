@@ -65,7 +65,9 @@ const struct config_key config_broker_keys[] = {
           "The rack or zone of this node, used for replica placement and reported to clients."),
     WORKS("broker.session.timeout.ms", INT, "3000", "", NULL, DEVIATES,
           "How long the controller waits for a heartbeat before it fences a node. Kafka's default "
-          "is 9000. A node whose process has died is fenced at once."),
+          "is 9000. A node whose process has died is fenced at once. Unless this key or "
+          "broker.heartbeat.interval.ms is set, a node that most voters no longer hear can be "
+          "fenced after 1500 ms."),
     REFUSED("client.quota.callback.class", CLASS, NULL, "", NULL, 0,
             "A Java class that computes quotas; fluxmq cannot load Java classes."),
     WORKS("cluster.healing", STRING, "report", "in:off|report|on", NULL,

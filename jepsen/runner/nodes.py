@@ -32,8 +32,6 @@ SHORT_DEMOTION = {"log.dir.demotion.ms": "1000"}
 # The timeouts are short enough for a fault of a few seconds to outlast them.
 SETTINGS = {
     **SHORT_DEMOTION,
-    "broker.heartbeat.interval.ms": "500",
-    "broker.session.timeout.ms": "3000",
     "replica.lag.time.max.ms": "3000",
     "replica.socket.timeout.ms": "5000",
     "leader.imbalance.check.interval.seconds": "5",
@@ -44,6 +42,9 @@ SETTINGS = {
     "transaction.state.log.replication.factor": "3",
     "transaction.state.log.min.isr": "2",
 }
+
+# These are fluxmq's defaults. If they were set there, it would fence no node early.
+KAFKA_SESSIONS = {"broker.heartbeat.interval.ms": "500", "broker.session.timeout.ms": "3000"}
 
 # The production profile keeps the default timers. Only retention must run often, or the load would fill the memory.
 PROFILE_SETTINGS = {"workers": "4", "log.retention.check.interval.ms": "1000"}
@@ -141,6 +142,8 @@ class Nodes(Cluster):
         self.probe_count = 0
         broker = {"kafka": plan.kafka, "log_level": "INFO"} if plan.kafka else {"fluxmq": plan.old or plan.fluxmq}
         own_settings = PROFILE_SETTINGS if plan.profile else {} if plan.script else SETTINGS
+        if plan.kafka and not plan.script:
+            own_settings = own_settings | KAFKA_SESSIONS
         if plan.slows_disks:
             own_settings = own_settings | SHORT_DEMOTION
         super().__init__(plan.voters, {**own_settings, **settings, **plan.node_settings}, self.place, **broker)

@@ -147,6 +147,9 @@
     X(503, "n=5,w=5,f=1,s=1000,e=80000", "healing replaces a node in maintenance")                 \
     X(504, "n=5,w=5,f=1,s=1000,e=80000", "healing ignores the free space")                         \
     X(505, "n=5,w=5,f=1,s=9000,e=80000", "healing does not wait for a broker's timeout")           \
+    X(540, "n=3,w=5,f=1,s=1,e=100000", "the controller's suspicion alone fences a node")           \
+    X(541, "n=3,w=5,f=1,s=1,e=100000", "voters suspect a node although delays are usual")          \
+    X(542, "n=3,w=5,f=1,s=1,e=100000", "a lost node keeps its whole session")                      \
     X(340, "n=1,w=5,f=1", "a restarted log shows consumers an early end")                          \
     X(341, "n=1,w=5,f=100", "a running sync leaves no mark for recovery")                          \
     X(342, "n=1,w=5,f=100", "recovery rewrites nothing after a failed sync")                       \

@@ -8,6 +8,7 @@
 
 #include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/controller/silence_watch.h"
 
 struct session {
     int32_t node_id;
@@ -18,7 +19,8 @@ struct session {
     struct session_heartbeat last;
     /* Lag: when the node had what the controller had applied by then. */
     uint64_t sample_index, sample_ns, caught_up_ns;
-    bool deciding; /* a command about it is under way */
+    bool deciding;  /* a command about it is under way */
+    bool is_needed; /* in this silence, it was found to be the last member of an ISR */
     /* Evidence, against one incarnation. */
     bool has_gone, fenced_by_evidence;
     struct uuid gone;
@@ -86,10 +88,10 @@ static void grant(struct session *e, const struct broker_image *b, uint64_t now_
 
     e->broker_epoch = b->epoch;
     e->incarnation = b->incarnation;
-    e->alive = e->deciding = e->fenced_by_evidence = false;
+    e->alive = e->deciding = e->is_needed = e->fenced_by_evidence = false;
     e->heard_ns = e->sample_ns = e->caught_up_ns = now_ns;
     e->sample_index = 0;
-    e->last = (struct session_heartbeat){.broker_epoch = -1};
+    e->last = (struct session_heartbeat){.broker_epoch = -1, .suspect = -1};
     if (!same)
         e->ignore_until_ns = e->ignore_for_ns = 0;
 }
@@ -170,6 +172,7 @@ void sessions_on_heartbeat(struct sessions *s, const struct image *i,
     if (e->has_gone && uuid_eq(&e->gone, &from->incarnation))
         evidence_was_false(s, e, now_ns);
     e->alive = true;
+    e->is_needed = false;
     e->heard_ns = now_ns;
     e->last = *h;
     take_sample(e, i, now_ns);
@@ -212,8 +215,49 @@ static void say(struct session_decision *d, const char *fmt, ...)
     va_end(args);
 }
 
-static bool should_fence(struct sessions *s, struct session *e, const struct broker_image *b,
-                         uint64_t now_ns, struct session_decision *d)
+/* A voter repeats its suspicion at each sweep, so an old one has ended or its voter is cut off. */
+static bool suspects(const struct sessions *s, int32_t voter, int32_t node_id, uint64_t now_ns)
+{
+    const struct session *e = find(s, voter);
+
+    return e != NULL && e->alive && e->last.suspect == node_id &&
+           elapsed_ns(now_ns, e->heard_ns) < SILENCE_STALL_NS;
+}
+
+static bool is_last_in_an_isr(const struct image *i, int32_t node_id)
+{
+    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
+         t = image_topic_next(i, t->name)) {
+        for (int32_t k = 0; k < t->partition_count; k++) {
+            const struct partition_image *p = topic_partition(t, k);
+
+            if (p->replica_count > 1 && p->isr_count == 1 && p->isr[0] == node_id)
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool may_fence_early(const struct sessions *s, const struct image *i, struct session *e,
+                            uint64_t now_ns)
+{
+    int votes = 0;
+
+    if (elapsed_ns(now_ns, e->heard_ns) < SILENCE_SUSPECT_NS || e->is_needed ||
+        !suspects(s, s->o.node_id, e->node_id, now_ns) || MUTANT(542))
+        return false;
+    for (const struct voter_image *v = image_voter_next(i, 0); v != NULL;
+         v = image_voter_next(i, v->raft_id))
+        votes += suspects(s, v->node_id, e->node_id, now_ns);
+    if ((votes < 2 || 2 * votes <= image_voter_count(i)) && !MUTANT(540))
+        return false;
+    /* An unclean election could follow, and lose records of a node that has only paused. */
+    e->is_needed = is_last_in_an_isr(i, e->node_id);
+    return !e->is_needed;
+}
+
+static bool should_fence(struct sessions *s, const struct image *i, struct session *e,
+                         const struct broker_image *b, uint64_t now_ns, struct session_decision *d)
 {
     uint64_t silence = elapsed_ns(now_ns, e->heard_ns), lag = elapsed_ns(now_ns, e->caught_up_ns);
 
@@ -221,7 +265,7 @@ static bool should_fence(struct sessions *s, struct session *e, const struct bro
         say(d, FENCE_CAUSE_GONE);
         e->fenced_by_evidence = true;
         counter_add(&s->counts.by_evidence, 1);
-    } else if (silence > s->o.timeout_ns) {
+    } else if (silence > s->o.timeout_ns || may_fence_early(s, i, e, now_ns)) {
         say(d, "silent for %" PRIu64 " ms", silence / 1000000);
         counter_add(&s->counts.by_silence, 1);
     } else if (e->alive && is_stalled(s, e)) {
@@ -249,14 +293,14 @@ static bool should_unfence(const struct sessions *s, const struct session *e,
            elapsed_ns(now_ns, e->caught_up_ns) <= s->o.timeout_ns;
 }
 
-static bool decide(struct sessions *s, struct session *e, const struct broker_image *b,
-                   uint64_t now_ns, struct session_decision *d)
+static bool decide(struct sessions *s, const struct image *i, struct session *e,
+                   const struct broker_image *b, uint64_t now_ns, struct session_decision *d)
 {
     if (e->deciding)
         return false;
     *d = (struct session_decision){.node_id = b->id, .broker_epoch = b->epoch};
     /* Nobody would be better off without the only node. */
-    if (!b->fenced && !s->only_one && should_fence(s, e, b, now_ns, d)) {
+    if (!b->fenced && !s->only_one && should_fence(s, i, e, b, now_ns, d)) {
         d->action = SESSION_FENCE;
         e->alive = false; /* what is heard from now on counts */
     } else if (b->fenced && should_unfence(s, e, b, now_ns)) {
@@ -297,7 +341,7 @@ int sessions_decide(struct sessions *s, const struct image *i, uint64_t now_ns,
          b = image_broker_next(i, b->id)) {
         struct session *e = of_broker(s, b, now_ns);
 
-        if (e != NULL && decide(s, e, b, now_ns, &out[count]))
+        if (e != NULL && decide(s, i, e, b, now_ns, &out[count]))
             count++;
     }
     return count;

@@ -10,6 +10,9 @@
  *    has listened.
  *  - Silence for the session timeout fences, and so do an image that lags and a turn that does not
  *    end. Below DEMOTION_LEVEL, a stalled disk fences too.
+ *  - A shorter silence fences if a majority of the voters suspects the node (silence_watch.h), with
+ *    the controller and another voter among them [H28]. It never empties the ISR of a replicated
+ *    partition, and does not end the session.
  *  - Evidence that the process is gone fences at once. Heard again in the same incarnation, the
  *    node is unfenced and evidence against it is ignored for `ignore_ns`, doubling. Evidence is
  *    kept on a node that is not the controller, too: it may be by the next moment.
@@ -33,6 +36,7 @@
 #define EVIDENCE_REST_NS 30000000000ull
 
 struct session_options {
+    int32_t node_id;      /* of this node */
     uint64_t timeout_ns;  /* of silence */
     uint64_t turn_ns_max; /* age of a worker's turn */
     uint64_t disk_ns_max; /* age of a disk operation */
@@ -45,6 +49,7 @@ struct session_heartbeat {
     int64_t broker_epoch; /* of its registration, as its own image has it; -1: none */
     uint64_t applied_index;
     uint64_t turn_age_ns, disk_age_ns;
+    int32_t suspect;      /* a node id; -1: none */
     bool serving;         /* it has joined: it may be unfenced */
     bool has_directories; /* disk_judge.h judges its disks, so a stalled one does not fence it */
 };

@@ -168,6 +168,8 @@
 #define DEMOTION_LEVEL 20
 /* The controller moves replicas by itself (raft-meta/fsm/healing.h). */
 #define HEALING_LEVEL 20
+/* A node that a majority of the voters suspects is fenced before its session ends. */
+#define EARLY_FENCE_LEVEL 20
 /* published-offsets has the leader epoch of each log's last batch (storage/log/log_stamp.h). */
 #define STAMPS_LEVEL 20
 /* If a log may have lost its end, the groups' offsets go back (raft-meta/fsm/fsm_log_loss.h). A

@@ -153,7 +153,8 @@ static void leave_source(struct feed *f)
         feed_download_reset(&f->download, 0);
 }
 
-/* The next in a ring of those that are there; observers begin at different ones. */
+/* The next in a ring of those that are there; observers begin at different ones. A lost leader
+ * makes every source stale, and its own connection is still open, so silent voters are skipped. */
 static void choose_source(struct raft_node *n, uint64_t now_ns)
 {
     struct feed *f = n->feed;
@@ -163,7 +164,8 @@ static void choose_source(struct raft_node *n, uint64_t now_ns)
         int32_t id = n->seen[i].node_id;
 
         if (!n->seen[i].heard || !n->seen[i].state.formed ||
-            transport_peer(n->transport, id) == NULL)
+            transport_peer(n->transport, id) == NULL ||
+            transport_silence_ns(n->transport, id) >= SILENCE_LATE_NS)
             continue;
         first = first < 0 ? id : MIN(first, id);
         if (id > after && (next < 0 || id < next))

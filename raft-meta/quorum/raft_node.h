@@ -78,6 +78,7 @@ struct raft_node_options {
     /* The session with the controller (session.h). Several voters and a `vitals` are needed, else
      * there is none. Called on the meta thread. */
     int32_t session_timeout_ms, session_heartbeat_ms;
+    bool fences_early; /* silence_watch.h */
     void (*vitals)(void *ctx, struct node_vitals *out);
     /* Optional. It starts the probes that are due, fills at most DIRECTORY_VITALS_MAX entries and
      * returns their number. Each heartbeat calls it, from DEMOTION_LEVEL on. Probes are urgent

@@ -38,6 +38,7 @@
 #include "raft-meta/libraft/raft_space.h"
 #include "raft-meta/transport/raft_wire.h"
 #include "raft-meta/controller/session.h"
+#include "raft-meta/controller/silence_watch.h"
 #include "raft-meta/fsm/snapshot.h"
 
 #define PATH_BYTES_MAX 4096
@@ -199,6 +200,8 @@ struct raft_node {
     struct loop_timer beat;
     struct raft_disks disks;
     uint64_t beat_term, beat_link; /* to whom the last heartbeat went */
+    struct silence_watch silences;
+    int32_t suspect; /* -1: none */
     bool was_fenced, was_registered;
     uint64_t sessions_term; /* that of the controller whose sessions they are; 0: it is another */
     uint64_t balance_due_ns;
@@ -427,6 +430,7 @@ void node_sessions_deinit(struct raft_node *n); /* no heartbeat any more */
 void node_sessions_free(struct raft_node *n);
 /* Whatever may have changed: who leads, the image, the time. */
 void node_sessions_update(struct raft_node *n);
+void node_sessions_sweep(struct raft_node *n, uint64_t now_ns);
 /* False: malformed. */
 bool node_sessions_on_frame(struct raft_node *n, const struct peer_identity *from,
                             enum peer_frame_type type, struct bytes payload);

@@ -893,6 +893,7 @@ void quorum_sweep(struct raft_node *n, uint64_t now_ns)
     view_age_sweep(n, now_ns);
     quorum_update(n);
     waiting_sweep(n, now_ns);
+    node_sessions_sweep(n, now_ns);
     if (n->transport == NULL || !node_leads(n) ||
         elapsed_ns(now_ns, n->view_told_ns) < VIEW_MS * 1000000ull)
         return;

@@ -344,6 +344,7 @@ static void fill_heartbeat(struct raft_node *n, struct arena *a, struct peer_hea
     m->disk_age_ms =
         (int64_t)MIN(MAX(v.disk_age_ns, stalled_log_hung_ns(n)) / MS, (uint64_t)INT32_MAX);
     m->serving = v.serving;
+    m->suspect = n->suspect;
     raft_disks_report(n, a, m);
 }
 
@@ -355,6 +356,7 @@ static bool take_heartbeat(struct raft_node *n, const struct peer_identity *from
                                   .applied_index = (uint64_t)m->applied_index,
                                   .turn_age_ns = (uint64_t)m->turn_age_ms * MS,
                                   .disk_age_ns = (uint64_t)m->disk_age_ms * MS,
+                                  .suspect = m->suspect,
                                   .serving = m->serving,
                                   .has_directories = m->directories.n > 0};
 
@@ -436,6 +438,29 @@ void node_sessions_update(struct raft_node *n)
     look(n);
 }
 
+/* A suspicion is repeated until the fence, because a controller that is only just being elected
+ * drops heartbeats. */
+void node_sessions_sweep(struct raft_node *n, uint64_t now_ns)
+{
+    if (!n->o.fences_early || n->sessions == NULL || n->state != STATE_READY ||
+        image_feature(n->image, "fluxmq.version") < EARLY_FENCE_LEVEL)
+        return;
+
+    bool had_suspect = n->suspect >= 0, rested = silence_watch_rests(&n->silences, now_ns);
+    struct silent_peers late = transport_silent_peers(n->transport, SILENCE_LATE_NS);
+    int32_t suspect = silence_watch_look(&n->silences, late, now_ns);
+    const struct broker_image *b = suspect >= 0 ? image_broker(n->image, suspect) : NULL;
+
+    n->suspect = b != NULL && !b->fenced ? suspect : -1;
+    if (had_suspect || n->suspect >= 0)
+        beat(n);
+    if (!rested && silence_watch_rests(&n->silences, now_ns) && image_voter_count(n->image) > 1 &&
+        image_voter_of_node(n->image, n->o.node_id) != NULL)
+        log_info(n->o.logger, "raft",
+                 "a node or the network was briefly delayed; until 10 minutes pass without a "
+                 "delay, this voter gives silent nodes all of broker.session.timeout.ms");
+}
+
 void raft_node_beat(struct raft_node *n)
 {
     if (n->sessions != NULL && n->state == STATE_READY)
@@ -460,7 +485,7 @@ static bool on_heartbeat(struct raft_node *n, const struct peer_identity *from,
                          const struct peer_heartbeat *m)
 {
     if (m->broker_epoch < -1 || m->applied_index < 0 || m->turn_age_ms < 0 || m->disk_age_ms < 0 ||
-        m->turn_age_ms > INT32_MAX || m->disk_age_ms > INT32_MAX)
+        m->turn_age_ms > INT32_MAX || m->disk_age_ms > INT32_MAX || m->suspect < -1)
         return false;
     if (!is_controller(n)) {
         answer_heartbeat(n, from->node_id, ERR_NOT_CONTROLLER);
@@ -536,12 +561,14 @@ void node_sessions_init(struct raft_node *n)
 
     loop_timer_init(&n->beat, n->o.loop, on_beat);
     n->was_fenced = true;
+    n->suspect = -1;
     n->election_waits = (struct election_waits){.wait_ns = (uint64_t)n->o.recovery_wait_ms * MS,
                                                 .is_manual = n->o.recovery_is_manual};
     if (n->o.session_timeout_ms <= 0 || n->o.vitals == NULL || n->transport == NULL)
         return;
     n->o.session_heartbeat_ms = MAX(n->o.session_heartbeat_ms, 1);
     n->sessions = sessions_new(&(struct session_options){
+        .node_id = n->o.node_id,
         .timeout_ns = timeout_ns,
         .turn_ns_max = timeout_ns / 3,
         /* A slow disk may take its second for a sync; nothing that is well takes a session. */

@@ -1063,7 +1063,29 @@ uint64_t transport_silence_ns(const struct transport *t, int32_t node_id)
 {
     const struct peer_conn *c = transport_accepted_of(t, node_id);
 
+    if (c == NULL && transport_peer(t, node_id) != NULL)
+        c = transport_peer_of(t, node_id)->conn;
     return c != NULL ? now_ns(t) - c->heard_ns : 0;
+}
+
+struct silent_peers transport_silent_peers(const struct transport *t, uint64_t least_ns)
+{
+    struct silent_peers silent = {.node_id = -1};
+    uint64_t now = now_ns(t);
+
+    list_for_each (node, &t->accepted) {
+        const struct peer_conn *c = list_entry(node, struct peer_conn, node);
+        uint64_t silence_ns = elapsed_ns(now, c->heard_ns);
+
+        if (c->phase != PHASE_OPEN || c->dead || silence_ns < least_ns)
+            continue;
+        silent.count++;
+        if (silence_ns > silent.longest_ns) {
+            silent.node_id = c->who.node_id;
+            silent.longest_ns = silence_ns;
+        }
+    }
+    return silent;
 }
 
 uint64_t transport_receiving_ns(const struct transport *t, int32_t node_id)

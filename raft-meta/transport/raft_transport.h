@@ -162,8 +162,15 @@ bool transport_answer_bulk(struct transport *t, int32_t node_id, enum peer_frame
  * already are still delivered. If the pause is too long, the connection is dropped as silent. */
 void transport_pause_reading(struct transport *t, int32_t node_id, bool paused);
 /* How long nothing has come from that node over the connection that it dialed, on which it speaks
- * as the leader; 0 when there is none. */
+ * as the leader. Without that one, the connection that we dial counts; 0 without either. */
 uint64_t transport_silence_ns(const struct transport *t, int32_t node_id);
+/* The nodes that have dialed us, and have sent nothing on that connection for `least_ns`. */
+struct silent_peers {
+    int count;
+    int32_t node_id; /* the one that has been silent for longest */
+    uint64_t longest_ns;
+};
+struct silent_peers transport_silent_peers(const struct transport *t, uint64_t least_ns);
 /* If a part of a frame has arrived on the connection that we dial, the time of its latest bytes.
  * Otherwise 0. */
 uint64_t transport_receiving_ns(const struct transport *t, int32_t node_id);

@@ -2,17 +2,20 @@
 
 #include <stdlib.h>
 
+#include "raft-meta/image/image.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/outage.h"
 #include "tests/sim/workloads/client.h"
 #include "tests/sim/world/disk_sim.h"
 
-#define OUTAGES         3
-#define CALM_NS         SIM_S(3)
-#define SLOW_CALM_NS    SIM_S(20) /* the first calm on slow disks; it spans background syncs */
-#define MEASURE_NS      SIM_S(5)
-#define BANDWIDTH_LEAST (UINT64_C(256) << 10) /* so that no single batch takes long */
+#define OUTAGES           3
+#define CALM_NS           SIM_S(3)
+#define SLOW_CALM_NS      SIM_S(20) /* the first calm on slow disks; it spans background syncs */
+#define EARLY_FENCE_NS    SIM_S(2)
+#define AFTER_ELECTION_NS SIM_MS(300) /* two rounds of an election can take 2 s themselves */
+#define MEASURE_NS        SIM_S(5)
+#define BANDWIDTH_LEAST   (UINT64_C(256) << 10) /* so that no single batch takes long */
 /* A connection carries one window in a round trip. With 4 KiB in 30 ms, a follower would be slower
  * than the producers. */
 #define WINDOW_LEAST ((size_t)64 << 10)
@@ -148,6 +151,8 @@ static bool has_slow_phase(const struct plan *p)
 
 void drills_adapt_plan(struct plan *p)
 {
+    if (plan_has_outages(p, EXTRA_SILENCES))
+        p->session_ms = 3000; /* the nodes get no setting */
     if (!has_slow_phase(p))
         return;
     p->session_ms = MAX(p->session_ms, 3000); /* the default */
@@ -254,4 +259,120 @@ void drills_run(struct run *r)
         set_disks(r, 0, 0);
     set_distance(r, 0);
     net_set_least_window(sim_net(r->sim), 0);
+}
+
+/* ---- lost and late nodes (A6) ---- */
+
+static int32_t voter_count(const struct run *r)
+{
+    struct image *image = run_newest_image(r);
+    int32_t count = image_voter_count(image);
+
+    image_unref(image);
+    return count;
+}
+
+/* When the node was last fenced or unfenced. */
+static int64_t state_ms_of(const struct run *r, int node)
+{
+    struct image *image = run_newest_image(r);
+    int64_t state_ms = image_broker(image, node)->state_ms;
+
+    image_unref(image);
+    return state_ms;
+}
+
+/* Returns how long it took until another node led the quorum. A2 bounds that. */
+static uint64_t await_controller(const struct outage *o)
+{
+    const struct machine *other = run_machine(o->run, o->node == 1 ? 2 : 1);
+
+    for (;;) {
+        struct quorum_view v;
+        uint64_t took_ns = sim_now(o->run->sim) - o->began_ns;
+
+        raft_node_quorum(machine_node(other)->raft, &v);
+        if ((v.leader_id > 0 && v.leader_id != o->node) || took_ns > o->failover_ns)
+            return took_ns;
+        fiber_sleep(o->run->sim, SIM_MS(10));
+    }
+}
+
+static void lose_silently(struct drills *d, int node)
+{
+    struct run *r = d->run;
+    struct outage o = outage_begin(r, node, below(d, 2) == 0 ? FAULT_PAUSE : FAULT_NODE_CUT);
+    uint64_t elected_ns = await_controller(&o);
+
+    outage_await_fence(&o);
+
+    uint64_t took_ns = sim_now(r->sim) - o.began_ns;
+
+    if (took_ns > MAX(EARLY_FENCE_NS, elected_ns + AFTER_ELECTION_NS))
+        sim_violation(r->sim, "A6", "node %d was fenced only %llu ms after its loss", node,
+                      (unsigned long long)(took_ns / SIM_MS(1)));
+    outage_await_writes(&o);
+    fiber_sleep(r->sim, SIM_MS(r->plan.session_ms));
+    outage_end(&o);
+    stay_calm(d, CALM_NS);
+}
+
+/* The node is late once, and then for longer than a punctual node may be. */
+static void throttle(struct run *r, int node)
+{
+    for (int round = 0; round < 3; round++) {
+        process_pause(machine_process(run_machine(r, node)), true);
+        fiber_sleep(r->sim, SIM_MS(round == 0 ? 950 : 1900));
+        process_pause(machine_process(run_machine(r, node)), false);
+        fiber_sleep(r->sim, SIM_S(1));
+    }
+}
+
+/* As if TCP had to repeat a segment several times. */
+static void delay_link(struct run *r, int from, int to)
+{
+    net_slow(sim_net(r->sim), from, to, SIM_MS(1900));
+    fiber_sleep(r->sim, SIM_MS(600));
+    net_slow(sim_net(r->sim), from, to, 0);
+    fiber_sleep(r->sim, SIM_S(3));
+}
+
+static void make_late(struct drills *d, int node)
+{
+    struct run *r = d->run;
+    int leader = faults_quorum_leader(r->faults);
+    int64_t state_ms = state_ms_of(r, node);
+
+    sim_trace(r->sim, "node %d becomes late", node);
+    faults_disturb(r->faults, true);
+    if (node != leader && below(d, 2) == 0)
+        delay_link(r, node, leader);
+    else
+        throttle(r, node);
+    if (state_ms_of(r, node) != state_ms)
+        sim_violation(r->sim, "A6", "node %d was fenced although it was only late", node);
+    outage_await_recovery(r, sim_now(r->sim));
+    faults_disturb(r->faults, false);
+}
+
+void drills_run_silences(struct run *r)
+{
+    outage_await_recovery(r, sim_now(r->sim));
+    if (voter_count(r) < 3)
+        return;
+
+    struct drills *d = xcalloc(1, sizeof *d); /* a committer may outlive this call */
+
+    d->run = r;
+    set_distance(r, SIM_MS(below(d, 16)));
+    for (int round = 0; round < 2; round++) {
+        commit_steadily(d, RETURN_COMMIT_GAP_NS);
+        fiber_sleep(r->sim, SIM_MS(500 + below(d, 500)));
+        d->committer++;
+        lose_silently(d, pick_node(d, round));
+    }
+    make_late(d, 1 + (int)below(d, (uint64_t)r->node_count));
+    sim_checked(r->sim, "A6");
+    d->committer++;
+    set_distance(r, 0);
 }

@@ -141,9 +141,10 @@ static const char *const checked_of_clusters[] = {
     "H40",  "H48a", "H48b", "H48c", "H48d", "H48i", "H48j",
     "H48k", "H48m", "H48p", "P3",   "Q31",  "R2",   "R6",
 };
-static const char *const checked_later[] = {
-    "A1",  "A2", "A3", "B1", "B2", "G1", "G2", "G3",  "KV2", "KV3", "KV5", "KV6", "KV7", "P6", "P7",
-    "R15", "T1", "T2", "T3", "T4", "T5", "T6", "SR1", "SR3", "SR4", "SR5", "SR6", "SR7", "SR8"};
+static const char *const checked_later[] = {"A1",  "A2",  "A3",  "A6",  "B1",  "B2",  "G1", "G2",
+                                            "G3",  "KV2", "KV3", "KV5", "KV6", "KV7", "P6", "P7",
+                                            "R15", "T1",  "T2",  "T3",  "T4",  "T5",  "T6", "SR1",
+                                            "SR3", "SR4", "SR5", "SR6", "SR7", "SR8"};
 
 /* The same for the seeds with two clusters, if there are at least CHUNK of them. */
 static const char *const expected_of_links[] = {

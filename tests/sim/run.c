@@ -419,6 +419,14 @@ static void draw_healing(struct plan *p)
         p->extras |= 1u << EXTRA_HEALING;
 }
 
+static void draw_silences(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0xa54ff53a5f1d36f1) + 23;
+
+    if (draw_chance(&x, 25) && p->seed > 100)
+        p->extras |= 1u << EXTRA_SILENCES;
+}
+
 void plan_draw(struct plan *p, uint64_t seed)
 {
     static const int64_t index_bytes[] = {8, 16, 24, 64, 400, 1 << 20};
@@ -457,6 +465,7 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_tiers(p);
     draw_undo_or_moves(p);
     draw_healing(p);
+    draw_silences(p);
 }
 
 int32_t plan_first_partitions(const struct plan *p, int topic)
@@ -507,8 +516,10 @@ static void override_cluster(struct overrides *o, const struct plan *p, int node
         override(o, "replica.selector.class",
                  "org.apache.kafka.common.replica.RackAwareReplicaSelector");
     override_number(o, "num.replica.fetchers", p->fetchers);
-    override_number(o, "broker.session.timeout.ms", p->session_ms);
-    override_number(o, "broker.heartbeat.interval.ms", p->session_ms / 6);
+    if (!plan_has_outages(p, EXTRA_SILENCES)) {
+        override_number(o, "broker.session.timeout.ms", p->session_ms);
+        override_number(o, "broker.heartbeat.interval.ms", p->session_ms / 6);
+    }
     override_number(o, "replica.lag.time.max.ms", p->lag_ms);
     override_number(o, "replica.fetch.wait.max.ms", p->fetch_wait_ms);
     override_number(o, "unclean.recovery.wait.ms", p->recovery_wait_ms);
@@ -809,6 +820,8 @@ static void start_work(struct run *r, struct client *c)
                          ? operators
                          : 0;
 
+    if (plan_has_outages(&r->plan, EXTRA_SILENCES))
+        drills_run_silences(r);
     if (plan_has_outages(&r->plan, EXTRA_ROT) && r->tiered == NULL)
         rot_run(c);
     if ((r->plan.extras & 1u << EXTRA_UNDO) != 0)

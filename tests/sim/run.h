@@ -118,7 +118,8 @@ const char *fault_name(enum fault_kind f);
     X(UNDO, "deletions, purges and restores") /* with any number of nodes */                       \
     X(ROT, "damage in all copies of a partition")                                                  \
     X(DIR_MOVES, "moves between log directories") /* with any number of nodes */                   \
-    X(HEALING, "cluster.healing=on")
+    X(HEALING, "cluster.healing=on")                                                               \
+    X(SILENCES, "default timers, with lost and with late nodes")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,

@@ -74,6 +74,12 @@ def test_seeds_with_sick_disks(faults):
     assert subprocess.call([SIMULATOR, "--seeds", "3", "--first", "1", "--plan", plan]) == 0
 
 
+@pytest.mark.parametrize("extras", ["100000", "100008"], ids=["voters", "observers"])
+def test_seeds_with_lost_and_late_nodes(extras):
+    plan = f"n=3,w=5,f=1,s=1,e={extras}"
+    assert subprocess.call([SIMULATOR, "--seeds", "4", "--first", "1", "--plan", plan]) == 0
+
+
 def test_seeds_that_damage_all_copies():
     assert subprocess.call([SIMULATOR, "--seeds", "6", "--first", "8", "--plan", "n=3,w=1,f=1,s=1000,e=20000"]) == 0
 

@@ -29,7 +29,8 @@ static struct peer_identity identity(const struct fixture *f, int32_t node)
 
 static void begin_controller(struct fixture *f)
 {
-    f->s = sessions_new(&(struct session_options){.timeout_ns = TIMEOUT,
+    f->s = sessions_new(&(struct session_options){.node_id = 1,
+                                                  .timeout_ns = TIMEOUT,
                                                   .turn_ns_max = TIMEOUT / 3,
                                                   .disk_ns_max = TIMEOUT,
                                                   .lag_ns = SESSION_LAG_NS,
@@ -45,7 +46,7 @@ static int setup(void **state)
     f->meta = meta_new(3);
     f->now_ns = 1000000 * MS;
     for (int n = 1; n <= 3; n++)
-        f->h[n].serving = true;
+        f->h[n] = (struct session_heartbeat){.suspect = -1, .serving = true};
     begin_controller(f);
     *state = f;
     return 0;
@@ -420,6 +421,63 @@ static void a_waiting_fence_is_obsolete_once_the_node_is_heard(void **state)
     assert_true(sessions_fence_is_obsolete(f->s, f->meta->image, 2, f->now_ns));
 }
 
+/* Node 3 is silent for less than a session, and nodes 1 and 2 name these suspects. */
+static bool is_fenced_early(struct fixture *f, int32_t of_controller, int32_t of_other)
+{
+    beat(f, 3, true);
+    f->silent[3] = true;
+    f->h[1].suspect = of_controller;
+    f->h[2].suspect = of_other;
+    pass(f, 1450 * MS);
+    assert_false(is_fenced(f, 3));
+    pass(f, 550 * MS);
+    return is_fenced(f, 3);
+}
+
+static void an_early_fence_needs_two_current_suspicions(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(meta_do(f->meta, record_voters(3)), ERR_NONE);
+    assert_false(is_fenced_early(f, 3, -1));
+    assert_false(is_fenced_early(f, -1, 3));
+    f->silent[2] = true;
+    assert_false(is_fenced_early(f, 3, 3));
+    f->silent[2] = false;
+    assert_true(is_fenced_early(f, 3, 3));
+    assert_false(sessions_is_over(f->s, f->meta->image, 3, f->now_ns));
+}
+
+static void a_sole_voter_fences_no_node_early(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(meta_do(f->meta, record_voters(1)), ERR_NONE);
+    assert_false(is_fenced_early(f, 3, 3));
+}
+
+static void two_of_five_voters_fence_no_node_early(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(meta_do(f->meta, record_voters(5)), ERR_NONE);
+    assert_false(is_fenced_early(f, 3, 3));
+}
+
+static void the_last_member_of_an_isr_keeps_its_session(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(meta_do(f->meta, record_voters(3)), ERR_NONE);
+    assert_int_equal(meta_do(f->meta, create_topic("t", 1, 3)), ERR_NONE);
+    for (int32_t node = 1; node <= 2; node++)
+        assert_int_equal(meta_do(f->meta, fence(f->meta, node)), ERR_NONE);
+    assert_ids(partition_of(f->meta, "t", 0), isr, 3);
+    assert_false(is_fenced_early(f, 3, 3));
+    pass(f, 1000 * MS + TICK);
+    assert_true(is_fenced(f, 3));
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -438,6 +496,10 @@ int main(void)
         TEST(stuck),
         TEST(a_waiting_fence_is_obsolete_once_the_node_is_heard),
         TEST(another_directory),
+        TEST(an_early_fence_needs_two_current_suspicions),
+        TEST(a_sole_voter_fences_no_node_early),
+        TEST(two_of_five_voters_fence_no_node_early),
+        TEST(the_last_member_of_an_isr_keeps_its_session),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
