@@ -34,12 +34,17 @@ LINES = {name: line for lines in SETS.values() for name, line in lines.items()}
 SHAPES = ["flush-one", "idle", "consumer", "spread", "many"]
 # The lines of the manual's table (bench/report/headline.py), with the options that keep their run short.
 HEADLINE: dict[str, dict[str, object]] = {
-    "production-librdkafka": {},
-    "production-java": {},
-    "ordinary-librdkafka": {},
-    "single-librdkafka": {"seconds": 3},
-    "transactions-rate": {"seconds": 3},
-    "commits-rate": {},
+    "production-librdkafka": {"seconds": 6},
+    "production-java": {"seconds": 6},
+    "ordinary-librdkafka": {"seconds": 6},
+    "lz4": {"seconds": 1, "warm": 8},
+    "zstd": {"seconds": 1, "warm": 8},
+    "single-librdkafka": {"seconds": 2},
+    "transactions-rate": {},
+    "transactions-slow": {},
+    "commits-cpu": {},
+    "commits-slow": {},
+    "flush-xfs": {"warm": 6},
     "compaction-latency": {"alone": True},
     "tier-produce": {},
     "failover-kill": {"trials": 5, "clients": ["librdkafka"]},

@@ -9,6 +9,7 @@ from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, MIRROR_MAKER, MIRROR_M
 
 COMPILER_SHARE = 0.1  # A JVM whose JIT compiler takes more of its CPU time is not warm.
 QUEUED_MS = 50  # A median latency above this means that requests piled up.
+COUNTS = ("device_per_byte", "device_ios")  # These need no warm JVM: a slow server only gets larger batches.
 KEYED = ordinary.LINES | ordinary.PRODUCTION_LINES
 
 
@@ -52,11 +53,15 @@ def caveats(shown: Results) -> list[str]:
 
 
 def publishable(results: Results) -> Results:
-    """The results without the older release, a Kafka that is not comparable, and a MirrorMaker 2 that is not warm."""
+    """The results without the older release, a Kafka that is not comparable, and a MirrorMaker 2 that is not warm.
+
+    Such a Kafka keeps only its COUNTS."""
 
     def kept(name: str, result: Result) -> Cases:
         cases = result.cases
-        return {
+        counts = {case: [{figure: r[figure] for figure in COUNTS} for r in rounds] for case, rounds in cases.items()
+                  if case.startswith(KAFKA) and values(cases, case, COUNTS[0])}
+        return counts | {
             case: rounds
             for case, rounds in cases.items()
             if not case.startswith(BASELINE) and (not case.startswith(KAFKA) or is_comparable(name, result, case))

@@ -5,6 +5,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bench.lines.catalog import HEADLINE
+from bench.lines.commits import SYNC_MS
+from bench.lines.failover import WATCHFUL
 from bench.report.fairness import caveats, publishable
 from bench.report.results import Results
 from bench.report.tables import ABSENT, cell, paragraph, table
@@ -48,6 +50,7 @@ def p99_beside(what: str, line: str) -> Row:
 
 
 PER_MB = "CPU ms per MB / p99 in ms"
+EXACTLY_ONCE, COMMITTERS = "16 producers, with an offset commit", "200 connections"
 ROWS = [
     Row("Three nodes, TLS and lz4: {rate:,} keyed records of 4 KB per second, librdkafka", PER_MB,
         of_line("production-librdkafka", "cpu_per_mb", "p99"), in_readme=True),
@@ -57,15 +60,25 @@ ROWS = [
         "CPU µs per record / p99 in ms", of_line("ordinary-librdkafka", "cpu_per_record", "p99"), in_readme=True),
     Row("One node: librdkafka produces records of 1 KB", "CPU µs per record / records per second",
         of_line("single-librdkafka", "cpu_per_record", "rate", variant="1 KB, `acks=all`"), in_readme=True),
-    Row("Three nodes: transactions of 16 producers, each with an offset commit",
-        "CPU µs per transaction / transactions per second",
-        of_line("transactions-rate", "cpu_per_transaction", "transaction_rate",
-                variant="16 producers, with an offset commit"), in_readme=True),
-    Row("Three nodes: {groups:,} groups commit offsets", "Offsets per second", of_line("commits-rate", "commit_rate")),
+    Row("One node: JSON in batches of 80 KB, with lz4 / zstd", "CPU s per GB",
+        [Figure(line, "cpu_per_gb", "batches of 80 KB") for line in ("lz4", "zstd")]),
+    Row("Three nodes: transactions of 16 producers, each with an offset commit", "CPU µs for each / number per second",
+        of_line("transactions-rate", "cpu_per_transaction", "transaction_rate", variant=EXACTLY_ONCE), in_readme=True),
+    Row("Three nodes: {groups:,} groups commit offsets", "CPU µs per offset / offsets per second",
+        of_line("commits-cpu", "cpu_per_offset", "commit_rate", variant=COMMITTERS)),
+    Row(f"Those transactions / offsets, if a sync takes {SYNC_MS} ms", "Number per second",
+        [Figure("transactions-slow", "transaction_rate", EXACTLY_ONCE),
+         Figure("commits-slow", "commit_rate", COMMITTERS)]),
+    Row("`flush.messages=1` on XFS, {partitions} partitions: one small record at a time / 2,000 per second, batched",
+        "Bytes written for each byte",
+        [Figure("flush-xfs", "device_per_byte", variant)
+         for variant in ("a producer for each partition", "librdkafka, 2,000 records/s")]),
     p99_beside("the log cleaner", "compaction-latency"),
     p99_beside("uploads and a reader of the bucket", "tier-produce"),
     Row("Failover after `kill -9` / after a silent loss of a node", "Pause in ms",
         [Figure(line, "gap_ms", "librdkafka") for line in ("failover-kill", "failover-cut")], in_readme=True),
+    Row("That silent loss, if the client refreshes its metadata every 200 ms", "Pause in ms",
+        of_line("failover-cut", "gap_ms", variant=WATCHFUL), in_readme=True),
     Row("An idle node with one topic", "Start in s / resident MB",
         [Figure("scale-start", "start_s", "after a clean stop"), Figure("scale-idle", "rss_mb")], in_readme=True),
     Row("`fluxmq lab` with three nodes", "Start in s / resident MB", of_line("lab", "ready_s", "rss_mb")),

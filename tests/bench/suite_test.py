@@ -257,6 +257,14 @@ def test_fairness():
             checks.check(is_right, f"the {block} table {'shows' if is_shown else 'omits'} a Kafka that {what}", text)
 
 
+def test_a_cold_kafka_keeps_only_its_counts_of_the_device():
+    counts = {"device_per_byte": 5.55, "device_ios": 1}
+    cases = {FLUXMQ: [{"p50": 1.11}], KAFKA: [counts | {"p50": 7.77, "compiler_share": 0.5}]}
+    line = replace(results.load(results.PUBLISHED)["tail"], options={"partitions": 1}, cases=cases)
+    text = publish.block("flush-xfs", {"flush-xfs": line})
+    assert "5.55" in text and "7.77" not in text
+
+
 def test_only_a_warm_mirror_maker_is_published():
     line = results.load(results.PUBLISHED)["tail"]
     for share, is_shown in ((0.05, True), (0.2, False)):
