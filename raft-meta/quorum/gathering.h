@@ -7,6 +7,8 @@
  *    Otherwise the busy lanes would take turns, and each would use only every second entry.
  *  - The entry begins a transaction, and several partition leaders enrolled that producer's last
  *    transaction together.
+ *  - A transaction of the older protocol has just ended. The last time, more reports of markers and
+ *    enrolments followed promptly than have come so far.
  *  - The entry has only reports of markers for which no transaction waits.
  *
  * Invariant: an entry waits no longer than a commit takes, and at most GATHERING_NS_MAX. It does
@@ -24,8 +26,8 @@
 #define GATHERING_NS_MIN    UINT64_C(400000)
 #define GATHERING_PRODUCERS 16
 
-/* The enrolments that arrive together at the beginning of a transaction. */
-struct enrolment_burst {
+/* The commands that arrive together at the beginning of a transaction. */
+struct burst {
     int64_t producer_id;
     int32_t producer_epoch, count, previous_count;
     uint64_t began_ns;
@@ -35,13 +37,14 @@ struct gathering {
     uint64_t commit_ns; /* the usual duration */
     uint64_t sent_ns, committed_ns;
     /* Sets of lanes. If two lanes share a bit, the first that comes ends the wait. */
-    uint64_t sent_lanes, absent_lanes, prompt_lanes;
-    struct enrolment_burst bursts[GATHERING_PRODUCERS];
+    uint64_t absent_lanes, prompt_lanes;
+    struct burst bursts[GATHERING_PRODUCERS], after_v1_end;
     struct gathered {
         uint64_t first_ns, busy_lanes;
-        const struct enrolment_burst *burst;
-        bool has_batch, has_report, must_go;
-    } next;
+        const struct burst *burst;
+        bool is_awaited; /* by a client */
+        bool has_report, has_v1_end, must_go;
+    } sent, next;
 };
 
 /* The leader has queued a command of that node. */

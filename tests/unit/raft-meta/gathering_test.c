@@ -156,6 +156,29 @@ static void a_report_joins_the_next_command_unless_a_transaction_awaits_it(void 
     assert_int_equal(wait_ns(*state), 0);
 }
 
+static void the_older_protocol_enrols_in_the_entry_of_the_reports(void **state)
+{
+    MetaTxnEnd ending = {.commit = true};
+    MetaTxnProducer producer = {.coordinator_epoch = 1};
+    MetaTxnEnrol addition = {.producer = &producer};
+    MetaGroupBatch__Item end = {.body_case = META_GROUP_BATCH__ITEM__BODY_TXN_END,
+                                .txn_end = &ending};
+    MetaGroupBatch__Item add = {.body_case = META_GROUP_BATCH__ITEM__BODY_TXN_ENROL,
+                                .txn_enrol = &addition};
+
+    for (int i = 0; i < 3; i++) {
+        send_items(*state, 1, &end, 1);
+        assert_int_equal(wait_ns(*state), 0);
+        commit_in(*state, COMMIT_NS);
+        report(*state, 1);
+        send_items(*state, 1, &add, 1);
+        assert_int_equal(wait_ns(*state) > 0, i > 0);
+        report(*state, 1);
+        assert_int_equal(wait_ns(*state), 0);
+        commit_in(*state, COMMIT_NS);
+    }
+}
+
 static void the_wait_is_bounded_on_slow_disks_and_absent_on_fast_ones(void **state)
 {
     set_disk(*state, 100 * GATHERING_NS_MAX);
@@ -176,6 +199,7 @@ int main(void)
         TEST(another_command_or_a_full_entry_ends_the_wait),
         TEST(as_many_enrolments_are_awaited_as_came_together_last_time),
         TEST(a_report_joins_the_next_command_unless_a_transaction_awaits_it),
+        TEST(the_older_protocol_enrols_in_the_entry_of_the_reports),
         TEST(the_wait_is_bounded_on_slow_disks_and_absent_on_fast_ones),
     };
 
