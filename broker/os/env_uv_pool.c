@@ -1,10 +1,12 @@
 #include "broker/os/env_uv_pool.h"
 
 #include <pthread.h>
+#include <sched.h>
 #include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "broker/os/env_uv_elastic.h"
@@ -12,6 +14,8 @@
 #include "protocol/base/fair_queue.h"
 
 #define FLUSH_IDLE_NS UINT64_C(10000000000)
+/* The kernel's own time slice is at most 3 ms. */
+#define LONG_SLICE_NS 4000000
 
 struct pool_kind {
     const char *name;
@@ -88,6 +92,22 @@ static void report(struct message *m)
     j->done(j);
 }
 
+/* J8. A nice value only lowers a thread's share: a worker that wakes on its core still waits for
+ * the end of its time slice. From Linux 6.12 on, the thread with the shorter slice runs at once. */
+static void lengthen_time_slice(int nice)
+{
+    struct {
+        uint32_t size, policy;
+        uint64_t flags;
+        int32_t nice;
+        uint32_t priority;
+        uint64_t slice_ns, deadline_ns, period_ns;
+    } attributes = {.size = sizeof attributes, .nice = nice, .slice_ns = LONG_SLICE_NS};
+
+    if (sched_getscheduler(0) == SCHED_OTHER) /* any other policy is the operator's choice */
+        (void)syscall(SYS_sched_setattr, 0L, &attributes, 0L);
+}
+
 static void *run_jobs(void *arg)
 {
     struct pool *p = arg;
@@ -95,6 +115,9 @@ static void *run_jobs(void *arg)
     pthread_setname_np(pthread_self(), p->kind->name);
     if (p->kind->nice != 0)
         (void)setpriority(PRIO_PROCESS, (id_t)gettid(), p->kind->nice);
+    /* Without a higher nice value, the threads that it starts would inherit the slice (J6, J7). */
+    if (p->kind->nice > MAX(p->all->nice, 0))
+        lengthen_time_slice(p->kind->nice);
     pthread_mutex_lock(&p->lock);
     for (;;) {
         while (fair_queue_count(&p->jobs) == 0 && !p->stopping)

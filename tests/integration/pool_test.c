@@ -4,17 +4,29 @@
 
 #include <dirent.h>
 #include <pthread.h>
+#include <sched.h>
 #include <semaphore.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <time.h>
+#include <unistd.h>
 #include <cmocka.h>
 
 #define JOBS_MAX   1024
 #define PATIENCE_S 60
 #define MS         UINT64_C(1000000)
+
+/* It is 0 before Linux 6.12. */
+static uint64_t own_slice_ns(void)
+{
+    uint64_t attributes[6] = {0}; /* struct sched_attr */
+
+    (void)syscall(SYS_sched_getattr, 0L, attributes, sizeof attributes, 0L);
+    return attributes[3];
+}
 
 struct fixture;
 
@@ -22,6 +34,7 @@ struct test_job {
     struct job job;
     struct fixture *fixture;
     int started_as, nice;
+    uint64_t slice_ns;
 };
 
 struct fixture {
@@ -37,6 +50,7 @@ static void start(struct job *j)
     struct test_job *t = CONTAINER_OF(j, struct test_job, job);
 
     t->nice = getpriority(PRIO_PROCESS, 0);
+    t->slice_ns = own_slice_ns();
     t->started_as = atomic_fetch_add(&t->fixture->start_count, 1);
     sem_post(&t->fixture->started);
 }
@@ -158,6 +172,24 @@ static void a_thread_does_not_inherit_a_low_priority(void **state)
     assert_true(f->jobs[1].nice <= getpriority(PRIO_PROCESS, 0));
 }
 
+/* J8 */
+static void only_threads_of_low_priority_have_a_long_slice(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t own_ns = own_slice_ns();
+
+    f->pool_set = 1;
+    (void)submit(f, JOB_LONG, (struct test_job){.job.work = start});
+    (void)submit(f, JOB_LONG, (struct test_job){.job.work = submit_a_short_job});
+    await_starts(f, 2);
+
+    bool is_lowered = own_ns > 0 && sched_getscheduler(0) == SCHED_OTHER &&
+                      f->jobs[0].nice > getpriority(PRIO_PROCESS, 0);
+
+    assert_int_equal(f->jobs[0].slice_ns, is_lowered ? 4 * MS : own_ns);
+    assert_int_equal(f->jobs[2].slice_ns, own_ns);
+}
+
 /* J2 */
 static void a_cheap_job_overtakes_expensive_ones(void **state)
 {
@@ -185,6 +217,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_job_runs_while_other_pool_sets_are_blocked, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_thread_does_not_inherit_a_low_priority, setup, teardown),
+        cmocka_unit_test_setup_teardown(only_threads_of_low_priority_have_a_long_slice, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(a_cheap_job_overtakes_expensive_ones, setup, teardown),
     };
 
