@@ -1,6 +1,5 @@
 """The lines on tiered storage: remote reads, their effect on Produce, the cache's memory, and the start."""
 
-import os
 import threading
 import time
 from collections.abc import Iterator
@@ -11,7 +10,7 @@ from functools import partial
 from bench.lines import scale
 from bench.lines.schemas import AS_LEFT, FROM_SNAPSHOT, force_snapshot
 from bench.runner import machine
-from bench.runner.distant_store import NICE, Relay, data_objects, distant_store, plain_gets
+from bench.runner.distant_store import Relay, data_objects, distant_store, plain_gets, run_when_idle
 from bench.runner.figures import ALONE, FLUXMQ, PLAIN_GETS, TENTH, Cases, Figures, case_name
 from bench.runner.line import Line
 from bench.runner.servers import Server, Settings, Topic
@@ -82,7 +81,7 @@ def read_rate(session: Session) -> Cases:
 def repeated_reads(server: Server, topic: Topic, rates: list[float]) -> Iterator[None]:
     """A consumer reads the topic again and again. Like the store, it stands for a process on another machine."""
     def read() -> None:
-        os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), NICE)
+        run_when_idle()
         while not done.is_set():
             report = server.clients.run("fetch_load", server.first.port, topic.name, f"rate={READER_MB_PER_S}")
             server.check(topic, report)
@@ -182,7 +181,7 @@ LINES = {
         "Produce beside uploads and a remote reader",
         f"A producer sends 1,000 batches of {WRITER_MB_PER_S} KB per second to a tiered topic, while a consumer reads "
         f"{{megabytes:,}} MB from the bucket again and again, at {READER_MB_PER_S} MB/s. The ratio is to the same "
-        "producer without tiering and without that consumer. The store and the consumer run at the lowest priority.",
+        "producer without tiering and without that consumer. The store and the consumer run only on an idle core.",
         produce_latency, {"rounds": 5, "seconds": 6, "megabytes": 600}, ["p50", "p99"],
         [Target("p99", ALONE, 2), Target("reader_mb_per_s", None, 0.95 * READER_MB_PER_S, is_minimum=True)],
         relative_to=ALONE),

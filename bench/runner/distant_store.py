@@ -23,14 +23,19 @@ from tests.cluster.tier.mock_store import signature_of
 from tests.cluster.tier.scripted_server import Request
 from tests.support.harness.object_store import ACCESS_KEY_ID, BUCKET, REGION, SECRET, ObjectStore
 
-RANGE_BYTES, PIPE_BYTES, NICE = 4 << 20, 1 << 20, 19
+RANGE_BYTES, PIPE_BYTES = 4 << 20, 1 << 20
+
+
+def run_when_idle(thread: int = 0) -> None:
+    """With only a nice value, the thread would finish its time slice while a request waits."""
+    os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
 
 
 def lower_priority(pid: int) -> None:
     """On Linux, each thread has its own priority, and new threads inherit it."""
     for thread in os.listdir(f"/proc/{pid}/task"):
         with suppress(ProcessLookupError):
-            os.setpriority(os.PRIO_PROCESS, int(thread), NICE)
+            run_when_idle(int(thread))
 
 
 class Relay:
@@ -48,7 +53,7 @@ class Relay:
         self.listener.close()
 
     def _accept(self) -> None:
-        os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), NICE)
+        run_when_idle()
         with suppress(OSError):
             while True:
                 threading.Thread(target=self._serve, args=(self.listener.accept()[0],), daemon=True).start()
