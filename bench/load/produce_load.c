@@ -99,14 +99,15 @@ static void fill_with_json(uint8_t *value, size_t size, uint64_t *noise)
     static const char *const states[] = {"open", "paid", "shipped", "returned"};
     char item[256];
 
-    for (size_t at = 0; at < size; at += strlen(item)) {
+    for (size_t at = 0; at < size;) {
         uint32_t order = next_random(noise), user = next_random(noise), r = next_random(noise);
 
         snprintf(item, sizeof item,
                  "{\"order\":\"%08x\",\"user\":\"user-%u\",\"time\":\"2026-03-14T09:26:53.%03uZ\","
                  "\"count\":%u,\"price\":%u.%02u,\"state\":\"%s\"},",
                  order, user % 1000000, r % 997, r % 9, r % 499, r % 100, states[r >> 30]);
-        memcpy(value + at, item, MIN(strlen(item), size - at));
+        for (const char *p = item; *p != '\0' && at < size; p++)
+            value[at++] = (uint8_t)*p;
     }
 }
 
