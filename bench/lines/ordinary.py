@@ -84,6 +84,11 @@ class Load:
             "rss_mb": self.server.rss_mb(),
         }
 
+    def paced_turn(self, rate: int, seconds: float) -> Figures:
+        """A short turn can end before the producer gives up, so the rate also decides whether the server kept up."""
+        figures = self.turn(rate, seconds)
+        return figures | {"kept_up": int(figures["kept_up"] and figures["rate"] >= 0.9 * rate)}
+
     def warm(self, rate: int, seconds: float) -> None:
         deadline = time.monotonic() + seconds
         with machine.compilers_first([*self.server.pids, self.client.pid]):
@@ -134,7 +139,7 @@ def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINAR
 def at_fixed_rate(session: Session, library: str, shape: Shape = ORDINARY) -> Cases:
     rate = session.options.rate
     with warm_loads(session, library, rate, shape) as loads:
-        return session.in_turns({load.server.name: partial(load.turn, rate) for load in loads}, warm_up=False)
+        return session.in_turns({load.server.name: partial(load.paced_turn, rate) for load in loads}, warm_up=False)
 
 
 def highest_of(load: Load, seconds: float) -> Figures:

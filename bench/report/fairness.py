@@ -44,7 +44,7 @@ def caveats(shown: Results) -> list[str]:
                              "counted, but it can raise the latency.")
     for case in (FLUXMQ, KAFKA):
         if any(0 in values(r.cases, case, "kept_up") for r in runs):
-            sentences.append(f"{case} fell behind in at least one round, which ended early.")
+            sentences.append(f"{case} fell behind in at least one round.")
         if any(summary(r.cases, case, "highest_rate") == 0 for r in runs):
             sentences.append(f'"None" means that the p99 was too high even at {search.LOWEST} records/s.')
     if any(values(r.cases, FLUXMQ, "highest_rate") for r in runs):

@@ -118,6 +118,12 @@ def test_the_floor_decompresses(session):
     assert floor.records_checked == 2000
 
 
+@pytest.mark.parametrize(("reached", "kept_up"), [(4990, 1), (2770, 0)])
+def test_a_turn_below_its_rate_has_not_kept_up(monkeypatch, reached, kept_up):
+    monkeypatch.setattr(ordinary.Load, "turn", lambda *_: {"kept_up": 1, "rate": reached})
+    assert ordinary.Load(None, None, None, 0).paced_turn(5000, 2)["kept_up"] == kept_up
+
+
 @pytest.mark.build("release", "ordinary_load")
 @pytest.mark.parametrize("library", [ordinary.RDKAFKA,
                                      pytest.param(ordinary.JAVA, marks=[pytest.mark.kafka, pytest.mark.slow])])
