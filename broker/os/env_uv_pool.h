@@ -8,8 +8,7 @@
  *  J3  A thread is started only if all threads of its class and pool set are busy. At first, only
  *      the node's JOB_SYNC, JOB_LONG and JOB_SHORT have a thread.
  *  J7  A thread has the priority of its class, whichever thread has submitted its first job.
- *  J8  A thread of lower priority has a longer time slice, so that a worker which wakes preempts
- * it.
+ *  J8  A thread of lower priority has a longer time slice, so that a waking worker preempts it.
  *
  * JOB_FLUSH has an elastic pool, with the invariants J4 to J6 (env_uv_elastic.h).
  *

@@ -45,11 +45,11 @@ static void fail(struct tls_stream *t, const char *reason)
 
 static void fail_as_closed(struct tls_stream *t)
 {
-    fail(t,
-         t->dialed_host != NULL
-             ? "the peer closed the connection during the handshake; its listener may not use TLS"
-             : "the peer closed the connection during the handshake; it may not trust this "
-               "node's certificate");
+    fail(t, t->dialed_host != NULL
+                ? "the peer closed the connection during the handshake; it may have stopped, or "
+                  "its listener may not use TLS"
+                : "the peer closed the connection during the handshake; it may have timed out, or "
+                  "it may not trust this node's certificate");
 }
 
 static void wait_for_peer(struct tls_stream *t)

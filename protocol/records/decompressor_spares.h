@@ -19,7 +19,7 @@ struct decompressor_spares {
 
 /* Makes a new one if there is no spare. */
 struct decompressor *decompressor_spares_take(struct decompressor_spares *s);
-/* Frees `d` if there are enough spares. */
+/* Frees the oldest if there are enough. */
 void decompressor_spares_put(struct decompressor_spares *s, struct decompressor *d);
 /* Frees those that are not taken. */
 void decompressor_spares_clear(struct decompressor_spares *s);
