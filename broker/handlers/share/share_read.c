@@ -41,6 +41,16 @@ static bool is_aborted(struct log_read_result *data, const struct record_batch *
     return false;
 }
 
+static enum err read_header(const struct iobuf *view, struct batch_reader *reader, size_t position,
+                            struct record_batch *out)
+{
+    struct errmsg why;
+
+    if (view->file == NULL) /* a copy from the bucket */
+        return record_batch_parse(view->ptr + position, view->len - position, out);
+    return batch_reader_next(reader, false, out, &why);
+}
+
 static enum err list_batches(struct share_read *read, int64_t offset,
                              const struct share_read_limits *limits)
 {
@@ -57,8 +67,7 @@ static enum err list_batches(struct share_read *read, int64_t offset,
     while (position < view->len && read->count < SHARE_READ_BATCHES_MAX &&
            records < limits->records_max) {
         struct record_batch b;
-        struct errmsg why;
-        enum err e = batch_reader_next(&reader, false, &b, &why);
+        enum err e = read_header(view, &reader, position, &b);
 
         if (e != ERR_NONE)
             return read->count > 0 ? ERR_NONE : e == ERR_AGAIN ? e : ERR_KAFKA_STORAGE_ERROR;
