@@ -14,10 +14,10 @@ SETS = {
     "commands": commands.LINES,
     "failover": failover.LINES,
     "groups": groups.LINES,
+    "transactions": transactions.LINES,  # These warm Kafka for the commits too.
     "commits": commits.LINES,
     "rewinds": rewinds.LINES,
     "share": share.LINES,
-    "transactions": transactions.LINES,
     "compaction": compaction.LINES,
     "security": security.LINES,
     "schemas": schemas.LINES,
