@@ -61,9 +61,10 @@ def test_groups_in_a_token_cost_a_produce_little(fluxmq, record_property):
 
 
 def test_the_hot_functions_lie_together(fluxmq):
-    symbols = subprocess.check_output(["objdump", "--syms", "--section=.text.hot", fluxmq], text=True).split()
-    assert {"handle_produce", "handle_fetch", "log_append", "tls_send", "mutex_lock"} <= set(symbols)
-    assert "handle_create_topics" not in symbols
+    symbols = subprocess.check_output(["nm", "--numeric-sort", "--just-symbols", fluxmq], text=True).split()
+    hot = [symbols.index(name) for name in ("handle_produce", "handle_fetch", "log_append", "tls_send", "mutex_lock")]
+    assert max(hot) - min(hot) < 1000
+    assert symbols.index("handle_create_topics") > max(hot)
 
 
 @pytest.mark.packages("git")
