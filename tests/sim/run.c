@@ -423,7 +423,7 @@ static void draw_silences(struct plan *p)
 {
     uint64_t x = p->seed * UINT64_C(0xa54ff53a5f1d36f1) + 23;
 
-    if (draw_chance(&x, 25) && p->seed > 100)
+    if (draw_chance(&x, 25) && p->seed > 40) /* the short runs of other plans keep their timers */
         p->extras |= 1u << EXTRA_SILENCES;
 }
 
