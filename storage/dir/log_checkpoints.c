@@ -422,6 +422,34 @@ enum err log_dir_lower_checkpoints(struct log *l, struct errmsg *why) NO_LOCK_CH
     return e;
 }
 
+enum err log_dir_lower_high_watermarks(struct log_dir *d, struct log **logs, size_t count,
+                                       struct errmsg *why)
+{
+    struct text lines = {.ptr = NULL};
+    int line_count = 0;
+    bool is_stale = false;
+
+    for (size_t i = 0; i < count; i++) {
+        struct log *l = logs[i];
+        int64_t old = l->checkpointed_high_watermark;
+
+        l->checkpointed_high_watermark = MIN(old, l->synced_at_start);
+
+        /* An offline log does not grow, and its repair needs the old value. */
+        int64_t kept = l->found_offline ? old : l->checkpointed_high_watermark;
+
+        is_stale = is_stale || kept < old;
+        if (kept >= 0)
+            add_line(&lines, &line_count, l, kept);
+    }
+    mutex_lock(&d->checkpoint_lock);
+    enum err e = is_stale ? write_text(d, FILE_REPLICATION, &lines, line_count, why) : ERR_NONE;
+
+    mutex_unlock(&d->checkpoint_lock);
+    text_deinit(&lines);
+    return e;
+}
+
 enum err log_dir_write_last_checkpoints(struct log_dir *d, struct errmsg *why)
 {
     mutex_lock(&d->checkpoint_lock);

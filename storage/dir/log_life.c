@@ -391,11 +391,14 @@ static void tell_verdict(const struct log_dir *d, size_t log_count)
 
 /* Behind the recovery point there may stand again what the log was cut of to follow another leader,
  * and none of that was committed: a replica that took it for so could never cut it again (F4). */
-static void forget_high_watermarks(struct log **logs, size_t count)
+static void forget_high_watermarks(struct log_dir *d, struct log **logs, size_t count)
 {
-    for (size_t i = 0; i < count; i++)
-        logs[i]->checkpointed_high_watermark =
-            MIN(logs[i]->checkpointed_high_watermark, logs[i]->synced_at_start);
+    struct errmsg why = {""};
+
+    if (log_dir_lower_high_watermarks(d, logs, count, &why) == ERR_NONE)
+        return;
+    log_warn(d->logger, "storage", "%s", why.text);
+    (void)discard(d, FILE_REPLICATION);
 }
 
 void log_dir_begin_life(struct log_dir *d)
@@ -429,7 +432,7 @@ void log_dir_begin_life(struct log_dir *d)
             (void)discard(d, FILE_DISK_LIFE);
         (void)discard(d, FILE_STORAGE_LIFE); /* before the witness says less */
         d->whole.count = 0;
-        forget_high_watermarks(logs, count);
+        forget_high_watermarks(d, logs, count);
     }
     lives_add(&d->whole, own);
     lives_add(&d->synced, own);

@@ -176,6 +176,10 @@ void log_manager_register_disk_metrics(struct log_manager *m, struct metrics *me
 
 /* The checkpoints of a directory say what holds now, or later, when it returns. */
 MUST_USE enum err log_dir_write_checkpoints(struct log_dir *d, struct errmsg *why);
+/* At a start, lowers the high watermark of each of the directory's logs to what was synced. The
+ * file is rewritten too, or the next start would take the old value for one of newer records. */
+MUST_USE enum err log_dir_lower_high_watermarks(struct log_dir *d, struct log **logs, size_t count,
+                                                struct errmsg *why);
 /* No checkpoint says a greater recovery point or high watermark of the log than it has now when it
  * returns; one write serves all logs for which that was true, or soon would be (log_expect_cut()),
  * when it began. */

@@ -231,6 +231,22 @@ static void high_watermark_is_checkpointed(void **state)
     assert_int_equal(log_checkpointed_high_watermark(f->log), 2);
 }
 
+/* F4: the records that take the offsets of lost ones are not committed yet. */
+static void high_watermark_of_lost_records_does_not_return(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(log_fixture_append(f, .records = 3), ERR_NONE);
+    log_fixture_crash(f);
+    put(f, "replication-offset-checkpoint", "0\n1\norders 0 9\n");
+    put(f, "storage-life", "");
+    log_fixture_open(f);
+    assert_int_equal(log_fixture_append(f, .records = 10), ERR_NONE);
+    log_fixture_crash(f);
+    log_fixture_open(f);
+    assert_in_range(log_checkpointed_high_watermark(f->log), 0, 3);
+}
+
 /* D3, [H19]: a topic that was deleted and made again begins empty, with nothing of its forerunner:
  * neither records nor a recovery point that would make its log look cut. */
 static void recreated_topic_is_new(void **state)
@@ -1515,6 +1531,7 @@ int main(void)
         TEST(damaged_clean_state_is_passed_over),
         TEST(clean_state_from_before_kafka_is_passed_over),
         TEST(high_watermark_is_checkpointed),
+        TEST(high_watermark_of_lost_records_does_not_return),
         TEST(recreated_topic_is_new),
         TEST(recreated_topic_is_new_after_crashes),
         TEST(deletion_waits_for_its_delay),
