@@ -149,7 +149,7 @@ enum err initial_users_add(struct initial_users *u, struct env *env, struct str 
     struct fields fields;
 
     if (sasl_mechanism_find(name, &mechanism) && sasl_mechanism_is_scram(mechanism) &&
-        sasl_take_prefix(&rest, "[") && rest.len > 0 && rest.len <= ARGUMENT_BYTES_MAX &&
+        str_take_prefix(&rest, "[") && rest.len > 0 && rest.len <= ARGUMENT_BYTES_MAX &&
         rest.ptr[rest.len - 1] == ']')
         problem = split_fields((struct str){rest.ptr, rest.len - 1}, &fields);
     c.mechanism = (int32_t)mechanism;

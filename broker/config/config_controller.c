@@ -117,16 +117,6 @@ struct settings {
     struct setting other; /* it differs from the chosen one */
 };
 
-static bool skip_prefix(struct str *s, const char *prefix)
-{
-    int32_t len = (int32_t)strlen(prefix);
-
-    if (s->len < len || memcmp(s->ptr, prefix, (size_t)len) != 0)
-        return false;
-    *s = (struct str){s->ptr + len, s->len - len};
-    return true;
-}
-
 /* A value that does not fit its key is from a newer release, and counts as absent. */
 static struct str registered_value(const struct broker_image *b, const struct config_key *k)
 {
@@ -134,8 +124,8 @@ static struct str registered_value(const struct broker_image *b, const struct co
         struct str s = b->features[n].name;
         struct config_fault fault;
 
-        if (skip_prefix(&s, CONTROLLER_SETTING_PREFIX) && skip_prefix(&s, k->name) &&
-            skip_prefix(&s, "=") && config_check_value(k, s, &fault))
+        if (str_take_prefix(&s, CONTROLLER_SETTING_PREFIX) && str_take_prefix(&s, k->name) &&
+            str_take_prefix(&s, "=") && config_check_value(k, s, &fault))
             return config_canonical_value(k, config_trim(s));
     }
     return STR_NULL;

@@ -30,16 +30,6 @@ struct watched_subject {
     char text[];
 };
 
-static bool take_prefix(struct str *text, const char *prefix)
-{
-    int32_t size = (int32_t)strlen(prefix);
-
-    if (text->len < size || memcmp(text->ptr, prefix, (size_t)size) != 0)
-        return false;
-    *text = (struct str){text->ptr + size, text->len - size};
-    return true;
-}
-
 /* ---- what is kept ---- */
 
 static void drop_reply(struct link_schema_watch *w, struct watched_subject *s, struct kept_reply *r)
@@ -72,7 +62,7 @@ static void drop_configs(struct link_schema_watch *w)
             struct kept_reply *r = list_entry(n, struct kept_reply, in_lists);
             struct str target = r->by_target.text;
 
-            if (take_prefix(&target, "/config/"))
+            if (str_take_prefix(&target, "/config/"))
                 drop_reply(w, s, r);
         }
     }
@@ -124,7 +114,7 @@ static struct watched_subject *find_subject(const struct link_schema_watch *w, s
 
 static bool is_context(struct str escaped)
 {
-    return take_prefix(&escaped, "%3A.") && escaped.len >= 3 &&
+    return str_take_prefix(&escaped, "%3A.") && escaped.len >= 3 &&
            memchr(escaped.ptr, '%', (size_t)escaped.len) == escaped.ptr + escaped.len - 3;
 }
 
@@ -135,20 +125,20 @@ static struct watched_subject *subject_of(struct link_schema_watch *w, struct st
 {
     struct str name = STR_LIT(""), rest = target;
 
-    if (take_prefix(&rest, "/config")) {
-        if (take_prefix(&rest, "/"))
+    if (str_take_prefix(&rest, "/config")) {
+        if (str_take_prefix(&rest, "/"))
             (void)words_split(&rest, '?', &name);
         if (name.len == 0 || is_context(name))
             return w->inherited;
-    } else if (take_prefix(&rest, "/v1/metadata/")) {
+    } else if (str_take_prefix(&rest, "/v1/metadata/")) {
         *is_text = true; /* it is read again only if a list has changed */
         return w->lists;
-    } else if (take_prefix(&rest, "/schemas")) {
+    } else if (str_take_prefix(&rest, "/schemas")) {
         name = target;
-    } else if (take_prefix(&target, "/subjects/")) {
+    } else if (str_take_prefix(&target, "/subjects/")) {
         (void)words_split(&target, '/', &name);
     }
-    *is_text = name.len > 0 && take_prefix(&target, "versions/");
+    *is_text = name.len > 0 && str_take_prefix(&target, "versions/");
 
     struct watched_subject *s = find_subject(w, name);
 
@@ -192,7 +182,7 @@ static enum err call(void *ctx, const struct registry_request *q, struct arena *
     struct str rest = q->target;
     bool is_text = false;
 
-    if (take_prefix(&rest, "/mode")) {
+    if (str_take_prefix(&rest, "/mode")) {
         *out = (struct registry_reply){.status = HTTP_NOT_FOUND, .body = STR_LIT("")};
         return ERR_NONE;
     }
@@ -272,7 +262,7 @@ static enum err look_at(struct link_schema_watch *w, struct watched_subject *s, 
         enum err e = w->source.call(w->source.ctx, &q, a, &reply, why);
         struct str rest = q.target;
 
-        if (reply.status != r->status && take_prefix(&rest, "/schemas")) {
+        if (reply.status != r->status && str_take_prefix(&rest, "/schemas")) {
             forget(w, s); /* the reading decides whether it can do without this one */
             break;
         }

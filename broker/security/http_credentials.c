@@ -100,7 +100,7 @@ void http_credentials_verify(const struct http_credentials_source *s, struct str
 
     *out = (struct http_credentials){
         .scheme = "HTTP", .cause = "the Authorization header is neither Basic nor Bearer"};
-    while (sasl_take_prefix(&header, " "))
+    while (str_take_prefix(&header, " "))
         continue;
     if (header.len <= 0)
         return;

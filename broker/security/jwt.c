@@ -96,7 +96,7 @@ static bool is_for_other_algorithm(const json_t *key, const struct algorithm *a)
     if (str_eq_lit(label, a->name))
         return false;
     for (size_t i = 0; i < ARRAY_COUNT(algorithm_prefixes); i++)
-        if (sasl_take_prefix(&label, algorithm_prefixes[i]))
+        if (str_take_prefix(&label, algorithm_prefixes[i]))
             return true;
     return false;
 }

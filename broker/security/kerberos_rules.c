@@ -65,21 +65,21 @@ static bool parse_rule(struct str s, struct rule *rule, struct errmsg *why)
         return true;
     }
     errmsg_set(why, "expected DEFAULT, or a rule such as RULE:[1:$1@$0](.*@EXAMPLE.COM)s/@.*///L");
-    if (!sasl_take_prefix(&s, "RULE:[") || !take_number(&s, &rule->components) ||
-        !sasl_take_prefix(&s, ":") || !take_until(&s, ']', &rule->format) ||
+    if (!str_take_prefix(&s, "RULE:[") || !take_number(&s, &rule->components) ||
+        !str_take_prefix(&s, ":") || !take_until(&s, ']', &rule->format) ||
         !check_format(rule, why))
         return false;
-    if (sasl_take_prefix(&s, "(") &&
+    if (str_take_prefix(&s, "(") &&
         (!take_until(&s, ')', &pattern) || !name_rewrite_compile(pattern, &rule->filter, why)))
         return false;
-    if (sasl_take_prefix(&s, "s/")) {
+    if (str_take_prefix(&s, "s/")) {
         if (!take_until(&s, '/', &pattern) || !take_until(&s, '/', &w->replacement) ||
             !name_rewrite_compile(pattern, &w->pattern, why) || !name_rewrite_check(w, why))
             return false;
-        w->replaces_all = sasl_take_prefix(&s, "g");
+        w->replaces_all = str_take_prefix(&s, "g");
     }
-    (void)sasl_take_prefix(&s, "/");
-    w->letter_case = (char)(sasl_take_prefix(&s, "L") ? 'L' : sasl_take_prefix(&s, "U") ? 'U' : 0);
+    (void)str_take_prefix(&s, "/");
+    w->letter_case = (char)(str_take_prefix(&s, "L") ? 'L' : str_take_prefix(&s, "U") ? 'U' : 0);
     return s.len == 0;
 }
 

@@ -150,7 +150,7 @@ json_t *oauth_json_parse(struct str text, size_t flags)
     struct rewriter r = {.rest = text, .out = open_memstream(&rewritten, &size)};
 
     CHECK(r.out != NULL);
-    (void)sasl_take_prefix(&r.rest, BYTE_ORDER_MARK);
+    (void)str_take_prefix(&r.rest, BYTE_ORDER_MARK);
     while (r.rest.len > 0)
         copy_token(&r);
     CHECK(fclose(r.out) == 0);

@@ -132,7 +132,7 @@ static struct str bearer_token(struct str value)
 
     if (scheme.len != 6 || strncasecmp(scheme.ptr, "Bearer", 6) != 0)
         return STR_NULL;
-    while (sasl_take_prefix(&value, " "))
+    while (str_take_prefix(&value, " "))
         continue;
     return value;
 }
@@ -145,7 +145,7 @@ static struct sasl_step step_oauthbearer(struct sasl_server *s, struct str messa
     struct str authorization_id, pair, token = STR_NULL;
 
     if (!sasl_take_gs2_header(&message, &s->arena, &authorization_id) ||
-        authorization_id.len > SASL_USER_BYTES_MAX || !sasl_take_prefix(&message, "\1"))
+        authorization_id.len > SASL_USER_BYTES_MAX || !str_take_prefix(&message, "\1"))
         return malformed;
     while ((pair = sasl_take_field(&message, '\1')).len > 0) {
         struct str key = sasl_take_field(&pair, '=');

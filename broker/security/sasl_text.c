@@ -16,16 +16,6 @@ struct str sasl_take_field(struct str *rest, char separator)
     return field;
 }
 
-bool sasl_take_prefix(struct str *text, const char *prefix)
-{
-    int32_t size = (int32_t)strlen(prefix);
-
-    if (text->len < size || memcmp(text->ptr, prefix, (size_t)size) != 0)
-        return false;
-    *text = (struct str){text->ptr + size, text->len - size};
-    return true;
-}
-
 /* "y" says that the client could bind the channel but believes that the server cannot. */
 bool sasl_take_gs2_header(struct str *rest, struct arena *a, struct str *authorization_id)
 {
@@ -36,7 +26,7 @@ bool sasl_take_gs2_header(struct str *rest, struct arena *a, struct str *authori
         return false;
     if (name.len == 0)
         return true;
-    if (sasl_take_prefix(&name, "a="))
+    if (str_take_prefix(&name, "a="))
         *authorization_id = sasl_unescape_name(a, name);
     return authorization_id->len > 0;
 }
@@ -47,9 +37,9 @@ struct str sasl_unescape_name(struct arena *a, struct str name)
     int32_t size = 0;
 
     while (text != NULL && name.len > 0) {
-        if (sasl_take_prefix(&name, "=2C")) {
+        if (str_take_prefix(&name, "=2C")) {
             text[size++] = ',';
-        } else if (sasl_take_prefix(&name, "=3D")) {
+        } else if (str_take_prefix(&name, "=3D")) {
             text[size++] = '=';
         } else if (*name.ptr == '=' || *name.ptr == '\0') {
             return STR_NULL;

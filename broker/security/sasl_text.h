@@ -18,8 +18,6 @@ static inline struct bytes sasl_bytes_of(struct str s)
 /* Takes the text before the next separator, or all that is left. After the last field, `rest` is
  * the null string, and so is every further field. */
 struct str sasl_take_field(struct str *rest, char separator);
-/* Removes the prefix, or returns false if the text does not start with it. */
-bool sasl_take_prefix(struct str *text, const char *prefix);
 /* Takes "n,," or "n,a=NAME," (RFC 5801). `authorization_id` is empty if there is none. */
 MUST_USE bool sasl_take_gs2_header(struct str *rest, struct arena *a, struct str *authorization_id);
 /* A saslname has ',' and '=' as "=2C" and "=3D". Both return the null string on failure. */

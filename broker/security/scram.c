@@ -170,7 +170,7 @@ static bool is_message(struct str text)
 static bool take_attribute(struct str *rest, const char *prefix, struct str *value)
 {
     *value = sasl_take_field(rest, ',');
-    return sasl_take_prefix(value, prefix);
+    return str_take_prefix(value, prefix);
 }
 
 static bool take_nonce(struct str *rest, struct str *nonce)
@@ -306,7 +306,7 @@ const char *scram_server_final(struct scram *s, struct arena *a, const struct us
     struct str last = {comma + 1, message.len - signed_part.len - 1};
 
     if (!take_attribute(&rest, "c=", &binding) || !take_nonce(&rest, &nonce) ||
-        !sasl_take_prefix(&last, "p=") || !decode_key(s, a, last, &proof) ||
+        !str_take_prefix(&last, "p=") || !decode_key(s, a, last, &proof) ||
         !extend_transcript(s, a, signed_part))
         return MALFORMED;
     if (!repeats_header(s, a, binding))

@@ -46,6 +46,16 @@ bool str_eq_lit(struct str a, const char *c_string)
     return str_eq(a, str_from(c_string));
 }
 
+bool str_take_prefix(struct str *text, const char *prefix)
+{
+    int32_t size = (int32_t)strlen(prefix);
+
+    if (text->len < size || memcmp(text->ptr, prefix, (size_t)size) != 0)
+        return false;
+    *text = (struct str){text->ptr + size, text->len - size};
+    return true;
+}
+
 int str_cmp(struct str a, struct str b)
 {
     int32_t shorter = MIN(a.len, b.len);

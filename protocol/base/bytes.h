@@ -43,6 +43,8 @@ struct str str_put(char **at, struct str s);
 bool str_list_eq(const struct str *a, int32_t a_count, const struct str *b, int32_t b_count);
 bool str_eq(struct str a, struct str b);
 bool str_eq_lit(struct str a, const char *c_string);
+/* Removes the prefix, or returns false if the text does not start with it. */
+bool str_take_prefix(struct str *text, const char *prefix);
 int str_cmp(struct str a, struct str b); /* bytewise; null sorts first */
 static inline bool str_is_null(struct str s)
 {

@@ -119,29 +119,18 @@ void partition_metadata_format(struct text *t, const struct uuid *topic_id)
     text_add(t, "version: 0\ntopic_id: %s", id);
 }
 
-static bool strip_prefix(struct str *s, const char *prefix)
-{
-    size_t n = strlen(prefix);
-
-    if (s->len < (int32_t)n || memcmp(s->ptr, prefix, n) != 0)
-        return false;
-    s->ptr += n;
-    s->len -= (int32_t)n;
-    return true;
-}
-
 enum err partition_metadata_parse(const uint8_t *p, size_t size, struct uuid *topic_id,
                                   struct errmsg *why)
 {
     struct str rest = {(const char *)p, (int32_t)MIN(size, (size_t)INT32_MAX)}, line;
     int32_t version;
 
-    if (!text_line(&rest, &line) || !strip_prefix(&line, "version: ") ||
+    if (!text_line(&rest, &line) || !str_take_prefix(&line, "version: ") ||
         !parse_int32(line, &version) || version != 0) {
         errmsg_set(why, "expected \"version: 0\"");
         return ERR_MALFORMED;
     }
-    if (!text_line(&rest, &line) || !strip_prefix(&line, "topic_id: ") ||
+    if (!text_line(&rest, &line) || !str_take_prefix(&line, "topic_id: ") ||
         !uuid_parse(line, topic_id)) {
         errmsg_set(why, "expected \"topic_id: \" and an id");
         return ERR_MALFORMED;
