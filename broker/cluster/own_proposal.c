@@ -36,8 +36,3 @@ void *own_array(struct own_proposal *o, size_t count, size_t size)
     CHECK(p != NULL);
     return p;
 }
-
-ProtobufCBinaryData binary_of(const struct uuid *u)
-{
-    return (ProtobufCBinaryData){.len = sizeof u->b, .data = (uint8_t *)(uintptr_t)u->b};
-}

@@ -22,6 +22,5 @@ struct own_proposal *own_new(struct node *n, void *owner, uint32_t lane,
                              void (*done)(struct proposal *p));
 void own_free(struct own_proposal *o);
 void *own_array(struct own_proposal *o, size_t count, size_t size);
-ProtobufCBinaryData binary_of(const struct uuid *u);
 
 #endif

@@ -93,8 +93,7 @@ static bool add_item(struct healing_round *r, struct layout *l, const struct hea
     MetaAlterReassignments__Item *item = healing_array(r, 1, sizeof *item);
 
     meta_alter_reassignments__item__init(item);
-    item->topic_id =
-        (ProtobufCBinaryData){sizeof(struct uuid), l->topics[m->partition->topic].id.b};
+    item->topic_id = binary_of(&l->topics[m->partition->topic].id);
     item->partition = m->partition->index;
     item->partition_epoch = healing_survey_state(r, l, m->partition)->partition_epoch;
     item->cancel = cancels;

@@ -91,7 +91,7 @@ static MetaReverseMirrors__Topic *add_step(struct reversal *x, int32_t k,
     if (t == NULL)
         return NULL;
     meta_reverse_mirrors__topic__init(t);
-    t->topic_id = (ProtobufCBinaryData){sizeof(struct uuid), x->out->logs.v[k].topic_id.b};
+    t->topic_id = binary_of(&x->out->logs.v[k].topic_id);
     t->step = step;
     x->proposed[x->body.n_topics] = k;
     x->body.topics[x->body.n_topics++] = t;
@@ -121,7 +121,7 @@ static void add_finish(struct reversal *x, int32_t k)
 
     if (t == NULL)
         return;
-    t->source_topic_id = (ProtobufCBinaryData){sizeof(struct uuid), there->topic_id.b};
+    t->source_topic_id = binary_of(&there->topic_id);
     add_safe_offsets(x, k, t);
     t->source_sealed_unix_ms = there->sealed_ms;
     t->n_leader_epochs = t->n_ends = t->n_offsets = (size_t)count;

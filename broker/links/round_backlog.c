@@ -100,7 +100,7 @@ static MetaLinkFindings__Backlog *backlog_of(const struct link_mirror_view *m,
 
     *id = m->topic_id;
     meta_link_findings__backlog__init(b);
-    b->topic_id = (ProtobufCBinaryData){sizeof id->b, id->b};
+    b->topic_id = binary_of(id);
     b->complete_unix_ms = m->complete_unix_ms;
     b->partitions = ROUND_ARRAY(a, int32_t, count);
     b->source_ends = ROUND_ARRAY(a, int64_t, count);

@@ -258,7 +258,7 @@ static void store_changes(struct link_round *r, const struct offset_change *chan
         if (is_new_group || o->topic != changes[k - 1].value.topic) {
             g->topics[g->n_topics++] = t = ROUND_ARRAY(a, MetaLinkOffsets__Topic, 1);
             meta_link_offsets__topic__init(t);
-            t->topic_id = (ProtobufCBinaryData){16, r->waiting_offsets->topics[o->topic].id.b};
+            t->topic_id = binary_of(&r->waiting_offsets->topics[o->topic].id);
             t->partitions = &partitions[k];
             t->offsets = &offsets[k];
             t->metadata = &metadata[k];

@@ -455,9 +455,9 @@ static void unassign(const struct node *n, struct lane *a)
     u->topic_id = log_identity(a->busy->log)->topic_id;
     if (MUTANT(491))
         u->none = log_placement_view(n->logs, a->busy->source).id;
-    u->item.topic_id = (ProtobufCBinaryData){sizeof u->topic_id.b, u->topic_id.b};
+    u->item.topic_id = binary_of(&u->topic_id);
     u->item.partition = log_identity(a->busy->log)->partition;
-    u->item.directory = (ProtobufCBinaryData){sizeof u->none.b, u->none.b};
+    u->item.directory = binary_of(&u->none);
     u->items = &u->item;
     u->body.node = n->config->node_id;
     u->body.broker_epoch = node_broker_epoch(n);

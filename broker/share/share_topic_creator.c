@@ -82,7 +82,7 @@ static void fill_topic(struct attempt *a, const struct node *n, const struct ima
     meta_create_topics__topic__init(t);
     t->name = memcpy(a->name, SHARE_TOPIC_NAME, sizeof a->name);
     a->id = share_topic_id_from(env_random_u64(n->env));
-    t->topic_id = (ProtobufCBinaryData){.len = sizeof a->id.b, .data = a->id.b};
+    t->topic_id = binary_of(&a->id);
     t->num_partitions = (int32_t)MIN(partitions, (int64_t)SHARE_TOPIC_PARTITIONS_MAX);
     t->replication_factor = replication_factor(n->config, i);
     t->configs = a->entry_list;

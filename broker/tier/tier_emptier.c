@@ -120,7 +120,7 @@ static void on_outcome(struct proposal *p)
 static void propose(struct tier_emptier *e, const struct tier_retired *r, MetaTierFolder__Step step)
 {
     meta_tier_folder__init(&e->step);
-    e->step.folder = (ProtobufCBinaryData){sizeof r->folder.b, e->task.place.folder.b};
+    e->step.folder = binary_of(&e->task.place.folder);
     e->step.step = step;
     e->step.retired_ms = r->retired_ms;
     meta_command__init(&e->command);

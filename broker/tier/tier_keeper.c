@@ -143,7 +143,7 @@ static void propose_owner(struct tier_keeper *k, const struct image *i)
         return;
     env_random(k->node->env, k->proposed_token.b, sizeof k->proposed_token.b);
     meta_tier_owner__init(&k->owner_body);
-    k->owner_body.token = (ProtobufCBinaryData){sizeof k->proposed_token.b, k->proposed_token.b};
+    k->owner_body.token = binary_of(&k->proposed_token);
     meta_command__init(&k->owner_command);
     k->owner_command.body_case = META_COMMAND__BODY_TIER_OWNER;
     k->owner_command.tier_owner = &k->owner_body;

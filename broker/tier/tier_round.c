@@ -455,11 +455,6 @@ static bool store_manifest(struct tier_task *t, struct tier_manifest *m)
     return ok;
 }
 
-static ProtobufCBinaryData binary(struct uuid *id)
-{
-    return (ProtobufCBinaryData){.len = sizeof id->b, .data = id->b};
-}
-
 static void add_manifest_to_item(struct tier_round *r, const struct situation *s,
                                  const struct tier_manifest *m)
 {
@@ -473,7 +468,7 @@ static void add_manifest_to_item(struct tier_round *r, const struct situation *s
     r->state.open_transactions = m->open_count;
     r->owner = tier_table_owner(image_tiers(s->image)).token;
     r->item.manifest = &r->state;
-    r->item.owner = binary(&r->owner);
+    r->item.owner = binary_of(&r->owner);
 }
 
 static int64_t youngest_of(const struct tier_entries *entries)
@@ -607,8 +602,8 @@ void tier_round_run(struct tier_round *r)
 
     s.image = image;
     meta_tier_advance__item__init(&r->item);
-    r->item.topic_id = binary(&t->topic_id);
-    r->item.folder = binary(&t->place.folder);
+    r->item.topic_id = binary_of(&t->topic_id);
+    r->item.folder = binary_of(&t->place.folder);
     r->item.partition = t->place.partition;
     r->item.leader_epoch = t->leader_epoch;
     t->is_outdated = replica == NULL || s.replica.role != PARTITION_LEADER ||

@@ -91,8 +91,8 @@ static void begin_item(struct tier_sweep *s)
     struct tier_task *t = &s->task;
 
     meta_tier_advance__item__init(&s->item);
-    s->item.topic_id = (ProtobufCBinaryData){sizeof t->topic_id.b, t->topic_id.b};
-    s->item.folder = (ProtobufCBinaryData){sizeof t->place.folder.b, t->place.folder.b};
+    s->item.topic_id = binary_of(&t->topic_id);
+    s->item.folder = binary_of(&t->place.folder);
     s->item.partition = t->place.partition;
     s->item.leader_epoch = t->leader_epoch;
     s->has_item = true;

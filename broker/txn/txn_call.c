@@ -82,7 +82,7 @@ bool txn_call_enrol(struct txn_call *call, MetaTxnEnrol *enrol,
 
             t->id = partitions[i].topic;
             meta_txn_enrol__topic__init(&t->message);
-            t->message.topic_id = (ProtobufCBinaryData){.len = sizeof t->id.b, .data = t->id.b};
+            t->message.topic_id = binary_of(&t->id);
             t->message.partitions = &numbers[i];
             enrol->topics[enrol->n_topics++] = &t->message;
         }

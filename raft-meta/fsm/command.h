@@ -103,6 +103,11 @@ static inline ProtobufCBinaryData proto_borrow(struct str s)
 
     return (ProtobufCBinaryData){.len = s.len > 0 ? (size_t)s.len : 0, .data = bytes.data};
 }
+/* Borrows the id's bytes in the same way. */
+static inline ProtobufCBinaryData binary_of(const struct uuid *id)
+{
+    return proto_borrow((struct str){(const char *)id->b, sizeof id->b});
+}
 static inline struct str proto_bytes_view(const ProtobufCBinaryData *field)
 {
     return field->len > 0 ? (struct str){(const char *)field->data, (int32_t)field->len}

@@ -69,7 +69,7 @@ MetaDirectoryHealth directory_health_encode(const struct directory_health *h)
 {
     MetaDirectoryHealth m = META_DIRECTORY_HEALTH__INIT;
 
-    m.directory = proto_borrow((struct str){(const char *)h->id.b, sizeof h->id.b});
+    m.directory = binary_of(&h->id);
     m.state = (int32_t)h->state;
     m.path = proto_borrow(str_from(h->path));
     m.wait_ms = h->wait_ms;

@@ -13,22 +13,17 @@ struct output {
 
 /* ---- encoding ---- */
 
-static ProtobufCBinaryData borrow_id(const struct uuid *id)
-{
-    return proto_borrow((struct str){(const char *)id->b, sizeof id->b});
-}
-
 static void put_topic(const struct output *out, const struct kept_topic *t)
 {
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
     MetaSnapshotKeptTopic m = META_SNAPSHOT_KEPT_TOPIC__INIT;
 
-    m.topic_id = borrow_id(&t->id);
+    m.topic_id = binary_of(&t->id);
     m.name = proto_borrow(t->name);
     m.partition_count = t->partition_count;
     m.deleted_ms = t->deleted_ms;
     m.expires_ms = t->expires_ms;
-    m.restored_as = borrow_id(&t->restored_as);
+    m.restored_as = binary_of(&t->restored_as);
     m.state = proto_borrow((struct str){(const char *)t->state.ptr, t->state.len});
     r.body_case = META_SNAPSHOT_RECORD__BODY_KEPT_TOPIC;
     r.kept_topic = &m;
@@ -69,7 +64,7 @@ static void put_purges(const struct output *out, const struct topic_purges *p)
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
     MetaSnapshotPurges m = META_SNAPSHOT_PURGES__INIT;
 
-    m.id = borrow_id(&p->id);
+    m.id = binary_of(&p->id);
     m.count = p->count;
     m.start_offsets = xcalloc((size_t)p->partition_count + 1, sizeof *m.start_offsets);
     m.generations = xcalloc((size_t)p->partition_count + 1, sizeof *m.generations);
@@ -112,7 +107,7 @@ void snapshot_kept_put(const struct image *i, void (*put)(void *ctx, const MetaS
         put_purges(&out, p);
     purged.body_case = META_SNAPSHOT_RECORD__BODY_PURGED_TOPIC;
     for (int32_t rank = 0; rank < deleted_topics_count(&table->purged); rank++) {
-        purged.purged_topic = borrow_id(deleted_topics_at(&table->purged, rank));
+        purged.purged_topic = binary_of(deleted_topics_at(&table->purged, rank));
         put(ctx, &purged);
     }
 }

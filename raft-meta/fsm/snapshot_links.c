@@ -18,11 +18,6 @@ static char *text_of(struct str s)
     return (char *)proto_borrow(s).data;
 }
 
-static ProtobufCBinaryData id_of(const struct uuid *id)
-{
-    return proto_borrow((struct str){(const char *)id->b, sizeof id->b});
-}
-
 static void put_notes(const struct sink *to, const struct link_table *t, struct str link)
 {
     for (struct str kind = STR_EMPTY; (kind = link_notes_next_kind(t, link, kind)).len > 0;) {
@@ -73,9 +68,9 @@ static void put_mirror(const struct sink *to, const struct mirror_image *mirror)
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
     MetaSnapshotMirror m = META_SNAPSHOT_MIRROR__INIT;
 
-    m.topic_id = id_of(&mirror->topic_id);
+    m.topic_id = binary_of(&mirror->topic_id);
     m.link = text_of(mirror->link);
-    m.source_topic_id = id_of(&mirror->source_topic_id);
+    m.source_topic_id = binary_of(&mirror->source_topic_id);
     m.state = (int32_t)mirror->state;
     m.reason = text_of(mirror->reason);
     m.promotion = mirror->promotion;
@@ -99,7 +94,7 @@ static void put_partitions(const struct sink *to, const struct image *i, const s
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
     int32_t count = image_topic_by_id(i, id)->partition_count;
 
-    m.topic_id = id_of(id);
+    m.topic_id = binary_of(id);
     m.partitions = list;
     r.body_case = META_SNAPSHOT_RECORD__BODY_MIRROR_PARTITIONS;
     r.mirror_partitions = &m;
@@ -138,7 +133,7 @@ static void put_deleted_mirror(const struct sink *to, const struct link_deleted_
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
     MetaSnapshotDeletedMirror m = META_SNAPSHOT_DELETED_MIRROR__INIT;
 
-    m.source_topic_id = id_of(&t->source_topic_id);
+    m.source_topic_id = binary_of(&t->source_topic_id);
     m.name = text_of(t->name);
     m.source_cluster_id = text_of(t->source_cluster_id);
     m.index = t->index;

@@ -23,7 +23,7 @@ static const struct share_image *fill_record(struct record *r, const struct shar
     r->topic = share->place.topic;
     meta_snapshot_shares__init(&r->body);
     r->body.group = proto_borrow(group);
-    r->body.topic_id = (ProtobufCBinaryData){sizeof r->topic.b, r->topic.b};
+    r->body.topic_id = binary_of(&r->topic);
     r->body.first_added = share_table_first_added(t, group, &r->topic);
     r->body.partitions = r->pointers;
     while (share != NULL && uuid_eq(&share->place.topic, &r->topic) &&

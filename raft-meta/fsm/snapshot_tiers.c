@@ -16,11 +16,6 @@ struct output {
 
 /* ---- encoding ---- */
 
-static ProtobufCBinaryData borrow_id(const struct uuid *id)
-{
-    return proto_borrow((struct str){(const char *)id->b, sizeof id->b});
-}
-
 static void put_owner(const struct output *out, struct tier_owner owner)
 {
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
@@ -28,7 +23,7 @@ static void put_owner(const struct output *out, struct tier_owner owner)
 
     if (uuid_is_zero(&owner.token) && !owner.is_stored)
         return;
-    m.token = borrow_id(&owner.token);
+    m.token = binary_of(&owner.token);
     m.is_stored = owner.is_stored;
     r.body_case = META_SNAPSHOT_RECORD__BODY_TIER_OWNER;
     r.tier_owner = &m;
@@ -43,8 +38,8 @@ static void put_suspects(const struct output *out, const struct tier_topic *t, i
     MetaSnapshotTierTopic m = META_SNAPSHOT_TIER_TOPIC__INIT;
     MetaTierSuspects message = tier_suspects_message(&suspects);
 
-    m.topic_id = borrow_id(&t->topic_id);
-    m.folder = borrow_id(&t->folder);
+    m.topic_id = binary_of(&t->topic_id);
+    m.folder = binary_of(&t->folder);
     m.first = partition;
     m.suspects = &message;
     r.body_case = META_SNAPSHOT_RECORD__BODY_TIER_TOPIC;
@@ -61,8 +56,8 @@ static void put_topic(const struct output *out, const struct image *i, const str
 
     r.body_case = META_SNAPSHOT_RECORD__BODY_TIER_TOPIC;
     r.tier_topic = &m;
-    m.topic_id = borrow_id(&t->topic_id);
-    m.folder = borrow_id(&t->folder);
+    m.topic_id = binary_of(&t->topic_id);
+    m.folder = binary_of(&t->folder);
     m.partitions = pointers;
     m.loan = tier_topic_borrows(t) ? tier_loan_new(t) : NULL;
     for (m.first = 0; m.first < count; m.first += PARTITIONS_PER_RECORD) {
@@ -91,7 +86,7 @@ static void put_retired(const struct output *out, const struct tier_retired *ret
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
     MetaSnapshotTierRetired m = META_SNAPSHOT_TIER_RETIRED__INIT;
 
-    m.folder = borrow_id(&retired->folder);
+    m.folder = binary_of(&retired->folder);
     m.topic = proto_borrow(retired->topic);
     m.partition_count = retired->partition_count;
     m.retired_ms = retired->retired_ms;

@@ -298,7 +298,7 @@ static void replace_address(struct raft_node *n, const struct voter_image *v)
     }
     voter.raft_id = v->raft_id;
     voter.node = v->node_id;
-    voter.directory = (ProtobufCBinaryData){sizeof directory.b, directory.b};
+    voter.directory = binary_of(&directory);
     voter.host = address.host;
     voter.port = address.port;
     record.n_voters = 1;

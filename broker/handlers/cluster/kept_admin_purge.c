@@ -101,7 +101,7 @@ void kept_admin_purge(struct kept_call *c)
                (t != NULL && !(add_floors(c, t, body) && add_folder(c, t)))) {
         request_overflow(c->request);
     } else {
-        body->topic_id = (ProtobufCBinaryData){sizeof c->in.topic_id.b, c->in.topic_id.b};
+        body->topic_id = binary_of(&c->in.topic_id);
         command->body_case = META_COMMAND__BODY_FORGET_KEPT;
         command->forget_kept = body;
         kept_call_propose(c, command);

@@ -156,7 +156,7 @@ static MetaOrigin *origin_message(struct kept_call *c)
     if (m == NULL)
         return NULL;
     meta_origin__init(m);
-    m->source = (ProtobufCBinaryData){sizeof c->in.topic_id.b, c->in.topic_id.b};
+    m->source = binary_of(&c->in.topic_id);
     m->source_name = admin_text(c->request, c->in.topic);
     m->is_range = c->in.is_range;
     m->purge_count = c->in.purge_count;

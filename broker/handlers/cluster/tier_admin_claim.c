@@ -463,8 +463,8 @@ static void propose_heads(struct tier_call *c)
         MetaTierAdopt__Item *item = &items[adopt->n_items];
 
         meta_tier_adopt__item__init(item);
-        item->topic_id = (ProtobufCBinaryData){sizeof t->topic_id.b, t->topic_id.b};
-        item->folder = (ProtobufCBinaryData){sizeof t->place.folder.b, t->place.folder.b};
+        item->topic_id = binary_of(&t->topic_id);
+        item->folder = binary_of(&t->place.folder);
         item->partition = t->place.partition;
         item->expected_generation = image_state(c->image, t).generation;
         item->state = tier_call_state_message(c, &t->state);
@@ -582,7 +582,7 @@ static void propose_token(struct tier_call *c)
 
     meta_command__init(command);
     meta_tier_owner__init(owner);
-    owner->token = (ProtobufCBinaryData){sizeof c->in.token.b, c->in.token.b};
+    owner->token = binary_of(&c->in.token);
     owner->is_claim = true;
     command->body_case = META_COMMAND__BODY_TIER_OWNER;
     command->tier_owner = owner;

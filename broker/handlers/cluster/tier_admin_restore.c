@@ -185,7 +185,7 @@ static MetaTierRestore *restore_message(struct tier_call *c, const struct restor
     const struct str topic = folder_topic(c, s);
 
     meta_tier_restore__init(m);
-    m->folder = (ProtobufCBinaryData){sizeof c->in.folder.b, c->in.folder.b};
+    m->folder = binary_of(&c->in.folder);
     /* A folder that is in use may be retired and emptied before the command applies. */
     m->was_retired =
         s->user != NULL || tier_table_retired(image_tiers(c->image), &c->in.folder) != NULL;

@@ -58,7 +58,7 @@ static enum err add_topic(
             return ERR_INVALID_REQUEST;
         meta_share_drops__item__init(item);
         item->group = proto_borrow(group);
-        item->topic_id = (ProtobufCBinaryData){sizeof id->b, id->b};
+        item->topic_id = binary_of(id);
         item->partition = in->partitions.v[k].partition_index;
         item->count = seen.count;
         body->items[body->n_items++] = item;

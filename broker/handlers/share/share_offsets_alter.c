@@ -108,7 +108,7 @@ static bool fill_reset(
     if (t != NULL)
         out->topic_id = t->id;
     meta_alter_shares__reset__init(reset);
-    reset->topic_id = (ProtobufCBinaryData){sizeof out->topic_id.b, out->topic_id.b};
+    reset->topic_id = binary_of(&out->topic_id);
     reset->partitions = arena_array(&r->arena, count + 1, sizeof *reset->partitions);
     reset->offsets = arena_array(&r->arena, count + 1, sizeof *reset->offsets);
     if (reset->partitions == NULL || reset->offsets == NULL ||
@@ -212,8 +212,7 @@ static bool fill_deletions(struct request *r, MetaAlterShares *body)
             to->error_message = STR_LIT("The group has no offsets of this topic.");
         } else {
             to->topic_id = t->id;
-            body->deleted_topics[body->n_deleted_topics++] =
-                (ProtobufCBinaryData){sizeof to->topic_id.b, to->topic_id.b};
+            body->deleted_topics[body->n_deleted_topics++] = binary_of(&to->topic_id);
         }
     }
     return true;
