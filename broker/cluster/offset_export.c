@@ -4,14 +4,13 @@
 
 #include "broker/cluster/offset_diff.h"
 #include "broker/cluster/own_proposal.h"
-#include "protocol/base/ioqueue_copy.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "protocol/base/export_topic_id.h"
+#include "storage/log/log_replay.h"
 
 #define KEY                "offsets.export.topic"
 #define BARRIER_TIMEOUT_NS 5000000000u
 #define CREATE_RETRY_NS    5000000000u
-#define READ_BYTES         ((size_t)1024 * 1024)
 /* The active segment is never compacted, and each new leader and each new reader reads all of it.
  */
 #define SEGMENT_BYTES "16777216"
@@ -143,41 +142,21 @@ static const struct topic_image *find_topic(struct offset_export *x, const struc
 
 /* ---- on the pool ---- */
 
-static enum err learn_batches(struct leadership *l, const struct ioqueue *q)
+static enum err learn_batch(void *diff, const struct record_batch *b)
 {
-    uint8_t *bytes = xmalloc(q->bytes_total);
-    struct record_batch_iterator it = {bytes, q->bytes_total};
-    struct record_batch b;
-    enum err e = ioqueue_copy(q, bytes);
-
-    while (e == ERR_NONE && it.left > 0) {
-        if (record_batch_next(&it, &b) != ERR_NONE || !record_batch_crc_ok(&b))
-            e = ERR_CORRUPT_MESSAGE;
-        else if ((e = offset_diff_learn(l->diff, &b)) == ERR_NONE)
-            l->read_offset = record_batch_last_offset(&b) + 1;
-    }
-    free(bytes);
-    return e;
+    return offset_diff_learn(diff, b);
 }
 
 /* It reads to the log's end, because what lies above the high watermark will be committed too. */
 static enum err read_some(struct leadership *l)
 {
     struct log *log = replica_log(l->replica);
-    struct log_read_options o = {.offset = MAX(l->read_offset, log_start_offset(log)),
-                                 .offset_limit = log_end_offset(log),
-                                 .bytes_max = READ_BYTES,
-                                 .at_least_one = true};
-    struct log_read_result read;
-    enum err e = log_read(log, &o, &read);
+    struct log_replay replay = {.offset = l->read_offset, .end_offset = log_end_offset(log)};
+    enum err e = log_replay_step(log, &replay, learn_batch, l->diff);
 
-    if (e == ERR_AGAIN)
-        e = log_load(log, o.offset, read.load_bytes);
-    else if (e == ERR_NONE && read.bytes == 0)
+    l->read_offset = replay.offset;
+    if (e == ERR_NONE && replay.offset >= replay.end_offset)
         l->stage = STAGE_RESTING;
-    else if (e == ERR_NONE)
-        e = learn_batches(l, &read.data);
-    ioqueue_deinit(&read.data);
     return e;
 }
 

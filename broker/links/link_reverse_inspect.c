@@ -11,8 +11,8 @@
 #include "broker/tier/tier_query.h"
 #include "raft-meta/image/link_table.h"
 #include "storage/log/log_cleaning.h"
+#include "storage/log/log_replay.h"
 
-#define READ_ATTEMPTS 4
 /* Tiered storage gets this long for one call, which is less than the caller waits. A partition
  * whose reads have not ended by then is left out, and the caller repeats the call. */
 #define TIER_TIMEOUT_MS  4000
@@ -84,16 +84,7 @@ static bool read_one_batch(struct log *l, int64_t offset, struct log_read_result
                                  .at_least_one = true,
                                  .need_aborted = true};
 
-    for (int i = 0; i < READ_ATTEMPTS; i++) {
-        enum err e = log_read(l, &o, out);
-
-        if (e == ERR_NONE)
-            return true;
-        ioqueue_deinit(&out->data);
-        if (e != ERR_AGAIN || log_load(l, offset, out->load_bytes) != ERR_NONE)
-            break;
-    }
-    return false;
+    return log_read_waiting(l, &o, out) == ERR_NONE;
 }
 
 static void drop_read(struct log_read_result *read)

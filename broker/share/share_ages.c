@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "broker/tier/tier_query.h"
+#include "storage/log/log_replay.h"
 
 #define PROBES_MAX 64
 /* An owner has so many reads from tiered storage under way. A first age usually needs a download,
@@ -73,12 +74,8 @@ static void read_timestamp(struct log *log, struct probe *p)
                                              .bytes_max = 1,
                                              .at_least_one = true};
     struct log_read_result result;
-    enum err e = log_read(log, &options, &result);
 
-    for (int loads = 0; e == ERR_AGAIN && loads < 2; loads++)
-        if (log_load(log, offset, result.load_bytes) == ERR_NONE)
-            e = log_read(log, &options, &result);
-    if (e == ERR_NONE)
+    if (log_read_waiting(log, &options, &result) == ERR_NONE)
         take_timestamp(p, &result);
 }
 

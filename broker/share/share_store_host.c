@@ -8,13 +8,12 @@
 #include "broker/network/worker.h"
 #include "broker/share/share_store.h"
 #include "protocol/base/elapsed.h"
-#include "protocol/base/ioqueue_copy.h"
 #include "protocol/base/mutant.h"
 #include "replication/replica_job.h"
+#include "storage/log/log_replay.h"
 
 #define BARRIER_TIMEOUT_MS 5000
 #define READ_RETRY_MS      1000
-#define READ_BYTES         ((size_t)1 << 20)
 #define QUEUED_BYTES_MAX   ((size_t)16 << 20) /* of the calls that wait for one store */
 #define NS_PER_MS          1000000u
 
@@ -33,7 +32,8 @@ struct load {
     bool is_reading, is_confirming;
     uint64_t began_ns;
     /* While `is_reading` is set, these and the store belong to the job. */
-    int64_t offset, end_offset, bytes, damaged_count;
+    struct log_replay replay;
+    int64_t damaged_count;
     enum err err;
 };
 
@@ -85,56 +85,21 @@ static void replace_leadership(struct share_store_host *h, struct leadership nex
 
 /* ---- reading the log, on the pool ---- */
 
-static enum err learn_batches(struct load *l, const uint8_t *bytes, size_t size)
+static enum err learn_batch(void *load, const struct record_batch *b)
 {
-    struct record_batch_iterator it = {bytes, size};
-    struct record_batch b;
+    struct load *l = load;
 
-    while (it.left > 0) {
-        if (record_batch_next(&it, &b) != ERR_NONE || !record_batch_crc_ok(&b))
-            return ERR_CORRUPT_MESSAGE;
-        l->damaged_count += share_store_learn(l->led.store, &b);
-        l->offset = record_batch_last_offset(&b) + 1;
-    }
-    l->bytes += (int64_t)size;
+    l->damaged_count += share_store_learn(l->led.store, b);
     return ERR_NONE;
 }
 
-static enum err learn_queue(struct load *l, const struct ioqueue *q)
-{
-    uint8_t *bytes = xmalloc(q->bytes_total);
-    enum err e = ioqueue_copy(q, bytes);
-    struct log_sum sum;
-
-    if (e == ERR_NONE)
-        e = learn_batches(l, bytes, q->bytes_total);
-    free(bytes);
-    /* Skipping a corrupt batch would repeat finished records although other replicas are intact.
-     * If the log finds the damage too, it goes offline, and another replica leads. */
-    if (e != ERR_NONE && log_sum(replica_log(l->led.replica), l->offset, l->end_offset,
-                                 (int64_t)READ_BYTES, &sum) == ERR_KAFKA_STORAGE_ERROR)
-        return ERR_KAFKA_STORAGE_ERROR;
-    return e;
-}
-
+/* Skipping a corrupt batch would repeat finished records although other replicas are intact. The
+ * log goes offline instead, and another replica leads. */
 static void read_some(struct job *j)
 {
     struct load *l = CONTAINER_OF(j, struct load, job);
-    struct log *log = replica_log(l->led.replica);
-    struct log_read_options o = {.offset = MAX(l->offset, log_start_offset(log)),
-                                 .offset_limit = l->end_offset,
-                                 .bytes_max = READ_BYTES,
-                                 .at_least_one = true};
-    struct log_read_result read;
 
-    l->err = log_read(log, &o, &read);
-    if (l->err == ERR_AGAIN)
-        l->err = log_load(log, o.offset, read.load_bytes);
-    else if (l->err == ERR_NONE && read.bytes == 0)
-        l->offset = l->end_offset;
-    else if (l->err == ERR_NONE)
-        l->err = learn_queue(l, &read.data);
-    ioqueue_deinit(&read.data);
+    l->err = log_replay_step(replica_log(l->led.replica), &l->replay, learn_batch, l);
 }
 
 /* ---- loading ---- */
@@ -148,12 +113,12 @@ static void report_load(const struct load *l, uint64_t now_ns)
         log_warn(logger, "share",
                  SHARE_TOPIC_NAME "-%d cannot be read at offset %" PRId64 " (%s), so its share "
                                   "partitions wait for another attempt or another leader",
-                 partition, l->offset, err_name(l->err));
-    else if (l->bytes > 0)
+                 partition, l->replay.offset, err_name(l->err));
+    else if (l->replay.bytes > 0)
         log_info(logger, "share",
                  SHARE_TOPIC_NAME "-%d: loaded %zu share partitions from %" PRId64
                                   " bytes in %" PRIu64 " ms",
-                 partition, share_store_key_count(l->led.store), l->bytes,
+                 partition, share_store_key_count(l->led.store), l->replay.bytes,
                  elapsed_ns(now_ns, l->began_ns) / NS_PER_MS);
     if (l->damaged_count > 0)
         log_warn(logger, "share",
@@ -196,7 +161,8 @@ static void read_on(struct job *j)
 {
     struct load *l = CONTAINER_OF(j, struct load, job);
 
-    l->is_reading = l->host->load == l && l->err == ERR_NONE && l->offset < l->end_offset;
+    l->is_reading =
+        l->host->load == l && l->err == ERR_NONE && l->replay.offset < l->replay.end_offset;
     if (l->is_reading)
         log_dir_submit(log_directory(replica_log(l->led.replica)), JOB_REQUEST, j);
     else
@@ -230,7 +196,7 @@ static void begin_load(struct share_store_host *h, struct replica *r, const stru
         .job = {.work = read_some, .report_to = w->loop, .done = read_on},
         .is_confirming = true,
         .began_ns = now_ns,
-        .end_offset = MUTANT(303) ? v->high_watermark : v->log_end_offset, /* SH3 */
+        .replay.end_offset = MUTANT(303) ? v->high_watermark : v->log_end_offset, /* SH3 */
     };
     h->load = l;
     h->load_count++;

@@ -5,24 +5,9 @@
 
 #include "protocol/base/ioqueue_copy.h"
 #include "protocol/base/mutant.h"
+#include "storage/log/log_replay.h"
 #include "storage/log/log_upload.h"
 #include "storage/tier/tier_builder.h"
-
-/* A read that needs more loads than this loses its pages faster than it gets them. */
-#define LOADS_MAX 8
-
-static enum err read_batches(struct log *log, const struct log_read_options *o,
-                             struct log_read_result *out)
-{
-    enum err e = log_read(log, o, out);
-
-    for (int loads = 0; e == ERR_AGAIN && loads < LOADS_MAX; loads++) {
-        e = log_load(log, o->offset, out->load_bytes);
-        if (e == ERR_NONE)
-            e = log_read(log, o, out);
-    }
-    return e;
-}
 
 /* Reads at most one segment. Sets `*is_full` if it has added nothing. */
 static enum err add_batches(struct tier_builder *b, struct log *log, int64_t limit, bool *is_full)
@@ -32,7 +17,7 @@ static enum err add_batches(struct tier_builder *b, struct log *log, int64_t lim
                                        .bytes_max = TIER_OBJECT_BYTES - b->size,
                                        .at_least_one = b->size == 0};
     struct log_read_result read;
-    enum err e = read_batches(log, &o, &read);
+    enum err e = log_read_waiting(log, &o, &read);
 
     if (e != ERR_NONE)
         return e;
