@@ -130,20 +130,16 @@ static bool is_before(const struct finding *a, const struct finding *b)
                                             : a->position < b->position;
 }
 
-/* The first damage that costs records, and whether epochs go back somewhere. */
-static const struct finding *first_damage(struct env *env, const struct verify_report *r,
-                                          bool *epochs_go_back)
+/* The first damage that costs records. */
+static const struct finding *first_damage(struct env *env, const struct verify_report *r)
 {
     const struct finding *first = NULL;
 
-    *epochs_go_back = false;
     for (size_t i = 0; i < r->count; i++) {
         const struct finding *f = &r->v[i];
 
         if (f->weight != FINDING_DAMAGE)
             continue;
-        if (f->kind == FINDING_EPOCHS && strstr(f->text, FINDING_TEXT_EPOCH_GOES_BACK) != NULL)
-            *epochs_go_back = true;
         if (f->base_offset < 0 || f->offset < 0 ||
             (f->kind != FINDING_BATCH && f->kind != FINDING_CRC && f->kind != FINDING_OFFSETS))
             continue;
@@ -370,8 +366,8 @@ static bool plan_swap(struct repair_plan *p, struct env *env, const char *folder
 void repair_plan_partition(struct repair_plan *p, struct env *env, const char *folder,
                            const struct partition_facts *facts, const struct verify_report *r)
 {
-    bool epochs_go_back;
-    const struct finding *cut = first_damage(env, r, &epochs_go_back);
+    bool epochs_go_back = r->descent.count > 0;
+    const struct finding *cut = first_damage(env, r);
     struct finding earlier_cut;
 
     if (r->weights[FINDING_DAMAGE] == 0 || plan_swap(p, env, folder))
