@@ -211,8 +211,8 @@ static void watch_connections(struct node_watch *w, uint64_t now_ns)
     if (refusals == w->refusals || now_ns < w->next_refusal_ns)
         return;
     OBSERVE(w, EVENT_CONNECTIONS_REFUSED, w->id,
-            "node %d closed new connections at max.connections, max.connections.per.ip or its "
-            "descriptor limit (connections: %" PRIu64 ")",
+            "node %d closed new connections at max.connections, max.connections.per.ip, a "
+            "connection_creation_rate quota or its descriptor limit (connections: %" PRIu64 ")",
             w->id, refusals - w->refusals);
     w->refusals = refusals;
     w->next_refusal_ns = after_ms(now_ns, SHORTAGE_EVERY_MS);

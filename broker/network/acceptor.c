@@ -147,8 +147,7 @@ static bool listener_has_room(const struct listener_context *a, struct stream *s
 
     if (count < max)
         return true;
-    counter_add(&w->metrics.connections_rejected, 1);
-    n->connections.refusals++;
+    worker_count_refusal(w);
     if (worker_first_offence(w, stream_peer_host(s), "max.connections of a listener"))
         log_warn(n->logger, "conn",
                  "%s: closing the connection: listener %s has %lld connections, and "
@@ -186,8 +185,7 @@ static void on_accept(void *ctx, struct stream *s)
 
     if (is_over &&
         !connection_limits_open(&n->connections, stream_peer_host(s), max_for_nodes, max_per_ip)) {
-        counter_add(&w->metrics.connections_rejected, 1);
-        n->connections.refusals++;
+        worker_count_refusal(w);
         if (worker_first_offence(w, stream_peer_host(s), "max.connections"))
             log_warn(
                 n->logger, "conn",

@@ -489,8 +489,7 @@ static void fail_probation(struct conn *c)
 
     errmsg_set(&why.text, "too many connections; the rest of what the descriptor limit allows is "
                           "reserved for other nodes");
-    counter_add(&c->worker->metrics.connections_rejected, 1);
-    c->worker->node->connections.refusals++;
+    worker_count_refusal(c->worker);
     conn_log_refusal(c, &why);
     c->reading_over = true;
 }

@@ -90,7 +90,7 @@ bool connection_rate_admit(struct connection_rate *c, struct stream *s)
 
     if (limit == 0 || take(w->node, str_from(address), limit, true) == 0)
         return true;
-    counter_add(&w->metrics.connections_rejected, 1);
+    worker_count_refusal(w);
     if (worker_first_offence(w, address, "connection_creation_rate"))
         log_warn(w->node->logger, "conn",
                  "%s: closing the connection: this address opens more than %.0f connections per "

@@ -88,6 +88,12 @@ bool worker_first_offence(struct worker *w, const char *host, const char *reason
     return offences_first(&w->node->offences, host, reason);
 }
 
+void worker_count_refusal(struct worker *w)
+{
+    counter_add(&w->metrics.connections_rejected, 1);
+    w->node->connections.refusals++;
+}
+
 /* ---- turns ---- */
 
 struct image *worker_image(struct worker *w)

@@ -155,6 +155,8 @@ bool worker_turn_is_long(const struct worker *w);
 void worker_run_postponed_soon(struct worker *w);
 /* True the first time this host does this to this node: then the caller logs it. */
 bool worker_first_offence(struct worker *w, const char *host, const char *reason);
+/* Counts a new connection that was closed at a limit, for the metric and for the event. */
+void worker_count_refusal(struct worker *w);
 /* The newest image, borrowed until the end of the turn. On the worker. */
 struct image *worker_image(struct worker *w);
 
