@@ -120,7 +120,7 @@ static bool check_range(struct consumer *c, const struct partition_list *l,
 
 static bool find_last_records(const struct consumer *outer, struct partition_list *l,
                               struct position p, const struct partition_list *committed,
-                              int64_t *offsets);
+                              const int64_t *oldest, int64_t *offsets);
 
 static bool is_latest(struct position p)
 {
@@ -163,16 +163,18 @@ static struct reading *position(struct consumer *c, struct partition_list *l,
     bool is_tail = range.start.kind == POSITION_BEFORE_END &&
                    (range.end.kind == POSITION_BEFORE_END || is_latest(range.end));
     int64_t *starts = positions_find(c->a, l, range.start, is_stable && !is_tail), *ends = NULL;
+    bool needs_oldest = !is_first || range.start.kind == POSITION_BEFORE_END ||
+                        range.end.kind == POSITION_BEFORE_END;
     const int64_t *oldest =
-        is_first || starts == NULL ? starts : positions_find(c->a, l, POSITION_EARLIEST, false);
+        needs_oldest && starts != NULL ? positions_find(c->a, l, POSITION_EARLIEST, false) : starts;
 
     if (oldest != NULL && is_tail)
         ends = settle_ends(c, l, starts, readings);
     else if (oldest != NULL && has_end(c))
         ends = positions_find(c->a, l, range.end, is_stable && range.end.kind != POSITION_TIME);
     if (oldest == NULL || (has_end(c) && ends == NULL) ||
-        !find_last_records(c, l, range.start, committed, starts) ||
-        (ends != NULL && !find_last_records(c, l, range.end, NULL, ends)))
+        !find_last_records(c, l, range.start, committed, oldest, starts) ||
+        (ends != NULL && !find_last_records(c, l, range.end, NULL, oldest, ends)))
         return NULL;
     for (int32_t i = 0; i < l->n; i++) {
         struct listed_partition *p = &l->v[i];
@@ -193,7 +195,7 @@ static struct reading *position(struct consumer *c, struct partition_list *l,
         else if (readings[i].committed != OFFSET_NONE)
             p->offset = readings[i].committed;
         else /* a partition that was added while the command ran is read from its beginning */
-            p->offset = is_new ? oldest[i] : starts[i];
+            p->offset = is_new && !is_first ? oldest[i] : starts[i];
     }
     return !is_first || check_range(c, l, readings, starts, ends) ? readings : NULL;
 }
@@ -624,7 +626,7 @@ static bool search_ranges(struct consumer *c, bool *is_found)
  * partitions that `outer` reads already, and those in `committed`, which may be NULL. */
 static bool find_last_records(const struct consumer *outer, struct partition_list *l,
                               struct position p, const struct partition_list *committed,
-                              int64_t *offsets)
+                              const int64_t *oldest, int64_t *offsets)
 {
     if (p.kind != POSITION_BEFORE_END)
         return true;
@@ -637,12 +639,11 @@ static bool find_last_records(const struct consumer *outer, struct partition_lis
                                  .reads_uncommitted = outer->o->reads_uncommitted};
     struct consumer c = {
         .a = a, .o = &o, .membership = MEMBER_STABLE, .list = *l, .subscribed = *l};
-    const int64_t *oldest = positions_find(a, l, POSITION_EARLIEST, false);
-    bool ok = oldest != NULL, is_found = false;
+    bool ok = true, is_found = false;
 
     c.readings = admin_alloc(a, (size_t)l->n, sizeof *c.readings);
     c.searches = admin_alloc(a, (size_t)l->n, sizeof *c.searches);
-    for (int32_t i = 0; ok && i < l->n; i++) {
+    for (int32_t i = 0; i < l->n; i++) {
         bool is_known =
             partitions_find(&outer->list, l->v[i].topic, l->v[i].index) >= 0 ||
             (committed != NULL && partitions_offset(committed, &l->v[i]) != OFFSET_NONE);
