@@ -17,7 +17,6 @@ from jepsen.runner.plan import BUSY_TOPIC, RETAINED_S, SEGMENT_S, Profile
 from tests.support.harness.load.noted import NotedLoad, Tools
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import schema
 from tests.support.harness.wire.primitives import Reader, Writer
 
 T = TypeVar("T")
@@ -65,10 +64,7 @@ class Connections:
 @lru_cache(maxsize=64)
 def commit_after_group(offset: int) -> bytes:
     """Returns an OffsetCommit request without its first field, which is the group id."""
-    partitions = [{"PartitionIndex": p, "CommittedOffset": offset, "CommittedMetadata": ""}
-                  for p in range(QUIET_PARTITIONS)]
-    body: bytes = schema.encode("OffsetCommit", COMMIT_VERSION, {
-        "GroupId": "", "GenerationIdOrMemberEpoch": -1, "Topics": [{"Name": QUIET_TOPIC, "Partitions": partitions}]})
+    body: bytes = group_wire.commit_body("", {(QUIET_TOPIC, p): offset for p in range(QUIET_PARTITIONS)})
     return body.removeprefix(Writer(flexible=True).string("").bytes())
 
 

@@ -168,11 +168,13 @@ def consumer_describe(conn, group):
 
 def commit_body(group, offsets, generation=-1, member_id="", instance=None, metadata=""):
     """offsets: {(topic, partition): offset}"""
+    topics = {}
+    for (topic, p), offset in offsets.items():
+        topics.setdefault(topic, []).append(
+            {"PartitionIndex": p, "CommittedOffset": offset, "CommittedMetadata": metadata})
     return schema.encode("OffsetCommit", 9, {
         "GroupId": group, "GenerationIdOrMemberEpoch": generation, "MemberId": member_id, "GroupInstanceId": instance,
-        "Topics": [{"Name": topic,
-                    "Partitions": [{"PartitionIndex": p, "CommittedOffset": offset, "CommittedMetadata": metadata}]}
-                   for (topic, p), offset in offsets.items()]})
+        "Topics": [{"Name": topic, "Partitions": partitions} for topic, partitions in topics.items()]})
 
 
 def read_commit(r):
