@@ -17,8 +17,11 @@ BELOW_NETWORK = ["network", "events", "security", "context", "config"]
 ARROWS = {
     "broker": {
         "main": ["commands", "cli"],
-        "commands": ["http", ".", "lab", "moves", "status", "cli", "links", "client", "cluster", "tls", "schemas",
-                     "planner", "events", "security", "context", "config", "text", "os"],
+        "commands": ["commands/link", "commands/schema", "http", ".", "lab", "moves", "status", "cli", "links",
+                     "client", "cluster", "tls", "schemas", "planner", "events", "security", "context", "config",
+                     "text", "os"],
+        "commands/link": ["cli", "links", "client", "config", "text", "os"],
+        "commands/schema": ["cli", "client", "schemas", "config", "text", "os"],
         ".": ["tls", "handlers", "healing", "links", "cluster", "txn", "share", "groups", "registry",
               "replicas", "tier", *BELOW_NETWORK, "text", "os"],
         "lab": ["cli", "client", "config", "text", "os"],
@@ -83,8 +86,8 @@ ARROWS = {
         "base": [],
     },
 }
-# It only declares the handlers, and each handler includes it for its own prototype.
-PROTOTYPES = "broker/handlers/handlers.h"
+# Each handler or command in a sub-folder includes one of these for its own declaration.
+PROTOTYPES = {"handlers": "broker/handlers/handlers.h", "commands": "broker/commands/commands.h"}
 MAP = "docs/internals/architecture.md"
 
 
@@ -127,7 +130,7 @@ def map_rows():
 
 
 def map_findings():
-    """The map shows handlers/ without its sub-folders."""
+    """The map shows handlers/ and commands/ without their sub-folders."""
     rows = map_rows()
     arrows = {((top, folder.split("/")[0]), (top, other.split("/")[0]))
               for top, table in ARROWS.items() for folder, used in table.items() for other in [folder, *used]}
@@ -144,7 +147,7 @@ def include_findings():
         if folder not in ARROWS[top]:
             yield f"{path}: its folder has no row in tests/layers.py"
         for header in re.findall(r'(?m)^\s*#include "([^"]+/[^"]+)"', (ROOT / path).read_text()):
-            if not may_use(path, header) and not (header == PROTOTYPES and folder.startswith("handlers/")):
+            if not may_use(path, header) and header != PROTOTYPES.get(folder.split("/")[0]):
                 yield f"{path}: may not include {header}"
 
 

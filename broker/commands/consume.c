@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <strings.h>
 
+#include "broker/cli/record_text.h"
 #include "broker/cli/terminal.h"
 #include "broker/client/configs.h"
 #include "broker/client/groups.h"
@@ -11,7 +12,6 @@
 #include "broker/commands/commands.h"
 #include "broker/commands/record_decoder.h"
 #include "broker/commands/record_queue.h"
-#include "broker/commands/record_text.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
 #include "broker/text/rows.h"

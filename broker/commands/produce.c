@@ -5,14 +5,14 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "broker/cli/lines.h"
 #include "broker/cli/output.h"
+#include "broker/cli/record_text.h"
 #include "broker/cli/terminal.h"
 #include "broker/client/producer.h"
 #include "broker/commands/commands.h"
-#include "broker/commands/lines.h"
 #include "broker/commands/record_encoder.h"
-#include "broker/commands/record_text.h"
-#include "broker/commands/schema_call.h"
+#include "broker/commands/schema/schema_call.h"
 #include "broker/os/cli_machine.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"

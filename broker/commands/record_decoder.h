@@ -6,7 +6,7 @@
 #ifndef FLUXMQ_BROKER_COMMANDS_RECORD_DECODER_H
 #define FLUXMQ_BROKER_COMMANDS_RECORD_DECODER_H
 
-#include "broker/commands/record_text.h"
+#include "broker/cli/record_text.h"
 #include "broker/commands/topic_contexts.h"
 
 #define RECORD_DECODER_JSON_BYTES_MAX ((size_t)96 << 20) /* the longest line of `produce` */

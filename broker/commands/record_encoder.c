@@ -2,9 +2,9 @@
 
 #include <stdlib.h>
 
+#include "broker/cli/record_text.h"
 #include "broker/client/registry_schema.h"
 #include "broker/client/schema_finder.h"
-#include "broker/commands/record_text.h"
 #include "broker/os/clock.h"
 
 #define SCHEMA_BYTES_MAX ((size_t)64 << 20)

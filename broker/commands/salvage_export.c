@@ -3,10 +3,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "broker/cli/record_text.h"
 #include "broker/cli/terminal.h"
 #include "broker/client/salvage_calls.h"
 #include "broker/client/salvage_merge.h"
-#include "broker/commands/record_text.h"
 #include "broker/text/words.h"
 
 #define PAGE_BYTES         ((size_t)1 << 20)

@@ -1,7 +1,7 @@
 #include "broker/commands/topic_contexts.h"
 
 #include "broker/client/configs.h"
-#include "broker/commands/schema_call.h"
+#include "broker/commands/schema/schema_call.h"
 #include "broker/config/config_keys.h"
 #include "broker/text/rows.h"
 #include "raft-meta/image/subject_key.h"

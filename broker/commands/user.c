@@ -4,11 +4,11 @@
 #include <openssl/rand.h>
 #include <stdlib.h>
 
+#include "broker/cli/lines.h"
 #include "broker/cli/output.h"
 #include "broker/cli/terminal.h"
 #include "broker/client/router.h"
 #include "broker/commands/commands.h"
-#include "broker/commands/lines.h"
 #include "broker/os/cli_machine.h"
 #include "broker/security/scram.h"
 #include "broker/text/rows.h"

@@ -14,7 +14,8 @@
  * V4  No replica leads or follows with truncated records, also if it was down at the time.
  * V5  A log that compaction has changed above the cut is never truncated and then used.
  * V6  The command truncates only after it has watched the topics and seen no new record. If one
- *     arrives before its topic is frozen, it unfreezes the topics (broker/commands/link_reverse.c).
+ *     arrives before its topic is frozen, it unfreezes the topics
+ *     (broker/commands/link/link_reverse.c).
  * V11 A tiered log is never truncated below its tiered end, nor while a transaction is open there.
  *
  * Thread: the request's worker.

@@ -8,8 +8,8 @@
 
 #include "broker/client/fetched.h"
 #include "broker/client/positions.h"
-#include "broker/commands/lines.h"
-#include "broker/commands/record_text.h"
+#include "broker/cli/lines.h"
+#include "broker/cli/record_text.h"
 
 #define LINE_BYTES_MAX 4096
 

@@ -1,5 +1,5 @@
 /* The input is the note in which `fluxmq link copy-back` keeps its progress. */
-#include "broker/commands/link_copy_map.h"
+#include "broker/commands/link/link_copy_map.h"
 #include "protocol/base/check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

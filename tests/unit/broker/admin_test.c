@@ -12,8 +12,8 @@
 #include "broker/client/router.h"
 #include "broker/commands/commands.h"
 #include "broker/client/fetched.h"
-#include "broker/commands/lines.h"
-#include "broker/commands/record_text.h"
+#include "broker/cli/lines.h"
+#include "broker/cli/record_text.h"
 #include "broker/client/producer.h"
 
 /* ---- options ---- */
