@@ -16,6 +16,7 @@ from tests.cluster.production.descriptors_test import LIMIT, is_served
 from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import eventually
+from tests.support.harness.wire import quotas
 
 pytestmark = pytest.mark.light
 
@@ -54,6 +55,21 @@ def test_refuses_connections(fluxmq, limits):
             assert problems(node) == [(2, "refuses_connections")]
         status_says(node, 0, "all is well")
         assert eventually(lambda: "node 2 closed new" in run(node, "events --kind connections_refused").stdout, 40, 0.2)
+
+
+def test_a_refusal_by_rate_is_an_event(fluxmq):
+    with Cluster(1, fluxmq=fluxmq, workers=1) as c:
+        c.start()
+        node = c.nodes[1]
+        with node.connect() as conn:
+            assert quotas.alter(conn, [({"ip": "127.0.0.9"}, {"connection_creation_rate": 1})])[0][0] == 0
+
+        def is_reported():
+            for _ in range(20):
+                socket.create_connection(("127.0.0.1", node.port), source_address=("127.0.0.9", 0)).close()
+            return "node 1 closed new" in run(node, "events --kind connections_refused").stdout
+
+        assert eventually(is_reported, 40, 0.2)
 
 
 @pytest.mark.parametrize("key", ["max.connections", "listener.name.outside.max.connections"])
