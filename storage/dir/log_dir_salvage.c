@@ -309,8 +309,8 @@ void log_dir_salvage_tick(struct log_dir *d)
 
 /* ---- the metadata and the clock ---- */
 
-/* Gives the entry its whole time again. */
-static void renew(struct log_manager *m, const char *id, enum salvage_cause cause)
+/* Gives the entry its whole time again, counted from `unix_ms`. */
+static void renew(struct log_manager *m, const char *id, enum salvage_cause cause, int64_t unix_ms)
 {
     char path[LOG_PATH_MAX];
     struct salvage_entry e;
@@ -324,7 +324,8 @@ static void renew(struct log_manager *m, const char *id, enum salvage_cause caus
     if (e.manifest.cause == SALVAGE_FOUND) /* a power failure has taken its manifest */
         e.manifest.is_doubtful = true;
     e.manifest.cause = cause;
-    e.manifest.renewed_unix_ms = env_unix_ms(m->env);
+    e.manifest.renewed_unix_ms = unix_ms;
+    e.has_unstored_renewal = false;
     entry_path(m, &e, path);
     /* As in log_note_stray(), thousands of entries may become strays at once. */
     if (salvage_manifest_write(m->env, path, &e.manifest, keeps_cause, &why) != ERR_NONE)
@@ -372,9 +373,9 @@ void log_manager_salvage_review(struct log_manager *m, bool includes_kept,
         if (r == SALVAGE_TOPIC_DELETED)
             try_delete(m, e.id, "with its topic");
         else if (r == SALVAGE_MAY_BE_LAST_COPY)
-            renew(m, e.id, SALVAGE_STRAY);
+            renew(m, e.id, SALVAGE_STRAY, env_unix_ms(m->env));
         else if (r == SALVAGE_IS_KEPT_TOPIC)
-            renew(m, e.id, SALVAGE_KEPT_TOPIC);
+            renew(m, e.id, SALVAGE_KEPT_TOPIC, env_unix_ms(m->env));
         else if (r == SALVAGE_NO_LONGER_KEPT)
             try_delete(m, e.id, "because its records have expired or were purged");
         else if (r == SALVAGE_SUPERSEDED && !e.is_superseded)
@@ -419,7 +420,10 @@ static bool look_after(struct log_manager *m, struct salvage_entry *e, int64_t n
                            : "because it is older than log.salvage.retention.ms");
     } else if (salvage_catalog_is_paused(m->shared.salvage) && e->manifest.cause != SALVAGE_FOUND &&
                !is_kept && now_ms - SALVAGE_GRACE_MS > e->manifest.renewed_unix_ms) {
-        renew(m, e->id, e->manifest.cause); /* so that a start does not count the pause as age */
+        renew(m, e->id, e->manifest.cause, now_ms); /* a start must not count the pause as age */
+        return true;
+    } else if (e->has_unstored_renewal) {
+        renew(m, e->id, e->manifest.cause, e->manifest.renewed_unix_ms);
         return true;
     }
     return measures;

@@ -73,11 +73,12 @@ struct salvage_manifest {
 };
 
 struct salvage_entry {
-    char id[SALVAGE_ID_SIZE]; /* unique on its node, and the same after a restart */
-    char name[256];           /* of the directory */
-    bool is_measured;         /* salvage_find_end() has run */
-    bool is_superseded;       /* it has FILE_SUPERSEDED */
-    int dir_index;            /* in log.dirs */
+    char id[SALVAGE_ID_SIZE];  /* unique on its node, and the same after a restart */
+    char name[256];            /* of the directory */
+    bool is_measured;          /* salvage_find_end() has run */
+    bool has_unstored_renewal; /* the end of a pause is not yet in the file */
+    bool is_superseded;        /* it has FILE_SUPERSEDED */
+    int dir_index;             /* in log.dirs */
     struct salvage_manifest manifest;
     uint64_t size_bytes;     /* of its segments */
     int64_t expires_unix_ms; /* -1: never */

@@ -54,8 +54,13 @@ void salvage_catalog_set_retention(struct salvage_catalog *c, int64_t retention_
 {
     mutex_lock(&c->lock);
     for (size_t i = 0; c->is_paused && !is_paused && i < c->count; i++) {
-        if (!salvage_cause_is_kept(c->slots[i]->entry.manifest.cause))
-            restart_aging(c, c->slots[i]);
+        struct salvage_entry *e = &c->slots[i]->entry;
+
+        if (salvage_cause_is_kept(e->manifest.cause))
+            continue;
+        restart_aging(c, c->slots[i]);
+        e->manifest.renewed_unix_ms = env_unix_ms(c->env);
+        e->has_unstored_renewal = e->manifest.cause != SALVAGE_FOUND;
     }
     c->retention_ms = is_paused ? -1 : retention_ms;
     c->is_paused = is_paused;

@@ -436,6 +436,23 @@ static void an_entry_has_its_whole_time_after_a_pause(void **state)
     }
 }
 
+static void the_end_of_a_short_pause_outlasts_a_restart(void **state)
+{
+    struct log_fixture *f = *state;
+
+    log_manager_salvage_configure(f->manager, DAY_MS, true);
+    salvage_from(f, 20);
+    pass_ms(f, 60000);
+    log_manager_salvage_configure(f->manager, DAY_MS, false);
+    pass_ms(f, 1000);
+    crash_and_open(f);
+    log_manager_salvage_configure(f->manager, DAY_MS, false);
+    pass_ms(f, DAY_MS - 2000);
+    assert_int_equal(entry_count(f), 1);
+    pass_ms(f, 1000);
+    assert_int_equal(entry_count(f), 0);
+}
+
 static void a_stray_can_be_taken_back(void **state)
 {
     struct log_fixture *f = *state;
@@ -521,6 +538,7 @@ int main(void)
         TEST(a_stray_of_an_earlier_release_neither_expires_nor_gives_way),
         TEST(a_missing_segment_is_reported),
         TEST(an_entry_has_its_whole_time_after_a_pause),
+        TEST(the_end_of_a_short_pause_outlasts_a_restart),
         TEST(a_stray_can_be_taken_back),
         TEST(a_superseded_stray_stays_an_entry),
         TEST(an_entry_stays_if_the_disk_would_be_full_without_it),
