@@ -6,6 +6,7 @@
 #define FLUXMQ_BROKER_OWN_PROPOSAL_H
 
 #include "broker/context/node_context.h"
+#include "raft-meta/fsm/command.h"
 
 #define RETRY_NS 500000000u
 

@@ -3,6 +3,7 @@
 #include "broker/healing/pace.h"
 #include "broker/healing/report.h"
 #include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/demotion.h"
 
 /* With more topics in one command, the timeline would summarize them and omit the reason. */

@@ -1,4 +1,5 @@
 #include "broker/links/round_backlog.h"
+#include "raft-meta/fsm/command.h"
 
 #include <stdlib.h>
 

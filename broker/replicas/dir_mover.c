@@ -11,6 +11,7 @@
 #include "broker/replicas/repair_rules.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/demotion.h"
 #include "raft-meta/fsm/healing.h"
 #include "raft-meta/fsm/maintenance.h"

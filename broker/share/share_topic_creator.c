@@ -5,6 +5,7 @@
 #include "broker/context/node_context.h"
 #include "broker/context/share_topic.h"
 #include "broker/network/worker.h"
+#include "raft-meta/fsm/command.h"
 #include "storage/format/share_topic_id.h"
 
 #define TIMEOUT_MS          5000

@@ -4,6 +4,7 @@
 
 #include "broker/tier/tier_task.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
 
 #define KEYS_AT_ONCE 1000

@@ -4,6 +4,7 @@
 
 #include "broker/tier/tier_emptier.h"
 #include "broker/tier/tier_findings.h"
+#include "raft-meta/fsm/command.h"
 #include "raft-meta/image/kept_table.h"
 
 #define TICK_MS_MAX 1000

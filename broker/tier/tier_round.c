@@ -5,6 +5,7 @@
 #include "broker/config/config_tier.h"
 #include "broker/tier/tier_upload.h"
 #include "protocol/base/elapsed.h"
+#include "raft-meta/fsm/command.h"
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/image/link_table.h"
 #include "storage/log/log_tier.h"

@@ -4,6 +4,7 @@
 
 #include "broker/tier/tier_loans.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/tier_state.h"
 #include "storage/tier/tier_garbage.h"

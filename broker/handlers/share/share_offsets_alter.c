@@ -11,6 +11,7 @@
 #include "broker/handlers/share/share_offsets.h"
 #include "broker/network/authorize.h"
 #include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/command.h"
 #include "raft-meta/image/share_table.h"
 
 /* ---- both APIs ---- */
