@@ -2,6 +2,10 @@
 
 The code gives each table its names, and the columns that it knows, such as a right or an exit code. The last column is
 an explanation that is written in the page, and is kept. Names whose cells are all equal share a row.
+
+Other tables are written by hand, and only checked. Those of FIELD_SOURCES show a part of a command's JSON, which the
+code builds in several places. The code has no table of each command's rights either, because a handler checks them for
+each action. So only the rights of command_rights() are compared with the page.
 """
 
 import re
@@ -109,8 +113,43 @@ def event_kinds() -> Facts:
 
 def packed_fields(first: str, path: str) -> Facts:
     """The keys of the json_pack() call whose first key is `first`. A literal after ? or : is a value."""
-    arguments = matches(rf'json_pack\("[^"]*"(,\s+"{first}",.*?);', path)[0][1]
+    arguments = matches(rf'json_pack\(\s*"[^"]*"(,\s+"{first}",.*?);', path)[0][1]
     return only_names(re.findall(r',\s+"(\w+)"', arguments))
+
+
+def link_checks() -> Facts:
+    sources = "broker/commands/link/link_check*.c"
+    calls = [(match[2], match[1]) for match in matches(r'link_check_add\(\s*c,([^,]*),\s+"(\w+)"', sources)]
+    calls += [(name, "WARNING") for name in words(r'compare\(c, \w+, ("\w+")', sources)]
+    calls += [(name, "BLOCKING WARNING NOTE") for name in words(r'check = ("\w+");', sources)]
+    severities: dict[str, str] = {}
+    for name, argument in calls:
+        severities[name] = severities.get(name, "") + argument.lower()
+    return {f"`{name}`": (", ".join(word for word in ("blocking", "warning", "note") if word in severities[name]),)
+            for name in sorted(severities)}
+
+
+def lab_fields() -> Facts:
+    """The keys after "traffic" are those of its own object."""
+    timeline = list(packed_fields("duration_ms", "broker/lab/timeline.c"))
+    outer = timeline[:timeline.index("`traffic`") + 1]
+    return packed_fields("verdict", "broker/lab/report.c") | dict.fromkeys(outer, ())
+
+
+def lab_check_fields() -> Facts:
+    source = "broker/lab/verdict.c"
+    return packed_fields("input", source) | only_names(words(r'json_object_set_new\(check, ("\w+")', source))
+
+
+def audit_fields() -> Facts:
+    source = "broker/security/audit.c"
+    printed = [match[1] for match in matches(r'\\"(\w+)\\":', source)]
+    return only_names(sorted(printed + words(r'add_field\(f, ("\w+")', source)))
+
+
+def record_fields() -> Facts:
+    suffixes = words(r'set_member\(object, p, ("\w+")', "broker/commands/record_decoder.c")
+    return only_names([f"value{suffix}" for suffix in ("", *suffixes)])
 
 
 def routes() -> Facts:
@@ -118,16 +157,65 @@ def routes() -> Facts:
 
 
 FINDINGS, EVENTS = "docs/reference/findings.md", "docs/reference/events.md"
+LINKS, LAB = "docs/reference/link-reports.md", "docs/reference/lab-verdict.md"
 CODE_TABLES = [
     CodeTable("docs/reference/rights.md", "rights", ("API", "Right", "Further rules"), rights,
               needs_explanations=False),
     CodeTable(FINDINGS, "node-problems", ("Kind", "Exit code", "What the line says, and what to do"), node_problems),
     CodeTable(FINDINGS, "tier-findings", ("Kind", "Cause and remedy"), tier_findings),
     CodeTable(FINDINGS, "status-fields", ("Field", "Content"), status_fields),
-    CodeTable("docs/reference/link-reports.md", "link-findings", ("Kind", "Also in", "Meaning"), link_findings),
+    CodeTable(LINKS, "link-findings", ("Kind", "Also in", "Meaning"), link_findings),
     CodeTable(EVENTS, "events", ("Kind", "What happened"), event_kinds),
     CodeTable(EVENTS, "timeline-fields", ("Field", "Content"),
               lambda: packed_fields("events", "broker/client/timeline_reader.c")),
     CodeTable(EVENTS, "event-fields", ("Field", "Content"), lambda: packed_fields("id", "broker/client/timeline.c")),
     CodeTable("docs/reference/console.md", "routes", ("Route", "Response"), routes),
+    CodeTable(LINKS, "link-checks", ("`check`", "Severity", "What it has found"), link_checks),
+    CodeTable(LINKS, "link-check-fields", ("Field", "Content"),
+              lambda: packed_fields("source_cluster_id", "broker/commands/link/link_check.c")),
+    CodeTable(LAB, "lab-fields", ("Field", "Meaning"), lab_fields),
+    CodeTable(LAB, "lab-check-fields", ("Field of `check`", "Meaning"), lab_check_fields),
+    CodeTable("docs/reference/audit-log.md", "audit-fields", ("Field", "Meaning"), audit_fields),
+    CodeTable("docs/reference/schema-records.md", "record-fields", ("Member", "Meaning"), record_fields),
 ]
+
+# A page of the reference, the start of a table's first line, and the sources in broker/ that write those fields.
+FIELD_SOURCES = [
+    ("command-details.md", "| Part | In JSON", ["commands/group*.c"]),
+    ("lab-verdict.md", "| Field of an anomaly", ["lab/verdict_list.c"]),
+    ("link-promotion.md", "| Column | In JSON", ["commands/link/link_plan_print.c"]),
+    ("link-promotion.md", "| In JSON", ["commands/link/link_copy_back*.c"]),
+    ("link-reports.md", "| Field | Content", ["client/links_json.c"]),
+    ("moves.md", "| Columns | JSON", ["moves/report.c"]),
+    ("plans.md", "| Field of `loss`", ["client/plan_calls.c", "commands/loss.c"]),
+    ("share-groups.md", "| Field | Meaning", ["client/share_offsets.c", "commands/group_share.c"]),
+]
+
+
+def unknown_fields(text: str, header: str, sources: list[str]) -> set[str]:
+    """The names in the first table with that header that are no string in the sources."""
+    table = text[text.index(f"\n{header}"):].partition("\n\n")[0]
+    strings = {match[1] for match in matches(r'"(\w+)\\?"', *(f"broker/{source}" for source in sources))}
+    return set(re.findall(r"`([a-z][a-z_]*)`", table)) - strings
+
+
+def command_rights() -> dict[str, list[str]]:
+    """The rights that `fluxmq status` probes, and those that every use of a tagged field of DescribeCluster needs."""
+    commands = {"BACKUP": "metadata backup", "METRICS": "debug-bundle", "SALVAGE": "salvage", "LOAD": "node"}
+    source = "broker/handlers/cluster/own_calls.c"
+    bodies = {match[1]: match[2] for match in matches(r"\nstatic enum err (\w+)\((.*?)\n}", source)}
+    needed = {"status": [match[1] for match in matches(r'\{describe_\w+, "(.*?)"}', "broker/status/rights.c")]}
+    for match in matches(r"\{OWN_TAG_(\w+), (\w+),", source):
+        if operations := re.findall(r"\(r, ACL_(\w+)", bodies[match[2]]):
+            needed[commands[match[1]]] = [f"{camel_case(operation)} on the cluster" for operation in operations]
+    return needed
+
+
+def unlisted_rights(text: str) -> list[tuple[str, str]]:
+    """The rights that a command's row lacks. A row may include "the rights of" an earlier one."""
+    rows: dict[str, str] = {}
+    for command, row in re.findall(r"(?m)^\| `fluxmq ([^`]+)`(.*)", text):
+        included = [rows[name] for name in re.findall(r"rights of `fluxmq ([^`]+)`", row)]
+        rows[command] = "".join([row.replace("`", ""), *included])
+    return [(command, right) for command, needed in command_rights().items() for right in needed
+            if right.replace("'", "") not in rows[command]]
