@@ -64,8 +64,8 @@ hosts() {
     mount --bind "$GUIDE/hosts" /etc/hosts
 }
 
-# start_node ID: starts a node of a cluster whose first voter is node 1. Its ports are 9092 and 9093, plus 100 for each
-# further id, and its directory is data-ID.
+# start_node ID [KEY=VALUE]...: starts a node of a cluster whose first voter is node 1. Its ports are 9092 and 9093, plus
+# 100 for each further id, and its directory is data-ID.
 pids=()
 start_node() {
     local port=$((8992 + 100 * $1))
@@ -80,6 +80,7 @@ cluster.secret=the-secret-of-this-guide
 # A busy machine must not fence a node between two commands.
 broker.session.timeout.ms=30000
 TEXT
+    printf '%s\n' "${@:2}" >>"$1.properties"
     fluxmq server --config "$1.properties" --metrics-port "964$1" >>"$1.log" 2>&1 &
     pids[$1]=$!
 }
@@ -89,6 +90,12 @@ stop_node() {
     kill "${pids[$1]}"
     wait "${pids[$1]}"
 }
+
+# says PATTERN COMMAND...: the command succeeds, and a line of its output matches this extended regular expression.
+says() { "${@:2}" | grep -E -e "$1"; }
+
+# holds TOPIC COUNT: the topic's records are the numbers from 1 to COUNT.
+holds() { diff <(fluxmq consume "$1" --until-end) <(seq "$2"); }
 
 # status_says PATTERN: the report matches this basic regular expression, which may span lines.
 status_says() { { fluxmq status || true; } | grep -z "$1"; }

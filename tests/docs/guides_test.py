@@ -10,6 +10,7 @@ page can use fixed ports, and no node outlives the script. Files outside that di
 A script with the line `# needs: --old` is a long test. It finds the binary of the last release in $OLD.
 A script with the line `# needs: --kafka` finds the folder with Kafka's jars in $KAFKA.
 A script with the line `# needs: --clients` has a `python3` with Kafka clients.
+A script with the line `# needs: --long` is a long test.
 """
 
 import collections
@@ -22,6 +23,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.product import ROOT
+from tests.jepsen.suites_test import run_suite
 from tests.support.harness import checks, toolchains
 
 SCRIPTS = ROOT / "tests/docs/guide_scripts"
@@ -29,7 +31,18 @@ FUNCTIONS = ROOT / "tests/docs/guide_functions.sh"
 HEADING_OR_BLOCK = re.compile(r"^#+ +(?P<title>[^\n]*)|^ *```(?P<language>\w*)\n(?P<code>.*?)^ *```$", re.M | re.S)
 NAMESPACES = ["unshare", "--net", "--mount-proc", "--pid", "--kill-child"]
 HANG_SECONDS = 300
-MARKS = {"--old": [pytest.mark.slow, pytest.mark.old_release], "--kafka": [pytest.mark.kafka], "--clients": []}
+MARKS = {"--old": [pytest.mark.slow, pytest.mark.old_release], "--kafka": [pytest.mark.kafka], "--clients": [],
+         "--long": [pytest.mark.slow]}
+FAULT_TESTING = "docs/operate/fault-testing.md"
+# These guides need more than a script has. Each test reads commands from its page, except that of the Helm chart,
+# which takes the same steps with its own names.
+OTHER_TESTS = {
+    "docs/deploy/helm.md": "tests/cluster/containers/containers_test.py",
+    "docs/deploy/kubernetes-operator.md": "tests/cluster/operator/access_test.py",
+    "docs/deploy/migrate-from-kafka.md": "tests/cluster/sites/link_commands_test.py",
+    "docs/links/failover.md": "tests/cluster/sites/link_commands_test.py",
+    FAULT_TESTING: "tests/docs/guides_test.py",
+}
 
 
 def blocks(page):
@@ -60,6 +73,10 @@ def run_script(script, fluxmq, old, kafka, directory):
             return None
 
 
+def page_of(script):
+    return re.search(r"(?m)^# page: (\S+)$", script.read_text())[1]
+
+
 def guide(script):
     needs = re.findall(r"(?m)^# needs: (\S+)$", script.read_text())
     return pytest.param(script, id=script.stem, marks=[mark for need in needs for mark in MARKS[need]])
@@ -67,7 +84,7 @@ def guide(script):
 
 @pytest.mark.parametrize("script", [guide(script) for script in sorted(SCRIPTS.glob("*.sh"))])
 def test_guide(script, options, tmp_path):
-    page = re.search(r"(?m)^# page: (\S+)$", script.read_text())[1]
+    page = page_of(script)
     directory = tmp_path
     for name in ("bin", "blocks", "used", "work"):
         (directory / name).mkdir()
@@ -82,3 +99,21 @@ def test_guide(script, options, tmp_path):
     if checks.check(exit_code == 0, f"the commands of {page} work", detail):
         unused = [name for name, language, _ in found if language == "sh" and not (directory / "used" / name).exists()]
         checks.check(not unused, f"{script.name} runs or skips each shell block of that page", unused)
+
+
+@pytest.mark.slow
+@pytest.mark.root
+@pytest.mark.parametrize("name", ["fault-testing.1", "test-your-own-configuration.1"])
+def test_fault_testing(name, fluxmq):
+    """A script cannot run these, because they may have to download their clients. Each run is shortened."""
+    (code,) = [code for found, _, code in blocks(ROOT / FAULT_TESTING) if found == name]
+    words = code.removeprefix("./dev jepsen run ").replace("server.properties", "broker/packaging/server.properties")
+    run_suite("run", fluxmq, *words.split(), "--time", "20", "--fault-count", "3", "--seed", "1")
+
+
+def test_each_guide_with_commands_has_a_test():
+    guides = {str(page.relative_to(ROOT)) for page in (ROOT / "docs").rglob("*.md")
+              if page.parent.name not in ("internals", "reference", "releases")
+              and any(language == "sh" for _, language, _ in blocks(page))}
+    assert guides - {page_of(script) for script in SCRIPTS.glob("*.sh")} == OTHER_TESTS.keys()
+    assert all((ROOT / test).exists() for test in OTHER_TESTS.values())
