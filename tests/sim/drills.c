@@ -4,6 +4,7 @@
 
 #include "raft-meta/image/image.h"
 #include "tests/sim/checkers/availability.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/outage.h"
 #include "tests/sim/workloads/client.h"
@@ -308,7 +309,8 @@ static void lose_silently(struct drills *d, int node)
 
     uint64_t took_ns = sim_now(r->sim) - o.began_ns;
 
-    if (took_ns > MAX(EARLY_FENCE_NS, elected_ns + AFTER_ELECTION_NS))
+    if (took_ns > EARLY_FENCE_NS &&
+        !excused(r->sim, EXCUSE_SLOW_ELECTION, took_ns <= elected_ns + AFTER_ELECTION_NS))
         sim_violation(r->sim, "A6", "node %d was fenced only %llu ms after its loss", node,
                       (unsigned long long)(took_ns / SIM_MS(1)));
     outage_await_writes(&o);

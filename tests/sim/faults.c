@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/tier/tiered_space.h"
 #include "tests/sim/world/disk_sim.h"
 #include "tests/sim/world/net.h"
@@ -171,8 +172,10 @@ static void ended_by_itself(struct faults *f, int node)
     /* P10: only an error in the quorum's own directory stops the process; or it asks for another
      * one by itself, where its log lost a change of voters (raft_io_guard.h, G19). */
     sim_checked(sim_of(f), "P10");
-    if (!f->patients[node].eio && !was_filled_under_a_write(f, node) &&
-        strstr(machine_exit_reason(m), "it must restart") == NULL)
+    if (!excused(sim_of(f), EXCUSE_EXIT_ON_EIO, f->patients[node].eio) &&
+        !excused(sim_of(f), EXCUSE_EXIT_ON_FULL_DISK, was_filled_under_a_write(f, node)) &&
+        !excused(sim_of(f), EXCUSE_EXIT_ON_ROLLBACK,
+                 strstr(machine_exit_reason(m), "it must restart") != NULL))
         sim_violation(sim_of(f), "P10", "node %d ended by itself with %d: %s", node,
                       machine_exit_code(m), machine_exit_reason(m));
     sim_count(sim_of(f), "node ended by an error of its disk");
@@ -513,7 +516,8 @@ static void fill_with_records(struct faults *f, int node)
         }
         /* A paused node releases nothing, and nor does a log that went offline for damage. */
         bool is_undisturbed =
-            f->in_force == 1 && (f->run->plan.faults & (1u << FAULT_BIT_FLIP)) == 0;
+            f->in_force == 1 && !excused(sim_of(f), EXCUSE_HIDDEN_DAMAGE,
+                                         (f->run->plan.faults & (1u << FAULT_BIT_FLIP)) != 0);
 
         small_disk_check_node(small, machine_is_ready(m) ? machine_node(m) : NULL,
                               disk_preallocated_bytes(machine_disk(m)), is_undisturbed);

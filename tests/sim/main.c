@@ -24,6 +24,7 @@
 
 #include "protocol/base/mutant.h"
 #include "protocol/records/crc32c.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/farm.h"
 #include "tests/sim/links/sites.h"
 #include "tests/sim/recovery/rescue.h"
@@ -717,12 +718,24 @@ static int compare_totals(const void *a, const void *b)
     return strcmp(((const struct total *)a)->what, ((const struct total *)b)->what);
 }
 
+static void print_excuses(struct totals *t)
+{
+    printf("\n%-22s %-6s %10s %12s\n", "excuse", "effect", "in seeds", "times");
+    for (int i = 0; i < EXCUSE_COUNT; i++) {
+        const struct excuse_row *e = excuse_row((enum excuse)i);
+        const struct total *x = total_of(t, e->counter, false);
+
+        printf("%-22s %-6s %10" PRIu64 " %12" PRIu64 "  %s\n", e->name, e->effect, x->seeds,
+               x->times, e->text);
+    }
+}
+
 static void print_totals(struct totals *t, double seconds)
 {
     qsort(t->v, t->count, sizeof t->v[0], compare_totals);
     printf("\n%-52s %10s %12s\n", "happened", "in seeds", "times");
     for (size_t i = 0; i < t->count; i++)
-        if (!t->v[i].is_check)
+        if (!t->v[i].is_check && strncmp(t->v[i].what, EXCUSE_PREFIX, strlen(EXCUSE_PREFIX)) != 0)
             printf("%-52s %10" PRIu64 " %12" PRIu64 "\n", t->v[i].what, t->v[i].seeds,
                    t->v[i].times);
     printf("\n%-52s %10s %12s\n", "invariant", "in seeds", "checks");
@@ -730,6 +743,7 @@ static void print_totals(struct totals *t, double seconds)
         if (t->v[i].is_check)
             printf("%-52s %10" PRIu64 " %12" PRIu64 "\n", t->v[i].what, t->v[i].seeds,
                    t->v[i].times);
+    print_excuses(t);
     printf("\n%" PRIu64 " seeds in %.1f s (%.2f seeds/s), %.0f virtual seconds, %" PRIu64
            " operations, %" PRIu64 " compared with themselves, %" PRIu64 " failed\n",
            t->seeds, seconds, (double)t->seeds / MAX(seconds, 0.001), (double)t->virtual_ns / 1e9,
@@ -880,6 +894,9 @@ static int run_regressions(const struct arguments *a)
         fprintf(stderr, "%s: %s\n", a->regressions, strerror(errno));
         return 2;
     }
+
+    struct totals *t = xcalloc(1, sizeof *t);
+
     while (fgets(line, sizeof line, f) != NULL) {
         struct seed_result r;
         struct plan p;
@@ -898,10 +915,12 @@ static int run_regressions(const struct arguments *a)
         p.tier_kinds = 0;
         if (fields == 2 && !plan_apply(&p, plan)) {
             fprintf(stderr, "%s: not a plan: %s\n", a->regressions, plan);
+            free(t);
             fclose(f);
             return 2;
         }
         farm_run(&o, &p, &r);
+        add_up(t, &r);
         count++;
         if (r.end != SEED_OK) {
             failed++;
@@ -910,6 +929,8 @@ static int run_regressions(const struct arguments *a)
         seed_result_deinit(&r);
     }
     fclose(f);
+    print_excuses(t);
+    free(t);
     printf("%d of %d found seeds are well\n", count - failed, count);
     return failed > 0 ? 1 : 0;
 }

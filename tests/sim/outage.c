@@ -1,6 +1,7 @@
 #include "tests/sim/outage.h"
 
 #include "tests/sim/checkers/availability.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/watch.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/workloads/client.h"
@@ -15,6 +16,12 @@
 static uint64_t allowance_ns(const struct run *r)
 {
     return r->disks_are_slow ? SLOW_DISKS_NS : 0;
+}
+
+static void count_allowance(const struct run *r, uint64_t deadline_ns)
+{
+    (void)excused(r->sim, EXCUSE_SLOW_DISKS,
+                  r->disks_are_slow && sim_now(r->sim) + SLOW_DISKS_NS > deadline_ns);
 }
 
 static void isolate(struct run *r, int node, bool on)
@@ -76,6 +83,7 @@ void outage_await_fence(const struct outage *o)
         fiber_sleep(s, POLL_NS);
     }
     sim_checked(s, "A2");
+    count_allowance(o->run, o->began_ns + o->failover_ns);
 }
 
 static void await_write(const struct outage *o, struct client *c, int topic, int32_t partition)
@@ -84,6 +92,7 @@ static void await_write(const struct outage *o, struct client *c, int topic, int
     int code = client_write_one(c, topic, partition, o->began_ns + o->failover_ns);
 
     sim_checked(r->sim, "A2");
+    count_allowance(r, o->began_ns + o->failover_ns);
     if (code != ERR_NONE)
         sim_violation(r->sim, "A2",
                       "%s-%d accepts no write %llu ms after the outage of node %d began (%s): %s",
@@ -118,6 +127,7 @@ void outage_await_recovery(struct run *r, uint64_t since_ns)
         fiber_sleep(r->sim, POLL_NS);
     }
     sim_checked(r->sim, "A3");
+    count_allowance(r, since_ns + within_ns);
 }
 
 void outage_end(const struct outage *o)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/dir_moves.h"
 #include "tests/sim/workloads/client.h"
 #include "tests/sim/workloads/keyed.h"
@@ -878,7 +879,8 @@ static void wait_for_clients(struct run *r)
 
 bool run_can_serve(const struct run *r, int topic, int32_t partition)
 {
-    return !oracle_is_damaged(r->oracle, topic, partition) &&
+    return !excused(r->sim, EXCUSE_DAMAGED_PARTITION,
+                    oracle_is_damaged(r->oracle, topic, partition)) &&
            (r->watch == NULL || watch_serves_without(r->watch, topic, partition, 0));
 }
 

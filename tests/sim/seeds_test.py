@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 
@@ -18,6 +19,22 @@ def test_seeds_that_once_failed():
 
 def test_seeds_1_to_100():
     assert subprocess.call([SIMULATOR, "--seeds", "100", "--first", "1"]) == 0
+
+
+def test_the_summary_lists_every_excuse():
+    output = subprocess.check_output([SIMULATOR, "--seeds", "3", "--first", "1", "--plan", "n=1,w=5,f=4"], text=True)
+    rows = re.findall(r"^(\w+) +(?:PASSES|SKIPS) +(\d+) +(\d+)  \S", output, re.M)
+    counts = {name: (int(seeds), int(times)) for name, seeds, times in rows}
+    assert list(counts) == re.findall(r"^ +X\((\w+),", Path("tests/sim/checkers/excuses.h").read_text(), re.M)
+    assert 0 < counts["CUT"][0] <= 3 < counts["CUT"][1]
+    assert counts["LEVEL_13"] == (0, 0)
+
+
+def test_each_excuse_is_counted_somewhere():
+    """Otherwise its zero in the summary would mean nothing."""
+    listed = re.findall(r"^ +X\((\w+),", Path("tests/sim/checkers/excuses.h").read_text(), re.M)
+    used = {name for path in Path("tests/sim").rglob("*.c") for name in re.findall(r"EXCUSE_(\w+),", path.read_text())}
+    assert used - {"PREFIX"} == set(listed)
 
 
 def test_seeds_with_two_clusters():

@@ -1,6 +1,7 @@
 #include "tests/sim/checkers/availability.h"
 
 #include "raft-meta/image/image.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/watch.h"
 
 #define LOOK_NS     SIM_MS(20)
@@ -112,7 +113,8 @@ static void look(struct availability *a)
     bool may_be_damaged = !a->expects_calm && (r->plan.faults & 1u << FAULT_BIT_FLIP) != 0;
 
     /* A leader that is removed from the voters hands over. */
-    if (a->expects_calm || !run_has_workload(r, WORKLOAD_VOTERS))
+    if (a->expects_calm ||
+        !excused(r->sim, EXCUSE_VOTERS_CHANGE, run_has_workload(r, WORKLOAD_VOTERS)))
         check_term(a);
     if (image == NULL)
         return;
@@ -123,7 +125,7 @@ static void look(struct availability *a)
     if (a->last != NULL) {
         sim_checked(r->sim, "A1");
         check_brokers(a, image);
-        if (!may_be_damaged)
+        if (!excused(r->sim, EXCUSE_HIDDEN_DAMAGE, may_be_damaged))
             check_partitions(a, image);
         image_unref(a->last);
     }
@@ -143,10 +145,10 @@ static void run_looks(void *arg)
     struct availability *a = arg;
 
     while (!a->run->shutting_down) {
-        if (is_calm(a))
-            look(a);
-        else
+        if (excused(a->run->sim, EXCUSE_UNDER_FAULTS, !is_calm(a)))
             forget(a);
+        else
+            look(a);
         fiber_sleep(a->run->sim, LOOK_NS);
     }
 }

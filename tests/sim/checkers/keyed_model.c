@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "protocol/base/hmap.h"
+#include "tests/sim/checkers/excuses.h"
 
 #define KEY_SIZE        9
 #define VALUE_SIZE_MAX  200
@@ -197,7 +198,7 @@ static void judge_keys(const struct keyed_model *m, const struct keyed_reading *
             sim_violation(m->sim, "KV2", "%s on m%d: the last value at offset %" PRId64 " is gone",
                           m->name, r->node, offset);
         if (!is_value(g, expected[key]) && is_value(g, seen->latest[key]) &&
-            promise->saw_all_tombstones)
+            !excused(m->sim, EXCUSE_KEYED_CLEANING, !promise->saw_all_tombstones))
             sim_violation(m->sim, "KV3",
                           "%s on m%d: the key that offset %" PRId64
                           " deleted has the value of offset %" PRId64,
@@ -232,11 +233,13 @@ void keyed_model_judge(const struct keyed_model *m, const struct keyed_reading *
     for (int i = 0; i <= last; i++) {
         const struct generation_reading *seen = &r->generations[i];
 
-        if (promise->is_complete || (promise->has_one_history && !saw_pending))
+        if (promise->is_complete ||
+            (!excused(m->sim, EXCUSE_KEYED_LOSS, !promise->has_one_history) && !saw_pending))
             judge_presence(m, r, i, promise);
         /* In a log with holes, a value may have been removed in favour of one that is lost. */
-        if (!seen->is_displaced &&
-            (promise->has_no_holes || seen->end_sequence == m->generations[i].count))
+        if (!excused(m->sim, EXCUSE_KEYED_LOSS,
+                     seen->is_displaced ||
+                         (!promise->has_no_holes && seen->end_sequence != m->generations[i].count)))
             judge_keys(m, r, i, promise);
     }
 }

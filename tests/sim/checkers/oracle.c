@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/oracle_internal.h"
 
 #define OFFSETS_MAX 4000000 /* of one partition: more is a lie */
@@ -32,7 +33,9 @@ static bool counts(const struct oracle *o, int topic, int32_t partition)
 {
     const struct topic *t = topic_at(o, topic);
 
-    return t->state == TOPIC_THERE && !t->unclean && !part_at(o, topic, partition)->damaged;
+    return !excused(o->sim, EXCUSE_TOPIC_LEAVING, t->state != TOPIC_THERE) &&
+           !excused(o->sim, EXCUSE_UNCLEAN_TOPIC, t->unclean) &&
+           !excused(o->sim, EXCUSE_DAMAGED_PARTITION, part_at(o, topic, partition)->damaged);
 }
 
 /* What was answered to this request says something of this topic. */
@@ -57,7 +60,7 @@ static void cuts_narrow(struct oracle *o, const char *name, int32_t partition, c
                           (long long)p->cuts[i].most);
 }
 
-static void cut(struct part *p)
+static void cut(const struct oracle *o, struct part *p)
 {
     CHECK(p->cut_count < CUTS_MAX);
     /* What only a damaged log has may be there, or not, and is not believed. */
@@ -66,7 +69,7 @@ static void cut(struct part *p)
     p->kept_end = p->durable_end;
     p->diverged = UINT32_MAX;
     /* Of which nothing was ever synced may be gone as a whole, its start too. */
-    if (p->durable_end == 0)
+    if (excused(o->sim, EXCUSE_NEVER_FLUSHED, p->durable_end == 0 && p->start_floor > 0))
         p->start_floor = 0;
     /* A replica that follows who lost more loses it, too. */
     for (int i = 1; i <= ORACLE_NODES_MAX && p->replicas != 0; i++)
@@ -102,7 +105,7 @@ static bool taken(struct oracle *o, int topic, int32_t partition, int from, int6
     }
     if (candidates > 0)
         sim_count(o->sim, "record lost with the page cache");
-    return candidates > 0;
+    return excused(o->sim, EXCUSE_CUT, candidates > 0);
 }
 
 static void durable(struct oracle *o, int topic, int32_t partition, int from, int64_t end)
@@ -225,7 +228,7 @@ static void wound(const struct oracle *o, const struct topic *t, struct part *p,
     p->wounded_in[node] = o->lives[node];
     sim_trace(o->sim, "oracle: %s: wounded %x, %d cuts", t->name, p->wounded, p->cut_count);
     if (over_budget(t, p))
-        cut(p);
+        cut(o, p);
 }
 
 void oracle_in_sync(struct oracle *o, int topic, int32_t partition, int node)
@@ -236,7 +239,7 @@ void oracle_in_sync(struct oracle *o, int topic, int32_t partition, int node)
     if ((p->wounded & ~p->damaged_on & (1u << node)) == 0 || p->wounded_in[node] == o->lives[node])
         return;
     if (over_budget(topic_at(o, topic), p))
-        cut(p);
+        cut(o, p);
     p->wounded &= ~(1u << node);
     sim_trace(o->sim, "oracle: %s-%d: node %d is in sync, wounded %x, %d cuts",
               topic_at(o, topic)->name, partition, node, p->wounded, p->cut_count);
@@ -252,7 +255,7 @@ void oracle_moved(struct oracle *o, int topic, int32_t partition, uint32_t nodes
     if (p->replicas == nodes && p->eligible == eligible)
         return;
     if (was_at_risk)
-        cut(p);
+        cut(o, p);
     p->replicas = nodes;
     p->eligible = eligible;
     if (__builtin_popcount(eligible) >= topic_at(o, topic)->min_isr)
@@ -261,7 +264,7 @@ void oracle_moved(struct oracle *o, int topic, int32_t partition, uint32_t nodes
     p->damaged_on = p->ever_damaged_on & nodes;
     p->wounded = (p->wounded & nodes) | p->damaged_on;
     if (!was_at_risk && oracle_is_at_risk(o, topic, partition))
-        cut(p);
+        cut(o, p);
 }
 
 void oracle_elr_dropped(struct oracle *o, int topic, int32_t partition, int isr_count)
@@ -269,9 +272,10 @@ void oracle_elr_dropped(struct oracle *o, int topic, int32_t partition, int isr_
     struct part *p = part_at(o, topic, partition);
     bool was_at_risk = oracle_is_at_risk(o, topic, partition);
 
+    (void)excused(o->sim, EXCUSE_ELR_DROPPED, true);
     p->left_eligible = isr_count;
     if (!was_at_risk && oracle_is_at_risk(o, topic, partition))
-        cut(p);
+        cut(o, p);
 }
 
 bool oracle_is_at_risk(const struct oracle *o, int topic, int32_t partition)
@@ -285,8 +289,10 @@ bool oracle_is_aware(const struct oracle *o, int topic, int32_t partition, int n
 {
     const struct part *p = part_at(o, topic, partition);
 
-    return !p->damaged && !topic_at(o, topic)->unclean &&
-           ((p->wounded & (1u << node)) == 0 || p->wounded_in[node] < o->lives[node]);
+    return !excused(o->sim, EXCUSE_DAMAGED_PARTITION, p->damaged) &&
+           !excused(o->sim, EXCUSE_UNCLEAN_TOPIC, topic_at(o, topic)->unclean) &&
+           !excused(o->sim, EXCUSE_WOUNDED,
+                    (p->wounded & (1u << node)) != 0 && p->wounded_in[node] >= o->lives[node]);
 }
 
 static void part_life_ends(const struct oracle *o, const struct topic *t, struct part *p, int node,
@@ -294,7 +300,7 @@ static void part_life_ends(const struct oracle *o, const struct topic *t, struct
 {
     if (o->sync_failing[node] && has_replica(p, node)) {
         if (t->replicas <= 1) /* what it starts with is what there is */
-            cut(p);
+            cut(o, p);
         else
             wound(o, t, p, node);
     }
@@ -560,7 +566,9 @@ static void check_moved(struct oracle *o, const struct sent *v, uint64_t value, 
 static bool is_certain(struct oracle *o, const struct oracle_mark *m, int topic, int32_t partition)
 {
     return topic_at(o, topic)->replicas <= 1 ||
-           (m->cuts == oracle_cuts(o, topic, partition) && !oracle_is_at_risk(o, topic, partition));
+           !excused(o->sim, EXCUSE_AT_RISK,
+                    m->cuts != oracle_cuts(o, topic, partition) ||
+                        oracle_is_at_risk(o, topic, partition));
 }
 
 /* What stays where it is keeps its epoch, too. */
@@ -613,10 +621,11 @@ static void learn(struct oracle *o, uint64_t value, int64_t offset, int cuts, in
         check_replaced(o, v, value, e, offset, cuts);
     /* Unless it was sent again since: then it may have been lost, and stored anew in its place. */
     if (e->value == value && v->last_cuts <= MIN(e->cuts, cuts) &&
-        !is_earlier_attempt(o, v, e, offset, cuts, epoch)) {
+        !excused(o->sim, EXCUSE_EARLIER_ATTEMPT,
+                 is_earlier_attempt(o, v, e, offset, cuts, epoch))) {
         int from = MIN(e->cuts, cuts), until = MAX(e->cuts, cuts);
 
-        if (!may_be_back(o, v, from, until, offset))
+        if (!excused(o->sim, EXCUSE_RECORD_BACK, may_be_back(o, v, from, until, offset)))
             survived(o, v->topic, v->partition, from, until, offset + 1);
         check_epoch(o, v, e, offset, epoch);
     }
@@ -779,15 +788,17 @@ void oracle_sequence_refused(struct oracle *o, const struct oracle_mark *m,
 
     /* A producer that the node does not know may begin anywhere, as in Kafka: when its first batch
      * failed, the one behind it was taken, and the first is too late. */
-    if (b->base_sequence == 0 && o->sent[b->first_value].attempts > 1)
+    if (excused(o->sim, EXCUSE_FIRST_BATCH_LATE,
+                b->base_sequence == 0 && o->sent[b->first_value].attempts > 1))
         return;
     /* Of what was deleted the producers may be forgotten, too. */
-    if (!counts(o, b->topic, b->partition) || cuts_at_first != p->cut_count ||
-        oracle_is_trimmed(o, b->topic, b->partition) ||
-        oracle_is_at_risk(o, b->topic, b->partition))
+    if (!counts(o, b->topic, b->partition) ||
+        excused(o->sim, EXCUSE_SEQUENCE_AFTER_LOSS, cuts_at_first != p->cut_count) ||
+        excused(o->sim, EXCUSE_TRIMMED, oracle_is_trimmed(o, b->topic, b->partition)) ||
+        excused(o->sim, EXCUSE_AT_RISK, oracle_is_at_risk(o, b->topic, b->partition)))
         return;
     /* Who was deposed and does not know it lacks what its successor has acknowledged. */
-    if (t->replicas > 1 && !was_informed(o, m))
+    if (excused(o->sim, EXCUSE_UNINFORMED, t->replicas > 1 && !was_informed(o, m)))
         return;
     sim_violation(o->sim, "P5",
                   "%s-%d: sequence %d of producer %lld is refused, though all before it are "
@@ -846,8 +857,9 @@ static void check_expired(struct oracle *o, int topic, int32_t partition, int64_
     const struct topic *t = topic_at(o, topic);
     struct part *p = part_at(o, topic, partition);
 
-    if (o->clock_moved || p->deletions_open > 0 || t->retentions_by_bytes > p->retentions_over ||
-        oracle_is_at_risk(o, topic, partition))
+    if (excused(o->sim, EXCUSE_WRONG_CLOCK, o->clock_moved) || p->deletions_open > 0 ||
+        t->retentions_by_bytes > p->retentions_over ||
+        excused(o->sim, EXCUSE_AT_RISK, oracle_is_at_risk(o, topic, partition)))
         return;
     for (int64_t i = MAX(p->delete_asked, p->expired_end); i < MIN(start, p->entry_count); i++) {
         const struct entry *e = &p->entries[i];
@@ -881,6 +893,8 @@ static void check_start(struct oracle *o, const struct oracle_mark *m, int topic
                           "%s-%d: the log starts at %lld, though DeleteRecords was acknowledged up "
                           "to %lld",
                           t->name, partition, (long long)start, (long long)m->start_floor);
+    } else {
+        (void)excused(o->sim, EXCUSE_UNINFORMED, start < m->start_floor);
     }
     if (same_life(o, m, topic, partition)) {
         sim_checked(o->sim, "H48h");
@@ -889,6 +903,8 @@ static void check_start(struct oracle *o, const struct oracle_mark *m, int topic
                           "%s-%d on m%d: the log start offset went back from %lld to %lld", t->name,
                           partition, m->node, (long long)m->start_seen, (long long)start);
         p->told[m->node].start = MAX(p->told[m->node].start, start);
+    } else {
+        (void)excused(o->sim, EXCUSE_NEW_INCARNATION, start < m->start_seen);
     }
     if (may_expire(t, p)) {
         check_expired(o, topic, partition, start);
@@ -907,8 +923,10 @@ static void check_high_watermark(struct oracle *o, const struct oracle_mark *m, 
     struct part *p = part_at(o, topic, partition);
 
     note_trimmed(o, m, topic_at(o, topic), p, high_watermark);
-    if (!same_life(o, m, topic, partition))
+    if (!same_life(o, m, topic, partition)) {
+        (void)excused(o->sim, EXCUSE_NEW_INCARNATION, high_watermark < m->acked_end);
         return;
+    }
     sim_checked(o->sim, "P2");
     if (high_watermark < m->acked_end)
         sim_violation(o->sim, "P2",
@@ -922,7 +940,7 @@ static void check_high_watermark(struct oracle *o, const struct oracle_mark *m, 
                       topic_at(o, topic)->name, partition, (long long)high_watermark,
                       (long long)m->durable_end);
     /* A replica that has not followed a permitted loss yet will lower its high watermark (F4). */
-    if (!m->diverged)
+    if (!excused(o->sim, EXCUSE_DIVERGED, m->diverged))
         p->told[m->node].acked_end = MAX(p->told[m->node].acked_end, high_watermark);
 }
 
@@ -986,7 +1004,7 @@ static bool check_sent(struct oracle *o, const struct oracle_fetch *f, int64_t o
         sim_violation(o->sim, "P4", "%s-%d: offset %lld holds record %llu, which nobody has sent",
                       t->name, f->partition, (long long)offset, (unsigned long long)value);
     v = &o->sent[value];
-    if (is_for_predecessor(o, f, v))
+    if (excused(o->sim, EXCUSE_RECORD_OF_NAMESAKE, is_for_predecessor(o, f, v)))
         return false;
     if (v->attempts == 0 || v->topic != f->topic || v->partition != f->partition)
         sim_violation(o->sim, "P4",
@@ -1021,7 +1039,7 @@ void oracle_read_record(struct oracle *o, const struct oracle_mark *m, const str
                       (long long)f->high_watermark);
     if (offset < m->start_floor || !is_certain(o, m, f->topic, f->partition))
         return; /* a batch is never cut: it may begin below the start */
-    if (m->diverged)
+    if (excused(o->sim, EXCUSE_DIVERGED, m->diverged))
         return; /* a follower serves the lost records until it has truncated its log */
     learn(o, value, offset, m->cuts, leader_epoch);
     if (flush_held(o, &o->sent[value]))
@@ -1031,8 +1049,8 @@ void oracle_read_record(struct oracle *o, const struct oracle_mark *m, const str
 void oracle_read_marker(struct oracle *o, const struct oracle_mark *m, const struct oracle_fetch *f,
                         int64_t offset)
 {
-    if (!tells(o, m, f->topic, f->partition) || offset >= f->high_watermark || m->diverged ||
-        !is_certain(o, m, f->topic, f->partition))
+    if (!tells(o, m, f->topic, f->partition) || offset >= f->high_watermark ||
+        excused(o->sim, EXCUSE_DIVERGED, m->diverged) || !is_certain(o, m, f->topic, f->partition))
         return;
 
     struct entry *e = entry_at(o, part_at(o, f->topic, f->partition), offset);
@@ -1047,10 +1065,8 @@ void oracle_read_marker(struct oracle *o, const struct oracle_mark *m, const str
 void oracle_read_garbage(struct oracle *o, int topic, int32_t partition, int64_t offset,
                          const char *what)
 {
-    if (!counts(o, topic, partition)) {
-        sim_count(o->sim, "damage seen by a client");
+    if (excused(o->sim, EXCUSE_GARBAGE, !counts(o, topic, partition)))
         return;
-    }
     sim_violation(o->sim, "P4", "%s-%d, offset %lld: %s", topic_at(o, topic)->name, partition,
                   (long long)offset, what);
 }
@@ -1058,11 +1074,11 @@ void oracle_read_garbage(struct oracle *o, int topic, int32_t partition, int64_t
 void oracle_read_nothing(struct oracle *o, const struct oracle_mark *m, int topic,
                          int32_t partition, int64_t fetch_offset)
 {
-    if (!tells(o, m, topic, partition) || !same_life(o, m, topic, partition) ||
-        o->disk_failing[m->node])
+    if (!tells(o, m, topic, partition) || !same_life(o, m, topic, partition))
         return;
     sim_checked(o->sim, "H48g");
-    if (fetch_offset < m->acked_end)
+    if (fetch_offset < m->acked_end &&
+        !excused(o->sim, EXCUSE_FAILING_DISK, o->disk_failing[m->node]))
         sim_violation(o->sim, "H48g",
                       "%s-%d: a fetch from %lld found nothing, though the high watermark was %lld",
                       topic_at(o, topic)->name, partition, (long long)fetch_offset,
@@ -1178,6 +1194,7 @@ void oracle_deleted_may_return(struct oracle *o, int topic, int32_t partition)
 {
     struct part *p = part_at(o, topic, partition);
 
+    (void)excused(o->sim, EXCUSE_DELETION_MISSED, p->start_floor > 0);
     p->start_floor = 0;
     p->deletion_undone = true;
 }
@@ -1217,7 +1234,8 @@ static void check_placed(struct oracle *o, int topic, int32_t partition)
 {
     const struct part *p = part_at(o, topic, partition);
 
-    if (oracle_is_trimmed(o, topic, partition) || oracle_is_at_risk(o, topic, partition))
+    if (excused(o->sim, EXCUSE_TRIMMED, oracle_is_trimmed(o, topic, partition)) ||
+        excused(o->sim, EXCUSE_AT_RISK, oracle_is_at_risk(o, topic, partition)))
         return;
     for (uint64_t i = 1; i < o->sent_count; i++) {
         const struct sent *v = &o->sent[i];
@@ -1265,7 +1283,8 @@ static void check_sequences(struct oracle *o, int topic, int32_t partition, int6
                           "%s-%d, offset %lld: sequence %d of producer %lld comes after %d",
                           topic_at(o, topic)->name, partition, (long long)i, v->sequence,
                           (long long)v->producer_id, last[k].sequence);
-        if (continues && v->sequence != last[k].sequence + 1 && p->cut_count == 0)
+        if (continues && v->sequence != last[k].sequence + 1 &&
+            !excused(o->sim, EXCUSE_SEQUENCE_AFTER_LOSS, p->cut_count > 0))
             sim_violation(o->sim, "P5",
                           "%s-%d, offset %lld: sequence %d of producer %lld comes right after %d",
                           topic_at(o, topic)->name, partition, (long long)i, v->sequence,

@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "tests/sim/checkers/excuses.h"
+
 struct fixture {
     struct sim *sim;
     struct oracle *o;
@@ -139,6 +141,30 @@ static void a_power_failure_takes_a_suffix(void **state)
     see(f, 0, b.first_value);
     see(f, 1, later.first_value);
     read_all(f, 0, 2);
+}
+
+static void add_cuts(void *ctx, const char *what, uint64_t count)
+{
+    if (strcmp(what, excuse_row(EXCUSE_CUT)->counter) == 0)
+        *(uint64_t *)ctx += count;
+}
+
+/* The power failure permits the loss of three records, and takes one. */
+static void an_excuse_counts_only_where_it_is_needed(void **state)
+{
+    struct fixture *f = *state;
+    struct oracle_batch b = send_acked(f, 3, 0);
+    uint64_t hash = sim_trace_hash(f->sim), count = 0;
+
+    assert_holds(f);
+    oracle_power_failed(f->o, 1);
+    oracle_final_begin(f->o);
+    see(f, 0, b.first_value);
+    see(f, 1, b.first_value + 1);
+    read_all(f, 0, 2);
+    sim_each_count(f->sim, false, add_cuts, &count);
+    assert_int_equal(count, 1);
+    assert_int_equal(sim_trace_hash(f->sim), hash);
 }
 
 static void a_power_failure_leaves_no_hole(void **state)
@@ -569,6 +595,7 @@ int main(void)
         test(a_lost_directory_may_have_had_the_last_whole_replica),
         test(another_record_in_its_place),
         test(a_power_failure_takes_a_suffix),
+        test(an_excuse_counts_only_where_it_is_needed),
         test(a_power_failure_leaves_no_hole),
         test(two_power_failures_are_told_apart),
         test(a_durable_record_survives_power_failures),

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "tests/sim/checkers/excuses.h"
+
 /* One commit; its offset is its place in the list, from 1 on. Or one deletion. */
 struct commit {
     int group, topic; /* topic -1: all that the group has */
@@ -85,7 +87,8 @@ void group_oracle_generation(struct group_oracle *o, int group, int32_t generati
     struct told *newest = &o->newest[group], *before = &o->before[group];
     const struct told *least = told_before(o, group, asked_ns);
 
-    if (asked_ns < o->kept_ns[group] || may_be_former(o, group, asked_ns))
+    if (excused(o->sim, EXCUSE_GROUP_FORGOTTEN,
+                asked_ns < o->kept_ns[group] || may_be_former(o, group, asked_ns)))
         return;
     o->kept_from[group] = MIN(o->kept_from[group], generation);
     if (least->at_ns < asked_ns && least->generation > 0)
@@ -102,7 +105,8 @@ void group_oracle_generation(struct group_oracle *o, int group, int32_t generati
 void group_oracle_owned(struct group_oracle *o, int group, int32_t generation, uint64_t joined_ns,
                         int topic, int32_t partition, int member, int life)
 {
-    if (generation < o->kept_from[group] || may_be_former(o, group, joined_ns))
+    if (excused(o->sim, EXCUSE_GROUP_FORGOTTEN,
+                generation < o->kept_from[group] || may_be_former(o, group, joined_ns)))
         return;
     for (size_t i = o->owned_count; i-- > 0;) {
         const struct ownership *w = &o->owned[i];
@@ -155,7 +159,8 @@ void group_oracle_holds(struct group_oracle *o, int group, int topic, int32_t pa
 
     if (h->member != 0 && h->member != member)
         sim_checked(o->sim, "G1");
-    if (h->member != 0 && h->member != member && sim_now(o->sim) < o->alive_until_ns[h->member])
+    if (h->member != 0 && h->member != member &&
+        !excused(o->sim, EXCUSE_SESSION_OVER, sim_now(o->sim) >= o->alive_until_ns[h->member]))
         sim_violation(
             o->sim, "G1",
             "group %d: partition %d of topic %d is given to c%d, and c%d has it for %llu "
@@ -205,7 +210,8 @@ int64_t group_oracle_committing(struct group_oracle *o, int group, int topic, in
 static void check_not_late(struct group_oracle *o, int64_t offset, enum group_outcome outcome)
 {
     const struct commit *c = &o->commits[offset - 1];
-    bool is_late = c->is_late && !may_be_former(o, c->group, c->began_ns);
+    bool is_late = c->is_late && !excused(o->sim, EXCUSE_GROUP_FORGOTTEN,
+                                          may_be_former(o, c->group, c->began_ns));
 
     if (is_late)
         sim_checked(o->sim, "G4");

@@ -6,6 +6,7 @@
  */
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/oracle_internal.h"
 
 /* ---- since when ---- */
@@ -24,7 +25,8 @@ static bool must_show(const struct oracle *o, const struct shown_since *s, int n
 {
     if (s->ns[node] != 0 && s->ns[node] <= asked_ns)
         return true;
-    return s->first_ns != 0 && oracle_was_settled(o, s->first_ns, asked_ns);
+    return s->first_ns != 0 &&
+           !excused(o->sim, EXCUSE_METADATA_LAG, !oracle_was_settled(o, s->first_ns, asked_ns));
 }
 
 /* ---- topics ---- */
@@ -83,7 +85,7 @@ bool oracle_may_mean_predecessor(const struct oracle *o, int topic, int node, ui
     if (o->final || must_show(o, &t->there, node, asked_ns + 1))
         return false;
     for (int i = 0; i < topic; i++)
-        if (strcmp(o->topics[i]->name, t->name) == 0)
+        if (excused(o->sim, EXCUSE_NAMESAKE, strcmp(o->topics[i]->name, t->name) == 0))
             return true;
     return false;
 }
@@ -157,7 +159,8 @@ void oracle_setting_changing(struct oracle *o, int topic, enum oracle_setting s,
     /* P1: from now on who joins the ISR need not have synced what was acknowledged before, and may
      * be all that is left of it. */
     for (int i = 0; s == SETTING_FLUSH && !on && t->replicas > 1 && i < ORACLE_PARTITIONS_MAX; i++)
-        if (t->parts[i] != NULL)
+        if (t->parts[i] != NULL &&
+            excused(o->sim, EXCUSE_FLUSH_ENDED, t->parts[i]->durable_end > 0))
             t->parts[i]->durable_end = 0;
     if (s == SETTING_FLUSH)
         t->setting_on[s] = false;

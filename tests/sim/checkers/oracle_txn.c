@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/oracle_txn_internal.h"
 
 struct txn_oracle *txn_oracle_new(struct sim *s, struct oracle *records,
@@ -167,7 +168,7 @@ void txn_oracle_fenced(struct txn_oracle *o, int txn, const char *api, const cha
         sim_count(o->sim, "transaction timed out");
         return;
     }
-    if (id->inits_lost == 0)
+    if (!excused(o->sim, EXCUSE_LOST_INIT, id->inits_lost > 0))
         sim_violation(o->sim, "T6",
                       "%s of transaction %d (producer %" PRId64 ", epoch %d, v%d) gets %s after "
                       "%" PRIu64 " of its %d ms, and the producer has no successor",
@@ -297,7 +298,8 @@ static bool has_met_loss(const struct txn_oracle *o, const struct txn_batch *b)
 /* A single replica retires a marker only after it has flushed it, so no loss takes that marker. */
 bool txn_batch_is_telling(const struct txn_oracle *o, const struct txn_batch *b)
 {
-    return topic_at(o->records, b->topic)->replicas <= 1 || !has_met_loss(o, b);
+    return topic_at(o->records, b->topic)->replicas <= 1 ||
+           !excused(o->sim, EXCUSE_TXN_AFTER_LOSS, has_met_loss(o, b));
 }
 
 /* The late copy of an acknowledged batch is a duplicate, unless the log has lost the original. */
@@ -317,7 +319,7 @@ void txn_batch_shown(struct txn_oracle *o, int batch, enum outcome outcome, int 
         return;
     snprintf(shown_by, sizeof shown_by, "%s-%d on m%d, offset %" PRId64 ": %s",
              oracle_topic_name(o->records, b->topic), b->partition, node, offset, how);
-    if (txn_batch_is_stray(o, b)) {
+    if (excused(o->sim, EXCUSE_STRAY_REQUEST, txn_batch_is_stray(o, b))) {
         if (outcome == OUTCOME_COMMITTED)
             show_stray_committed(o, b->txn, shown_by);
         return;
@@ -367,7 +369,7 @@ void txn_oracle_offset_fetched(struct txn_oracle *o, int64_t offset)
     if (!is_news(o, sent->txn, OUTCOME_COMMITTED))
         return;
     snprintf(shown_by, sizeof shown_by, "OffsetFetch returned its offset %" PRId64, offset);
-    if (sent->unanswered && !o->txns.v[sent->txn].v2)
+    if (excused(o->sim, EXCUSE_STRAY_REQUEST, sent->unanswered && !o->txns.v[sent->txn].v2))
         show_stray_committed(o, sent->txn, shown_by);
     else
         show_outcome(o, sent->txn, OUTCOME_COMMITTED, shown_by);

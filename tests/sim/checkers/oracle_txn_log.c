@@ -8,6 +8,7 @@
 
 #include "protocol/records/record_batch.h"
 #include "storage/log/log_consumer.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/oracle_txn_internal.h"
 
 #define ABORTED_PRODUCERS_MAX 64
@@ -33,8 +34,9 @@ static struct place_read place_of(const struct txn_oracle *o, int topic, int32_t
 static bool is_judged(const struct txn_oracle *o, int topic, int32_t partition)
 {
     return oracle_topic_state(o->records, topic) == TOPIC_THERE &&
-           !oracle_is_unclean(o->records, topic) &&
-           !oracle_is_damaged(o->records, topic, partition);
+           !excused(o->sim, EXCUSE_UNCLEAN_TOPIC, oracle_is_unclean(o->records, topic)) &&
+           !excused(o->sim, EXCUSE_DAMAGED_PARTITION,
+                    oracle_is_damaged(o->records, topic, partition));
 }
 
 /* ---- reading as a consumer ---- */
@@ -204,11 +206,12 @@ static void check_not_held(struct txn_oracle *o, const struct oracle_mark *m,
     const struct txn_part *p = txn_part_at(o, at->topic, at->partition);
 
     if (!is_leader(o, at) || !oracle_was_settled(o->records, 0, m->asked_ns) ||
-        oracle_damaged_nodes(o->records, at->topic, at->partition) != 0)
+        excused(o->sim, EXCUSE_HIDDEN_DAMAGE,
+                oracle_damaged_nodes(o->records, at->topic, at->partition) != 0))
         return;
     /* Before version 5, a Fetch response has no log start offset. */
     if ((last_stable_offset == log_start_offset || log_start_offset < 0) &&
-        may_be_open_below(o, m, p, last_stable_offset))
+        excused(o->sim, EXCUSE_STABLE_AT_START, may_be_open_below(o, m, p, last_stable_offset)))
         return;
     sim_checked(o->sim, "T5");
     for (int i = 0; i < p->batches.n; i++) {
@@ -264,8 +267,10 @@ void txn_oracle_fetched(struct txn_oracle *o, const struct oracle_mark *m, int t
     if (read_committed)
         read_batches(o, &at, d, &sight);
     /* The offsets of a diverged replica describe a log that the partition has lost. */
-    if (m->diverged || m->cuts != oracle_cuts(o->records, topic, at.partition) ||
-        oracle_is_at_risk(o->records, topic, at.partition))
+    if (excused(o->sim, EXCUSE_DIVERGED, m->diverged) ||
+        excused(o->sim, EXCUSE_AT_RISK,
+                m->cuts != oracle_cuts(o->records, topic, at.partition) ||
+                    oracle_is_at_risk(o->records, topic, at.partition)))
         return;
     if (d->last_stable_offset < d->high_watermark) {
         sim_count(o->sim, "last stable offset below the high watermark");
@@ -323,7 +328,8 @@ static void check_ended(struct txn_oracle *o, const struct place_read *at,
     txn_batch_shown(o, records->batch,
                     marker->kind == LOGGED_COMMIT ? OUTCOME_COMMITTED : OUTCOME_ABORTED, at->node,
                     marker->offset, "its marker");
-    if (!txn_batch_is_telling(o, b) || txn_batch_is_stray(o, b))
+    if (!txn_batch_is_telling(o, b) ||
+        excused(o->sim, EXCUSE_STRAY_REQUEST, txn_batch_is_stray(o, b)))
         return;
     sim_checked(o->sim, "T4");
     if (t->serial >= 0 && t->serial != marker->number)
@@ -377,7 +383,9 @@ static struct span span_ending_at(struct txn_oracle *o, const struct place_read 
     sim_checked(o->sim, "T4");
     /* After a loss, the broker aborts what it no longer knows, and repeats the serial for that. */
     if (previous != NULL && marker->number <= previous->number &&
-        !(span.aborted && first != NULL && oracle_cuts(o->records, at->topic, at->partition) > 0))
+        !excused(o->sim, EXCUSE_SERIAL_REPEATED,
+                 span.aborted && first != NULL &&
+                     oracle_cuts(o->records, at->topic, at->partition) > 0))
         sim_violation(o->sim, "T4",
                       "%s: producer %" PRId64 " has serial %d at offset %" PRId64
                       " and serial %d at offset %" PRId64,
@@ -412,13 +420,16 @@ static void check_stable(const struct txn_oracle *o, const struct place_read *at
                           ? s->last_stable_offset == s->log_start_offset
                           : oracle_is_trimmed(o->records, at->topic, at->partition);
 
-    if (span->batch < 0 || o->batches.v[span->batch].lives[s->node] != s->lives)
+    if (span->batch < 0 || span->first >= s->last_stable_offset || span->marker < s->high_watermark)
+        return;
+    if (excused(o->sim, EXCUSE_STABLE_AFTER_RESTART,
+                o->batches.v[span->batch].lives[s->node] != s->lives))
         return;
     /* By TS2 its marker is replicated. A follower whose local log begins inside it lets it pass.
      */
-    if (span->first < s->tiered_end)
+    if (excused(o->sim, EXCUSE_BUCKET_STABLE, span->first < s->tiered_end))
         return;
-    if (span->first < s->last_stable_offset && span->marker >= s->high_watermark && !is_clamped)
+    if (!excused(o->sim, EXCUSE_STABLE_AT_START, is_clamped))
         sim_violation(o->sim, "T2",
                       "%s-%d: m%d had the last stable offset %" PRId64 " and the high watermark "
                       "%" PRId64 ", but a transaction runs from %" PRId64 " to %" PRId64,
@@ -462,12 +473,13 @@ static void check_aborted(const struct txn_oracle *o, const struct place_read *a
     for (int k = 0; k < spans->n; k++) {
         const struct span *span = &spans->v[k];
         int64_t latest = latest_first(o, at, s, span);
-        bool is_fine =
-            !span->aborted || latest == span->marker || latest > s->last || span->marker < s->first;
+        bool is_fine = !span->aborted || span->first == span->marker || span->first > s->last ||
+                       span->marker < s->first;
 
         for (int i = 0; i < s->aborted_count && !is_fine; i++)
             is_fine = names_span(&list[i], span, latest);
-        if (!is_fine)
+        if (!is_fine &&
+            !excused(o->sim, EXCUSE_BUCKET_ABORTED, latest == span->marker || latest > s->last))
             sim_violation(o->sim, "T3",
                           "%s-%d: m%d returned [%" PRId64 ", %" PRId64 "] without the aborted "
                           "transaction from %" PRId64 " to %" PRId64,
@@ -499,7 +511,7 @@ static void check_sights(struct txn_oracle *o, const struct place_read *at,
     for (int i = 0; i < p->sights.n; i++) {
         const struct sight *s = &p->sights.v[i];
 
-        if (s->cuts != cuts)
+        if (excused(o->sim, EXCUSE_TXN_AFTER_LOSS, s->cuts != cuts))
             continue;
         for (int k = 0; k < spans->n; k++)
             check_stable(o, at, s, &spans->v[k]);
@@ -561,7 +573,7 @@ void txn_oracle_replay_end(struct txn_oracle *o, int topic, int32_t partition, i
     check_all_ended(o, &at, &spans);
     if (topic != o->compacted_topic)
         check_sights(o, &at, &spans);
-    else if (oracle_cuts(o->records, topic, partition) == 0)
+    else if (!excused(o->sim, EXCUSE_KEYED_LOSS, oracle_cuts(o->records, topic, partition) > 0))
         for (int key = 0; key < TXN_KEYS; key++)
             check_last_value(o, &at, key);
     free(spans.v);

@@ -1,5 +1,7 @@
 #include "tests/sim/checkers/schema_results.h"
 
+#include "tests/sim/checkers/excuses.h"
+
 enum {
     STATUS_OK = 200,
     STATUS_UNAVAILABLE = 503,
@@ -205,7 +207,7 @@ static uint64_t check_answer(struct sim *s, const struct schema_history *h,
         return is_write(c) && c->status == STATUS_OK ? MAX(revision, c->caused) : 0;
     if (find_revision(h, c, 0) == UINT64_MAX)
         complain(s, c, "that was never true");
-    if (!may_be_older)
+    if (!excused(s, EXCUSE_STALE_SCHEMA, may_be_older))
         complain(s, c, "that was true only of an older revision");
     sim_count(s, "schema read without a barrier");
     return 0;
@@ -226,7 +228,8 @@ void schema_results_check(struct sim *s, struct schema_history *h, struct schema
             complain(s, c, "the node has the schema");
         if (!c->barrier_may_fail && !c->node_stops)
             complain(s, c, "it has not waited for the quorum");
-    } else if (c->status != 0 && !(c->level_may_be_low && c->error_code == NOT_PERMITTED)) {
+    } else if (c->status != 0 && !excused(s, EXCUSE_LEVEL_TOO_LOW,
+                                          c->level_may_be_low && c->error_code == NOT_PERMITTED)) {
         acknowledged = check_answer(s, h, c);
     }
     schema_history_end(h, c, acknowledged);

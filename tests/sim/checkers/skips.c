@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "raft-meta/image/group_table.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/rewinds.h"
 
 #define LABEL      "place "
@@ -101,11 +102,13 @@ void skips_check(const struct group_place *at, int64_t committed, int64_t offset
 {
     const struct excuses *e = &skips.excuses[index_of(at)];
 
-    if (offset >= committed || offset < e->blind_commit ||
-        (offset < e->start_offset && record < e->records_then))
+    if (offset >= committed)
         return;
     sim_checked(skips.w->sim, "no-skip");
-    if (!was_given(at->group, offset, record))
+    if (!was_given(at->group, offset, record) &&
+        !excused(skips.w->sim, EXCUSE_BELOW_START,
+                 offset < e->start_offset && record < e->records_then) &&
+        !excused(skips.w->sim, EXCUSE_BLIND_COMMIT, offset < e->blind_commit))
         sim_violation(skips.w->sim, "no-skip",
                       "%s-%d: the group %s is at %" PRId64
                       ", and was never given record %u at offset %" PRId64,

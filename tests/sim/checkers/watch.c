@@ -8,6 +8,7 @@
 #include "raft-meta/fsm/snapshot.h"
 #include "replication/replica_manager.h"
 #include "storage/log/log.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/watch_events.h"
 #include "tests/sim/checkers/watch_time.h"
 #include "tests/sim/tier/tiered.h"
@@ -230,7 +231,7 @@ static void check_told_end(struct watch *w, const struct watched *p, int topic, 
     replica_unref(r);
     if (e != ERR_NONE || epoch != state->leader_epoch || image_index(newest) < p->index ||
         !oracle_is_aware(w->run->oracle, topic, p->partition, node) ||
-        oracle_is_at_risk(w->run->oracle, topic, p->partition))
+        excused(sim_of(w), EXCUSE_AT_RISK, oracle_is_at_risk(w->run->oracle, topic, p->partition)))
         return;
     sim_checked(sim_of(w), "R6");
     if (end < p->high_watermark)
@@ -256,7 +257,7 @@ static void check_advance_below_min_isr(struct watch *w, const struct watched *p
 
     replica_unref(r);
     sim_count(sim_of(w), "high watermark regained below the min ISR");
-    if (epoch >= v->leader_epoch && !precedes_leadership)
+    if (epoch >= v->leader_epoch && !excused(sim_of(w), EXCUSE_BUCKET_MARKERS, precedes_leadership))
         sim_violation(sim_of(w), "H48c",
                       "%s-%d: the ISR is too small, and the high watermark of node %d moved to "
                       "%lld, past a record of its own epoch",
@@ -338,11 +339,13 @@ static void check_members(struct watch *w, const struct watched *p, int topic,
         if (strcmp(invariant, "H48b") == 0 && v.log_end_offset >= p->high_watermark)
             oracle_in_sync(o, topic, p->partition, members[i]);
         if (!oracle_is_aware(o, topic, p->partition, members[i]) || v.offline_reason != NULL ||
-            oracle_is_at_risk(o, topic, p->partition))
+            excused(sim_of(w), EXCUSE_AT_RISK, oracle_is_at_risk(o, topic, p->partition)))
             continue;
         sim_checked(sim_of(w), invariant);
         /* After TS5, the followers are in the ISR before they have restarted at the tiered end. */
-        if (MAX(v.log_end_offset, tiered_limit(w->run, topic, p->partition)) < p->high_watermark)
+        if (v.log_end_offset < p->high_watermark &&
+            !excused(sim_of(w), EXCUSE_ONLY_IN_BUCKET,
+                     tiered_limit(w->run, topic, p->partition) >= p->high_watermark))
             sim_violation(sim_of(w), invariant,
                           "%s-%d: the log of node %d ends at %lld, a high watermark was %lld, and "
                           "it is in the %s of index %llu",
@@ -670,8 +673,9 @@ static bool lacks_nobody(const struct watch *w, int topic, int32_t partition,
                          const struct partition_image *p)
 {
     unsigned lacking = bits_of(p->replicas, p->replica_count) & ~bits_of(p->isr, p->isr_count);
+    unsigned unrepaired = unrepaired_nodes(w, topic, partition);
 
-    return (lacking & ~unrepaired_nodes(w, topic, partition)) == 0;
+    return lacking == 0 || excused(sim_of(w), EXCUSE_NO_REPAIR, (lacking & ~unrepaired) == 0);
 }
 
 /* A last-known election always waits for the replica that left last. */
@@ -705,14 +709,14 @@ static bool topic_is_whole(struct watch *w, int node, const struct image *image,
         const struct partition_image *p = topic_partition(t, i);
         int topic = topic_of(w, &t->id);
 
-        if (is_gone_with_disk(image, p)) {
+        if (excused(sim_of(w), EXCUSE_GONE_WITH_DISK, is_gone_with_disk(image, p))) {
             oracle_gone_with_disk(w->run->oracle, topic, i, p->replicas[0]);
             continue;
         }
         if (topic >= 0 && oracle_is_damaged(w->run->oracle, topic, i) &&
-            !awaits_repair(w, topic, i, p))
+            excused(sim_of(w), EXCUSE_DAMAGED_PARTITION, !awaits_repair(w, topic, i, p)))
             continue;
-        if (awaits_damaged_replica(w, topic, i, p))
+        if (excused(sim_of(w), EXCUSE_NO_REPAIR, awaits_damaged_replica(w, topic, i, p)))
             continue;
         /* Also for the oracle, which learns of it by a look: else it counts nothing as read. */
         if (p->leader >= 0 && lacks_nobody(w, topic, i, p) &&
@@ -863,7 +867,9 @@ static bool partition_is_level(struct watch *w, const struct topic_image *t, int
     int topic = topic_of(w, &t->id);
     int64_t end = -1;
 
-    if (topic < 0 || oracle_is_damaged(w->run->oracle, topic, partition) ||
+    if (topic < 0 ||
+        excused(sim_of(w), EXCUSE_DAMAGED_PARTITION,
+                oracle_is_damaged(w->run->oracle, topic, partition)) ||
         awaits_damaged_replica(w, topic, partition, p))
         return true;
 
@@ -977,8 +983,11 @@ void watch_compare_producers(struct watch *w)
         int topic = topic_of(w, &w->partitions[i].topic_id);
 
         /* A follower whose log began anew behind what was deleted has not seen who wrote that. */
-        if (topic >= 0 && !oracle_is_trimmed(w->run->oracle, topic, w->partitions[i].partition) &&
-            !oracle_may_have_restarted(w->run->oracle, topic, w->partitions[i].partition))
+        if (topic >= 0 &&
+            !excused(sim_of(w), EXCUSE_TRIMMED,
+                     oracle_is_trimmed(w->run->oracle, topic, w->partitions[i].partition)) &&
+            !excused(sim_of(w), EXCUSE_BUCKET_PRODUCERS,
+                     oracle_may_have_restarted(w->run->oracle, topic, w->partitions[i].partition)))
             compare_producers(w, &w->partitions[i], topic);
     }
     drop_views(w);

@@ -1,6 +1,7 @@
 #include "tests/sim/checkers/watch_events.h"
 
 #include "broker/events/recorder.h"
+#include "tests/sim/checkers/excuses.h"
 
 static void check_topic_events(struct sim *sim, int32_t node, const struct journal_view *v,
                                const struct topic_image *t)
@@ -11,7 +12,9 @@ static void check_topic_events(struct sim *sim, int32_t node, const struct journ
     for (size_t i = 0; i < v->count; i++) {
         const struct event *e = v->events[i];
 
-        if (has_creation && (e->kind == EVENT_HISTORY_GAP || e->scope == EVENT_SCOPE_MANY_TOPICS))
+        if (has_creation &&
+            excused(sim, EXCUSE_EVENT_GAP,
+                    e->kind == EVENT_HISTORY_GAP || e->scope == EVENT_SCOPE_MANY_TOPICS))
             return;
         has_creation =
             has_creation || (e->kind == EVENT_TOPIC_CREATED && e->index == t->created_index);
@@ -49,7 +52,7 @@ void events_watch_look(struct sim *sim, struct node *n, const struct image *imag
         struct journal_view v;
 
         journal_read(n->journal, &(struct journal_query){.topic = t->name}, &v);
-        if (v.complete_since_ms == v.reach.begun_ms)
+        if (!excused(sim, EXCUSE_EVENT_GAP, v.complete_since_ms != v.reach.begun_ms))
             check_topic_events(sim, n->config->node_id, &v, t);
         journal_view_release(&v);
     }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/links/mirror_history.h"
 #include "tests/sim/links/mirror_watch.h"
 
@@ -90,7 +91,8 @@ static void check_output(struct site_client *a, int32_t partition)
         sim_violation(w->sim, "N7", "events-%d is promoted at %lld with the %s offset %lld",
                       partition, (long long)in->cut, o.is_copied ? "copied" : "committed",
                       (long long)o.offset);
-    if (!w->topics[EVENTS].is_failover && !w->topics[EVENTS].has_lost[w->source] &&
+    if (!w->topics[EVENTS].is_failover &&
+        !excused(w->sim, EXCUSE_SITE_LOSS, w->topics[EVENTS].has_lost[w->source]) &&
         o.offset < in->committed_at_move)
         sim_violation(w->sim, "promotion",
                       "events-%d is promoted with the offset %lld instead of %lld", partition,
@@ -121,7 +123,8 @@ static void check_deletions(struct sites *w, const struct site_topic *t, int32_t
 {
     int64_t deleted = t->partitions[partition].deleted_below[w->source];
 
-    if (deleted == 0 || t->is_failover || t->has_lost[0] || t->has_lost[1])
+    if (deleted == 0 || t->is_failover ||
+        excused(w->sim, EXCUSE_SITE_LOSS, t->has_lost[0] || t->has_lost[1]))
         return;
     sim_checked(w->sim, "N20");
     if (start < deleted)
@@ -147,12 +150,13 @@ void mirror_checks_after_move(struct site_client *a)
         for (int32_t i = 0; t->is_used && i < site_partition_count(w, site, t); i++) {
             int64_t cut = t->partitions[i].cut;
 
-            if (t->number == RISKY && site == 0)
+            if (excused(w->sim, EXCUSE_UNCLEAN_TOPIC, t->number == RISKY && site == 0))
                 continue; /* an unclean election may take records below the cut */
             sim_checked(w->sim, "hanging");
             read_up_to(a, site, t, i, cut, &mirror);
             check_deletions(w, t, i, mirror.start);
-            if (t->is_failover || mirror.end != cut || t->has_lost[w->source])
+            if (t->is_failover || mirror.end != cut ||
+                excused(w->sim, EXCUSE_SITE_LOSS, t->has_lost[w->source]))
                 continue;
             if (read_on(a, w->source, t, i, &source) && source.high_watermark == cut &&
                 source.end == cut)
@@ -233,7 +237,9 @@ static void check_kept(struct site_client *a, struct site_topic *t, int32_t part
 {
     struct sites *w = a->w;
     int site = 1 - w->source;
-    int64_t end = t->has_lost[site] ? 0 : t->partitions[partition].known[site].end;
+    int64_t end = excused(w->sim, EXCUSE_SITE_LOSS, t->has_lost[site])
+                      ? 0
+                      : t->partitions[partition].known[site].end;
     uint64_t since = sim_now(w->sim);
     struct log_copy copy = {0};
 
@@ -298,7 +304,8 @@ static void await_offset(struct site_client *a, int32_t partition)
     uint64_t since = sim_now(w->sim);
     struct committed_offset wanted, found = {.offset = -1};
 
-    while (w->topics[EVENTS].state == MIRROR_MIRRORING && !w->topics[EVENTS].has_lost[w->source] &&
+    while (w->topics[EVENTS].state == MIRROR_MIRRORING &&
+           !excused(w->sim, EXCUSE_SITE_LOSS, w->topics[EVENTS].has_lost[w->source]) &&
            site_committed(w, w->source, APPLICATION_GROUP, partition, &wanted)) {
         if (site_committed(w, 1 - w->source, APPLICATION_GROUP, partition, &found) &&
             found.offset == wanted.offset) {
@@ -308,7 +315,7 @@ static void await_offset(struct site_client *a, int32_t partition)
             sites_count(w, "group offset caught up");
             return;
         }
-        if (are_offsets_held(a)) {
+        if (excused(w->sim, EXCUSE_OFFSETS_HELD, are_offsets_held(a))) {
             sites_count(w, "group offset held back");
             return;
         }

@@ -5,6 +5,7 @@
 
 #include "protocol/records/record_batch.h"
 #include "storage/log/log_consumer.h"
+#include "tests/sim/checkers/excuses.h"
 
 /* Much less than any delete.retention.ms, so a read of the compacted topic misses no tombstone or
  * marker. */
@@ -59,7 +60,7 @@ static void remember(struct sites *w, int site, struct site_topic *t, int32_t pa
 {
     struct known_log *l = &t->partitions[partition].known[site];
 
-    if (differs(l, offset, e) && !t->has_lost[site])
+    if (differs(l, offset, e) && !excused(w->sim, EXCUSE_SITE_CHANGED, t->has_lost[site]))
         sim_violation(w->sim, invariant,
                       "%s-%d on site %d had record %d (CRC %x) at offset %lld, and now has %d (%x)",
                       t->name, partition, site, (int)l->v[offset].record, l->v[offset].crc,
@@ -90,7 +91,7 @@ static void check_refusal(struct site_client *a, const struct site_batch *b, int
                           code == ERR_DUPLICATE_SEQUENCE_NUMBER ||
                           (code == ERR_INVALID_PRODUCER_EPOCH && a->transaction == 0);
 
-    if (is_of_sequence && !b->topic->has_lost[a->site])
+    if (is_of_sequence && !excused(a->w->sim, EXCUSE_SITE_CHANGED, b->topic->has_lost[a->site]))
         sim_violation(a->w->sim, "N6", "%s-%d on site %d refuses producer %lld with %s",
                       b->topic->name, b->partition, a->site, (long long)a->producers[a->site].id,
                       err_name((enum err)code));
@@ -300,7 +301,7 @@ static void check_outcome(const struct reading *r, const struct read_entry *e, u
     const struct site_transaction *x = &w->transactions[transaction];
 
     /* A log that has lost a marker may give a batch the outcome of the next transaction. */
-    if (!r->committed || r->topic->has_lost[x->site])
+    if (!r->committed || excused(w->sim, EXCUSE_SITE_LOSS, r->topic->has_lost[x->site]))
         return;
     sim_checked(w->sim, "T1");
     if (!e->is_aborted && !x->may_commit)
@@ -318,7 +319,8 @@ static void check_record(const struct reading *r, const struct read_entry *e, bo
     if (number == 0 || number >= w->record_count || w->records[number].topic != r->topic->number ||
         w->records[number].partition != r->partition)
         broken(r, "N3", e->offset, "the record was written to another topic or partition");
-    if (is_seen[number] && !r->topic->has_lost[0] && !r->topic->has_lost[1])
+    if (is_seen[number] &&
+        !excused(w->sim, EXCUSE_SITE_CHANGED, r->topic->has_lost[0] || r->topic->has_lost[1]))
         broken(r, "P5", e->offset, "the record is stored twice");
     is_seen[number] = true;
     if (w->records[number].transaction != 0)
@@ -331,7 +333,7 @@ static int64_t copied_end(const struct reading *r)
     const struct site_topic *t = r->topic;
     int source = r->a->w->source;
 
-    if (r->a->site == source || t->has_lost[source])
+    if (r->a->site == source || excused(r->a->w->sim, EXCUSE_SITE_LOSS, t->has_lost[source]))
         return 0;
     return t->is_promoted ? t->partitions[r->partition].cut : t->is_moving ? 0 : INT64_MAX;
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "replication/replica_manager.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/rewinds.h"
 #include "tests/sim/links/mirror_history.h"
 
@@ -89,7 +90,8 @@ static bool may_stop(const struct sites *w, const struct site_topic *t,
     if (t->is_recreated || t->has_lost[w->source])
         return true;
     return t->number == KEYED && now_ms - m->caught_up_unix_ms >= w->delete_retention_ms / 2 &&
-           (w->faults_in_force > 0 || sim_now(w->sim) < w->hindered_ns + CATCH_UP_NS);
+           excused(w->sim, EXCUSE_MIRROR_BEHIND,
+                   w->faults_in_force > 0 || sim_now(w->sim) < w->hindered_ns + CATCH_UP_NS);
 }
 
 static void check_cut(struct sites *w, struct site_topic *t, int32_t partition)
@@ -100,7 +102,7 @@ static void check_cut(struct sites *w, struct site_topic *t, int32_t partition)
     if (p->first_local < p->cut)
         sim_violation(w->sim, "N4", "%s-%d acknowledged a local write at %lld, below its cut %lld",
                       t->name, partition, (long long)p->first_local, (long long)p->cut);
-    if (t->is_failover || t->has_lost[w->source])
+    if (t->is_failover || excused(w->sim, EXCUSE_SITE_LOSS, t->has_lost[w->source]))
         return;
     sim_checked(w->sim, "promotion");
     if (p->cut < p->uncut_end)
@@ -246,8 +248,9 @@ bool mirror_watch_needs_output(const struct sites *w, uint32_t input)
 {
     const struct site_topic *in = &w->topics[EVENTS], *out = &w->topics[OUTPUT];
 
-    if (input == 0 || input >= ABORT_MARKER || !out->is_used || in->has_lost[w->source] ||
-        out->has_lost[0] || out->has_lost[1])
+    if (input == 0 || input >= ABORT_MARKER || !out->is_used ||
+        excused(w->sim, EXCUSE_SITE_LOSS,
+                in->has_lost[w->source] || out->has_lost[0] || out->has_lost[1]))
         return false;
     return w->records[input].output != OUTPUT_NONE;
 }
@@ -291,7 +294,8 @@ static void check_local_commit(struct sites *w, int32_t partition)
     if (!site_committed(w, 1 - w->source, MOVED_GROUP, partition, &o) || o.is_copied ||
         !(str_eq_lit(o.metadata, "local") ||
           (o.metadata.len == 0 &&
-           rewinds_have_given(str_from(w->topics[EVENTS].name), partition, o.offset))))
+           excused(w->sim, EXCUSE_GROUP_REWOUND,
+                   rewinds_have_given(str_from(w->topics[EVENTS].name), partition, o.offset)))))
         sim_violation(w->sim, "N8", "the local commit in events-%d is gone", partition);
 }
 

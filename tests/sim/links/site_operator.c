@@ -3,6 +3,7 @@
  * In each term the operator does some chores while the link copies. Most terms then end with a
  * promotion or a failover, after which the clients move. A reversal begins the next term.
  */
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/links/mirror_checks.h"
 #include "tests/sim/links/mirror_history.h"
 #include "tests/sim/links/mirror_watch.h"
@@ -413,7 +414,8 @@ static void take_verdict(struct site_client *a, struct site_topic *t, struct rev
         r->saved_count = MIN(log->partitions.n, SITE_PARTITIONS_MAX);
         for (int32_t i = 0; i < r->saved_count; i++)
             r->saved_ends[i] = log->partitions.v[i].end_offset;
-    } else if (str_eq_lit(log->verdict, "refused") && !may_be_refused(t)) {
+    } else if (str_eq_lit(log->verdict, "refused") &&
+               !excused(w->sim, EXCUSE_REVERSAL_REFUSED, may_be_refused(t))) {
         sim_violation(w->sim, "reversal", "%s is refused: %.*s", t->name, STR_ARG(reason));
     } else if (str_eq_lit(log->verdict, "refused") ||
                (str_eq_lit(log->verdict, "unrelated") && t->is_recreated)) {
@@ -435,7 +437,7 @@ static void finish_reversal(struct sites *w, struct site_topic *t, const struct 
         struct site_partition *p = &t->partitions[i];
         int64_t saved = MAX(i < r->saved_count ? r->saved_ends[i] : 0, p->cut);
 
-        if (p->known[site].end > saved && !t->has_lost[site])
+        if (p->known[site].end > saved && !excused(w->sim, EXCUSE_SITE_CHANGED, t->has_lost[site]))
             sim_violation(w->sim, "reversal",
                           "%s-%d had records up to %lld, and only %lld were saved", t->name, i,
                           (long long)p->known[site].end, (long long)saved);

@@ -4,6 +4,7 @@
 
 #include "broker/share/share_record.h"
 #include "protocol/records/record_batch.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/queue/queue_operator.h"
 #include "tests/sim/queue/share_history.h"
 #include "tests/sim/workloads/group_readers.h"
@@ -188,7 +189,8 @@ static void take_state(struct audit *a, const struct record *r)
     struct share_version *last = &a->versions[p - q->partitions];
 
     /* A recovery takes a share partition back to the state epoch of its base. */
-    if (q->run->oracle == NULL && version.state_epoch < last->state_epoch)
+    if (excused(q->sim, EXCUSE_SHARE_STATE_BACK,
+                q->run->oracle == NULL && version.state_epoch < last->state_epoch))
         *last = version;
     sim_checked(q->sim, "SH2");
     if (is_older(&version, last))
@@ -228,6 +230,8 @@ void queue_audit(struct queue *q)
 
         if (has_dead_letters)
             scan(&a, letters, 0, take_dead_letter);
+        else
+            (void)excused(q->sim, EXCUSE_SHARE_LOSS, queue_has(q, QUEUE_DEAD_LETTERS));
         share_history_check(p, &log, has_dead_letters);
         if (queue_has(q, QUEUE_GROUPS))
             group_readers_drain(q->run->readers, p->topic, p->index);

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "protocol/records/record_batch.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/queue/share_member.h"
 
 _Noreturn static void broken(const struct member_partition *p, int64_t offset, const char *what)
@@ -82,7 +83,8 @@ void share_take_delivery(struct share_member *m, struct member_partition *p,
     int topic = queue_oracle_topic(q, p->partition->topic);
     int64_t next = 0;
 
-    if (topic >= 0 && oracle_is_damaged(q->run->oracle, topic, d->partition_index))
+    if (topic >= 0 && excused(q->sim, EXCUSE_DAMAGED_PARTITION,
+                              oracle_is_damaged(q->run->oracle, topic, d->partition_index)))
         return;
     for (int32_t i = 0; i < d->acquired_records.n; i++) {
         const struct share_fetch_response_acquired_records *a = &d->acquired_records.v[i];

@@ -4,6 +4,7 @@
 
 #include "raft-meta/image/share_table.h"
 #include "replication/replica_manager.h"
+#include "tests/sim/checkers/excuses.h"
 
 #define OFFSETS_MAX 1000000
 /* A state write that a fault has delayed fails within this time, and the leader drops its locks. */
@@ -202,13 +203,21 @@ static void check_redelivery(const struct share_exchange *x, const struct share_
     struct sim *s = p->queue->sim;
 
     sim_checked(s, "SH1");
-    if (f->confirmed_ns != 0 && f->confirmed_ns <= x->sent_ns && continues(&f->confirmation, x) &&
-        x->term.leader_epoch >= f->confirmation.term.leader_epoch && f->offset >= p->excused_below)
+    if (f->confirmed_ns != 0 && f->confirmed_ns <= x->sent_ns &&
+        !excused(s, EXCUSE_SHARE_REPEATED,
+                 !continues(&f->confirmation, x) ||
+                     x->term.leader_epoch < f->confirmation.term.leader_epoch) &&
+        !excused(s, EXCUSE_SHARE_NOT_OWED, f->offset < p->excused_below))
         broken(p, f, "SH1", "is delivered after a confirmed acknowledgement");
-    if (!share_lock_is_undisturbed(x, f))
+
+    bool is_held = sim_now(s) < MIN(f->held_until_ns, lock_end_ns(x));
+
+    if (!share_lock_is_undisturbed(x, f)) {
+        (void)excused(s, EXCUSE_SHARE_LOCK_LOST, is_held);
         return;
+    }
     sim_checked(s, "SH5");
-    if (sim_now(s) < MIN(f->held_until_ns, lock_end_ns(x)))
+    if (is_held)
         broken(p, f, "SH5", "is delivered while a member holds it");
 }
 
@@ -224,7 +233,8 @@ static void check_record(const struct queue_partition *p, const struct share_fat
 
     uint32_t transaction = w->records[f->record].transaction;
 
-    if (!q->reads_committed || transaction == 0 || queue_may_have_lost(q, p->topic, p->index))
+    if (!q->reads_committed || transaction == 0 ||
+        excused(q->sim, EXCUSE_SHARE_LOSS, queue_may_have_lost(q, p->topic, p->index)))
         return;
     sim_checked(q->sim, "aborted");
     if (!w->transactions[transaction].may_commit)
@@ -273,7 +283,8 @@ void share_on_ack_confirmed(const struct share_exchange *x, struct share_fate *f
     if (type != ACK_ACCEPT && type != ACK_REJECT)
         return;
     if (continues(&f->delivery, x) && x->sent_ns > p->at_risk_ns && f->confirmed_ns == 0 &&
-        x->term.leader_epoch < f->delivery.term.leader_epoch && f->offset >= p->excused_below)
+        x->term.leader_epoch < f->delivery.term.leader_epoch &&
+        !excused(p->queue->sim, EXCUSE_SHARE_NOT_OWED, f->offset < p->excused_below))
         broken(p, f, "SH2", "is confirmed by a former leader, and its successor has delivered it");
     f->confirmation = *x;
     f->confirmed_ns = now;
@@ -340,7 +351,8 @@ static void check_dropped(struct queue_partition *p, const struct share_fate *f)
 {
     struct queue *q = p->queue;
 
-    if (!q->keeps_drops || q->run->oracle == NULL || queue_has(q, QUEUE_DEAD_LETTERS))
+    if (!q->keeps_drops || queue_has(q, QUEUE_DEAD_LETTERS) ||
+        excused(q->sim, EXCUSE_WITH_DISASTERS, q->run->oracle == NULL))
         return;
 
     const struct share_drops d =
@@ -364,9 +376,9 @@ static void check_owed(struct queue_partition *p, const struct share_fate *f, bo
         if (!may_be_exhausted(p, f, o->passed_ns))
             broken(p, f, invariant, "was skipped");
         check_dropped(p, f);
-        queue_count(p->queue, f->highest_count == p->queue->delivery_limit
-                                  ? "delivery limit reached"
-                                  : "record excused by lost fetches");
+        if (!excused(p->queue->sim, EXCUSE_SHARE_LOST_FETCH,
+                     f->highest_count < p->queue->delivery_limit))
+            queue_count(p->queue, "delivery limit reached");
     }
     if (!has_dead_letters)
         return;
@@ -387,10 +399,11 @@ void share_history_check(struct queue_partition *p, const struct log_copy *log,
         const struct share_fate *f = fate_of(p, e->offset, e->known.record);
         bool is_hidden = e->is_aborted && p->queue->reads_committed;
 
-        if (!is_hidden && e->offset >= p->excused_below &&
+        if (!is_hidden &&
+            !excused(p->queue->sim, EXCUSE_SHARE_NOT_OWED, e->offset < p->excused_below) &&
             (e->offset >= p->first_owed || e->known.record >= p->first_owed_record))
             check_owed(p, f, has_dead_letters);
-        if (may_have_lost)
+        if (excused(p->queue->sim, EXCUSE_SHARE_LOSS, may_have_lost))
             continue;
         if (is_hidden && f->delivered_ns != 0)
             broken(p, f, "aborted", "was delivered, but its transaction is aborted");

@@ -1,5 +1,6 @@
 #include "tests/sim/recovery/disasters.h"
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/recovery/chores.h"
 #include "tests/sim/recovery/last_copy.h"
 #include "tests/sim/recovery/repairs.h"
@@ -107,7 +108,8 @@ static void start_the_rest(struct rescue *r, uint64_t since_ns)
 {
     start_nodes(r, r->nodes);
     rescue_await_ready(r, r->nodes);
-    if (sim_now(r->w.sim) > since_ns + SIM_MS(RECOVERY_WAIT_MS - MARGIN_MS))
+    if (excused(r->w.sim, EXCUSE_LATE_NODE,
+                sim_now(r->w.sim) > since_ns + SIM_MS(RECOVERY_WAIT_MS - MARGIN_MS)))
         last_copy_promise(r, 0, 0);
 }
 
@@ -174,6 +176,7 @@ static void restore(struct rescue *r)
         rescue_sleep_up_to(r, 3000);
         rescue_count(r, "new voter lost");
         last_copy_lose_disks(r, 1u << node);
+        (void)excused(r->w.sim, EXCUSE_LATE_NODE, true);
         last_copy_promise(r, 0, 0);
         repairs_restore(r, node, rescue_chance(r, 0.6) ? backup : choose_backup(r));
         since = start_new_voter(r, node);
@@ -244,7 +247,10 @@ static void black_out(struct rescue *r)
     }
     last_copy_cut_power(r, victims & ~stopped);
     /* Below level 14, a topic that allows unclean elections waits only after a recovery. */
-    last_copy_promise(r, stopped, rescue_has(r, RESCUE_LEVEL_13) ? ~(1u << RISKY) : ALL_TOPICS);
+    last_copy_promise(r, stopped,
+                      excused(r->w.sim, EXCUSE_LEVEL_13, rescue_has(r, RESCUE_LEVEL_13))
+                          ? ~(1u << RISKY)
+                          : ALL_TOPICS);
     if (rescue_chance(r, 0.7))
         start_nodes(r, r->nodes & ~stopped);
     start_the_rest(r, since);

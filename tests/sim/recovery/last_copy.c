@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/links/mirror_history.h"
 #include "tests/sim/recovery/disk_scan.h"
 #include "tests/sim/recovery/known_epochs.h"
@@ -345,7 +346,8 @@ static bool is_owed(struct rescue *r, uint32_t record)
 
     return fates_of(r)[record].is_acknowledged &&
            (x->transaction == 0 ||
-            (r->w.transactions[x->transaction].must_commit && x->topic != KEYED));
+            (r->w.transactions[x->transaction].must_commit &&
+             !excused(r->w.sim, EXCUSE_KEYED_TRANSACTION, x->topic == KEYED)));
 }
 
 static bool is_promised(struct rescue *r, uint32_t record)
@@ -367,9 +369,14 @@ static bool is_served(const struct record_fate *f)
     return f->is_served;
 }
 
+static bool is_found(const struct record_fate *f)
+{
+    return f->is_served || f->is_salvaged || f->is_stray;
+}
+
 static bool is_accounted_for(const struct record_fate *f)
 {
-    return f->is_served || f->is_salvaged || f->is_stray || f->is_excused;
+    return is_found(f) || f->is_excused;
 }
 
 /* Whether the test holds for the record, or for one that may have replaced it in a compaction. */
@@ -392,7 +399,8 @@ static bool holds(struct rescue *r, uint32_t record, bool (*test)(const struct r
 static const char *broken_rule(struct rescue *r, uint32_t record)
 {
     sim_checked(r->w.sim, "last-copy");
-    if (!holds(r, record, is_accounted_for))
+    if (!holds(r, record, is_found) &&
+        !excused(r->w.sim, EXCUSE_COPY_DESTROYED, holds(r, record, is_accounted_for)))
         return "last-copy";
     if (!is_promised(r, record))
         return NULL;
@@ -468,7 +476,7 @@ static void end_audit(struct rescue *r)
             has_stray |= f->is_stray && !f->is_salvaged;
         }
         /* An excused record counts again if a retry has stored it, or its salvage has stayed. */
-        f->is_excused &= !f->is_served && !f->is_salvaged && !f->is_stray;
+        f->is_excused &= !is_found(f);
         f->is_served = f->is_salvaged = f->is_stray = false;
         f->promised_by = f->synced_on = 0;
     }

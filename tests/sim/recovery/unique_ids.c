@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
+
 #define TEXT_SIZE 96
 
 struct id_use {
@@ -69,7 +71,7 @@ void unique_ids_check_schema(struct unique_ids *u, struct str context, int32_t i
 {
     char text[TEXT_SIZE], meaning[TEXT_SIZE];
 
-    if (!u->has_level_14)
+    if (excused(u->sim, EXCUSE_LEVEL_13, !u->has_level_14))
         return;
     snprintf(text, sizeof text, "schema id %d of context %.*s", id, STR_ARG(context));
     snprintf(meaning, sizeof meaning, "shape %lld", (long long)shape);
@@ -92,7 +94,7 @@ static void check_partition(struct unique_ids *u, const struct image *i,
     const struct partition_image *p = topic_partition(t, partition);
     char id[UUID_TEXT_SIZE], text[TEXT_SIZE];
 
-    if (p->leader < 0 || !u->has_level_14)
+    if (p->leader < 0 || excused(u->sim, EXCUSE_LEVEL_13, !u->has_level_14))
         return;
     uuid_format(&t->id, id);
     snprintf(text, sizeof text, "leader epoch %d of %.*s-%d (%s)", p->leader_epoch,

@@ -1,5 +1,7 @@
 #include "tests/sim/streams/streams_oracle.h"
 
+#include "tests/sim/checkers/excuses.h"
+
 struct known_map {
     int32_t epoch;
     struct endpoint_map map;
@@ -78,6 +80,9 @@ void streams_oracle_holds(struct streams_oracle *o, const struct member_view *m)
     for (int i = 0; i < s->member_count && has_lease(o, m); i++)
         if (&s->members[i] != m && has_lease(o, &s->members[i]))
             check_pair(o, m, &s->members[i]);
+        else if (&s->members[i] != m)
+            (void)excused(o->sim, EXCUSE_SESSION_OVER,
+                          (m->held.active & s->members[i].held.active) != 0);
 }
 
 bool streams_oracle_is_superseded(const struct streams_oracle *o, const struct member_view *m,
@@ -112,7 +117,8 @@ int endpoint_map_difference(const struct endpoint_map *a, const struct endpoint_
 void streams_oracle_map(struct streams_oracle *o, const struct member_view *m,
                         int32_t endpoint_epoch, uint64_t sent_ns)
 {
-    if (endpoint_epoch == NO_ENDPOINT_EPOCH || sent_ns < o->kept_ns)
+    if (endpoint_epoch == NO_ENDPOINT_EPOCH ||
+        excused(o->sim, EXCUSE_GROUP_FORGOTTEN, sent_ns < o->kept_ns))
         return;
     for (size_t i = o->map_count; i-- > 0;) {
         const struct endpoint_map *known = &o->maps[i].map;

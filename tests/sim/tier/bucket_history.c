@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "storage/tier/tier_object.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/tier/bucket_loans.h"
 #include "tests/sim/workloads/client.h"
 
@@ -287,7 +288,8 @@ static void check_cover(struct bucket_history *h, const struct bucket_folder *f,
 
     if (f->was_local)
         p->gap_end_offset = MAX(p->gap_end_offset, m->gap_end_offset);
-    next = MAX(next, p->gap_end_offset);
+    if (excused(sim_of(h), EXCUSE_BUCKET_GAP, p->gap_end_offset > next))
+        next = p->gap_end_offset;
     for (int32_t i = 0; i < c->objects.count; i++) {
         size += c->objects.v[i].size_bytes;
         if (c->objects.v[i].base_offset <= next)
@@ -463,7 +465,8 @@ static void take_retirement(struct bucket_history *h, const struct image *i,
     f->emptying_ns = now;
     sim_count(sim_of(h), "tier: folder emptied");
     /* A fault can delay the commit of the retirement, whose time is that of its proposal. */
-    if (has_wrong_clocks(&h->run->plan) || !run_was_quiet(h->run, f->retired_ns))
+    if (excused(sim_of(h), EXCUSE_WRONG_CLOCK, has_wrong_clocks(&h->run->plan)) ||
+        excused(sim_of(h), EXCUSE_UNDER_FAULTS, !run_was_quiet(h->run, f->retired_ns)))
         return;
     sim_checked(sim_of(h), "TS8");
     if (now + CLOCK_SLACK_NS < f->retired_ns + h->delete_delay_ns)
@@ -564,13 +567,13 @@ static void check_delete(struct bucket_history *h, const struct store_write *w,
     if ((k != NULL && k->until_ns == STILL_NEEDED) || newest_head_needs(h, place, kind, name))
         sim_violation(s, "TS7", "m%d deletes %s, which %s-%d needs", w->machine, w->key, f->topic,
                       place->partition);
-    if (k != NULL && h->run->plan.disasters == 0 &&
-        k->generation >=
-            tier_table_swept_generation(image_tiers(h->image), &f->id, place->partition))
+    if (k == NULL || excused(s, EXCUSE_WITH_DISASTERS, h->run->plan.disasters > 0))
+        return;
+    if (k->generation >=
+        tier_table_swept_generation(image_tiers(h->image), &f->id, place->partition))
         sim_violation(s, "TS12", "m%d deletes %s, which a new borrower may need", w->machine,
                       w->key);
-    if (k != NULL && h->run->plan.disasters == 0 &&
-        sim_now(s) + CLOCK_SLACK_NS < k->until_ns + h->delete_delay_ns)
+    if (sim_now(s) + CLOCK_SLACK_NS < k->until_ns + h->delete_delay_ns)
         sim_violation(s, "TS7",
                       "m%d deletes %s only %" PRIu64 " ms after a manifest has dropped it",
                       w->machine, w->key, (sim_now(s) - k->until_ns) / SIM_MS(1));

@@ -8,6 +8,7 @@
 #include "protocol/records/crc32c.h"
 #include "replication/replica_manager.h"
 #include "storage/log/log.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/tier/tiered_findings.h"
 
@@ -129,11 +130,13 @@ static void on_write_sent(void *ctx, const struct store_write *w)
         return;
     }
     if (t->is_claiming && !w->is_delete &&
-        (strstr(w->key, ".manifest") != NULL || strstr(w->key, ".page") != NULL))
+        excused(s, EXCUSE_CLAIM_WRITES,
+                strstr(w->key, ".manifest") != NULL || strstr(w->key, ".page") != NULL))
         return; /* the claim stores these before it commits its token */
     if (find_owner(t) == NULL || lacks_token(t, w->machine) ||
-        (t->foreign_since_ns != 0 && now > t->foreign_since_ns + ROUND_NS &&
-         run_was_quiet(t->run, now - ROUND_NS)))
+        (t->foreign_since_ns != 0 &&
+         !excused(s, EXCUSE_FORMER_OWNER,
+                  now <= t->foreign_since_ns + ROUND_NS || !run_was_quiet(t->run, now - ROUND_NS))))
         sim_violation(s, "TS9", "m%d writes %s, and its cluster does not own the prefix",
                       w->machine, w->key);
 }
@@ -188,7 +191,9 @@ static void check_local_start(struct tiered *t, const struct bucket_folder *f,
     int topic = bucket_history_topic(&t->history, f);
 
     /* Before a topic is tiered, each replica deletes records by itself. */
-    if (f->was_local && (topic < 0 || oracle_is_trimmed(t->run->oracle, topic, p->place.partition)))
+    if (f->was_local &&
+        (topic < 0 || excused(t->run->sim, EXCUSE_TRIMMED,
+                              oracle_is_trimmed(t->run->oracle, topic, p->place.partition))))
         return;
     sim_checked(t->run->sim, "TS3");
     if (local_start > tier_partition_limit(&p->state))

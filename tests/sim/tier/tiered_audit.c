@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "replication/replica_manager.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/tier/tiered.h"
 
 #define PATIENCE_NS SIM_S(60)
@@ -125,18 +126,20 @@ static bool is_garbage(const struct client *c, const struct stored_object *o)
     const struct tier_partition *state = &f->partitions[place.partition].state;
 
     /* TS8: if a recovery has lost the topic, the image does not know its folder. */
-    if (!f->is_in_use && c->run->plan.disasters > 0)
+    if (excused(c->run->sim, EXCUSE_FOLDER_UNKNOWN, !f->is_in_use && c->run->plan.disasters > 0))
         return false;
     if (!f->is_in_use)
-        return f->emptying_ns == 0 || o->stored_ns < f->emptying_ns;
-    if (!can_work(c, f, place.partition) || name.generation > state->generation)
+        return f->emptying_ns == 0 ||
+               !excused(c->run->sim, EXCUSE_KEY_UNSWEPT, o->stored_ns >= f->emptying_ns);
+    if (!can_work(c, f, place.partition) ||
+        excused(c->run->sim, EXCUSE_KEY_UNSWEPT, name.generation > state->generation))
         return false;
 
     struct tier_name current = {state->generation, state->manifest_id};
+    const struct stored_object *manifest =
+        sim_store_find(h->store, tier_key_of(BUCKET_PREFIX, &place, TIER_MANIFEST, current).text);
 
-    return o->stored_ns <=
-           sim_store_find(h->store, tier_key_of(BUCKET_PREFIX, &place, TIER_MANIFEST, current).text)
-               ->stored_ns;
+    return !excused(c->run->sim, EXCUSE_KEY_UNSWEPT, o->stored_ns > manifest->stored_ns);
 }
 
 /* Returns NULL if there is none. */

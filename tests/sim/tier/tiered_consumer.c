@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/rewinds.h"
 #include "tests/sim/tier/tiered.h"
 
@@ -228,10 +229,9 @@ static void look_up_epoch(const struct question *q, int64_t offset)
     sim_checked(sim_of(q), "TS5");
     /* Q48: after a claim, the epoch ends for a consumer where the two histories fork. */
     if (r->leader_epoch == epoch && r->end_offset < offset &&
-        rewinds_have_given(topic.topic, p.partition, r->end_offset)) {
-        sim_count(sim_of(q), "tier: tiered epoch ends at a claim's fork");
+        excused(sim_of(q), EXCUSE_CLAIM_FORK,
+                rewinds_have_given(topic.topic, p.partition, r->end_offset)))
         return;
-    }
     if (r->leader_epoch != epoch || r->end_offset < offset ||
         (offset < q->end && r->end_offset != offset))
         sim_violation(sim_of(q), "TS5",

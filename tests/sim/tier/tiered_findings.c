@@ -2,6 +2,7 @@
 
 #include "broker/tier/tier.h"
 #include "broker/tier/tier_findings.h"
+#include "tests/sim/checkers/excuses.h"
 
 /* A leader that has been replaced may miss what its successor has swept. */
 static bool is_current(const struct tiered *t, const struct topic_image *seen, int32_t partition)
@@ -16,7 +17,10 @@ void tiered_check_findings(struct tiered *t, const struct bucket_folder *f, int 
 {
     const struct machine *m = run_machine(t->run, node);
     const struct tier *tier = machine_node(m)->tier;
-    struct image *i = t->run->plan.disasters == 0 && tier != NULL ? machine_image(m) : NULL;
+    struct image *i =
+        !excused(t->run->sim, EXCUSE_WITH_DISASTERS, t->run->plan.disasters > 0) && tier != NULL
+            ? machine_image(m)
+            : NULL;
 
     if (i == NULL)
         return;

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/copies.h"
 #include "tests/sim/recovery/chores.h"
 #include "tests/sim/recovery/last_copy.h"
@@ -95,7 +96,7 @@ static void excuse_unreachable(struct rescue *r, const struct bucket_folder *f,
          topic != NULL && p->place.partition >= topic->partition_count && i < p->batch_count; i++)
         last_copy_excuse_batch(r, &p->batches[i]);
     /* The claim adopts the heads of the earlier partition, and TS5 salvages this one's records. */
-    if (p->was_lost && p->state.generation == 0)
+    if (excused(r->w.sim, EXCUSE_PARTITION_LOST, p->was_lost && p->state.generation == 0))
         last_copy_withdraw_promise(r, &f->topic_id, p->place.partition);
 }
 

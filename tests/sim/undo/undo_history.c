@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "replication/replica_manager.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/faults.h"
 
 void undo_count(const struct run *r, const char *what)
@@ -46,7 +47,7 @@ bool undo_history_may_lose(const struct undo_history *h, const struct undo_topic
 
     for (int node = 1; node <= h->run->node_count; node++)
         count += faults_may_have_lost(h->run->faults, node, t->born_ns);
-    return count >= t->copy_count;
+    return excused(h->run->sim, EXCUSE_KEPT_LOSS, count >= t->copy_count);
 }
 
 static bool has(const struct undo_topic *t, uint32_t record, unsigned marks)
@@ -129,7 +130,8 @@ static void look_at_partition(struct undo_history *h, struct undo_topic *t, int3
         p->starts[node] = v.log_start_offset;
         replica_unref(r);
     }
-    if (now->leader > 0 && p->starts[now->leader] < p->deleted_below)
+    if (now->leader > 0 &&
+        excused(h->run->sim, EXCUSE_DELETION_MISSED, p->starts[now->leader] < p->deleted_below))
         note_return(h, t, partition, p->starts[now->leader]);
 }
 
@@ -157,6 +159,7 @@ static struct undo_topic *former_self(const struct undo_topic *t)
 
 static void owe_nothing(struct undo_history *h, struct undo_topic *t)
 {
+    (void)excused(h->run->sim, EXCUSE_KEPT_SOURCE_GONE, true);
     for (uint32_t k = 0; k < h->record_count; k++)
         unmark(t, k, MARK_ACKED);
 }
@@ -298,6 +301,9 @@ static void check_present(struct undo_history *h, struct undo_topic *t,
         fail(h, "outcome", t, k,
              r->records[k].is_aborted ? "was committed, and is aborted now"
                                       : "was never committed, and is now");
+    (void)excused(h->run->sim, EXCUSE_KEPT_ABORTED,
+                  r->records[k].is_aborted && t->source != NULL &&
+                      has(t->source, k, MARK_COMMITTED));
     if (!r->records[k].is_aborted)
         t->marks[k] |= MARK_COMMITTED | (has(t, k, MARK_DOOMED) ? 0 : MARK_STABLE);
 }
@@ -344,6 +350,7 @@ void undo_history_check_offset(struct undo_history *h, struct undo_topic *t, int
         sim_violation(h->run->sim, "offset",
                       "%s-%d (from %s): the group has the offset %" PRId64 ", and had %" PRId64,
                       t->name, partition, t->source->name, offset, p->committed_offset);
+    (void)excused(h->run->sim, EXCUSE_KEPT_OFFSET_BACK, offset < p->committed_offset);
     p->committed_offset = offset;
     p->committed_ns = 0;
 }

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/undo/undo_steps.h"
 
@@ -74,7 +75,8 @@ static void check_lacks(const struct restoring *x)
     const struct undo_topic *t = x->topic;
 
     if (x->source->kind != KEPT_DELETED_TOPIC || !must_be_kept(x) || t->was_pending ||
-        x->asked_ns < t->deleted_ns + KEEP_NS || !run_was_quiet(x->run, x->asked_ns) ||
+        x->asked_ns < t->deleted_ns + KEEP_NS ||
+        excused(x->run->sim, EXCUSE_UNDER_FAULTS, !run_was_quiet(x->run, x->asked_ns)) ||
         x->survey.count < x->run->node_count || undo_history_may_lose(&x->owner->history, t))
         return;
     sim_checked(x->run->sim, "KP1");

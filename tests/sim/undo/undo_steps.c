@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/faults.h"
 
 #define FIND_NS SIM_S(3)
@@ -241,7 +242,8 @@ static void check_kept(struct undo_operator *o, const struct undo_topic *t, int3
     uint64_t until = now_ns(o) + KEEP_NS;
     int node;
 
-    if (t->has_late_purge || !run_was_quiet(run_of(o), k->since_ns) ||
+    if (t->has_late_purge ||
+        excused(run_of(o)->sim, EXCUSE_UNDER_FAULTS, !run_was_quiet(run_of(o), k->since_ns)) ||
         until >= k->since_ns + SIM_MS(run_of(o)->undo->keep_ms))
         return;
     while ((node = find_forgetful(o, t, partition, offset, k)) != 0 && now_ns(o) < until)
@@ -249,10 +251,12 @@ static void check_kept(struct undo_operator *o, const struct undo_topic *t, int3
 
     struct keepers now = find_keepers(o, t, partition);
 
-    if (!run_was_quiet(run_of(o), k->since_ns) || now.partition_epoch != k->partition_epoch)
+    if (excused(run_of(o)->sim, EXCUSE_UNDER_FAULTS, !run_was_quiet(run_of(o), k->since_ns)) ||
+        now.partition_epoch != k->partition_epoch)
         return;
     sim_checked(run_of(o)->sim, "KP1");
-    if (node != 0 && !faults_may_have_lost(run_of(o)->faults, node, t->born_ns))
+    if (node != 0 && !excused(run_of(o)->sim, EXCUSE_KEPT_LOSS,
+                              faults_may_have_lost(run_of(o)->faults, node, t->born_ns)))
         sim_violation(run_of(o)->sim, "KP1",
                       "%s-%d: node %d is in sync, and has not kept the deleted offset %" PRId64,
                       t->name, partition, node, offset);

@@ -6,6 +6,7 @@
 #include "broker/tier/tier_cache.h"
 #include "protocol/wire/frame.h"
 #include "protocol/records/record_batch.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/tier/tiered.h"
 
 #define ARENA_MAX      ((size_t)64 << 20)
@@ -280,9 +281,10 @@ static void check_in_time(struct client *c, const struct client_request *q, uint
     struct sim *s = c->run->sim;
     uint64_t wait_ns = q->api_key == API_PRODUCE && !may_flush(&c->run->plan) ? 0 : q->wait_ns;
 
-    if (q->unbounded || !run_was_quiet(c->run, q->sent_ns))
+    if (q->unbounded || excused(s, EXCUSE_UNDER_FAULTS, !run_was_quiet(c->run, q->sent_ns)))
         return;
-    if (q->api_key == API_LIST_OFFSETS && tiered_may_delay_download(c->run, q->sent_ns))
+    if (q->api_key == API_LIST_OFFSETS &&
+        excused(s, EXCUSE_DOWNLOAD, tiered_may_delay_download(c->run, q->sent_ns)))
         wait_ns += TIER_LEASE_NS;
     sim_checked(s, "H48e");
     if (sim_now(s) > q->sent_ns + wait_ns + PEACE_BOUND_NS &&
@@ -300,7 +302,7 @@ static void check_answered(struct client *c, const struct client_request *q)
 {
     struct sim *s = c->run->sim;
 
-    if (!run_was_quiet(c->run, q->sent_ns))
+    if (excused(s, EXCUSE_UNDER_FAULTS, !run_was_quiet(c->run, q->sent_ns)))
         return;
     sim_violation(s, "H48e",
                   "%s v%d of client %d, which asked to wait for %llu ms, has no answer after %llu "
@@ -903,9 +905,11 @@ void client_check_error(struct client *c, int16_t api_key, int16_t code)
         legal = group_errors;
         count = ARRAY_COUNT(group_errors);
     }
-    if (code == ERR_UNSUPPORTED_VERSION && is_too_new(c, api_key))
+    if (code == ERR_UNSUPPORTED_VERSION &&
+        excused(c->run->sim, EXCUSE_LEVEL_TOO_LOW, is_too_new(c, api_key)))
         return;
-    if (api_key == API_SHARE_FETCH && code == ERR_OFFSET_NOT_AVAILABLE && c->run->tiered != NULL)
+    if (api_key == API_SHARE_FETCH && code == ERR_OFFSET_NOT_AVAILABLE &&
+        excused(c->run->sim, EXCUSE_BUCKET_UNAVAILABLE, c->run->tiered != NULL))
         return; /* between the tiered end and the local start (TS10) */
     sim_checked(c->run->sim, "P9");
     for (size_t i = 0; i < count; i++)

@@ -12,6 +12,7 @@
 #include "raft-meta/fsm/feature_levels.h"
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_consumer.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/workloads/keyed.h"
 
 #define EMPTY_RESPONSES_MAX 10 /* a response may be empty because its pages were evicted */
@@ -165,7 +166,7 @@ static bool take_batches(struct client *c, struct pass *pass, const struct recor
         sim_checked(c->run->sim, "KV4");
         if (record_batch_next(&it, &b) != ERR_NONE || !record_batch_crc_ok(&b) ||
             (first ? record_batch_last_offset(&b) : b.base_offset) < r->end_offset) {
-            if (is_damaged(c, pass->partition))
+            if (excused(c->run->sim, EXCUSE_GARBAGE, is_damaged(c, pass->partition)))
                 return false;
             sim_violation(c->run->sim, "KV4",
                           "%s on m%d: an invalid or repeated batch comes after offset %" PRId64,
@@ -190,7 +191,7 @@ static bool take_batches(struct client *c, struct pass *pass, const struct recor
             pass->hash = hash_bytes(pass->hash, b.ptr, (size_t)b.size_bytes);
     }
     if (pass->replica_id == -1 && r->end_offset > from && r->last_record <= from &&
-        !is_damaged(c, pass->partition))
+        !excused(c->run->sim, EXCUSE_KEYED_DAMAGE, is_damaged(c, pass->partition)))
         sim_violation(c->run->sim, "KV7",
                       "%s on m%d: a consumer got no record from offset %" PRId64 " on", m->name,
                       r->node, from);
@@ -223,7 +224,7 @@ static bool read_replica(struct client *c, struct pass *pass)
     return look(c, r->node, pass->partition, &pass->after) &&
            pass->after.process == pass->before.process &&
            pass->after.view.leader_epoch == pass->before.view.leader_epoch &&
-           !is_damaged(c, pass->partition);
+           !excused(c->run->sim, EXCUSE_KEYED_DAMAGE, is_damaged(c, pass->partition));
 }
 
 static void check_node(struct client *c, const struct pass *pass, const char *name)
@@ -260,7 +261,8 @@ static void judge(struct client *c, const struct pass *pass, bool is_last)
                         !oracle_is_unclean(o, topic);
 
     check_node(c, pass, m->name);
-    if (pass->high_watermark < pass->after.touched_offset)
+    if (excused(c->run->sim, EXCUSE_KEYED_BEHIND,
+                pass->high_watermark < pass->after.touched_offset))
         return;
     if (pass->is_stuck)
         sim_violation(c->run->sim, "KV4",
@@ -425,10 +427,10 @@ void keyed_finish(struct client *c)
     bool clocks_jumped = (c->run->plan.faults & (1u << FAULT_CLOCK_JUMP)) != 0;
 
     for (int32_t i = 0; k != NULL && i < k->partition_count; i++) {
-        if (is_damaged(c, i))
+        if (excused(c->run->sim, EXCUSE_KEYED_DAMAGE, is_damaged(c, i)))
             continue;
         check_replicas(c, i, s);
-        if (!clocks_jumped && keyed_is_cleaned(c))
+        if (!excused(c->run->sim, EXCUSE_WRONG_CLOCK, clocks_jumped) && keyed_is_cleaned(c))
             await_removal(c, i, s);
     }
     free(s);

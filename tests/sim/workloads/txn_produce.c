@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "protocol/records/record_batch.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/workloads/txn_producer.h"
 
 #define IN_FLIGHT_MAX 3
@@ -157,7 +158,7 @@ static void take_response(struct delivery *d, struct sending *s, const struct pr
     sim_trace(c->run->sim, "c%d: batch %d: error %d, offset %" PRId64, c->number, s->number,
               r->error_code, r->base_offset);
     if (r->error_code != ERR_NONE && r->error_code != ERR_NOT_LEADER_OR_FOLLOWER &&
-        may_be_other_topic(d, s)) {
+        excused(c->run->sim, EXCUSE_NAMESAKE, may_be_other_topic(d, s))) {
         report(d, s, TXN_UNCERTAIN, -1);
         d->has_failed = true;
         return;

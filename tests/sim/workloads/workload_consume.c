@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "broker/context/node_context.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/tier/tiered.h"
 #include "tests/sim/workloads/client.h"
@@ -333,13 +334,15 @@ static bool may_await_download(const struct consumer *k, const struct cursor *at
     int64_t limit_now = tiered_limit(k->c->run, at->topic, at->partition);
 
     return at->position < MAX(at->tiered_limit, limit_now) &&
-           (redirects || tiered_may_delay_download(k->c->run, at->mark.asked_ns));
+           excused(k->c->run->sim, EXCUSE_DOWNLOAD,
+                   redirects || tiered_may_delay_download(k->c->run, at->mark.asked_ns));
 }
 
 /* FC4: a Fetch waits for an ill disk only for a limited time. */
 static bool may_await_disk(const struct consumer *k, const struct cursor *at)
 {
-    return k->asked_env != NULL && env_sim_had_slow_reads(k->asked_env, at->mark.asked_ns);
+    return k->asked_env != NULL && excused(k->c->run->sim, EXCUSE_SLOW_READ,
+                                           env_sim_had_slow_reads(k->asked_env, at->mark.asked_ns));
 }
 
 /* An empty answer that waited as long as it may: there was nothing. */
@@ -425,7 +428,8 @@ static void check_woken(const struct consumer *k, uint64_t sent_ns)
 {
     struct sim *s = k->c->run->sim;
 
-    if (k->min_bytes > 1 || k->slow || !run_was_quiet(k->c->run, sent_ns))
+    if (k->min_bytes > 1 || k->slow ||
+        excused(s, EXCUSE_UNDER_FAULTS, !run_was_quiet(k->c->run, sent_ns)))
         return;
     for (int i = 0; i < k->count; i++) {
         const struct cursor *at = &k->cursors[i];

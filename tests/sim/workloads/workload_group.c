@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/workloads/member.h"
 #include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/checkers/rewinds.h"
@@ -611,10 +612,9 @@ static int16_t ask_offset(struct member *m, int topic, int32_t partition, bool r
     learn(m, API_OFFSET_FETCH, code);
     if (code != ERR_NONE)
         return code;
-    if (rewinds_have_given(client_topic_name(c, topic), partition, offset)) {
-        sim_count(c->run->sim, "rewound offset fetched");
+    if (excused(c->run->sim, EXCUSE_GROUP_REWOUND,
+                rewinds_have_given(client_topic_name(c, topic), partition, offset)))
         return ERR_NONE;
-    }
     group_oracle_fetched(oracle_of(m), m->group, topic, partition, asked_ns, offset);
     if (q.require_stable)
         group_oracle_fetched_stable(oracle_of(m), m->group, topic, partition, asked_ns, offset);

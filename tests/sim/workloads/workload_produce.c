@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/workloads/client.h"
 
 #define LANES_MAX  3
@@ -411,7 +412,8 @@ static void sequence_refused(struct producer *p, struct lane *l, struct out_batc
         return;
     }
     /* The node knows the last five batches of a producer; what is older it may only refuse. */
-    if (l->batch_count - b->number <= REMEMBERED_BATCHES)
+    if (!excused(p->c->run->sim, EXCUSE_OLD_DUPLICATE,
+                 l->batch_count - b->number > REMEMBERED_BATCHES))
         oracle_sequence_refused(o, &b->mark, &b->b, l->cuts_at_first);
     p->reset = true;
     part_settled(p, l, b, true);

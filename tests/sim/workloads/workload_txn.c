@@ -9,6 +9,7 @@
  */
 #include <string.h>
 
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/watch.h"
 #include "tests/sim/drills.h"
 #include "tests/sim/workloads/txn_producer.h"
@@ -265,7 +266,7 @@ void workload_transactions(struct client *c)
         client_think(c);
         if (start_instance(&a))
             run_instance(&a);
-        else if (c->run->stopping && may_be_stuck(c->run))
+        else if (c->run->stopping && excused(c->run->sim, EXCUSE_ID_STUCK, may_be_stuck(c->run)))
             break;
     }
     while (a.p.delayed_count > 0) {

@@ -9,7 +9,7 @@
 #include "tests/sim/world/net.h"
 #include "tests/sim/world/trace.h"
 
-#define COUNTS_MAX       384
+#define COUNTS_MAX       512
 #define RECENT_COUNTS    251
 #define DEATHS_MAX       16
 #define SWITCH_US_MAX    20   /* a fiber that is switched comes back after so long ... */

@@ -1,0 +1,136 @@
+/* tests/sim/checkers/excuses.h -- the cases in which a checker accepts what its invariant forbids.
+ *
+ * An excuse that PASSES is counted only where the check would otherwise fail. One that SKIPS is
+ * counted where a check is left out or a promise is withdrawn, whether or not it would have held.
+ * Counting changes neither the trace nor the random draws.
+ */
+#ifndef FLUXMQ_TESTS_SIM_EXCUSES_H
+#define FLUXMQ_TESTS_SIM_EXCUSES_H
+
+#include "tests/sim/world/sim.h"
+
+#define EXCUSES(X)                                                                                 \
+    X(CUT, PASSES, "P1, P4, P5: a permitted loss took the record")                                 \
+    X(AT_RISK, SKIPS, "P1, R6, H48a, H48b, T2: a loss is permitted now")                           \
+    X(WOUNDED, SKIPS, "R6, H48a, H48b: the replica may lack records")                              \
+    X(DIVERGED, SKIPS, "P2, P4, T2: the replica has not followed a loss")                          \
+    X(RECORD_BACK, SKIPS, "P1: a second loss may undo the first")                                  \
+    X(EARLIER_ATTEMPT, PASSES, "H48d: a loss brought back an earlier attempt")                     \
+    X(UNCLEAN_TOPIC, SKIPS, "the topic allows unclean elections")                                  \
+    X(TOPIC_LEAVING, SKIPS, "the topic is being created or deleted")                               \
+    X(NAMESAKE, SKIPS, "the name may mean another topic")                                          \
+    X(RECORD_OF_NAMESAKE, PASSES, "P4: sent to an earlier topic of the name")                      \
+    X(ELR_DROPPED, SKIPS, "P1: a new min ISR empties the ELR below level 6")                       \
+    X(FLUSH_ENDED, SKIPS, "P1: flush.messages=1 was turned off")                                   \
+    X(NEVER_FLUSHED, SKIPS, "H48h: a log without a sync may lose its start")                       \
+    X(DELETION_MISSED, SKIPS, "H48h, KP4: the leader may have missed a deletion")                  \
+    X(UNINFORMED, PASSES, "H48h, P5: the node is behind after a fault")                            \
+    X(METADATA_LAG, SKIPS, "P8: the node may not have the change yet")                             \
+    X(NEW_INCARNATION, PASSES, "H48h, P2: lower after a restart, move or loss")                    \
+    X(WRONG_CLOCK, SKIPS, "H48h, KV6, TS8: a wall clock may be wrong")                             \
+    X(FIRST_BATCH_LATE, PASSES, "P5: an unknown producer began with a later batch")                \
+    X(OLD_DUPLICATE, SKIPS, "P5: the batch is more than five batches back")                        \
+    X(SEQUENCE_AFTER_LOSS, PASSES, "P5: a gap or a refusal after a permitted loss")                \
+    X(TRIMMED, SKIPS, "P5, H48i, TS3: records may have been deleted")                              \
+    X(UNDER_FAULTS, SKIPS, "H48e, A1, KP1, TS8: a fault is active or recent")                      \
+    X(FAILING_DISK, PASSES, "H48g: an empty Fetch from a failing disk")                            \
+    X(SLOW_READ, SKIPS, "H48g: a Fetch may give up on a slow disk")                                \
+    X(SLOW_DISKS, PASSES, "A2, A3: met only with the bound for slow disks")                        \
+    X(SLOW_ELECTION, PASSES, "A6: the fence waited for the quorum's election")                     \
+    X(VOTERS_CHANGE, SKIPS, "A1: the run changes the voters")                                      \
+    X(LEVEL_TOO_LOW, PASSES, "P9, SR4: refused before the upgrade")                                \
+    X(EVENT_GAP, SKIPS, "E2: the timeline has a gap or a summary")                                 \
+    X(EXIT_ON_EIO, PASSES, "P10: the node ended after an I/O error")                               \
+    X(EXIT_ON_FULL_DISK, PASSES, "P10: the disk was filled during a write")                        \
+    X(EXIT_ON_ROLLBACK, PASSES, "P10: a change of voters was rolled back (G19)")                   \
+    X(DAMAGED_PARTITION, SKIPS, "no replica is known to be intact")                                \
+    X(GARBAGE, PASSES, "P4, KV4: bad bytes of a damaged or deleted log")                           \
+    X(GONE_WITH_DISK, PASSES, "H48o: the only replica was on a lost disk")                         \
+    X(NO_REPAIR, PASSES, "H48o: a damaged replica is offline below level 20")                      \
+    X(HIDDEN_DAMAGE, SKIPS, "A1, B2, B9, H48o, T5: a read may find damage")                        \
+    X(KEYED_DAMAGE, SKIPS, "KV2 to KV7: a wrong base offset may have spread")                      \
+    X(KEYED_LOSS, SKIPS, "KV2, KV3, T7: the log may have lost records")                            \
+    X(KEYED_CLEANING, PASSES, "KV3: the cleaner ran during the read")                              \
+    X(KEYED_BEHIND, SKIPS, "KV2 to KV4: cleaned above the high watermark")                         \
+    X(GROUP_FORGOTTEN, SKIPS, "G1, G2, G4, ST3: the group may be a new one")                       \
+    X(SESSION_OVER, PASSES, "G1, ST1: the owner's session may have ended")                         \
+    X(GROUP_REWOUND, SKIPS, "P6, P7, N8: a loss has moved the offset back")                        \
+    X(BLIND_COMMIT, PASSES, "no-skip: a commit without an epoch crossed a loss")                   \
+    X(BELOW_START, PASSES, "no-skip: the log's start had passed the record")                       \
+    X(STRAY_REQUEST, SKIPS, "T1, T4: a late request of the older protocol")                        \
+    X(TXN_AFTER_LOSS, SKIPS, "T1 to T4: the log may have lost a marker")                           \
+    X(SERIAL_REPEATED, PASSES, "T4: an abort after a loss repeats a serial")                       \
+    X(LOST_INIT, PASSES, "T6: fenced by an unanswered InitProducerId")                             \
+    X(STABLE_AT_START, SKIPS, "T2, T5: the log starts inside a transaction")                       \
+    X(STABLE_AFTER_RESTART, PASSES, "T2: the node has restarted since the batch")                  \
+    X(ID_STUCK, SKIPS, "H48o: an id waits for a damaged partition")                                \
+    X(STALE_SCHEMA, PASSES, "SR4: a read without a barrier")                                       \
+    X(SHARE_REPEATED, PASSES, "SH1: after a reset or loss, or by a stale leader")                  \
+    X(SHARE_NOT_OWED, SKIPS, "SH1, SH2, SH4: below a deletion or a reset")                         \
+    X(SHARE_LOCK_LOST, PASSES, "SH5: a fault or a new leader ended the lock")                      \
+    X(SHARE_LOST_FETCH, PASSES, "SH4: unanswered fetches count as deliveries")                     \
+    X(SHARE_LOSS, SKIPS, "aborted, dead-letter: a log may have lost records")                      \
+    X(SHARE_STATE_BACK, PASSES, "SH2: a recovery set the state epoch back")                        \
+    X(FORMER_OWNER, PASSES, "TS9: a write soon after the prefix was lost")                         \
+    X(CLAIM_WRITES, SKIPS, "TS9: a claim stores manifests before its token")                       \
+    X(CLAIM_FORK, PASSES, "TS5: an epoch ends at the fork of a claim")                             \
+    X(DOWNLOAD, SKIPS, "H48e, H48g: a download may be late")                                       \
+    X(ONLY_IN_BUCKET, PASSES, "H48a, H48b: the bucket has what a replica lacks")                   \
+    X(BUCKET_MARKERS, PASSES, "H48c: markers end the bucket's transactions")                       \
+    X(BUCKET_PRODUCERS, SKIPS, "H48i: a log may have restarted at the tiered end")                 \
+    X(BUCKET_STABLE, PASSES, "T2: the transaction begins in the bucket")                           \
+    X(BUCKET_ABORTED, PASSES, "T3: the response has no record of the transaction")                 \
+    X(BUCKET_GAP, SKIPS, "TS2: records left before the topic was tiered")                          \
+    X(BUCKET_UNAVAILABLE, PASSES, "P9: ShareFetch below the local start")                          \
+    X(KEY_UNSWEPT, PASSES, "garbage: stored after the last commit or emptying")                    \
+    X(FOLDER_UNKNOWN, PASSES, "garbage: a recovery has lost the topic")                            \
+    X(PARTITION_LOST, SKIPS, "best-log: a recovery lost the tiered partition")                     \
+    X(KEPT_LOSS, SKIPS, "KP1, KP3, outcome: too many disks had faults")                            \
+    X(KEPT_SOURCE_GONE, SKIPS, "KP3: the source was purged, expired or restored")                  \
+    X(KEPT_ABORTED, PASSES, "outcome: the commit was not promised")                                \
+    X(KEPT_OFFSET_BACK, PASSES, "offset: lower after a fault")                                     \
+    X(SITE_LOSS, SKIPS, "N1, N7, N20, T1, promotion: a site may lose data")                        \
+    X(SITE_CHANGED, PASSES, "N3, N6, P5, reversal: a site has lost records")                       \
+    X(MIRROR_BEHIND, PASSES, "needless-stop: a compacted mirror was behind")                       \
+    X(OFFSETS_HELD, PASSES, "catch-up: offsets wait for a stopped topic")                          \
+    X(REVERSAL_REFUSED, PASSES, "reversal: a log may lack records")                                \
+    X(WITH_DISASTERS, SKIPS, "SH10, TS7, TS12, TS15: metadata may be lost")                        \
+    X(COPY_DESTROYED, PASSES, "last-copy: destroyed, or only in the bucket")                       \
+    X(KEYED_TRANSACTION, SKIPS, "last-copy: a transaction in a compacted topic")                   \
+    X(LATE_NODE, SKIPS, "best-log: a node was late, or the new voter lost")                        \
+    X(LEVEL_13, SKIPS, "schema-id, leader-epoch, best-log: level 13")
+
+enum excuse {
+#define EXCUSE_ENUM_(name, effect, text) EXCUSE_##name,
+    EXCUSES(EXCUSE_ENUM_)
+#undef EXCUSE_ENUM_
+        EXCUSE_COUNT
+};
+
+#define EXCUSE_PREFIX "excuse: "
+
+struct excuse_row {
+    const char *counter; /* for sim_count(): the prefix and the name */
+    const char *name, *effect, *text;
+};
+
+static inline const struct excuse_row *excuse_row(enum excuse e)
+{
+    static const struct excuse_row rows[] = {
+#define EXCUSE_ROW_(name, effect, text) {EXCUSE_PREFIX #name, #name, #effect, text},
+        EXCUSES(EXCUSE_ROW_)
+#undef EXCUSE_ROW_
+    };
+
+    return &rows[e];
+}
+
+/* Counts the excuse if it applies, and returns whether it does. */
+static inline bool excused(struct sim *s, enum excuse e, bool applies)
+{
+    if (applies)
+        sim_count(s, excuse_row(e)->counter);
+    return applies;
+}
+
+#endif
