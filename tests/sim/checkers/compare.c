@@ -143,24 +143,17 @@ static void compare(struct client *c, int topic, int32_t partition, const struct
 void client_compare_replicas(struct client *c, int topic, int32_t partition, uint64_t deadline)
 {
     uint32_t nodes = oracle_replica_nodes(oracle_of(c), topic, partition);
-    uint32_t damaged = oracle_damaged_nodes(oracle_of(c), topic, partition);
     struct copy first = {.node = 0};
 
     for (int node = 1; node <= c->run->node_count; node++) {
         struct copy copy = {.node = node};
-        bool may_be_offline = (damaged & (1u << node)) != 0;
 
         if ((nodes & (1u << node)) == 0)
             continue;
-        if (!read_copy(c, &copy, topic, partition,
-                       may_be_offline ? sim_now(c->run->sim) + SIM_S(1) : deadline)) {
-            free(copy.v);
-            if (may_be_offline)
-                continue;
+        if (!read_copy(c, &copy, topic, partition, deadline))
             sim_violation(c->run->sim, "P4", "%s-%d: the replica of node %d cannot be read: %s",
                           oracle_topic_name(oracle_of(c), topic), partition, node,
                           err_name((enum err)copy.error_code));
-        }
         if (first.node != 0)
             compare(c, topic, partition, &first, &copy);
         if (first.node == 0)

@@ -1065,7 +1065,8 @@ void oracle_read_marker(struct oracle *o, const struct oracle_mark *m, const str
 void oracle_read_garbage(struct oracle *o, int topic, int32_t partition, int64_t offset,
                          const char *what)
 {
-    if (excused(o->sim, EXCUSE_GARBAGE, !counts(o, topic, partition)))
+    if (excused(o->sim, EXCUSE_GARBAGE,
+                topic_at(o, topic)->state != TOPIC_THERE || oracle_is_damaged(o, topic, partition)))
         return;
     sim_violation(o->sim, "P4", "%s-%d, offset %lld: %s", topic_at(o, topic)->name, partition,
                   (long long)offset, what);
@@ -1308,9 +1309,7 @@ void oracle_partition_read(struct oracle *o, const struct oracle_mark *m, int to
     p->read_at_end = true;
     if (!counts(o, topic, partition))
         return;
-    /* A move waits for all that are wanted; one whose log is damaged never comes. */
-    if (p->target != 0 && p->moves_open == 0 &&
-        (p->target & oracle_damaged_nodes(o, topic, partition)) == 0) {
+    if (p->target != 0 && p->moves_open == 0) {
         sim_checked(o->sim, "P8");
         if (p->replicas != p->target)
             sim_violation(o->sim, "P8", "%s-%d: the replicas are on %x, and were to be on %x",

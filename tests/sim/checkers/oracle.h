@@ -283,7 +283,7 @@ bool oracle_is_trimmed(const struct oracle *o, int topic, int32_t partition);
 bool oracle_is_trimmed_by_size(const struct oracle *o, int topic, int32_t partition, int64_t start);
 /* What it had nobody else has for certain: nothing is believed of it any more. */
 bool oracle_is_damaged(const struct oracle *o, int topic, int32_t partition);
-/* Whose replicas may be offline for good (bits). */
+/* The nodes whose replicas were damaged, whether or not they have been repaired (bits). */
 uint32_t oracle_damaged_nodes(const struct oracle *o, int topic, int32_t partition);
 
 /* Something is being done to the cluster (UINT64_MAX), or was until then. */

@@ -428,6 +428,14 @@ static void garbage_is_legal_only_in_damaged_logs(void **state)
     oracle_read_garbage(f->o, f->topic, 0, 0, "noise");
 }
 
+static void an_unclean_election_excuses_no_garbage(void **state)
+{
+    struct fixture *f = *state;
+
+    oracle_may_elect_unclean(f->o, f->topic);
+    assert_breaks(f, "P4", oracle_read_garbage(f->o, f->topic, 0, 0, "noise"));
+}
+
 static void a_deleted_topic_that_is_shown(void **state)
 {
     struct fixture *f = *state;
@@ -544,6 +552,18 @@ static void a_damaged_replica_takes_nothing_from_others(void **state)
     read_all(f, 0, 0);
 }
 
+static void a_move_to_a_damaged_replica_must_end(void **state)
+{
+    struct fixture *f = *state;
+    uint32_t target = 1u << 1 | 1u << 3;
+
+    replicate(f);
+    assert_true(oracle_damaged(f->o, 1, "/data/r-0/00000000000000000000.log"));
+    oracle_moving(f->o, f->topic, 0, target);
+    oracle_move_answered(f->o, f->topic, 0, target, true);
+    assert_breaks(f, "P8", read_all(f, 0, 0));
+}
+
 static void a_lost_directory_may_have_had_the_last_whole_replica(void **state)
 {
     struct fixture *f = *state;
@@ -617,12 +637,14 @@ int main(void)
         test(retention_takes_a_young_record),
         test(a_skipped_batch),
         test(garbage_is_legal_only_in_damaged_logs),
+        test(an_unclean_election_excuses_no_garbage),
         test(a_deleted_topic_that_is_shown),
         test(a_topic_that_is_not_shown),
         test(a_record_of_the_topic_before),
         test(a_sequence_that_is_refused_for_nothing),
         test(a_replica_that_nobody_moved),
         test(a_move_that_ends_elsewhere),
+        test(a_move_to_a_damaged_replica_must_end),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

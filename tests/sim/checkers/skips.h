@@ -5,8 +5,7 @@
  *
  * Two kinds of record are not owed: those that the log's start had passed when a consumer began
  * there, and those below a commit that names no leader epoch and arrives after a loss. Without
- * a group's generation, the brokers cannot tell that commit from a new one. After a claim has
- * replaced records, its plan leaves it to the operator to move the groups back.
+ * a group's generation, the brokers cannot tell that commit from a new one.
  */
 #ifndef FLUXMQ_TESTS_SIM_SKIPS_H
 #define FLUXMQ_TESTS_SIM_SKIPS_H

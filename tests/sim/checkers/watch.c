@@ -849,11 +849,18 @@ bool watch_serves_without(struct watch *w, int topic, int32_t partition, int nod
     t = image != NULL ? image_topic_by_id(image, id) : NULL;
     if (t != NULL) {
         const struct partition_image *p = topic_partition(t, partition);
+        unsigned nodes = bits_of(p->replicas, p->replica_count) & ~(1u << node);
+        unsigned intact = nodes & ~oracle_damaged_nodes(w->run->oracle, topic, partition);
 
+        w->repairs = image_feature(image, "fluxmq.version") >= REPAIR_LEVEL;
         least = MAX(p->effective_min_isr, 1);
-        others = __builtin_popcount(bits_of(p->replicas, p->replica_count) & ~(1u << node) &
-                                    ~oracle_damaged_nodes(w->run->oracle, topic, partition));
-        if (awaits_damaged_replica(w, topic, partition, p))
+        others = __builtin_popcount(nodes);
+        /* The repair of damage that is found only now may need the node that is down. */
+        if (others >= least &&
+            (__builtin_popcount(intact) < least ||
+             awaits_damaged_replica(w, topic, partition, p)) &&
+            (excused(sim_of(w), EXCUSE_NO_REPAIR, !w->repairs) ||
+             excused(sim_of(w), EXCUSE_HIDDEN_DAMAGE, node != 0)))
             others = 0;
     }
     drop_views(w);
@@ -867,21 +874,12 @@ static bool partition_is_level(struct watch *w, const struct topic_image *t, int
     int topic = topic_of(w, &t->id);
     int64_t end = -1;
 
-    if (topic < 0 ||
-        excused(sim_of(w), EXCUSE_DAMAGED_PARTITION,
-                oracle_is_damaged(w->run->oracle, topic, partition)) ||
-        awaits_damaged_replica(w, topic, partition, p))
+    if (topic < 0 || excused(sim_of(w), EXCUSE_DAMAGED_PARTITION,
+                             oracle_is_damaged(w->run->oracle, topic, partition)))
         return true;
-
-    unsigned damaged = oracle_damaged_nodes(w->run->oracle, topic, partition);
-
-    if (p->replica_count - __builtin_popcount(damaged) < p->effective_min_isr)
-        return true; /* nothing may be committed any more */
     for (int i = 0; i < p->replica_count; i++) {
         struct replica_view v;
 
-        if ((damaged & 1u << p->replicas[i]) != 0)
-            continue;
         if (!look(w, p->replicas[i], &key, &v) || v.high_watermark != v.log_end_offset ||
             (end >= 0 && v.log_end_offset != end)) {
             complain(w, p->leader, t, partition);

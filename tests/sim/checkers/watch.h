@@ -38,7 +38,8 @@ bool watch_all_vote(struct watch *w);
 /* The node is about to lose its second log directory: tells the oracle which single replicas go
  * with it. */
 void watch_directory_goes(struct watch *w, int node);
-/* The partition has as many whole replicas on the others as must be in sync; 0: on all. */
+/* The partition has as many whole replicas on the others as must be in sync. If `node` is 0, all
+ * nodes count, and so does a replica that can be repaired. */
 bool watch_serves_without(struct watch *w, int topic, int32_t partition, int node);
 /* Nobody writes any more: each replica has the whole log, and knows that all of it is committed. */
 bool watch_is_level(struct watch *w);

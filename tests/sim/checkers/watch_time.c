@@ -43,8 +43,6 @@ static void check_new_command(struct time_watch *t, struct run *r, const struct 
     /* Only then is the command known to be recent. */
     bool is_recent = was_unharmed(r, t->last_ns) && sim_now(r->sim) - t->last_ns < SIM_MS(200);
 
-    if (image_voters_epoch(newest) != image_voters_epoch(t->last))
-        t->voters_ns = sim_now(r->sim);
     if (t->lead_ns != 0 && lead_ms > t->lead_ms + DELAY_MS)
         sim_violation(r->sim, "H40", "cluster time has gained %lld ms on the real time",
                       (long long)(lead_ms - t->lead_ms));
@@ -60,10 +58,7 @@ static void check_new_command(struct time_watch *t, struct run *r, const struct 
         t->lead_ms = lead_ms;
         t->lead_ns = sim_now(r->sim);
     }
-    /* A removed voter hears nothing until it asks as an observer. It then applies old commands, and
-     * its clock is behind by their age (cluster_time_now_ms()). */
-    if (sim_now(r->sim) - t->voters_ns > UNHARMED_NS)
-        check_groups(t, r, newest);
+    check_groups(t, r, newest);
 }
 
 void time_watch_look(struct time_watch *t, struct run *r, struct image *newest)

@@ -19,7 +19,6 @@ struct time_watch {
     uint64_t last_ns;   /* when that was last seen to be the newest */
     int64_t lead_ms;    /* cluster time minus virtual time, at the last command without faults */
     uint64_t lead_ns;   /* when `lead_ms` was taken; 0: never */
-    uint64_t voters_ns; /* when the voters last changed */
 };
 
 /* `newest` is the image with the highest index among the nodes that can be looked at now. */

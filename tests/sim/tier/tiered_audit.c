@@ -60,7 +60,7 @@ void tiered_settle(struct client *c)
     }
 }
 
-/* A leader with a damaged log cannot upload it. */
+/* A partition without an intact replica cannot be uploaded. */
 static bool can_work(const struct client *c, const struct bucket_folder *f, int32_t partition)
 {
     const struct bucket_history *h = &c->run->tiered->history;
@@ -68,8 +68,7 @@ static bool can_work(const struct client *c, const struct bucket_folder *f, int3
 
     if (!f->is_in_use || partition >= f->partition_count || is_paused(h, f))
         return false;
-    return c->run->oracle == NULL || (topic >= 0 && run_can_serve(c->run, topic, partition) &&
-                                      oracle_damaged_nodes(c->run->oracle, topic, partition) == 0);
+    return c->run->oracle == NULL || (topic >= 0 && run_can_serve(c->run, topic, partition));
 }
 
 /* Returns INT64_MAX if the leader cannot be looked at. */

@@ -219,8 +219,7 @@ static bool replay_once(struct client *c, struct reading *at)
 static void replay_partition(struct client *c, int topic, int32_t partition)
 {
     struct sim *s = c->run->sim;
-    uint32_t nodes =
-        replicas_of(c, topic, partition) & ~oracle_damaged_nodes(c->run->oracle, topic, partition);
+    uint32_t nodes = replicas_of(c, topic, partition);
 
     for (int node = 1; node <= c->run->node_count; node++) {
         struct reading at = {.topic = topic, .partition = partition, .node = node};
