@@ -83,7 +83,7 @@ void group_findings_report(const struct round_offsets *c, struct round_report *o
                                      g->behind, words_plural(g->behind));
         if (g->only_here > 0)
             (void)round_report_count(out, &out->view.groups_only_here, g->id, g->only_here,
-                                     "If it was deleted at the source in order to start anew, "
+                                     "If it was deleted at the source in order to start over, "
                                      "delete it here too, or it skips %" PRId64 " record%s.",
                                      g->only_here, words_plural(g->only_here));
         if (g->ahead > 0)

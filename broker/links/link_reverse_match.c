@@ -3,7 +3,7 @@
 #include "raft-meta/fsm/fsm_reverse.h"
 
 #define COPY_ANEW                                                                                  \
-    "To copy the topic anew, save what you need from it and delete it here. The link then "        \
+    "To copy the topic again, save what you need from it and delete it here. The link then "       \
     "creates it as a mirror."
 
 const char *reverse_verdict_name(enum reverse_verdict v)

@@ -114,7 +114,7 @@ static enum offsets_obstacle check_topic(const struct round_offsets *c,
         return check_mirror(c, s, t, why);
     if (t->was_deleted && !t->mirrors_us && round_deletions_unseen(t, i) != 0)
         return lasting(why, "It was deleted here, but the source may have later records. Copy it "
-                            "anew, or exclude it from the link.");
+                            "again, or exclude it from the link.");
     if (t->mirrors_us || s->is_empty || is_left_out(c, t))
         return OFFSETS_FREE;
     if (t->mirror != NULL && t->mirror->state != MIRROR_FROZEN)

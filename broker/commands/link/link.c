@@ -534,7 +534,7 @@ static const struct cli_action actions[] = {
     {"recopy", NULL, "NAME [TOPIC]...", 1, -1, NULL,
      "mirror topics again that were promoted and deleted",
      "A link does not bring back a promoted topic that you have deleted. This command lets it "
-     "mirror the named topics anew, or all such topics, as at the end of a drill.\n"
+     "mirror the named topics again, or all such topics, as at the end of a drill.\n"
      "After the promotion or failover of a whole link, it also lets the link mirror the topics "
      "that are new at the source.",
      "fluxmq link recopy old --dry-run\nfluxmq link recopy old orders --yes\n", NULL, true,

@@ -379,7 +379,7 @@ static bool check_states(struct run *x)
     if (x->written != NULL)
         admin_fail(x->a, EXIT_FINDING,
                    "topic %.*s is still written to in this cluster; if this is the active site, as "
-                   "after a drill, do not reverse it, but copy the topics anew in the other "
+                   "after a drill, do not reverse it, but copy the topics again in the other "
                    "cluster; otherwise stop the producers first",
                    STR_ARG(x->written->name));
     else if (stuck > 0)

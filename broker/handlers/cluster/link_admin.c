@@ -203,7 +203,7 @@ static bool build_recopy(struct request *r, struct link_call *call, MetaCommand 
     if (image_feature(request_image(r), "fluxmq.version") < SAFE_LINKS_LEVEL)
         return refuse(
             r, ERR_UNSUPPORTED_VERSION,
-            "Below level %d of fluxmq.version, a link copies a deleted topic anew by itself.",
+            "Below level %d of fluxmq.version, a link copies a deleted topic again by itself.",
             SAFE_LINKS_LEVEL);
     if (m == NULL)
         return false;
