@@ -545,8 +545,10 @@ static void take_members(struct partition *p, const struct partition_state *s, u
             members[i].fetched_epoch = members[i].registered_epoch;
         members[i].in_isr = is_in(s->isr, s->isr_count, s->replicas[i]);
         isr_found += members[i].in_isr;
-        if (members[i].in_isr && members[i].caught_up_ns == NEVER)
-            members[i].caught_up_ns = moment(now_ns); /* the full lag time to be heard of */
+        /* A new member gets the full lag time. If the time that it took to catch up counted, it
+         * could be dropped again at once. */
+        if (members[i].in_isr && (members[i].caught_up_ns == NEVER || old == NULL || !old->in_isr))
+            members[i].caught_up_ns = moment(now_ns);
         if (newer)
             members[i].proposed = members[i].unresolved = false;
     }

@@ -799,6 +799,30 @@ static void a_lagging_member_is_proposed_to_leave_and_counts_until_then(void **s
     assert_int_equal(high_watermark(f), 150);
 }
 
+static void a_new_member_has_the_whole_lag_time(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 10), ERR_NONE);
+    f->now_ns += LAG_MAX - SECOND;
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 100), ERR_NONE);
+    grow_to(f, 150);
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 100), ERR_NONE);
+    expect_proposal(f, 3, 1, 2, 3);
+    f->state.isr[2] = 3;
+    f->state.isr_broker_epochs[2] = EPOCH_OF + 3;
+    f->state.isr_count = 3;
+    f->state.partition_epoch++;
+    tell_state(f);
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 150), ERR_NONE);
+    f->now_ns += LAG_MAX;
+    tick(f);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR));
+    f->now_ns += SECOND;
+    tick(f);
+    expect_proposal(f, 2, 1, 2, 0);
+}
+
 /* A follower that keeps up with a growing log is never at its end, and yet does not lag: it reaches
  * what was the end when it last asked. */
 static void keeping_up_with_a_growing_log_is_not_lagging(void **state)
@@ -1140,6 +1164,7 @@ int main(void)
         t(an_unknown_outcome_stays_in_the_maximal_isr),
         t(a_late_answer_settles_nothing),
         t(a_lagging_member_is_proposed_to_leave_and_counts_until_then),
+        t(a_new_member_has_the_whole_lag_time),
         t(keeping_up_with_a_growing_log_is_not_lagging),
         t(a_member_that_does_not_sync_lags_where_that_counts),
         t(a_follower_that_has_not_synced_is_not_proposed),
