@@ -440,7 +440,9 @@ void log_manager_salvage_upkeep(struct log_manager *m)
     for (int i = 0; i < UPKEEP_ENTRIES && !m->closing; i++) {
         if (salvage_catalog_list(m->shared.salvage, m->salvage_cursor, &e, 1) == 0) {
             m->salvage_cursor[0] = '\0';
-            return;
+            if (i > 0)
+                return;
+            continue; /* The previous call ended with the last entry, so this one starts over. */
         }
         memcpy(m->salvage_cursor, e.id, sizeof e.id);
         /* It does one slow step a second at most. */
