@@ -21,7 +21,7 @@ ARROWS = {
                      "client", "cluster", "tls", "schemas", "planner", "events", "security", "context", "config",
                      "text", "os"],
         "commands/link": ["cli", "links", "client", "config", "text", "os"],
-        "commands/schema": ["cli", "client", "schemas", "config", "text", "os"],
+        "commands/schema": ["cli", "client", "tls", "schemas", "config", "text", "os"],
         ".": ["tls", "handlers", "healing", "links", "cluster", "txn", "share", "groups", "registry",
               "replicas", "tier", *BELOW_NETWORK, "text", "os"],
         "lab": ["cli", "client", "config", "text", "os"],
