@@ -2,12 +2,19 @@
 # page: docs/deploy/cluster.md
 names=([1]=one two three four)
 hosts "${names[@]}"
+secret=$(openssl rand -hex 32)
+
+# A reader who copies the file as it is must not get a secret that everyone knows.
+block a-static-quorum.1 >copied.properties
+if fluxmq server copied.properties --print-config >refusal 2>&1; then fail "the page's file works without an edit"; fi
+grep -q 'add the line cluster.secret=' refusal || fail "$(cat refusal)"
 
 # configure ID [BLOCK]: writes the page's file for that node. Of two lines with one key, the last counts.
 configure() {
     {
         block a-static-quorum.1
         [ $# = 1 ] || block "$2"
+        echo "cluster.secret=$secret"
         echo "metrics.listener=none"
     } | sed "s,://one,://${names[$1]},g; s/^node.id=1/node.id=$1/; s,/var/lib/fluxmq/data,data-$1," >"$1.properties"
 }

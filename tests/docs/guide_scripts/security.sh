@@ -47,6 +47,9 @@ is_protected() {
     if echo no | fluxmq produce payroll --command-config app.properties 2>denial; then fail "no ACL is enforced"; fi
     grep -q TOPIC_AUTHORIZATION_FAILED denial || fail "$(cat denial)"
     if (: <>/dev/tcp/one/9092) 2>/dev/null; then fail "the plaintext port is open"; fi
+    run check-each-node.1
+    prints '^authorizer.class.name .*StandardAuthorizer'
+    if grep -E 'PLAINTEXT|ANONYMOUS| (accept|connect|true) ' "$GUIDE/output"; then fail "a node is still open"; fi
 }
 
 id=0
@@ -69,6 +72,7 @@ listeners=PLAINTEXT://:9092,CONTROLLER://:9093
 controller.listener.names=CONTROLLER
 controller.quorum.voters=1@one:9093,2@two:9093,3@three:9093
 cluster.secret=$(openssl rand -hex 24)
+allow.insecure.peers=true
 END
 start_nodes
 eventually fluxmq status --bootstrap one:9092
