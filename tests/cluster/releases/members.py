@@ -20,9 +20,15 @@ class Group(State):
     def describe(self, api, version, field="GroupIds"):
         return self.ask(lambda conn: checked(schema.call(conn, api, version, {field: [self.name]})["Groups"][0]))
 
-    def commit(self, offset):
+    def commit(self, offset, **options):
         self.ask(lambda conn: no_errors(groups.commit(conn, self.name, {(self.name, 0): offset}, self.notes["epoch"],
-                                                      self.notes["member"], metadata=f"at {offset}")))
+                                                      self.notes["member"], metadata=f"at {offset}", **options)))
+
+    def fill_and_commit(self):
+        """The records must exist. A copy of killed nodes opens like a power failure, which takes a group back to the
+        end of the log."""
+        self.d.produce(self.name, *[b"record"] * 8)
+        self.commit(7)
 
     def offsets(self):
         def question(conn):
@@ -32,7 +38,8 @@ class Group(State):
         return self.ask(question)
 
     def check_commit(self):
-        self.commit(8)
+        """After a power failure, a classic member that names no leader epoch would have to rebalance first."""
+        self.commit(8, leader_epoch=self.cluster.partitions([self.name])[self.name, 0].leader_epoch)
         assert self.offsets() == [[[self.name, 0], [0, 8, "at 8"]]]
 
 
@@ -45,7 +52,7 @@ class Classic(Group):
                                                            protocols=[("range", subscription)])))
         self.ask(lambda conn: no_error(groups.sync(conn, self.name, joined, {joined.member_id: assignment})[0]))
         self.notes |= {"member": joined.member_id, "epoch": joined.generation}
-        self.commit(7)
+        self.fill_and_commit()
 
     def read(self):
         return {"group": plain(self.describe("DescribeGroups", 5, "Groups")), "offsets": self.offsets()}
@@ -70,7 +77,7 @@ class Consumer(Group):
             beat = patiently(lambda: (b := self.heartbeat()).assignment and b, what="an assignment")
             self.notes["epoch"] = beat.epoch
         self.heartbeat(owned=beat.assignment)
-        self.commit(7)
+        self.fill_and_commit()
 
     def read(self):
         group = plain(self.describe("ConsumerGroupDescribe", 1))
@@ -101,7 +108,7 @@ class Exported(Group):
     def write(self):
         self.cluster.create(self.name)
         self.notes |= {"member": "", "epoch": -1}
-        self.commit(7)
+        self.fill_and_commit()
         patiently(lambda: self.cluster.partitions([EXPORT_TOPIC]), what="the export topic")
         self.wait_exported(7)
 
@@ -193,7 +200,7 @@ class Streams(Group):
         streams.settle([member])
         member.disconnect()
         self.notes |= {"member": member.member_id, "epoch": member.epoch}
-        self.commit(7)
+        self.fill_and_commit()
 
     def read(self):
         return {"group": plain(self.describe("StreamsGroupDescribe", 0)), "offsets": self.offsets()}

@@ -166,12 +166,13 @@ def consumer_describe(conn, group):
 # ---------------------------------------------------------------- offsets
 
 
-def commit_body(group, offsets, generation=-1, member_id="", instance=None, metadata=""):
+def commit_body(group, offsets, generation=-1, member_id="", instance=None, metadata="", leader_epoch=-1):
     """offsets: {(topic, partition): offset}"""
     topics = {}
     for (topic, p), offset in offsets.items():
         topics.setdefault(topic, []).append(
-            {"PartitionIndex": p, "CommittedOffset": offset, "CommittedMetadata": metadata})
+            {"PartitionIndex": p, "CommittedOffset": offset, "CommittedMetadata": metadata,
+             "CommittedLeaderEpoch": leader_epoch})
     return schema.encode("OffsetCommit", 9, {
         "GroupId": group, "GenerationIdOrMemberEpoch": generation, "MemberId": member_id, "GroupInstanceId": instance,
         "Topics": [{"Name": topic, "Partitions": partitions} for topic, partitions in topics.items()]})
