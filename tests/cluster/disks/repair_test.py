@@ -45,9 +45,9 @@ def fill(c, t, replicas=(2, 3, 4), min_isr=2):
     return held(t, "t")
 
 
-def damage(node, segment, batch, at, size=1):
+def damage(node, segment, batch, at, size=1, partition="t-0"):
     """Inverts bytes, counted from the beginning of a batch."""
-    path = segments(node, "t-0")[segment]
+    path = segments(node, partition)[segment]
     data, position = path.read_bytes(), 0
     for _ in range(batch):
         position += 12 + int.from_bytes(data[position + 8:position + 12])

@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from tests.cluster.disks.repair_test import PATCHES, damage
 from tests.cluster.monitoring.offsets import EXPORT, at_coordinator, commit, wait_for
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import schema as schema_wire
@@ -84,6 +85,28 @@ def test_restart(fluxmq):
               "after a restart, the records are still there and only the new commit is added", after)
         strays = glob.glob(cluster.nodes[1].log_dirs[0] + "/*-stray")
         check(not strays, "the node does not take the topic's directory for one of Kafka's", strays)
+
+
+@pytest.mark.light
+def test_a_new_leader_finds_damage(fluxmq):
+    """Nothing else reads the damaged batch, because there is no scrubbing and no consumer."""
+    properties = {"offsets.export.topic": EXPORT, "replica.scrub.bytes.per.second": 0}
+    with Cluster(fluxmq=fluxmq, properties=properties) as cluster:
+        cluster.start()
+        cluster.create("orders")
+        for offset in (5, 6):
+            commit(cluster, "kept", {("orders", 0): offset})
+            wait_for(cluster, EXPORT, {("kept", "orders", 0): offset})
+        cluster.wait_in_sync()
+        leader = cluster.leader(EXPORT)
+        heir = cluster.nodes[next(i for i in cluster.partitions([EXPORT])[EXPORT, 0].replicas if i != leader)]
+        damage(heir, 0, 0, 70, partition=f"{EXPORT}-0")
+        cluster.stop(leader)
+        cluster.start([leader])
+        patiently(lambda: heir.metric(PATCHES) == 1, pause=0.1, what="the repair")
+        commit(cluster, "kept", {("orders", 0): 7})
+        records = wait_for(cluster, EXPORT, {("kept", "orders", 0): 7})
+        assert [value[0] for _, value in records] == [5, 6, 7]
 
 
 @pytest.mark.light
