@@ -51,7 +51,7 @@ static void audit(const struct kept_call *c)
                          STR_ARG(c->in.topic), id);
 }
 
-static void send_result(struct kept_call *c)
+void kept_call_send(struct kept_call *c)
 {
     struct request *r = c->request;
     struct describe_cluster_response *out = r->response;
@@ -75,7 +75,7 @@ void kept_call_refuse(struct kept_call *c, enum err e, const char *format, ...)
     va_end(arguments);
     c->out.error_code = err_to_wire(e);
     c->out.error_message = request_text(c->request, "%s", text);
-    send_result(c);
+    kept_call_send(c);
 }
 
 static void on_outcome(struct request *r)
@@ -90,7 +90,7 @@ static void on_outcome(struct request *r)
         admin_refund_if_refused(r, 0, c->in.validate_only ? 0 : c->in.partitions.n);
     e = item != NULL ? (enum err)item->error : e;
     if (e == ERR_NONE)
-        send_result(c);
+        kept_call_send(c);
     else if (why.len > 0)
         kept_call_refuse(c, e, "%.*s", STR_ARG(why));
     else
@@ -281,7 +281,7 @@ static void list(struct kept_call *c)
         c->out.default_replication_factor =
             image_default_replication_factor(c->image, image_voter_count(c->image));
     if (list_brokers(c) && list_topics(c) && list_entries(c)) {
-        send_result(c);
+        kept_call_send(c);
         return;
     }
     c->out.topics.n = c->out.entries.n = 0;
@@ -293,7 +293,7 @@ static void list(struct kept_call *c)
 static void remains(struct kept_call *c)
 {
     if (kept_admin_remains(c))
-        send_result(c);
+        kept_call_send(c);
     else
         request_overflow(c->request);
 }

@@ -31,6 +31,7 @@ struct kept_call {
     struct peer_kept_result out;
 };
 
+void kept_call_send(struct kept_call *c);
 void kept_call_refuse(struct kept_call *c, enum err e, const char *format, ...) PRINTF(3, 4);
 /* Proposes the command, and responds with its outcome. */
 void kept_call_propose(struct kept_call *c, MetaCommand *command);

@@ -94,6 +94,9 @@ void kept_admin_purge(struct kept_call *c)
         meta_forget_kept__init(body);
     if (denied != ERR_NONE) {
         kept_call_refuse(c, denied, "The principal needs Delete on the topic.");
+    } else if (str_is_null(name) &&
+               deleted_topics_has(&image_kept(c->image)->purged, &c->in.topic_id)) {
+        kept_call_send(c); /* The purge of a restored topic has included its earlier ids. */
     } else if (str_is_null(name) || !str_eq(name, c->in.topic)) {
         kept_call_refuse(c, ERR_UNKNOWN_TOPIC_ID,
                          "The cluster has no topic with this name and id.");

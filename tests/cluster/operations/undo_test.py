@@ -310,6 +310,29 @@ def test_a_purged_record_never_returns(site):
     assert not any(b"secret" in s.read_bytes() for node in c.nodes.values() for s in segments(node, "back-0"))
 
 
+def test_a_purge_does_not_wait_for_the_delete_delay(single):
+    c, t = single
+    c.create("t", replication_factor=1, configs={"file.delete.delay.ms": "86400000"})
+    t.out("produce", "t", given=b"secret\n")
+    t.out("topic", "delete", "t", "--purge", "--yes")
+    patiently(lambda: not list(Path(c.nodes[1].log_dirs[0]).glob("t-0*")), pause=0.1, what="the files are gone")
+
+
+def test_a_purge_takes_every_id_that_a_restored_topic_has_had(single):
+    """The command goes by the order of the ids, which is random."""
+    c, t = single
+    c.create("t", replication_factor=1)
+    t.out("produce", "t", given=b"secret\n")
+    for _ in range(4):
+        delete_topic(c, "t")
+        await_kept(t, ("t", "topic", 1))
+        t.out("topic", "restore", "t", "--yes")
+    delete_topic(c, "t")
+    await_kept(t, ("t", "topic", 1))
+    t.out("topic", "purge", "t", "--yes")
+    assert not kept(t) and entry_count(c.nodes[1]) == 0
+
+
 def test_a_leader_that_has_missed_the_purge_serves_no_purged_record(site):
     c, t = site
     c.create("t", replicas=[[2, 3], [1, 3]], configs={"min.insync.replicas": "2"})
