@@ -987,7 +987,7 @@ const struct config_key config_broker_keys[] = {
           "brokers, it gets one replica on each."),
     WORKS("share.coordinator.state.topic.segment.bytes", INT, "8388608", "[1,]", NULL, DEVIATES,
           "The segment.bytes with which __share_group_state is created. Small segments shorten a "
-          "failover."),
+          "failover. Kafka's default is 104857600."),
     ACCEPTED("share.coordinator.threads", INT, "1", "[1,]", NULL, 0,
              "Threads of Kafka's share coordinator."),
     WORKS("share.coordinator.write.timeout.ms", INT, "5000", "[1,]", NULL, 0,
