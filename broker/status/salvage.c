@@ -30,7 +30,10 @@ bool status_salvage_ask(struct connection *c, struct status_node *node, struct a
         node->lacks_salvage = own_tag_find(r->unknown_tags, OWN_TAG_SALVAGE) == NULL;
         if (!own_tag_get(a, r->unknown_tags, OWN_TAG_SALVAGE, &peer_salvage_result_desc, &page))
             return node->lacks_salvage;
-        if (page.error_code != 0)
+        if (page.error_code == ERR_CLUSTER_AUTHORIZATION_FAILED)
+            errmsg_set(why, "it denies this principal what another node allows; compare their "
+                            "super.users and allow.everyone.if.no.acl.found");
+        else if (page.error_code != 0)
             errmsg_set(why, "it refuses to list its salvage entries: %.*s",
                        STR_ARG(page.error_message));
         if (page.error_code != 0 || !salvage_list_add_page(&s->salvage, &call, &page, why))

@@ -1581,6 +1581,11 @@ static enum err posix_lock(struct env *env, const char *path, struct file **out,
     struct file *f;
     enum err e = posix_open(env, path, FILE_CREATE, &f, why);
 
+    if (e != ERR_NONE && access(path, W_OK) != 0 && errno == EACCES)
+        errmsg_set(why,
+                   "%s: Permission denied; if another user has run the node, give the directory "
+                   "back with chown -R",
+                   path);
     if (e != ERR_NONE)
         return e;
 
