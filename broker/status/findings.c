@@ -148,6 +148,7 @@ static const struct status_problem *find_problem(const struct cluster_status *s,
     for (int32_t i = 0; i < s->problem_count; i++)
         if (s->problems[i].node == node && !str_eq_lit(s->problems[i].kind, "losing_ground") &&
             !str_eq_lit(s->problems[i].kind, "config_conflict") &&
+            !str_eq_lit(s->problems[i].kind, "config_risk") &&
             !str_eq_lit(s->problems[i].kind, "dropped_records"))
             return &s->problems[i];
     return NULL;

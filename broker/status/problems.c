@@ -9,7 +9,7 @@
 /* These must not hold up a rolling restart. Such a restart gives the brokers their store one by
  * one, and a gap stays until retention has passed it. If a follower that is losing ground matters,
  * its partitions are under-replicated. Files differ while a restart changes them. */
-#define NOTES "slow_disk tier_no_store tier_gap losing_ground config_conflict"
+#define NOTES "slow_disk tier_no_store tier_gap losing_ground config_conflict config_risk"
 
 /* All nodes report dropped records, and the first one's report is enough. */
 static bool is_repeated(const struct cluster_status *s, int32_t node, struct str kind)

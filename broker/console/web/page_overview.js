@@ -25,7 +25,7 @@ function certificateReason(c) {
 }
 
 /** @param {{kind: string}} problem */
-const isNote = (problem) => ["slow_disk", "config_conflict"].includes(problem.kind);
+const isNote = (problem) => ["slow_disk", "config_conflict", "config_risk"].includes(problem.kind);
 
 /** The most urgent first. @param {Status} s */
 function reasons(s) {

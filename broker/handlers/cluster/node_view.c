@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "broker/config/config_controller.h"
+#include "broker/config/config_risks.h"
 #include "broker/context/node_context.h"
 #include "broker/events/demotion_text.h"
 #include "broker/handlers/cluster/tier_admin.h"
@@ -239,6 +240,23 @@ static void add_config_conflicts(struct request *r, struct peer_view *v)
         add_problem(v, "config_conflict", request_text(r, "%s", conflict.text));
 }
 
+static void add_config_risks(struct request *r, struct peer_view *v)
+{
+    const char *text;
+
+    for (size_t at = 0; (text = config_risks_next(r->home->config, request_image(r), &at)) != NULL;)
+        add_problem(v, "config_risk", str_from(text));
+}
+
+/* The `fluxmq status` of 0.3.0 exits with 1 for a kind that it does not know, even if that is only
+ * a note. All later ones also ask about healing. */
+static bool knows_later_notes(const struct request *r)
+{
+    const struct describe_cluster_request *in = r->body;
+
+    return own_tag_find(in->unknown_tags, OWN_TAG_HEALING) != NULL;
+}
+
 static void add_problems(struct request *r, const struct quorum_contact *c, struct peer_view *v)
 {
     add_demotions(r, v);
@@ -261,8 +279,11 @@ static void add_problems(struct request *r, const struct quorum_contact *c, stru
     add_stalled_followers(r, v);
     add_silent_leaders(r, v);
     add_drops(r, v);
+    if (!knows_later_notes(r))
+        return;
     add_losing_followers(r, v);
     add_config_conflicts(r, v);
+    add_config_risks(r, v);
 }
 
 bool node_view_add(struct request *r)

@@ -47,9 +47,8 @@ is_protected() {
     if echo no | fluxmq produce payroll --command-config app.properties 2>denial; then fail "no ACL is enforced"; fi
     grep -q TOPIC_AUTHORIZATION_FAILED denial || fail "$(cat denial)"
     if (: <>/dev/tcp/one/9092) 2>/dev/null; then fail "the plaintext port is open"; fi
-    run check-each-node.1
-    prints '^authorizer.class.name .*StandardAuthorizer'
-    if grep -E 'PLAINTEXT|ANONYMOUS| (accept|connect|true) ' "$GUIDE/output"; then fail "a node is still open"; fi
+    eventually run check-each-node.1
+    if grep -E 'super.users|plaintext.mode|insecure.peers' "$GUIDE/output"; then fail "a node is still open"; fi
 }
 
 id=0
@@ -82,6 +81,9 @@ restart_with 1-open-the-new-listeners.1
 restart_with 2-use-tls-between-the-nodes-and-turn-acls-on.1
 echo plain | fluxmq produce app-orders --bootstrap one:9092
 add_users
+eventually run check-each-node.1
+prints 'node 3 has User:ANONYMOUS in super.users'
+prints 'node 3 has controller.plaintext.mode'
 
 restart_with 4-close-the-plaintext-paths.1
 eventually fluxmq status --profile admin
