@@ -16,7 +16,7 @@ from tests.cluster.faults.small_disk_test import volume
 from tests.support.harness import stock_tools
 from tests.support.harness.broker import NotReady
 from tests.support.harness.cluster import Cluster
-from tests.support.harness.wait import patiently
+from tests.support.harness.wait import eventually, patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire.schema import call
 
@@ -133,7 +133,8 @@ def test_leaders_and_followers_move_without_an_error(fluxmq, configs):
             assert not Path(node.log_dirs[0], "t-0").exists()
 
 
-def check_protocol(c):
+def check_protocol(c, patience=0):
+    """Kafka needs `patience`, because its controller learns of a cordon from the next heartbeat."""
     node = c.nodes[1]
     create_in(c, 1, "t")
     fill(c, 4)
@@ -151,9 +152,9 @@ def check_protocol(c):
     c.create("u", 1, 1)
     arrives(node, 1, "u")
     assert configure(node, CORDON, "*") == 0
-    assert creation_error(node) == INVALID_FACTOR
+    assert eventually(lambda: creation_error(node) == INVALID_FACTOR, patience, 0.1)
     assert configure(node, CORDON, "") == 0
-    assert creation_error(node) == 0
+    assert eventually(lambda: creation_error(node) == 0, patience, 0.1)
 
     assert (alter(node, 0), place(node)) == (0, (1, 0))
     assert described(node)[0]["Topics"][0]["Partitions"][0]["OffsetLag"] > 0
@@ -178,7 +179,7 @@ def test_errors_cordons_and_restarts(fluxmq):
 @pytest.mark.kafka
 def test_kafka_responds_alike(kafka):
     with two_dirs(1, kafka=kafka) as c:
-        check_protocol(c)
+        check_protocol(c, c.patience)
 
 
 def test_a_static_cordon(fluxmq):
