@@ -103,6 +103,15 @@ def kill_in_round(broker, topic, rng, prefers_swap):
     return stage
 
 
+def wrong_values(conn, topic):
+    """As in Kafka, a read that takes longer than delete.retention.ms can see a value and miss its tombstone. So if only
+    deleted keys are wrong, they count once the log has stopped changing."""
+    earlier, records = None, keyed.read_log(conn, topic.name)
+    while records != earlier and keyed.last_values(records).items() > topic.values.items():
+        earlier, records = records, keyed.read_log(conn, topic.name)
+    return topic.differences(records)
+
+
 @sizes(short={"kills": 3}, long={})
 def test_kills(options):
     rng, stages = random.Random(options.seed), Counter()
@@ -118,7 +127,7 @@ def test_kills(options):
             if options.plant:
                 topic.values[b"never written"] = b"lost"
             with broker.connect() as conn:
-                wrong = topic.differences(keyed.read_log(conn, topic.name))
+                wrong = wrong_values(conn, topic)
         check(not wrong, "%d kills in a round (%d while it copied, %d while it swapped) lose no last value" % (
             sum(stages.values()), stages["copy"], stages["swap"]), wrong)
         records = keyed.await_compacted(broker, topic.name)
