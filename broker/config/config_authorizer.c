@@ -55,6 +55,18 @@ bool config_next_super_user(struct str *list, struct str *principal)
     return true;
 }
 
+bool config_is_super_user(const struct config *c, const char *user)
+{
+    struct str rest = config_static_text(c, "super.users"), name;
+
+    while (config_next_super_user(&rest, &name)) {
+        if (name.len > 5 && memcmp(name.ptr, "User:", 5) == 0 &&
+            str_eq_lit((struct str){name.ptr + 5, name.len - 5}, user))
+            return true;
+    }
+    return false;
+}
+
 static enum err check_super_users(const struct config *c, struct errmsg *why)
 {
     struct str list = config_value(c, NULL, "super.users"), principal;

@@ -16,6 +16,8 @@ bool config_has_groups_claim(const struct config *c);
 /* Takes the next principal from the front of `list`, which is the rest of a value of super.users.
  * Returns false at its end. */
 bool config_next_super_user(struct str *list, struct str *principal);
+/* Whether super.users has the principal User:`user`. */
+bool config_is_super_user(const struct config *c, const char *user);
 /* For config_load(): checks the keys together, and warns of what has no effect. */
 MUST_USE enum err config_check_authorizer(const struct config *c, struct errmsg *why);
 

@@ -5,17 +5,6 @@
 #include "broker/config/config_tls.h"
 #include "raft-meta/image/acl_table.h"
 
-static bool has_anonymous_super_user(const struct config *c)
-{
-    struct str rest = config_static_text(c, "super.users"), principal;
-
-    while (config_next_super_user(&rest, &principal)) {
-        if (str_eq_lit(principal, "User:ANONYMOUS"))
-            return true;
-    }
-    return false;
-}
-
 static bool lacks_its_vote(const struct config *c, const struct image *i)
 {
     /* The image of a cluster that has just formed has no voters yet. */
@@ -38,7 +27,7 @@ const char *config_risks_next(const struct config *c, const struct image *i, siz
         {!has_authorizer && !c->controller_only && acl_table_count(image_acls(i)) > 0,
          "has no authorizer, so the cluster's ACLs do not apply to its clients; set "
          "authorizer.class.name"},
-        {has_authorizer && has_anonymous_super_user(c),
+        {has_authorizer && config_is_super_user(c, "ANONYMOUS"),
          "has User:ANONYMOUS in super.users, so a client that does not log in may do everything"},
         {config_controller_plaintext(c) != CONTROLLER_PLAINTEXT_OFF,
          "has controller.plaintext.mode, so its controller listener does not require TLS"},

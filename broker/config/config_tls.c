@@ -1,5 +1,6 @@
 #include "broker/config/config_tls.h"
 
+#include "broker/config/config_authorizer.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_registry.h"
@@ -44,29 +45,12 @@ bool config_tls_authenticates_peers(const struct config *c)
            str_eq_nocase(config_tls_client_auth(c, name, true), "required");
 }
 
-static bool is_super_user(const struct config *c, const char *user)
-{
-    struct str rest = config_static_text(c, "super.users");
-
-    while (rest.len > 0) {
-        const char *end = memchr(rest.ptr, ';', (size_t)rest.len);
-        int32_t size = end != NULL ? (int32_t)(end - rest.ptr) : rest.len;
-        struct str name = config_trim((struct str){rest.ptr, size});
-
-        if (name.len > 5 && memcmp(name.ptr, "User:", 5) == 0 &&
-            str_eq_lit((struct str){name.ptr + 5, name.len - 5}, user))
-            return true;
-        rest = end != NULL ? (struct str){end + 1, rest.len - size - 1} : STR_EMPTY;
-    }
-    return false;
-}
-
 bool config_tls_admits_peer(const struct config *c, const char *user)
 {
     return c->cluster_secret != NULL || c->allow_insecure_peers ||
            !config_tls_authenticates_peers(c) ||
            config_static_text(c, "authorizer.class.name").len <= 0 ||
-           (user != NULL && is_super_user(c, user));
+           (user != NULL && config_is_super_user(c, user));
 }
 
 bool config_tls_key_is_dynamic(const struct config_key *k)
