@@ -116,8 +116,9 @@ void status_notes_put(const struct cluster_status *s, int limit, json_t *report)
     json_t *problems = json_array(), *topics = json_array();
 
     for (int32_t i = 0; i < MIN(s->problem_count, limit); i++)
-        rows_add(problems, "{si so so}", "node", s->problems[i].node, "kind",
-                 json_of_text(s->problems[i].kind), "text", json_of_text(s->problems[i].text));
+        rows_add(problems, "{si so so sb}", "node", s->problems[i].node, "kind",
+                 json_of_text(s->problems[i].kind), "text", json_of_text(s->problems[i].text),
+                 "needs_attention", !s->problems[i].is_note);
     for (int32_t i = 0; i < MIN(s->unreplicated_count, limit); i++)
         json_array_append_new(topics, json_of_text(s->unreplicated[i]));
     json_object_set_new(report, "stale", json_boolean(!status_quorum_is_current(s)));

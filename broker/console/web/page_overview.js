@@ -24,9 +24,6 @@ function certificateReason(c) {
   return `node ${c.node}, listener ${c.listener}: ${state}`;
 }
 
-/** @param {{kind: string}} problem */
-const isNote = (problem) => ["slow_disk", "config_conflict", "config_risk"].includes(problem.kind);
-
 /** The most urgent first. @param {Status} s */
 function reasons(s) {
   return [
@@ -35,7 +32,7 @@ function reasons(s) {
     s.quorum.leader >= 0 && !s.quorum.current &&
       "no node that responded hears from the quorum's leader, so this page may be out of date",
     ...[...s.other_clusters, ...s.controllers, ...s.nodes, ...s.quorum.voters].map((f) => f.why),
-    ...s.node_problems.filter((p) => !isNote(p)).map((p) => p.text),
+    ...s.node_problems.filter((p) => p.needs_attention).map((p) => p.text),
     s.partitions_with_silent_leader > 0 &&
       `partitions whose leader does not respond: ${count(s.partitions_with_silent_leader)}`,
     s.share_group_state?.why,
@@ -62,7 +59,7 @@ function notes(s) {
   const resting = [...s.controllers, ...s.nodes].filter((n) => n.maintenance).map((n) => n.id);
   const all = [
     ...s.missing.map((part) => `missing from this report: ${part}`),
-    ...s.node_problems.filter(isNote).map((p) => p.text),
+    ...s.node_problems.filter((p) => !p.needs_attention).map((p) => p.text),
     total > 0 && ["these topics have one replica, so one node that stops makes partitions unavailable: ",
       ...named.flatMap((t, i) => [i > 0 && ", ", link(t, "topics", t)]),
       total > named.length && ` and ${count(total - named.length)} more`],

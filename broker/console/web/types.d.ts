@@ -32,7 +32,7 @@ interface Status {
   quorum: { leader: number; current: boolean; voters: Finding[] };
   stale: boolean;
   missing: string[]; partitions_with_silent_leader: number;
-  node_problems: { node: number; kind: string; text: string }[];
+  node_problems: { node: number; kind: string; text: string; needs_attention: boolean }[];
   single_replica_topics: { count: number; topics: string[] };
   healing: { summary: string | null; notes: string[]; moves: HealingMove[] } | null;
   share_group_state: { why: string | null; note: string | null } | null;

@@ -12,7 +12,9 @@ ANONYMOUS = {"authorizer.class.name": acls.AUTHORIZER, "super.users": "User:admi
 
 
 def nodes_at_risk(node):
-    return sorted(p["node"] for p in ask(node, "status")["node_problems"] if p["kind"] == "config_risk")
+    risks = [p for p in ask(node, "status")["node_problems"] if p["kind"] == "config_risk"]
+    assert not any(p["needs_attention"] for p in risks)
+    return sorted(p["node"] for p in risks)
 
 
 def test_each_open_node_is_named(fluxmq):

@@ -22,7 +22,8 @@ def dropped(t, group):
 
 def findings(t):
     done = t.run("status", "--json")
-    found = [p["text"] for p in json.loads(done.stdout)["node_problems"] if p["kind"] == "dropped_records"]
+    found = [p["text"] for p in json.loads(done.stdout)["node_problems"]
+             if p["kind"] == "dropped_records" and p["needs_attention"]]
     assert done.returncode == 1 or not found
     return found
 
