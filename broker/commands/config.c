@@ -88,7 +88,9 @@ static bool select_keys(struct cli *cli, struct configs_target target, const jso
 
         if (row == NULL) {
             if (!configs_is_misspelt(cli->admin, target.kind, rows, key))
-                admin_fail(cli->admin, EXIT_FINDING, "%s lists no key %.*s; --all shows its keys",
+                admin_fail(cli->admin, EXIT_FINDING,
+                           "%s lists no key %.*s: the key is not set, or does not exist; --all "
+                           "shows the listed keys",
                            configs_target_text(cli->admin, target), STR_ARG(key));
             return false;
         }

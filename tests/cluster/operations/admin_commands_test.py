@@ -53,6 +53,7 @@ def topics(t):
     t.refuses(1, "did you mean log.retention.ms?", "config", "set", "log.retension.ms=1")
     t.refuses(1, "use its default log.retention.ms", "config", "set", "--cluster", "retention.ms=1")
     t.refuses(1, "the live brokers are 1", "config", "describe", "--broker", "7")
+    t.refuses(1, "the key is not set", "config", "describe", "--broker", "1", "allow.everyone.if.no.acl.found")
 
     t.out("topic", "create", "doomed", "-c", "min.compaction.lag.ms=5000")
     for risky in ("unclean.leader.election.enable=TRUE", "min.compaction.lag.ms=4999", "delete.retention.ms=1"):
