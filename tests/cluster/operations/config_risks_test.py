@@ -33,6 +33,15 @@ def test_each_open_node_is_named(fluxmq):
         assert nodes_at_risk(c.nodes[1]) == [2, 2, 3]
 
 
+def test_super_users_that_differ(fluxmq):
+    with Cluster(3, ANONYMOUS, fluxmq=fluxmq, workers=1) as c:
+        c.start()
+        assert c.stop(3) == 0
+        c.nodes[3].properties["super.users"] = "User:admin"
+        c.nodes[3].start()
+        status_says(c.nodes[1], 1, "compare their super.users")
+
+
 def test_voters_that_were_added_to_the_files_alone(fluxmq):
     with Cluster(3, fluxmq=fluxmq, workers=1) as c:
         first = c.nodes[1]
