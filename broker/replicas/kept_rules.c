@@ -83,9 +83,8 @@ void kept_rules_follow_retention(struct node *n, const struct image *before,
 int64_t kept_rules_high_watermark(struct node *n, const struct image *i,
                                   const struct uuid *topic_id, int32_t partition)
 {
-    /* KP4: the next review erases a purged entry, whatever file.delete.delay.ms says. */
     if (kept_table_topic(image_kept(i), topic_id) == NULL)
-        return deleted_topics_has(&image_kept(i)->purged, topic_id) ? 0 : -1;
+        return -1;
 
     struct replica *r = replica_manager_find(n->replicas, topic_id, partition);
     struct replica_view v = {.high_watermark = 0};

@@ -25,6 +25,8 @@ enum order_kind {
     ORDER_REMAKE
 };
 
+enum { NOT_KEPT = -1, PURGED = -2 };
+
 struct order {
     struct text_node by_name;
     struct heap_node by_sequence;
@@ -39,7 +41,7 @@ struct order {
         int remake_index;
     };
     struct log *doomed;          /* a reference, or NULL */
-    int64_t kept_high_watermark; /* -1: its records are deleted */
+    int64_t kept_high_watermark; /* or NOT_KEPT, or PURGED */
     char name[];                 /* "N TOPIC" */
 };
 
@@ -155,6 +157,8 @@ static void carry_out(struct log_orders *o, struct order *x)
         create(o->node, x);
     else if (x->kept_high_watermark >= 0)
         log_manager_keep_deleted(o->node->logs, x->doomed, x->kept_high_watermark);
+    else if (x->kept_high_watermark == PURGED)
+        log_manager_purge(o->node->logs, x->doomed);
     else
         log_manager_delete(o->node->logs, x->doomed);
     if (x->doomed != NULL)
@@ -384,7 +388,12 @@ void log_orders_remake(struct log_orders *o, struct log_order_origin origin,
 
 void log_orders_delete(struct log_orders *o, struct log_order_origin origin, struct log *l)
 {
-    log_orders_keep(o, origin, l, -1);
+    log_orders_keep(o, origin, l, NOT_KEPT);
+}
+
+void log_orders_purge(struct log_orders *o, struct log_order_origin origin, struct log *l)
+{
+    log_orders_keep(o, origin, l, PURGED);
 }
 
 void log_orders_keep(struct log_orders *o, struct log_order_origin origin, struct log *l,

@@ -47,6 +47,8 @@ bool log_orders_is_open(struct log_orders *o, struct str topic, int32_t partitio
 void log_orders_create(struct log_orders *o, struct log_order_origin origin, const struct image *i,
                        const struct log_identity *id, const struct log_config *config);
 void log_orders_delete(struct log_orders *o, struct log_order_origin origin, struct log *l);
+/* As a deletion, but without file.delete.delay.ms. */
+void log_orders_purge(struct log_orders *o, struct log_order_origin origin, struct log *l);
 /* As a deletion, but the records are kept for a restore. */
 void log_orders_keep(struct log_orders *o, struct log_order_origin origin, struct log *l,
                      int64_t high_watermark);

@@ -241,6 +241,8 @@ static void drop_partition(struct node *n, const struct transition *x, const str
             log_manager_keep_as_stray(n->logs, l);
         else if (kept_high_watermark >= 0)
             log_orders_keep(n->transitions->log_orders, origin_of(x), l, kept_high_watermark);
+        else if (deleted_topics_has(&image_kept(x->after)->purged, topic_id))
+            log_orders_purge(n->transitions->log_orders, origin_of(x), l); /* KP4 */
         else
             log_orders_delete(n->transitions->log_orders, origin_of(x), l);
         log_unref(l);

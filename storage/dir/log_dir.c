@@ -739,6 +739,11 @@ void log_manager_delete(struct log_manager *m, struct log *l)
     remove_log(m, l, FATE_DELETED, 0);
 }
 
+void log_manager_purge(struct log_manager *m, struct log *l)
+{
+    remove_log(m, l, FATE_DELETED_NOW, 0);
+}
+
 void log_manager_keep_as_stray(struct log_manager *m, struct log *l)
 {
     remove_log(m, l, FATE_STRAY, 0);

@@ -13,6 +13,8 @@
 
 /* [pool] As log_manager_delete(), but the directory becomes an entry of a kept topic. */
 void log_manager_keep_deleted(struct log_manager *m, struct log *l, int64_t high_watermark);
+/* [pool] As log_manager_delete(), but without file.delete.delay.ms. */
+void log_manager_purge(struct log_manager *m, struct log *l);
 /* It rises whenever a kept entry is added or changed, and the entries are then due for a review. */
 uint64_t log_manager_kept_changes(const struct log_manager *m);
 /* The size of the kept entries on the directory's file system, which appends can have at any time.

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.faults.small_disk_test import STORAGE_ERROR, volume
+from tests.cluster.faults.small_disk_test import STORAGE_ERROR, take_all_space, volume
 from tests.cluster.links.commands_test import login
 from tests.cluster.links.go_back_test import begin, end, values
 from tests.cluster.operations.tool import Tool, numbered
@@ -408,6 +408,25 @@ def test_kept_topics_give_way(fluxmq):
         assert STORAGE_ERROR not in errors, "the records fit only without the deleted topic"
         assert c.nodes[2].metric("fluxmq_salvage_evicted_total") == 0
         assert b"a full disk may have needed its space" in t.out("topic", "restore", "old", "--dry-run")
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("purges", [True, False])
+def test_a_deletion_frees_a_disk_without_a_free_byte(fluxmq, purges):
+    """No manifest can be written. Most partitions are empty."""
+    with volume("tmpfs") as small, Cluster(1, fluxmq=fluxmq) as c:
+        node = c.add(2)
+        node.properties["metadata.log.dir"], node.log_dirs = node.log_dirs[0], [f"{small}/data"]
+        c.start()
+        t = Tool(fluxmq, c.nodes[1].bootstrap)
+        c.create("old", replicas=[[2]] * 500, configs={"file.delete.delay.ms": "86400000"})
+        t.out("produce", "old", given=large(1, 300))
+        take_all_space(small)
+        t.out("topic", "delete", "old", "--yes", *["--purge"] * purges)
+        if purges:
+            patiently(lambda: not list(Path(small).glob("data/old-*")), pause=0.1, what="the files are gone")
+        c.create("new", replicas=[[2]])
+        t.out("produce", "new", given=large(1, 10))
 
 
 def test_a_topic_that_the_metadata_has_lost(single, tmp_path):
