@@ -75,6 +75,7 @@ def test_a_consumer_gets_warm_records_while_a_cold_read_hangs(disk_cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.alone  # The producer must reach its rate.
 def test_status_names_a_follower_that_cannot_catch_up(disk_cluster, fs):
     """The leader writes 60 % of its disk's bandwidth, so it cannot also read more than that."""
     c = disk_cluster(2, metadata_dir=True)

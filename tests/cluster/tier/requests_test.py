@@ -15,6 +15,7 @@ GIB = 1 << 30
 
 
 @pytest.mark.slow
+@pytest.mark.alone  # A task stores a manifest after TIER_TASK_SLICE_NS, so a slower upload takes more requests.
 def test_requests_for_one_gib(tiered: TieredCluster, record_property: Callable[[str, str], None]) -> None:
     def take_counts() -> Counter[str]:
         counts = Counter(call.operation for call in tiered.store.calls)
