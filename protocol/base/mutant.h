@@ -40,7 +40,7 @@
     X(26, "n=3", "the high watermark moves while the ISR is too small")                            \
     X(126, "n=3", "below the min ISR, a new leader commits all that it has")                       \
     X(27, "n=3,w=5,f=800000", "a proposal admits who has restarted since then")                    \
-    X(28, "n=1", "a duplicate is acknowledged before its original is safe")                        \
+    X(28, "n=3", "a duplicate is acknowledged before its original is safe")                        \
     X(29, "n=3,w=8d,f=300013,m=1", "the ELR is kept when the min ISR changes")                     \
     X(30, "n=3,w=d,f=5", "the boot id alone says that no page cache was lost")                     \
     X(31, "n=3,w=2001,f=180010", "a deposed coordinator tells committed offsets")                  \
