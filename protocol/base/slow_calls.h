@@ -22,29 +22,42 @@
 struct slow_calls {
     _Atomic uint64_t ended_ns, took_ns; /* of the last one that counted */
     _Atomic uint64_t count;
-    _Atomic uint64_t unbroken_ns; /* of those since the last fast sync */
+    _Atomic uint64_t unbroken_ns; /* how long any slow call has run since the last fast sync */
+    _Atomic uint64_t covered_ns;  /* `unbroken_ns` accounts for the time until then */
 };
+
+static inline void slow_calls_add_time(struct slow_calls *s, uint64_t began_ns, uint64_t ended_ns)
+{
+    uint64_t covered_ns = atomic_load(&s->covered_ns);
+
+    if (ended_ns <= covered_ns ||
+        !atomic_compare_exchange_strong(&s->covered_ns, &covered_ns, ended_ns))
+        return;
+    if (began_ns > covered_ns + SLOW_CALL_MEMORY_NS)
+        atomic_store(&s->unbroken_ns, 0);
+    atomic_fetch_add(&s->unbroken_ns, ended_ns - (began_ns > covered_ns ? began_ns : covered_ns));
+}
 
 static inline void slow_calls_note(struct slow_calls *s, uint64_t began_ns, uint64_t ended_ns,
                                    bool is_sync)
 {
     if (ended_ns < began_ns + SLOW_CALL_NS) {
-        if (is_sync && atomic_load(&s->unbroken_ns) != 0)
+        if (is_sync) {
             atomic_store(&s->unbroken_ns, 0);
+            atomic_store(&s->covered_ns, ended_ns);
+        }
         return;
     }
+    slow_calls_add_time(s, began_ns, ended_ns);
 
     uint64_t last_ns = atomic_load(&s->ended_ns);
 
     if (began_ns < last_ns || !atomic_compare_exchange_strong(&s->ended_ns, &last_ns, ended_ns))
         return;
-    if (began_ns > last_ns + SLOW_CALL_MEMORY_NS) {
+    if (began_ns > last_ns + SLOW_CALL_MEMORY_NS)
         atomic_store(&s->count, 0);
-        atomic_store(&s->unbroken_ns, 0);
-    }
     atomic_store(&s->took_ns, ended_ns - began_ns);
     atomic_fetch_add(&s->count, 1);
-    atomic_fetch_add(&s->unbroken_ns, ended_ns - began_ns);
 }
 
 /* Returns how long the last slow call took, if it was recent and not the only one. Otherwise 0. */
