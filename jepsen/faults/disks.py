@@ -119,6 +119,9 @@ def failing(aim: Aim) -> Fault:
         yield Probe(in_force, "ext4 met an error, and a write " + ("failed" if in_force else "still succeeded"))
     else:
         yield intercept(aim, f"{how} {errno.EIO}", f"each {how} fails with EIO")
+        # The probe topic has one replica, so its return would be an unclean election, which alerts for 15 minutes.
+        if others := [i for i in nodes.ids if i not in aim.victims]:
+            nodes.delete_topic(others[0], nodes.last_probe_topic)
     nodes.kill_all(aim.victims)
     end_interception(aim)
     for machine in machines if how == "file system" else ():

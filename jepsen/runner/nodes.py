@@ -218,12 +218,18 @@ class Nodes(Cluster):
     def create_probe_topic(self, leaders: Collection[int], configs: Mapping[str, str]) -> str:
         """Tries to create a topic with one partition on each of these nodes. Recovery deletes it."""
         self.probe_count += 1
-        name = f"jepsen-probe-{self.probe_count}"
+        name = self.last_probe_topic
         topic = wire.Topic(name, configs=dict(configs), replicas=[[i] for i in leaders])
         self.ask_once(self.ids[0], lambda c: wire.create_topics(c, [topic]), timeout_s=30)
-        self.chores.append(("a topic could be deleted", lambda: self.ask_once(
-            self.ids[0], lambda c: wire.delete_topics(c, [name])[name]) in (0, 3)))  # or it does not exist
+        self.chores.append(("a topic could be deleted", lambda: self.delete_topic(self.ids[0], name)))
         return name
+
+    @property
+    def last_probe_topic(self) -> str:
+        return f"jepsen-probe-{self.probe_count}"
+
+    def delete_topic(self, by: int, name: str) -> bool:
+        return self.ask_once(by, lambda c: wire.delete_topics(c, [name])[name]) in (0, 3)  # or it does not exist
 
     def note_exit(self, i: int, code: int | None) -> None:
         """A death by a signal counts as a crash under every fault."""
