@@ -174,7 +174,7 @@
     X(424, "n=1,w=1,f=1,s=1000,b=101", "a claim takes over a higher start offset")                 \
     X(425, "n=1,w=1,f=1,s=1000,b=101", "a claim drops the records below a raised start offset")    \
     X(426, "n=1,w=1,f=1,s=1000,b=101", "a claim does not pause the cleanup")                       \
-    X(427, "d=2,b=3", "a claim leaves groups behind the records that it replaces")                 \
+    X(427, "d=3,n=1,o=5281f,b=3", "a claim leaves groups behind the records that it replaces")     \
     X(428, "d=3,n=1,o=5281f,b=3", "a claim ignores the epochs that the backup does not know")      \
     X(429, "n=3,w=1,e=10000", "a replica that has missed a purge keeps the records")               \
     X(430, "n=1,w=5,f=1,b=409", "a sweep deletes what a borrower needs")                           \
