@@ -18,6 +18,8 @@ from jepsen.workloads.usage import LifeUsage, SteadyUsage
 from jepsen.workloads.visits import Visitor
 
 STEADY, RESTARTED = (1, 2), "3"
+# By default, deleted topics are kept until there are 2,000. That takes most of a run, and looks like a leak.
+SETTINGS = {"log.retention.check.interval.ms": 1000, "log.deleted.retention.ms": 30000}
 # A log opens its two index files with its 512th index entry. At the default interval, the producers' slow logs would do
 # that after an hour, which looks like a leak.
 STEADY_SETTINGS = {**visits.PROPERTIES, "log.index.interval.bytes": 0}
@@ -31,7 +33,7 @@ def leak_connection(cluster: Any, n: int) -> None:
 def plans(options: argparse.Namespace) -> list[Plan]:
     duration_s, every_s = 60 * options.minutes, options.every
     turns = range(1, math.ceil(duration_s / every_s) + 1)
-    settings = {"log.retention.check.interval.ms": 1000} | ({"workers": options.workers} if options.workers else {})
+    settings = SETTINGS | ({"workers": options.workers} if options.workers else {})
     actors: list[Actor] = [Producers(options), Visitor(visits.visit_bulk, 0.05),
                            Visitor(visits.visit_topic, 0.5, repeats=True)]
     if options.steady:
@@ -45,9 +47,10 @@ def plans(options: argparse.Namespace) -> list[Plan]:
         watch_s = every_s / 3  # The open files peak when the bulk topic rolls its segments, about every 12 s.
         script = [Step("stop", str((k - 1) % 3 + 1), at_s=k * every_s - watch_s) for k in turns]
         # A life has one sample. If segments stayed until their idle files close, it would depend on the write rate.
-        actors = [visits.PastTopics(), visits.SharedTopics(bulk_retention_mib=1.5), *actors,
-                  LifeUsage(watch_s, options.settled)]
-    return [scripted.plan("soak", options, script, actors, settings)]
+        actors = [visits.SharedTopics(bulk_retention_mib=1.5), *actors, LifeUsage(watch_s, options.settled)]
+        # The Raft files grow until the next snapshot, so a sample must span several snapshots.
+        actors.append(Visitor(visits.visit_offsets, 0.1))
+    return [scripted.plan("soak", options, script, [visits.PastTopics(), *actors], settings)]
 
 
 def main() -> int:

@@ -5,6 +5,7 @@ import os
 import time
 from collections.abc import Sequence
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 from jepsen.checker.leveling import Usage
@@ -62,9 +63,12 @@ class LifeUsage(Actor):
     def before_fault(self, step: Step) -> None:
         i, second, end = int(step.target), round(step.at_s + self.watch_s, 3), time.monotonic() + self.watch_s
         node = self.context.cluster.nodes[i]
-        peaks = measure(node)
+        samples = [measure(node)]
         while time.monotonic() < end:
             time.sleep(0.5)
-            peaks = {name: max(value, peaks[name]) for name, value in measure(node).items()}
+            samples.append(measure(node))
+        peaks = {name: max(s[name] for s in samples) for name in samples[0]}
+        # Around a snapshot, the Raft log has one more segment for a moment, which only some lives would sample.
+        peaks["raft-mb"] = median(s["raft-mb"] for s in samples)
         self.recorder.observe("usage", node=i, second=second, **peaks)
         show(i, second, peaks)

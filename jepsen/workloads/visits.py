@@ -103,6 +103,13 @@ def require(error: int, what: str) -> None:
         raise wire.KafkaError(error, what)
 
 
+def visit_offsets(cluster: Any, n: int) -> None:
+    """A consumer replaces its offsets, with so much metadata that the voters take a snapshot every few seconds."""
+    coordinator = cluster.ask(lambda conn: group_wire.find_coordinator(conn, BULK))
+    with cluster.nodes[coordinator].connect(timeout=5) as conn:
+        group_wire.commit(conn, BULK, {(BULK, p): n for p in range(BULK_PARTITIONS)}, metadata="m" * 4000)
+
+
 def visit_group(cluster: Any, n: int) -> None:
     """A new group forms, commits and is deleted."""
     group = f"group-{n}"
