@@ -176,6 +176,7 @@ static enum share_fetch_outcome follow_plan(struct request *r, struct share_item
         .bytes_max = f->bytes_max - f->bytes,
         .at_least_one = f->bytes == 0,
         .accepts_cold = f->load_count >= LOADS_BEFORE_COLD_SEND,
+        .needs_record = item->delivery == NULL,
     };
     enum share_fetch_outcome outcome = SHARE_FETCH_MORE;
     struct share_read read;
@@ -223,7 +224,10 @@ enum share_fetch_outcome share_fetch_acquire(struct request *r, struct share_ite
     enum err e = share_item_open(r, item);
     enum share_fetch_outcome outcome = e == ERR_NONE ? SHARE_FETCH_MORE : fail(item, e);
 
-    for (int i = 0; i < STEPS_MAX && outcome == SHARE_FETCH_MORE && f->records_left > 0; i++)
+    for (int i = 0; i < STEPS_MAX && outcome == SHARE_FETCH_MORE && f->records_left > 0; i++) {
         outcome = step(r, item);
+        if (item->delivery == NULL && worker_turn_is_long(r->worker))
+            break; /* each such step may decompress a batch */
+    }
     return outcome;
 }

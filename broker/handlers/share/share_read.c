@@ -8,6 +8,8 @@
 /* The log checks that a whole read is in memory, and lists all its aborted transactions. A member
  * takes only a few batches, so it reads in steps of this size. */
 #define STEP_BYTES ((size_t)256 << 10)
+/* A worker looks into a compacted batch only up to this size, stored and decompressed. */
+#define INSPECTED_BYTES_MAX ((size_t)2 << 20)
 
 static enum err read_log(const struct share_plan *plan, size_t bytes_max, bool need_aborted,
                          struct replica_read_result *out)
@@ -51,6 +53,52 @@ static enum err read_header(const struct iobuf *view, struct batch_reader *reade
     return batch_reader_next(reader, false, out, &why);
 }
 
+/* Returns the offset of the first record from `offset` on in the first batch of `view`, or else the
+ * batch's end. If the batch cannot be read now, it returns `offset`, so that nothing is skipped. */
+static int64_t next_record_offset(const struct iobuf *view, size_t size, int64_t offset)
+{
+    uint8_t *copy = NULL;
+    struct record_batch b;
+    struct record r;
+
+    if (size > INSPECTED_BYTES_MAX)
+        return offset;
+    if (view->file != NULL) {
+        copy = xmalloc(size);
+        if (!file_resident(view->file, view->file_offset, size) ||
+            file_read(view->file, view->file_offset, copy, size, &size) != ERR_NONE)
+            size = 0;
+    }
+    if (record_batch_parse(copy != NULL ? copy : view->ptr, size, &b) == ERR_NONE &&
+        record_batch_crc_ok(&b)) {
+        enum err e =
+            record_batch_find_timestamp(&b, INT64_MIN, offset, NULL, INSPECTED_BYTES_MAX, &r);
+
+        if (e == ERR_NONE)
+            offset = r.offset;
+        else if (e == ERR_NOT_FOUND)
+            offset = record_batch_last_offset(&b) + 1;
+    }
+    free(copy);
+    return offset;
+}
+
+/* librdkafka does not acknowledge a delivery that has only removed offsets. So a batch with gaps is
+ * listed only if the read begins with a record. Otherwise the read ends, and may set `gap_end`. */
+static bool ends_before(struct share_read *read, const struct record_batch *b, int64_t offset)
+{
+    if (b->record_count > b->last_offset_delta)
+        return false;
+    if (read->count > 0)
+        return read->batches[0].is_skipped || read->batches[0].first_offset > offset;
+
+    const struct iobuf *view = ioqueue_at(&read->result.data.data, 0)->buf;
+    int64_t next = next_record_offset(view, (size_t)b->size_bytes, offset);
+
+    read->gap_end = next > offset ? next : 0;
+    return next > offset;
+}
+
 static enum err list_batches(struct share_read *read, int64_t offset,
                              const struct share_read_limits *limits)
 {
@@ -82,7 +130,7 @@ static enum err list_batches(struct share_read *read, int64_t offset,
         if (!batch.is_skipped) {
             bytes += (size_t)b.size_bytes;
             read->is_full = bytes > limits->bytes_max && (records > 0 || !limits->at_least_one);
-            if (read->is_full)
+            if (read->is_full || (limits->needs_record && ends_before(read, &b, offset)))
                 break;
             records += batch.last_offset - MAX(batch.first_offset, offset) + 1;
         }

@@ -1,6 +1,7 @@
 /* broker/handlers/share/share_read.h -- reads the batches that a member may acquire next.
  *
- * Only the batches' headers are read. Their records stay in the log, and go out as a Fetch's do.
+ * Only the batches' headers are read, and the offsets in a compacted batch that begins a delivery.
+ * The records stay in the log, and go out as a Fetch's do.
  * Tiered batches are copied, so that a slow connection keeps nothing in the cache.
  *
  * Thread: any. Nothing here waits for the disk.
@@ -20,11 +21,12 @@ struct share_read_limits {
     size_t bytes_max;  /* of the batches that are not skipped */
     bool at_least_one; /* the first such batch may exceed `bytes_max` (KIP-74) */
     bool accepts_cold; /* only the headers must be in memory */
+    bool needs_record; /* the response has no record of the partition yet */
 };
 
 struct share_read {
     struct replica_read_result result;
-    int64_t gap_end; /* if it is not 0, the log has no batch from the plan's offset up to it */
+    int64_t gap_end; /* if it is not 0, the log has no record from the plan's offset up to it */
     bool is_full;    /* the next batch would exceed `bytes_max` */
     int32_t count;
     struct share_batch batches[SHARE_READ_BATCHES_MAX];

@@ -1,10 +1,13 @@
-"""The scenarios of the client matrix for share groups. tests/cluster/README.md has the rules C23 to C28."""
+"""The scenarios of the client matrix for share groups. tests/cluster/README.md has the rules C23 to C29."""
 
 import time
 from collections import namedtuple
 
 from tests.cluster.clients.driver import ClientError
 from tests.cluster.clients.scenarios import must
+from tests.cluster.share import offsets
+from tests.support.harness import keyed
+from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import share
 
@@ -16,7 +19,8 @@ DELIVERY_LIMIT = 3
 PROPERTIES = {"group.share.min.record.lock.duration.ms": SHORT_LOCK_MS,
               "group.share.max.record.lock.duration.ms": LONG_LOCK_MS,
               "group.share.delivery.count.limit": DELIVERY_LIMIT, "auto.leader.rebalance.enable": "false",
-              "group.share.min.heartbeat.interval.ms": 500, "group.share.heartbeat.interval.ms": 500}
+              "group.share.min.heartbeat.interval.ms": 500, "group.share.heartbeat.interval.ms": 500,
+              **keyed.EAGER_BROKER}
 
 Delivery = namedtuple("Delivery", "partition offset value count")
 
@@ -161,6 +165,21 @@ def renewal(c, cluster, lock_ms=SHORT_LOCK_MS):
     q.close()
 
 
+def compacted(c, cluster):
+    """Only offset 1 is unfinished, and the cleaner removes its record from the batch."""
+    q = Queue(c, cluster, "compacted")
+    batch = wire.encode_batch([(key, b"job", ()) for key in (b"a", b"b", b"b")])
+    cluster.ask(lambda conn: wire.produce(conn, q.name, 0, batch))
+    with share.Consumer(cluster, q.name, q.name) as other:
+        must(other.acknowledge(other.take(3)[::2]) == {0}, "C29: an acknowledgement failed")
+    cluster.ask(lambda conn: wire.set_topic_configs(conn, q.name, keyed.EAGER_TOPIC))
+    patiently(lambda: len(cluster.ask(lambda conn: keyed.read_log(conn, q.name))) == 2, pause=0.1, what="compaction")
+    q.open()
+    while offsets.describe(cluster, q.name) != {(q.name, 0): (3, 0)}:
+        must(not q.poll(), "C29: a finished record came again")
+    q.close()
+
+
 def failover(c, cluster):
     """The leader dies while the member holds a record, and after it has finished records on both sides of that one."""
     q = Queue(c, cluster, "failover")
@@ -185,4 +204,4 @@ def failover(c, cluster):
 
 
 SCENARIOS = {"implicit": implicit, "explicit": explicit, "abandoned": abandoned, "record limit": record_limit,
-             "renewal": renewal}
+             "renewal": renewal, "compacted": compacted}

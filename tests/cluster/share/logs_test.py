@@ -135,6 +135,19 @@ def released_records_that_were_compacted_away_are_finished(q):
     patiently(lambda: q.progress() == (9, 0), what="no lag")
 
 
+@scenarios.add(like_kafka=False, topic=keyed.EAGER_TOPIC)
+def a_delivery_begins_with_a_record_that_compaction_has_kept(q):
+    for codec in (wire.NONE, wire.GZIP):
+        keys = (b"hot", b"a%d" % codec, b"hot", b"hot", b"b%d" % codec, b"hot")
+        wire.produce(q.conn, q.name, 0, wire.encode_batch([(key, b"v", ()) for key in keys], compression=codec))
+        write_keys(q, b"hot")
+    kept = [1, 4, 8, 11, 13]
+    patiently(lambda: [r[0] for r in keyed.read_log(q.conn, q.name)] == kept, pause=0.1, what="compaction")
+    member = q.member()
+    for offset in kept:
+        assert member.take(MaxRecords=1, **RECORD_LIMIT).acquired == [(offset, offset, 1)]
+
+
 def test_logs(options):
     scenarios.run(options, keyed.EAGER_BROKER)
 
