@@ -58,7 +58,7 @@
     X(62, "n=3,e=208", "a restored copy leaves the original's brokers unfenced")                   \
     X(63, "n=3,w=47,f=1000001,e=200",                                                              \
       "a restored copy forgets the original when it has registered")                               \
-    X(64, "n=3", "a follower's unsynced records count with flush.messages=1")                      \
+    X(64, "n=3,w=1,f=280404,s=30000", "a follower's unsynced records count with flush.messages=1") \
     X(165, "n=3,w=5,f=180011,m=1", "a replica that is joining the ISR does not count")             \
     X(70, "n=3,w=20000,f=1,s=5000", "the removal offset goes by the ISR alone")                    \
     X(72, "n=3,w=20000,f=1,s=5000", "a log that ends below the removal offset is kept")            \
