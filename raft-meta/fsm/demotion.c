@@ -161,6 +161,7 @@ static enum err set_health(struct fsm_step *s, const MetaSetDirectoryHealth__Ite
         return ERR_NONE;
     h.since_ms = image_time_ms(s->after);
     h.relapses = count_relapses(was, h.since_ms);
+    CHECK(old->health != NULL || old->health_count == 0);
     b.health = xcalloc((size_t)old->health_count + 1, sizeof *b.health);
     for (int32_t k = 0; k < old->health_count; k++)
         b.health[k] = old->health[k];

@@ -300,7 +300,7 @@ void kept_admin_restore(struct kept_call *c)
                          COMMAND_PARTITIONS_MAX);
     } else {
         s.state = kept != NULL ? kept_call_state(c, kept) : NULL;
-        s.is_whole_topic = kept != NULL && !c->in.is_range;
+        s.is_whole_topic = s.state != NULL && !c->in.is_range;
         if (kept != NULL)
             s.gone_ms =
                 cluster_time_now_ms(&c->request->home->images.time, request_now_ns(c->request)) -
