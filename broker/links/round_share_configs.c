@@ -163,7 +163,9 @@ void round_copy_share_configs(struct link_round *r)
     struct str *groups = ROUND_ARRAY(&r->scratch, struct str, c->group_count);
     int32_t count = 0;
 
-    for (const struct source_group *g = c->groups; g < c->groups + c->group_count; g++) {
+    for (int32_t i = 0; i < c->group_count; i++) {
+        const struct source_group *g = &c->groups[i];
+
         if (g->is_share && !link_copies_shares(r->image))
             round_report_note(
                 r->report, &r->report->view.share_groups_not_copied, g->id,
