@@ -33,7 +33,6 @@
     X(SEQUENCE_AFTER_LOSS, PASSES, "P5: a gap or a refusal after a permitted loss")                \
     X(TRIMMED, SKIPS, "P5, H48i, TS3: records may have been deleted")                              \
     X(UNDER_FAULTS, SKIPS, "H48e, A1, KP1, TS8: a fault is active or recent")                      \
-    X(FAILING_DISK, PASSES, "H48g: an empty Fetch from a failing disk")                            \
     X(SLOW_READ, SKIPS, "H48g: a Fetch may give up on a slow disk")                                \
     X(SLOW_DISKS, PASSES, "A2, A3: met only with the bound for slow disks")                        \
     X(SLOW_ELECTION, PASSES, "A6: the fence waited for the quorum's election")                     \

@@ -1078,8 +1078,7 @@ void oracle_read_nothing(struct oracle *o, const struct oracle_mark *m, int topi
     if (!tells(o, m, topic, partition) || !same_life(o, m, topic, partition))
         return;
     sim_checked(o->sim, "H48g");
-    if (fetch_offset < m->acked_end &&
-        !excused(o->sim, EXCUSE_FAILING_DISK, o->disk_failing[m->node]))
+    if (fetch_offset < m->acked_end)
         sim_violation(o->sim, "H48g",
                       "%s-%d: a fetch from %lld found nothing, though the high watermark was %lld",
                       topic_at(o, topic)->name, partition, (long long)fetch_offset,
