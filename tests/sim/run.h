@@ -348,6 +348,7 @@ struct run {
     bool stopping;                     /* clients finish */
     bool shutting_down;                /* the nodes are being stopped for good */
     bool disks_are_slow;
+    uint64_t producer_pause_ns; /* if it is above the plan's, it replaces that */
     int clients_running;
     uint64_t clients_mask; /* bit i: number i after the first still runs */
     int next_client, next_transactional_id;

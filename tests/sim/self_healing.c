@@ -169,6 +169,8 @@ static void lose_one(struct run *r)
 /* The last two of five nodes are no majority, whether or not they vote. */
 static void lose_two(struct run *r)
 {
+    /* Producers can use most of a disk's rate, and a follower catches up only with the rest. */
+    r->producer_pause_ns = SIM_MS(200);
     faults_take_down_by(r->faults, 4, FAULT_KILL);
     faults_take_down_by(r->faults, 5, FAULT_KILL);
     give_time(r);
@@ -176,6 +178,7 @@ static void lose_two(struct run *r)
     faults_bring_back(r->faults, 5);
     await_healed(r, 0);
     outage_await_recovery(r, sim_now(r->sim));
+    r->producer_pause_ns = 0;
 }
 
 static uint64_t voter_ids(struct run *r)

@@ -641,7 +641,7 @@ static void produce(struct client *c, bool idempotent)
     while (!c->run->stopping) {
         turn(p);
         if (client_chance(c, 0.5))
-            client_pause(c, c->run->plan.think_ns);
+            client_pause(c, MAX(c->run->plan.think_ns, c->run->producer_pause_ns));
     }
     while (p->flight_count > 0)
         receive_one(p);
