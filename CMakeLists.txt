@@ -352,7 +352,7 @@ if(FLUXMQ_TESTS)
     target_link_libraries(fluxmq_raft_sim PRIVATE fluxmq_warnings fluxmq_raft_meta)
     add_test(NAME sim.raft COMMAND fluxmq_raft_sim 1 500)
     # Seeds that once failed. Their runs change with the simulation, so unit tests guard the rarest rules.
-    foreach(seed 19812 49645 134941 147015 147194 156152 150886 7640)
+    foreach(seed 19812 49645 134941 147015 147194 156152 150886 7640 17989467037144 270103989993)
         add_test(NAME sim.raft.${seed} COMMAND fluxmq_raft_sim ${seed} 1)
     endforeach()
     set_tests_properties(sim.raft PROPERTIES TIMEOUT 300)

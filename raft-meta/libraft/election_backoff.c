@@ -19,11 +19,12 @@ void election_backoff_init(struct election_backoff *b, uint32_t configured_ms)
     *b = (struct election_backoff){.configured_ms = configured_ms, .timeout_ms = configured_ms};
 }
 
-void election_backoff_on_term(struct election_backoff *b)
+void election_backoff_on_term(struct election_backoff *b, uint64_t now_ms)
 {
-    if (b->electing) /* E2, E4 */
+    if (b->electing && now_ms >= b->term_began_ms + b->timeout_ms) /* E2, E4 */
         raise_timeout(b, 2 * (uint64_t)b->timeout_ms,
                       b->heard ? BACKOFF_MAX_FACTOR : BACKOFF_UNHEARD_FACTOR);
+    b->term_began_ms = now_ms;
     b->electing = true;
     b->heard = false;
     b->store_ms = 0;

@@ -6,7 +6,8 @@
  *
  *  E1  While a leader is established, the timeout is the configured one. The first election after
  *      a failure therefore begins as early on a slow disk as on a fast one.
- *  E2  Each term that ends without an established leader doubles the timeout.
+ *  E2  If a term has lasted for the timeout without an established leader, its end doubles the
+ *      timeout. A term that another voter ends sooner does not show that the timeout is too short.
  *  E3  The timeout is at least twice the time that this voter took to store its term and vote,
  *      because the other voters probably have the same kind of disk.
  *  E4  The timeout exceeds BACKOFF_UNHEARD_FACTOR times the configured one only while other voters
@@ -26,6 +27,7 @@
 
 struct election_backoff {
     uint32_t configured_ms, timeout_ms;
+    uint64_t term_began_ms;
     uint64_t store_ms; /* what storing the current term and its vote has taken */
     bool electing;     /* the current term has no established leader yet */
     bool heard;        /* another voter has voted or asked for a vote since the last doubling */
@@ -33,7 +35,7 @@ struct election_backoff {
 
 void election_backoff_init(struct election_backoff *b, uint32_t configured_ms);
 /* This voter enters a new term. */
-void election_backoff_on_term(struct election_backoff *b);
+void election_backoff_on_term(struct election_backoff *b, uint64_t now_ms);
 /* This voter has stored its term or its vote. */
 void election_backoff_on_stored(struct election_backoff *b, uint64_t took_ms);
 /* Another voter has asked for a vote or has responded to such a request. Pre-votes do not count,

@@ -1621,7 +1621,7 @@ static int guard_set_term(struct raft_io *io, raft_term term)
                              : vote_store_set_term(g->votes, term);
     if (rv != 0)
         fail(g, "set_term", rv);
-    election_backoff_on_term(&g->backoff);
+    election_backoff_on_term(&g->backoff, g->inner->time(g->inner));
     apply_backoff(g);
     return 0;
 }
