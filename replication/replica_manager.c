@@ -466,6 +466,13 @@ static void add_epochs_of_report(const struct log *log, const struct partition_s
     int32_t epoch;
 
     view->last_epoch = end > start ? log_leader_epoch_at(log, end - 1) : -1;
+    /* The new leader's markers for the bucket's transactions prove nothing of earlier epochs. */
+    if (view->last_epoch == s->leader_epoch) {
+        int64_t own_start;
+
+        log_epoch_end_offset(log, s->leader_epoch - 1, &epoch, &own_start);
+        view->last_epoch = own_start > start ? log_leader_epoch_at(log, own_start - 1) : -1;
+    }
     log_epoch_end_offset(log, s->first_lost_epoch - 1, &epoch, &base_end);
     view->base_end_offset = epoch < 0 ? end : MIN(MAX(base_end, start), end);
 }
