@@ -37,8 +37,9 @@ static const char *const NOT_RESTORED[] = {
 struct restore {
     enum tier_moment moment;
     enum tier_tenure tenure;
-    const struct tier_topic *user; /* of the folder; NULL: none */
-    struct tier_choice *choices;   /* of each item */
+    const struct tier_topic *user;  /* of the folder; NULL: none */
+    const struct tier_table *tiers; /* from which the choices were made */
+    struct tier_choice *choices;    /* of each item */
     int32_t choice_count;
     const struct tier_choice *newest;
     struct tier_manifest manifest; /* of `newest` */
@@ -392,6 +393,45 @@ static void on_chosen(struct tier_call *c)
     }
 }
 
+static bool has_lost_all(const struct tier_choice *x)
+{
+    return x->state.generation == 0 && x->lack_count > 0;
+}
+
+/* TS12: the state machine refuses a swept manifest, but it cannot judge a partition without one. */
+static void check_sweeps(struct tier_call *c)
+{
+    const struct restore *s = c->state;
+
+    for (const struct tier_choice *x = s->choices; x < s->choices + s->choice_count; x++) {
+        const int32_t partition = x->chain.place.partition;
+
+        if (has_lost_all(x) &&
+            tier_table_swept_generation(image_tiers(c->image), &c->in.folder, partition) >
+                tier_table_swept_generation(s->tiers, &c->in.folder, partition)) {
+            tier_call_refuse(c, ERR_FENCED_STATE_EPOCH,
+                             "The manifests of partition %d expired while they were read. Try "
+                             "again. If this goes on, set log.cleanup.paused=true first.",
+                             partition);
+            return;
+        }
+    }
+    on_chosen(c);
+}
+
+static void on_manifests_read(struct tier_call *c)
+{
+    const struct restore *s = c->state;
+
+    for (int32_t n = 0; n < s->choice_count; n++) {
+        if (has_lost_all(&s->choices[n])) {
+            tier_call_barrier(c, check_sweeps);
+            return;
+        }
+    }
+    on_chosen(c);
+}
+
 static void choose_manifests(struct tier_call *c, struct tier_item *t)
 {
     const struct restore *s = c->state;
@@ -426,10 +466,11 @@ static void choose_all(struct tier_call *c)
     tier_call_new_items(c, count);
     s->choices = xcalloc((size_t)count + 1, sizeof *s->choices);
     s->choice_count = count;
+    s->tiers = image_tiers(c->image);
     for (int32_t n = 0; n < count; n++)
         c->items[n].place =
             (struct tier_place){c->in.folder, s->user != NULL ? n : c->single.partitions.v[n]};
-    tier_call_run_all(c, TIER_CALL_JOBS_MAX, choose_manifests, on_chosen);
+    tier_call_run_all(c, TIER_CALL_JOBS_MAX, choose_manifests, on_manifests_read);
 }
 
 static void free_partitions(void *item)
