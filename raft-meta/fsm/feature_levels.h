@@ -192,4 +192,16 @@
 /* A damaged replica is repaired while its node runs (docs/internals/repair.md). */
 #define REPAIR_LEVEL 20
 
+/* ---- level 21 ---- */
+
+/* A full directory is demoted (raft-meta/fsm/demotion.h). */
+#define FULL_DIRECTORY_LEVEL 21
+/* A demotion never leaves one electable replica while another is caught up. */
+#define SECOND_REPLICA_LEVEL 21
+/* Healing replaces a replica by its time out of sync, and a broker that returns is on probation
+ * (raft-meta/fsm/healing.h). */
+#define PROBATION_LEVEL 21
+/* Empty topics push no kept topic out, and a kept topic has its size and its replication factor. */
+#define KEPT_SIZES_LEVEL 21
+
 #endif

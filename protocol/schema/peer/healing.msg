@@ -28,3 +28,7 @@ data PeerHealing 0 flexible 0+
     Throttles     []Throttle  0+
         NodeId          int32  0+
         BytesPerSecond  int64  0+
+    # Release 0.4.0 sends none of these.
+    UnrepairedReplicas  int32  0+  tag 0    # are due for a replacement, and get none
+    UnrelievedBrokers   int32  0+  tag 1    # need relief, and get none
+    NarrowPartitions    int32  0+  tag 2    # could be in more racks, if those had space

@@ -10,6 +10,9 @@ data PeerLoad 0 flexible 0+
         UsableBytes  int64  0+                   # what records may still take there, above the reserve
         IsFailed     bool   0+
         IsCordoned   bool   0+
+        # Parts of UsableBytes (protocol/base/space_account.h). Release 0.4.0 sends neither.
+        LastCopyBytes    int64  0+  tag 0
+        DisposableBytes  int64  0+  tag 1
     Topics  []PeerLoadTopic  0+
         TopicId  uuid  0+
         Replicas  []PeerLoadReplica  0+

@@ -58,6 +58,11 @@ data PeerLogDirState 0 flexible 0+
     ArrivingReplicas  int32      0+  tag 3          # that are moving here from the node's other directories
     ArrivingBytes     int64      0+  tag 4          # their size
     CopiedBytes       int64      0+  tag 5
+    # The account of its file system (protocol/base/space_account.h). Release 0.4.0 sends none.
+    CapacityBytes     int64      0+  tag 6
+    LastCopyBytes     int64      0+  tag 7
+    DisposableBytes   int64      0+  tag 8
+    FreeBytes         int64      0+  tag 9
 
 # Beside a partition in OffsetForLeaderEpoch: a follower asks what a piece of the log is, and
 # CurrentLeaderEpoch is the epoch in which it is in sync (replication/scrub.h).
