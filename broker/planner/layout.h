@@ -20,6 +20,8 @@ struct layout_node {
     struct uuid voter_id; /* the directory id under which it votes */
     bool cordoned;        /* none of its log directories takes new replicas */
     bool gone;            /* it has been down for so long that plan_heal() replaces its replicas */
+    bool on_probation;    /* it has not yet shown that it stays up, so it gets no sole copy */
+    bool avoided;         /* a copy to it has just failed, so plan_heal() gives it no replicas */
 
     int64_t capacity_bytes;    /* of its working disks; 0: unknown */
     int64_t free_bytes;        /* for new replicas; -1: unknown, as are the sizes of its replicas */
