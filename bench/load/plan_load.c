@@ -38,14 +38,14 @@ static void make_nodes(const struct shape *s, struct layout *l)
     for (int32_t n = 0; n < l->node_count; n++) {
         int64_t capacity = (n % 4 == 0 ? 8 : 4) * GIB * (s->partitions / s->brokers + 1);
 
-        l->nodes[n] = (struct layout_node){.id = n,
-                                           .rack = {&"abc"[n % FACTOR], 1},
-                                           .broker = true,
-                                           .registered = true,
-                                           .up = n >= s->gone,
-                                           .gone = n < s->gone,
-                                           .capacity_bytes = capacity,
-                                           .free_bytes = capacity};
+        l->nodes[n] =
+            (struct layout_node){.id = n,
+                                 .rack = {&"abc"[n % FACTOR], 1},
+                                 .broker = true,
+                                 .registered = true,
+                                 .up = n >= s->gone,
+                                 .gone = n < s->gone,
+                                 .space = {.capacity_bytes = capacity, .free_bytes = capacity}};
     }
 }
 
@@ -61,7 +61,7 @@ static void place(struct shape *s, struct layout *l, struct layout_partition *p)
             continue;
         p->replicas.v[p->replicas.n++] = n->id;
         p->leader = p->leader < 0 && n->up ? n->id : p->leader;
-        n->free_bytes -= MIN(p->bytes, n->free_bytes);
+        n->space.free_bytes -= MIN(p->bytes, n->space.free_bytes);
         n->write_rate += p->write_rate;
     }
     p->isr = p->replicas;

@@ -1,5 +1,6 @@
 #include "broker/healing/pace.h"
 
+#include "broker/planner/headroom.h"
 #include "protocol/base/directory_vitals.h"
 
 #define URGENT_FACTOR 8
@@ -34,7 +35,8 @@ bool pace_admits(const struct healing_survey *s, const struct healing_move *m)
             return false;
         /* HL6: they may all arrive on one disk. */
         if (pace_intake(s, node, false).bytes_left + m->partition->copy_bytes >
-            s->layout.nodes[node].replica_bytes_max)
+            headroom_of_disk(&s->layout.nodes[node].roomiest,
+                             layout_is_under_min_isr(&s->layout, m->partition), false))
             return false;
     }
     return s->move_count < (is_urgent ? HEALING_MOVES_MAX : HEALING_MOVES_MAX / 2);

@@ -104,7 +104,7 @@ static void note_node(struct healing_round *r, const struct healing_survey *s, i
     else if (n->up && s->disk_wait_ms[node] < 0)
         note(r, arena_printf(&r->arena,
                              "balancing waits, because node %d has not reported its load", n->id));
-    else if (n->up && n->free_bytes < 0)
+    else if (n->up && !n->cordoned && !space_is_known(&n->space))
         note(r,
              arena_printf(&r->arena,
                           "balancing waits, because the free space of node %d is unknown", n->id));
@@ -125,6 +125,21 @@ static void note_node(struct healing_round *r, const struct healing_survey *s, i
                              n->id, n->id));
 }
 
+static void note_narrow(struct healing_round *r, const struct layout *l,
+                        const struct plan_finding *f)
+{
+    r->report.narrow_partitions = f->count;
+    if (f->count == 0)
+        return;
+
+    const struct layout_node *n = &l->nodes[layout_find(l, f->node)];
+
+    note(r, arena_printf(&r->arena,
+                         "%d partition%s in too few racks, until the rack of node %d can take more "
+                         "replicas; add a broker or disk space there",
+                         f->count, f->count == 1 ? " stays" : "s stay", n->id));
+}
+
 void healing_report_obstacles(struct healing_round *r, const struct healing_survey *s,
                               const struct plan *plan)
 {
@@ -138,6 +153,7 @@ void healing_report_obstacles(struct healing_round *r, const struct healing_surv
                              "the disks of node %d are filling, and no replica can leave them; add "
                              "a broker, unpin a topic or free some space",
                              plan->findings[PLAN_DISK_FILLS].node));
+    note_narrow(r, &s->layout, &plan->findings[PLAN_NARROW]);
     if (s->waiting_count > 0)
         note(
             r,

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/planner/headroom.h"
 #include "broker/planner/loads.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/demotion.h"
@@ -9,9 +10,6 @@
 #include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/transport/peer_frame.h"
-
-#define MARGIN_SHARE     40
-#define MARGIN_BYTES_MAX ((int64_t)512 << 20)
 
 void *healing_array(struct healing_round *r, int64_t count, size_t size)
 {
@@ -53,8 +51,7 @@ static struct layout_node node_of(const struct healing_round *r, int32_t id)
         .up = b != NULL && !b->fenced && !b->in_controlled_shutdown,
         .maintenance = maintenance_has(maintenance_nodes(r->image), id) && !MUTANT(503),
         .demoted = directory_state_of(b, &(struct uuid){{0}}) != DIRECTORY_HEALTHY,
-        .gone = healing_broker_is_gone(r->image, id, r->now_ms, r->settings.broker_timeout_ms),
-        .free_bytes = -1};
+        .gone = healing_broker_is_gone(r->image, id, r->now_ms, r->settings.broker_timeout_ms)};
 }
 
 static void add_node(const struct healing_round *r, struct layout *l, int32_t id)
@@ -211,12 +208,6 @@ static const struct peer_load_peer_load_replica *find_replica(const struct peer_
     return NULL;
 }
 
-/* A move begins with two margins and is cancelled below one, so it does not start again at once. */
-static int64_t margin_bytes(const struct peer_load_peer_load_dir *dir)
-{
-    return MIN(dir->total_bytes / MARGIN_SHARE, MARGIN_BYTES_MAX);
-}
-
 /* HL6 for each disk of the broker. It needs the sizes from all other loads. */
 static void read_arrivals(struct healing_survey *s, const struct peer_load *load)
 {
@@ -233,24 +224,17 @@ static void read_arrivals(struct healing_survey *s, const struct peer_load *load
             continue;
 
         const struct peer_load_peer_load_dir *dir = &load->dirs.v[copy->dir];
+        struct space_account disk = loads_account(dir);
         int64_t left = MAX(m->partition->copy_bytes - copy->local_bytes, (int64_t)0);
 
         m->copied_bytes += copy->local_bytes;
-        if (dir->total_bytes > 0 &&
-            arriving[dir->file_system] + left + margin_bytes(dir) > dir->usable_bytes)
+        if (space_is_known(&disk) &&
+            arriving[dir->file_system] + left >
+                headroom_of_disk(&disk, layout_is_under_min_isr(&s->layout, m->partition), true))
             m->lacks_space = true;
         else
             arriving[dir->file_system] += left;
     }
-    /* The broker puts a new replica on the disk with the most space (LO3). */
-    n->replica_bytes_max = 0;
-    for (const struct peer_load_peer_load_dir *dir = load->dirs.v;
-         dir != NULL && dir < load->dirs.v + load->dirs.n; dir++)
-        if (!dir->is_failed && !dir->is_cordoned)
-            n->replica_bytes_max =
-                MAX(n->replica_bytes_max, dir->usable_bytes - 2 * margin_bytes(dir));
-    if (n->replica_bytes_max == 0)
-        n->replica_bytes_max = 1; /* 0 would mean that it is unknown */
 }
 
 static void read_loads(struct healing_round *r, struct healing_survey *s)
@@ -304,8 +288,8 @@ struct healing_survey *healing_survey_new(struct healing_round *r, struct healin
         s->disk_wait_ms[n] = -1;
     read_loads(r, s);
     for (int32_t n = 0; MUTANT(504) && n < l->node_count; n++)
-        l->nodes[n].free_bytes = l->nodes[n].capacity_bytes = l->nodes[n].replica_bytes_max =
-            LOADS_BYTES_MAX;
+        l->nodes[n].space = l->nodes[n].roomiest = (struct space_account){
+            .capacity_bytes = LOADS_BYTES_MAX, .free_bytes = LOADS_BYTES_MAX};
     /* HL6: without its leader's load, the size of a partition is unknown. */
     for (struct layout_partition *p = l->partitions; p < l->partitions + l->partition_count; p++)
         p->frozen = p->frozen || (p->leader >= 0 && s->disk_wait_ms[layout_find(l, p->leader)] < 0);

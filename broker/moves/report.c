@@ -31,12 +31,27 @@ static const char *name_partitions(struct admin *a, const struct plan *plan,
                         : first.ptr;
 }
 
+static struct str explain_no_space(struct admin *a, const struct plan *plan, int32_t node)
+{
+    const struct layout_node *n = &plan->layout->nodes[node];
+    char needed[UNITS_TEXT_SIZE], size[UNITS_TEXT_SIZE];
+    struct str text =
+        admin_printf(a, "node %d would get %s, but has only %s free; add space or a broker", n->id,
+                     units_format_bytes(plan->nodes[node].bytes_in, needed),
+                     units_format_bytes(space_for_copies(&n->space), size));
+
+    if (n->space.last_copy_bytes == 0)
+        return text;
+    return admin_printf(a,
+                        "%s, or free the %s that deletions and salvage entries keep there, with "
+                        "`fluxmq topic purge` or `fluxmq salvage drop`",
+                        text.ptr, units_format_bytes(n->space.last_copy_bytes, size));
+}
+
 static struct str explain(struct admin *a, const struct plan *plan, enum plan_problem problem)
 {
     const struct plan_finding *f = &plan->findings[problem];
     const char *partitions = name_partitions(a, plan, f);
-    char needed[UNITS_TEXT_SIZE], free_space[UNITS_TEXT_SIZE];
-    int32_t node = layout_find(plan->layout, f->node);
 
     switch (problem) {
     case PLAN_TOO_FEW_NODES:
@@ -63,9 +78,7 @@ static struct str explain(struct admin *a, const struct plan *plan, enum plan_pr
                             "`fluxmq node maintenance %d --end`",
                             f->node, partitions, f->node);
     case PLAN_NO_SPACE:
-        return admin_printf(a, "node %d would get %s, but has only %s free; add space or a broker",
-                            f->node, units_format_bytes(plan->nodes[node].bytes_in, needed),
-                            units_format_bytes(plan->layout->nodes[node].free_bytes, free_space));
+        return explain_no_space(a, plan, layout_find(plan->layout, f->node));
     case PLAN_LAST_VOTER:
         return STR_LIT("the quorum would have no voter left; make another node a voter first with "
                        "`fluxmq quorum add-voter`");
@@ -228,13 +241,16 @@ static json_t *percent_of(int64_t bytes, int64_t capacity)
 
 static void add_load(json_t *row, const struct layout_node *n, const struct plan_node *sum)
 {
-    json_object_set_new(row, "capacity_bytes",
-                        json_of_count(n->capacity_bytes > 0 ? n->capacity_bytes : -1));
-    json_object_set_new(row, "free_bytes", json_of_count(n->free_bytes));
+    bool is_known = space_is_known(&n->space);
+    int64_t capacity = is_known ? n->space.capacity_bytes : -1;
+
+    json_object_set_new(row, "capacity_bytes", json_of_count(capacity));
+    json_object_set_new(row, "free_bytes",
+                        json_of_count(is_known ? space_for_copies(&n->space) : -1));
     json_object_set_new(row, "size_bytes", json_of_count(sum->bytes_before));
     json_object_set_new(row, "size_after_bytes", json_of_count(sum->bytes_after));
-    json_object_set_new(row, "disk_percent", percent_of(sum->bytes_before, n->capacity_bytes));
-    json_object_set_new(row, "disk_percent_after", percent_of(sum->bytes_after, n->capacity_bytes));
+    json_object_set_new(row, "disk_percent", percent_of(sum->bytes_before, capacity));
+    json_object_set_new(row, "disk_percent_after", percent_of(sum->bytes_after, capacity));
     json_object_set_new(row, "traffic_bytes", json_of_count(sum->traffic_before));
     json_object_set_new(row, "traffic_after_bytes", json_of_count(sum->traffic_after));
 }

@@ -34,7 +34,7 @@ static struct layout_node *node_with_id(struct admin *a, struct layout *l, int32
     }
     for (at = l->node_count++; at > 0 && l->nodes[at - 1].id > id; at--)
         l->nodes[at] = l->nodes[at - 1];
-    l->nodes[at] = (struct layout_node){.id = id, .rack = STR_NULL, .free_bytes = -1};
+    l->nodes[at] = (struct layout_node){.id = id, .rack = STR_NULL};
     return &l->nodes[at];
 }
 
@@ -370,10 +370,10 @@ static void take_space(struct layout_node *n, const struct describe_log_dirs_res
         while (r->results.v[first].total_bytes != total ||
                r->results.v[first].usable_bytes != usable)
             first++;
-        if (usable < 0 || first < d)
+        if (usable < 0 || total <= 0 || first < d)
             continue;
-        n->free_bytes = MAX(n->free_bytes, (int64_t)0) + MIN(usable, LOADS_BYTES_MAX);
-        n->capacity_bytes += total > 0 ? MIN(total, LOADS_BYTES_MAX) : 0;
+        n->space.free_bytes += MIN(usable, LOADS_BYTES_MAX);
+        n->space.capacity_bytes += MIN(total, LOADS_BYTES_MAX);
     }
 }
 
@@ -404,7 +404,7 @@ static bool ask_broker(struct admin *a, struct survey *s, struct loads *loads,
 
     if (r == NULL || !ask_load(a, loads, n->id, &has_load))
         return false;
-    if (n->free_bytes < 0)
+    if (!space_is_known(&n->space))
         take_space(n, r);
     for (int32_t d = 0; d < r->results.n; d++)
         if (!take_sizes(a, s, has_load, &r->results.v[d]))

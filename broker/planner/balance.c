@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
+
 /* A partition is heavy from the first part of the mean weight, and light up to the second. So all
  * light partitions together weigh less than any band, and noise does not make a light one heavy. */
 #define HEAVY_PART 16
@@ -135,13 +137,19 @@ static void init_space(struct balance *b)
         b->headroom[n].node = &l->nodes[n];
         b->headroom[n].horizon_seconds =
             l->horizon_seconds > 0 ? l->horizon_seconds : LAYOUT_HORIZON_SECONDS;
-        b->capacity[n] = (double)l->nodes[n].capacity_bytes;
+        b->capacity[n] = (double)l->nodes[n].space.capacity_bytes;
         sum += b->capacity[n];
         known += b->capacity[n] > 0;
     }
     for (int32_t n = 0; n < l->node_count; n++)
         if (b->capacity[n] <= 0)
             b->capacity[n] = known > 0 ? sum / known : 1;
+}
+
+static void count_held(struct headroom *h, const struct layout_partition *p, int32_t change)
+{
+    h->held_bytes += change * p->bytes;
+    h->growth_rate += change * layout_growth_rate(p);
 }
 
 static void count_running_move(struct balance *b, const struct layout_partition *p)
@@ -193,9 +201,13 @@ void balance_init(struct balance *b, const struct layout *l)
             CHECK(node >= 0);
             b->slots[s] = (struct balance_slot){.partition = p, .node = node, .may_lead = true};
             count_slot(b, s, 1);
+            count_held(&b->headroom[node], &l->partitions[p], 1);
         }
         count_running_move(b, &l->partitions[p]);
     }
+    b->runway = RUNWAY_LONGEST;
+    for (int32_t n = 0; n < l->node_count; n++)
+        b->runway = headroom_runway(&b->headroom[n], b->runway);
     tally_set_limits(&b->replicas, l, l->floor_bytes > 0 ? l->floor_bytes : LAYOUT_FLOOR_BYTES);
     tally_set_limits(&b->leaders, l, l->floor_rate > 0 ? l->floor_rate : LAYOUT_FLOOR_RATE);
 }
@@ -235,6 +247,7 @@ static void count_space(struct balance *b, int32_t slot, int32_t change)
     if (!layout_holds(p->replicas, h->node->id)) {
         h->arriving_bytes += change * p->bytes;
         h->arriving_rate += change * p->write_rate;
+        count_held(h, p, change);
     } else if (!layout_holds(p->lost, h->node->id)) {
         h->leaving_bytes -= change * p->bytes;
     }
@@ -282,11 +295,37 @@ int32_t balance_neighbours(const struct balance *b, int32_t slot, int32_t node)
     return count;
 }
 
+/* ---- targets ---- */
+
+int64_t balance_room(const struct balance *b, const struct layout_partition *p, int32_t node)
+{
+    const struct headroom *h = &b->headroom[node];
+    bool replaces = b->reason == MOVE_FOR_GONE_BROKER || b->reason == MOVE_FOR_LOST_REPLICA;
+    bool is_needed = replaces && p != NULL && layout_is_under_min_isr(b->layout, p);
+    const struct layout_partition idle = {0};
+
+    p = p != NULL ? p : &idle;
+    if (!b->is_unattended || is_needed || (replaces && MUTANT(660)))
+        return headroom_safely(h, p);
+    return headroom_for_runway(
+        h, p, replaces || b->reason == MOVE_FOR_RACKS ? RUNWAY_OF_REPAIR : b->runway);
+}
+
 bool balance_fits(const struct balance *b, int32_t partition, int32_t node)
 {
     const struct layout_partition *p = &b->layout->partitions[partition];
 
-    return p->bytes <= headroom_safely(&b->headroom[node], p->write_rate);
+    return p->bytes <= balance_room(b, p, node);
+}
+
+bool balance_risks_sole_copy(const struct balance *b, int32_t slot, int32_t node)
+{
+    int32_t p = b->slots[slot].partition;
+
+    for (int32_t s = b->first[p]; s < b->first[p + 1]; s++)
+        if (!b->layout->nodes[s == slot ? node : b->slots[s].node].on_probation)
+            return false;
+    return true;
 }
 
 static bool is_emptier(const struct balance *b, int32_t partition, int32_t x, int32_t y)
@@ -314,41 +353,61 @@ static bool is_emptier(const struct balance *b, int32_t partition, int32_t x, in
     return of_topic != 0 ? of_topic > 0 : of_all > 0;
 }
 
-enum squeeze { SQUEEZE_NONE, SQUEEZE_TIGHT, SQUEEZE_UNSAFE, SQUEEZE_OVERFULL, SQUEEZES };
+enum squeeze { SQUEEZE_NONE, SQUEEZE_TIGHT, SQUEEZE_FILLING, SQUEEZE_UNSAFE, SQUEEZE_OVERFULL };
 
 static enum squeeze squeeze_on(const struct balance *b, int32_t partition, int32_t node)
 {
-    int64_t bytes = b->layout->partitions[partition].bytes;
+    const struct layout_partition *p = &b->layout->partitions[partition];
+    const struct headroom *h = &b->headroom[node];
 
-    if (bytes <= headroom_amply(&b->headroom[node]))
-        return SQUEEZE_NONE;
-    if (balance_fits(b, partition, node))
-        return SQUEEZE_TIGHT;
-    return bytes <= headroom_at_most(&b->headroom[node]) ? SQUEEZE_UNSAFE : SQUEEZE_OVERFULL;
+    if (p->bytes <= headroom_for_runway(h, p, RUNWAY_OF_REPAIR))
+        return p->bytes <= headroom_amply(h) ? SQUEEZE_NONE : SQUEEZE_TIGHT;
+    if (p->bytes <= headroom_safely(h, p))
+        return SQUEEZE_FILLING;
+    return p->bytes <= headroom_at_most(h) ? SQUEEZE_UNSAFE : SQUEEZE_OVERFULL;
+}
+
+/* A disk that would be filling outranks the racks, and the racks outrank a disk that is tight. */
+static int64_t cost_of(enum squeeze squeeze, int32_t neighbours)
+{
+    return (squeeze >= SQUEEZE_FILLING ? (int64_t)squeeze << 32 : squeeze) +
+           2 * (int64_t)neighbours;
 }
 
 int32_t balance_best_node(const struct balance *b, int32_t slot)
 {
-    int32_t p = b->slots[slot].partition, best = -1, lowest = INT32_MAX;
+    int32_t p = b->slots[slot].partition, best = -1;
+    int64_t lowest = INT64_MAX;
 
     for (int32_t n = 0; n < b->layout->node_count; n++) {
-        int32_t cost = SQUEEZES * balance_neighbours(b, slot, n);
+        int32_t neighbours = balance_neighbours(b, slot, n);
 
-        if (cost > lowest || !balance_takes_replicas(b, n) || balance_slot_on(b, p, n) >= 0 ||
+        if (cost_of(SQUEEZE_NONE, neighbours) > lowest || !balance_takes_replicas(b, n) ||
+            balance_slot_on(b, p, n) >= 0 ||
             layout_holds(b->layout->partitions[p].lost, b->layout->nodes[n].id))
             continue;
 
         enum squeeze squeeze = squeeze_on(b, p, n);
+        int64_t cost = cost_of(squeeze, neighbours);
 
-        if (b->is_unattended && squeeze >= SQUEEZE_UNSAFE)
+        if (b->is_unattended && squeeze >= SQUEEZE_FILLING && !balance_fits(b, p, n))
             continue;
-        cost += (int32_t)squeeze;
         if (cost < lowest || (cost == lowest && is_emptier(b, p, n, best))) {
             best = n;
             lowest = cost;
         }
     }
     return best;
+}
+
+/* HR2: relief may have narrowed the spread, so the target must be far from needing relief. */
+static bool may_spread_to(const struct balance *b, int32_t slot, int32_t node)
+{
+    const struct headroom *to = &b->headroom[node], *from = &b->headroom[b->slots[slot].node];
+    int64_t bytes = b->layout->partitions[b->slots[slot].partition].bytes;
+
+    return !balance_risks_sole_copy(b, slot, node) &&
+           bytes <= (b->is_unattended ? headroom_amply(to) : headroom_for_evening(to, from));
 }
 
 /* Moves one replica out of the partition's fullest rack. False: that would not help. */
@@ -368,7 +427,7 @@ static bool spread_once(struct balance *b, int32_t p)
 
     int32_t node = worst >= 0 ? balance_best_node(b, worst) : -1;
 
-    if (node < 0 || balance_neighbours(b, worst, node) >= most)
+    if (node < 0 || balance_neighbours(b, worst, node) >= most || !may_spread_to(b, worst, node))
         return false;
     balance_assign(b, worst, node);
     return true;

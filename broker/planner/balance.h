@@ -5,7 +5,7 @@
  *
  *   - No node is twice in a partition, and no partition's replication factor changes.
  *   - Only open slots change their node, and only open partitions change their first replica.
- *   - Evening out never spreads a partition less evenly over the racks.
+ *   - A partition is spread less evenly over the racks only for lack of space.
  *   - The same layout always gives the same result.
  *
  * Pure. Ownership: borrows the layout.
@@ -59,6 +59,7 @@ struct balance {
     /* The plan is the controller's. A change then closes its partition, so that the first steps of
      * the plan are also its first decisions. */
     bool is_unattended;
+    struct runway runway;           /* the shortest that a running broker had (HR3) */
     enum move_reason reason;        /* of the next changes */
     struct balance_change *changes; /* by partition */
     int64_t change_count;
@@ -88,18 +89,22 @@ int32_t balance_topic_count(const struct balance *b, const struct balance_tally 
 int32_t balance_slot_on(const struct balance *b, int32_t partition, int32_t node);
 /* How many other replicas of the slot's partition are in the rack of `node`. */
 int32_t balance_neighbours(const struct balance *b, int32_t slot, int32_t node);
-/* Whether the node has space for a replica of the partition, and for a margin. */
+/* The size of the largest replica that the node may get for the present reason. `p` gives its
+ * rates, and is NULL for an idle replica of a partition that has its min ISR. */
+int64_t balance_room(const struct balance *b, const struct layout_partition *p, int32_t node);
 bool balance_fits(const struct balance *b, int32_t partition, int32_t node);
+/* PH5: whether the move would leave the slot's partition only on nodes that are on probation. */
+bool balance_risks_sole_copy(const struct balance *b, int32_t slot, int32_t node);
 
-/* The node that the slot should go to if it must leave its node: in the rack that has the fewest
- * replicas of the partition, the emptiest node that has space. A command may get a node without
- * space, so that its plan says what is missing. -1: no node can take it. */
+/* The node that the slot should go to if it must leave its node. Of the nodes that have space, it
+ * is the emptiest one in the rack that has the fewest replicas of the partition. A command may get
+ * a node without space, so that its plan says what is missing. -1: no node can take it. */
 int32_t balance_best_node(const struct balance *b, int32_t slot);
 void balance_assign(struct balance *b, int32_t slot, int32_t node);
 /* Moves a slot within its partition. The others keep their order. */
 void balance_reorder(struct balance *b, int32_t from_slot, int32_t to_slot);
 
-/* Spreads each partition over the racks as evenly as the receiving nodes allow. */
+/* Spreads each partition over the racks as evenly as the receiving nodes and their space allow. */
 void balance_racks(struct balance *b);
 
 #endif

@@ -46,6 +46,7 @@ enum way { WAY_UNTRIED, WAY_OPEN, WAY_BLOCKED };
 struct evening {
     struct balance *b;
     bool leaders;
+    bool narrows; /* a relief may spread a partition over fewer racks */
     const struct balance_tally *tally;
     const struct bands *bands;
     double mean_level;  /* of the nodes that have or take something */
@@ -197,7 +198,7 @@ static bool offer_relief(const struct evening *e, struct offer *o)
 
     o->least = (double)e->tally->heavy_min;
     o->most = (double)headroom_for_relief(&e->b->headroom[o->to], from) - space_swing(e, o) / 2;
-    o->ideal = (double)headroom_shortfall_bytes(from);
+    o->ideal = (double)headroom_shortfall_bytes(from, e->narrows);
     return o->ideal > 0;
 }
 
@@ -227,14 +228,15 @@ static bool offer_count(const struct evening *e, struct offer *o)
 static bool make_offer(const struct evening *e, struct offer *o)
 {
     const struct balance *b = e->b;
+    bool relieves = b->reason == MOVE_FOR_FULL_DISK;
 
-    if (b->reason == MOVE_FOR_FULL_DISK)
-        return offer_relief(e, o) && o->least <= o->most;
-    if (!(b->reason == MOVE_FOR_COUNTS ? offer_count(e, o) : offer_weight(e, o)))
-        return false;
-    if (!e->leaders && headroom_safely(&b->headroom[o->to], 0) < 0)
+    if (!(relieves                       ? offer_relief(e, o)
+          : b->reason == MOVE_FOR_COUNTS ? offer_count(e, o)
+                                         : offer_weight(e, o)))
         return false;
     if (!e->leaders)
+        o->most = MIN(o->most, (double)balance_room(b, NULL, o->to));
+    if (!e->leaders && !relieves)
         o->most =
             MIN(o->most, (double)headroom_for_evening(&b->headroom[o->to], &b->headroom[o->from]) -
                              space_swing(e, o));
@@ -243,9 +245,12 @@ static bool make_offer(const struct evening *e, struct offer *o)
 
 /* ---- which partition moves ---- */
 
-static bool keeps_racks(const struct balance *b, int32_t slot, int32_t to)
+static bool keeps_racks(const struct evening *e, int32_t slot, int32_t to)
 {
-    return balance_neighbours(b, slot, to) <= balance_neighbours(b, slot, b->slots[slot].node);
+    const struct balance *b = e->b;
+
+    return e->narrows ||
+           balance_neighbours(b, slot, to) <= balance_neighbours(b, slot, b->slots[slot].node);
 }
 
 /* Often no replica can leave its rack. This finds that out once for all nodes of another rack. */
@@ -257,7 +262,7 @@ static bool reaches_rack(struct evening *e, int32_t from, int32_t to)
         &e->rack_ways[(size_t)from * (size_t)b->layout->node_count + (size_t)b->rack[to]];
 
     for (int32_t i = 0; i < pile->count && *way == WAY_UNTRIED; i++)
-        if (is_open(e, pile->items[i].slot) && keeps_racks(b, pile->items[i].slot, to))
+        if (is_open(e, pile->items[i].slot) && keeps_racks(e, pile->items[i].slot, to))
             *way = WAY_OPEN;
     if (*way == WAY_UNTRIED)
         *way = WAY_BLOCKED;
@@ -273,7 +278,8 @@ static bool can_move(const struct evening *e, int32_t slot, int32_t to)
         return false;
     if (e->leaders)
         return there >= 0 && b->slots[there].may_lead;
-    return there < 0 && keeps_racks(b, slot, to) && balance_fits(b, p, to);
+    return there < 0 && keeps_racks(e, slot, to) && balance_fits(b, p, to) &&
+           !balance_risks_sole_copy(b, slot, to);
 }
 
 /* A higher grade wins, and within a grade the higher value. Grade 0 must not move. */
@@ -545,6 +551,8 @@ void evening_relieve(struct balance *b)
     struct evening e;
 
     evening_init(&e, b, false);
+    run_pass(&e, MOVE_FOR_FULL_DISK);
+    e.narrows = true;
     run_pass(&e, MOVE_FOR_FULL_DISK);
     evening_deinit(&e);
 }

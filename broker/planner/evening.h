@@ -15,7 +15,8 @@
 
 #include "broker/planner/balance.h"
 
-/* Moves replicas off the nodes whose disks are about to fill. */
+/* Moves replicas off the nodes whose disks are about to fill. If that is not enough
+ * within the racks, it spreads partitions over fewer racks. */
 void evening_relieve(struct balance *b);
 /* Moves replicas until the disks are about equally full, and then evens out the counts. */
 void evening_replicas(struct balance *b);

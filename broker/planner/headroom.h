@@ -1,7 +1,14 @@
 /* broker/planner/headroom.h -- which replicas a node's disks have space for, during a plan.
  *
+ * The node's account (protocol/base/space_account.h) describes its disks now. This file adds the
+ * moves that are running or planned, and the growth of the logs.
+ *
  * HR1  Space that a move will free is never given away, so any subset of a plan's moves fits.
  * HR2  A move that only evens out cannot reverse one that has relieved a disk.
+ * HR3  If the controller moves a replica for relief or for balance, the target keeps at least the
+ *      shortest runway that any broker had. So the move brings no full disk and no eviction nearer.
+ * HR4  If the controller restores a lost replica or the spread over racks, all replicas of the
+ *      target can still grow by a third. A partition below its min ISR is the exception.
  *
  * A *share* is a fraction of the node's capacity.
  *
@@ -17,21 +24,48 @@ struct headroom {
     int64_t horizon_seconds;
     /* These include the moves that are running. */
     int64_t arriving_bytes, arriving_rate, leaving_bytes;
+    /* Of the replicas that the node has or gets. A planned move does not lower them (HR1). */
+    int64_t held_bytes, growth_rate;
 };
 
-/* The share that is free when all moves have ended. It is 1 if the space is unknown. */
-double headroom_share(const struct headroom *h);
-/* How many more bytes must leave so that the disks are not about to fill, or 0. */
-int64_t headroom_shortfall_bytes(const struct headroom *h);
+/* How much growth a node's disks can take. Nothing says how the logs will grow, so there are two
+ * estimates, and a move must satisfy both. */
+struct runway {
+    double seconds; /* if each log keeps its present rate of growth */
+    double growth;  /* if all logs grow by the same fraction of their size */
+};
 
-/* These return the size of the largest replica that the node can take. A negative result means that
- * it can take none. */
+/* A longer runway counts as this one, because so far ahead no estimate holds. */
+#define RUNWAY_LONGEST   ((struct runway){.seconds = 86400, .growth = 4})
+#define RUNWAY_OF_REPAIR ((struct runway){.growth = 1.0 / 3}) /* HR4 */
+
+/* These three describe the disks when all moves have ended. Last copies count as free in them,
+ * because clients can write there. */
+
+/* The share that is free. It is 1 if the space is unknown. */
+double headroom_share(const struct headroom *h);
+/* How many more bytes must leave so that the disks are not about to fill, or 0. With `is_strict`,
+ * the writes to logs that retention or compaction keeps small do not count. */
+int64_t headroom_shortfall_bytes(const struct headroom *h, bool is_strict);
+/* The shorter of `limit` and the node's runway, by each estimate. */
+struct runway headroom_runway(const struct headroom *h, struct runway limit);
+
+/* The others return the size of the largest replica that the node can take without evicting a last
+ * copy (SA1). A negative result means that it can take none. `p` gives that replica's rates. */
+
 int64_t headroom_at_most(const struct headroom *h);
-/* It leaves a margin, and space for the writes of its replicas and for `write_rate` more. */
-int64_t headroom_safely(const struct headroom *h, int64_t write_rate);
+/* It leaves a margin, and some space for writes. */
+int64_t headroom_safely(const struct headroom *h, const struct layout_partition *p);
+/* The node needs no relief afterwards (SA2), and keeps this runway. */
+int64_t headroom_for_runway(const struct headroom *h, const struct layout_partition *p,
+                            struct runway least);
 /* It leaves so much that no write rate makes the node need relief. */
 int64_t headroom_amply(const struct headroom *h);
 int64_t headroom_for_relief(const struct headroom *h, const struct headroom *from);
 int64_t headroom_for_evening(const struct headroom *h, const struct headroom *from);
+
+/* The bytes that the controller's moves may still bring to one file system. A running move gets a
+ * margin more, so that a move that was cancelled for space does not begin again at once. */
+int64_t headroom_of_disk(const struct space_account *disk, bool is_under_min_isr, bool is_running);
 
 #endif

@@ -6,6 +6,7 @@
 #ifndef FLUXMQ_BROKER_PLANNER_LAYOUT_H
 #define FLUXMQ_BROKER_PLANNER_LAYOUT_H
 
+#include "protocol/base/space_account.h"
 #include "protocol/wire/api.h"
 
 struct layout_node {
@@ -23,11 +24,12 @@ struct layout_node {
     bool on_probation;    /* it has not yet shown that it stays up, so it gets no sole copy */
     bool avoided;         /* a copy to it has just failed, so plan_heal() gives it no replicas */
 
-    int64_t capacity_bytes;    /* of its working disks; 0: unknown */
-    int64_t free_bytes;        /* for new replicas; -1: unknown, as are the sizes of its replicas */
-    int64_t spare_bytes;       /* further space, which only the replicas that it has can count on */
-    int64_t replica_bytes_max; /* the most that is free on one disk; 0: unknown */
-    int64_t write_rate;        /* the bytes per second that all its replicas append */
+    /* The sum over its working disks. If it is not known, neither are the sizes of its replicas. */
+    struct space_account space;
+    struct space_account roomiest; /* the disk that would get the next replica, if it is known */
+    /* Free space that is not in `space`, because only the replicas that it has can count on it. */
+    int64_t spare_bytes;
+    int64_t write_rate; /* the bytes per second that all its replicas append */
     /* The throttles that apply while replicas move, in bytes per second; 0: none. */
     int64_t send_rate, fetch_rate;
 };
@@ -79,6 +81,17 @@ static inline bool layout_holds(struct int32_array ids, int32_t id)
 static inline bool layout_is_moving(const struct layout_partition *p)
 {
     return p->adding.n > 0 || p->removing.n > 0;
+}
+
+static inline bool layout_is_under_min_isr(const struct layout *l, const struct layout_partition *p)
+{
+    return p->isr.n < MIN(l->topics[p->topic].min_isr, p->replicas.n);
+}
+
+/* A log that retention or compaction has begun to trim keeps its size. */
+static inline int64_t layout_growth_rate(const struct layout_partition *p)
+{
+    return p->swing_bytes > 0 ? 0 : p->write_rate;
 }
 
 /* The index of the node in `nodes`, or -1. */

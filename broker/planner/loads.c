@@ -50,7 +50,9 @@ static bool is_valid(const struct peer_load *report)
         const struct peer_load_peer_load_dir *dir = &report->dirs.v[d];
 
         if (dir->file_system < 0 || dir->file_system > d || dir->usable_bytes < 0 ||
-            dir->usable_bytes > dir->total_bytes)
+            dir->usable_bytes > dir->total_bytes || dir->last_copy_bytes < 0 ||
+            dir->disposable_bytes < 0 ||
+            dir->disposable_bytes > dir->usable_bytes - dir->last_copy_bytes)
             return false;
     }
     for (int32_t t = 0; t < report->topics.n; t++) {
@@ -69,6 +71,32 @@ static bool is_valid(const struct peer_load *report)
 static void add_capped(int64_t *sum, int64_t value)
 {
     *sum += MIN(value, LOADS_BYTES_MAX - *sum);
+}
+
+struct space_account loads_account(const struct peer_load_peer_load_dir *dir)
+{
+    int64_t free_bytes = dir->usable_bytes - dir->last_copy_bytes - dir->disposable_bytes;
+
+    return (struct space_account){.capacity_bytes = MIN(dir->total_bytes, LOADS_BYTES_MAX),
+                                  .last_copy_bytes = MIN(dir->last_copy_bytes, LOADS_BYTES_MAX),
+                                  .disposable_bytes = MIN(dir->disposable_bytes, LOADS_BYTES_MAX),
+                                  .free_bytes = MIN(free_bytes, LOADS_BYTES_MAX)};
+}
+
+static void fold_disk(struct layout_node *n, const struct peer_load_peer_load_dir *dir)
+{
+    struct space_account disk = loads_account(dir);
+
+    add_capped(&n->space.capacity_bytes, disk.capacity_bytes);
+    if (dir->is_cordoned) {
+        add_capped(&n->spare_bytes, space_for_clients(&disk));
+        return;
+    }
+    add_capped(&n->space.last_copy_bytes, disk.last_copy_bytes);
+    add_capped(&n->space.disposable_bytes, disk.disposable_bytes);
+    add_capped(&n->space.free_bytes, disk.free_bytes);
+    if (space_for_copies(&disk) >= space_for_copies(&n->roomiest)) /* LO3 */
+        n->roomiest = disk;
 }
 
 static void fold_dirs(struct layout_node *n, const struct peer_load *report)
@@ -90,18 +118,11 @@ static void fold_dirs(struct layout_node *n, const struct peer_load *report)
     n->cordoned = n->cordoned || !takes_replicas;
     if (!is_known)
         return;
-    n->capacity_bytes = n->free_bytes = 0;
+    n->space = n->roomiest = (struct space_account){0};
     n->spare_bytes = report->deleting_bytes;
-    for (int32_t d = 0; d < report->dirs.n; d++) {
-        const struct peer_load_peer_load_dir *dir = chosen[d];
-
-        if (dir == NULL)
-            continue;
-        add_capped(&n->capacity_bytes, dir->total_bytes);
-        add_capped(dir->is_cordoned ? &n->spare_bytes : &n->free_bytes, dir->usable_bytes);
-        if (!dir->is_cordoned)
-            n->replica_bytes_max = MAX(n->replica_bytes_max, dir->usable_bytes);
-    }
+    for (int32_t d = 0; d < report->dirs.n; d++)
+        if (chosen[d] != NULL)
+            fold_disk(n, chosen[d]);
 }
 
 static void fold_replica(struct loads *s, struct layout_node *n, struct loads_entry *entry,

@@ -1,8 +1,8 @@
 /* broker/planner/loads.h -- folds the brokers' reports of their load into a layout.
  *
  * Before the first report, the layout has its nodes, its topics with their ids, and its partitions
- * with their leaders and replicas, in any order. Each `free_bytes` is -1, and all other sizes and
- * rates are 0. A broker without a report stays like that.
+ * with their leaders and replicas, in any order. All sizes and rates are 0. A broker
+ * without a report stays like that.
  *
  * Pure. Ownership: borrows the layout, and keeps nothing of a report.
  */
@@ -28,5 +28,7 @@ void loads_deinit(struct loads *s);
 /* Call it at most once for each broker. It skips the replicas that the layout does not have there.
  * If the report is invalid or not that broker's, it changes nothing and returns false. */
 MUST_USE bool loads_fold(struct loads *s, int32_t node_id, const struct peer_load *report);
+/* The account of a directory's file system, in a report that loads_fold() has accepted. */
+struct space_account loads_account(const struct peer_load_peer_load_dir *dir);
 
 #endif

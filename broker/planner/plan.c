@@ -170,7 +170,7 @@ static void finish(struct planning *g)
         sum->traffic_after = g->b.leaders.weight[n];
         plan->seconds = MAX(plan->seconds, MAX(seconds_for(sum->bytes_in, node->fetch_rate),
                                                seconds_for(sum->bytes_out, node->send_rate)));
-        if (node->free_bytes >= 0 && sum->bytes_in > node->free_bytes)
+        if (space_is_known(&node->space) && sum->bytes_in > space_for_copies(&node->space))
             find(g, PLAN_NO_SPACE, node->id, NULL);
     }
     balance_deinit(&g->b);
@@ -468,12 +468,12 @@ static void replace_replicas(struct planning *g, int32_t partition)
     }
     if (replaced == NULL || is_left_alone(g->layout, p))
         return;
+    g->b.reason = replaced->gone ? MOVE_FOR_GONE_BROKER : MOVE_FOR_LOST_REPLICA;
     if (leader == NULL) {
         find(g, PLAN_NO_LEADER, replaced->id, p);
-    } else if (leader->free_bytes < 0) {
+    } else if (!space_is_known(&leader->space)) {
         find(g, PLAN_REPLICA_DOWN, leader->id, p);
     } else if (check_targets(g, partition, needed, replaced->id)) {
-        g->b.reason = replaced->gone ? MOVE_FOR_GONE_BROKER : MOVE_FOR_LOST_REPLICA;
         for (int32_t s = first; s < end; s++)
             if (needs_replacing(p, node_of(g, s)))
                 balance_assign(&g->b, s, balance_best_node(&g->b, s));
@@ -487,7 +487,8 @@ static void open_for_healing(struct planning *g, int32_t partition)
     const struct layout_node *leader = working_leader(g->layout, p);
     int32_t first = g->b.first[partition], end = g->b.first[partition + 1], behind = 0;
 
-    if (is_left_alone(g->layout, p) || leader == NULL || leader->free_bytes < 0 || p->lost.n > 0)
+    if (is_left_alone(g->layout, p) || leader == NULL || !space_is_known(&leader->space) ||
+        p->lost.n > 0)
         return;
     for (int32_t s = first; s < end; s++)
         behind += !is_in_sync(p, node_of(g, s));
@@ -495,7 +496,7 @@ static void open_for_healing(struct planning *g, int32_t partition)
     for (int32_t s = first; s < end; s++) {
         const struct layout_node *n = node_of(g, s);
         bool is_stuck = behind == 1 && !is_in_sync(p, n) &&
-                        headroom_shortfall_bytes(&g->b.headroom[g->b.slots[s].node]) > 0;
+                        headroom_shortfall_bytes(&g->b.headroom[g->b.slots[s].node], false) > 0;
 
         g->b.slots[s].open = n->up && !n->maintenance && (behind == 0 || is_stuck);
     }
@@ -507,7 +508,7 @@ static bool is_complete(const struct planning *g)
     for (int32_t i = 0; i < g->layout->node_count; i++) {
         const struct layout_node *n = &g->layout->nodes[i];
 
-        if (n->maintenance || (n->broker && n->up && n->free_bytes < 0) ||
+        if (n->maintenance || (n->broker && n->up && !n->cordoned && !space_is_known(&n->space)) ||
             (g->plan->nodes[i].replicas_before > 0 && (!n->up || n->gone)))
             return false;
     }
@@ -529,6 +530,40 @@ static void spare_sources(struct planning *g)
     }
 }
 
+/* Finds the partitions that have two replicas in one rack, and none in another that has a broker.
+ */
+static void find_narrow(struct planning *g)
+{
+    const struct layout *l = g->layout;
+    const struct balance *b = &g->b;
+    int32_t *brokers = xcalloc((size_t)l->node_count + 1, sizeof *brokers), racks = 0;
+
+    for (int32_t n = 0; n < l->node_count; n++) {
+        int32_t k = 0;
+
+        while (k < racks && b->rack[brokers[k]] != b->rack[n])
+            k++;
+        if (k == racks && l->nodes[n].broker && l->nodes[n].up && !l->nodes[n].cordoned)
+            brokers[racks++] = n;
+    }
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        bool shares_rack = false;
+
+        for (int32_t s = b->first[p]; s < b->first[p + 1]; s++)
+            shares_rack = shares_rack || balance_neighbours(b, s, b->slots[s].node) > 0;
+        for (int32_t k = 0; k < racks && shares_rack && !is_left_alone(l, &l->partitions[p]); k++) {
+            int32_t first = b->first[p], rack = b->rack[brokers[k]];
+
+            if (b->rack[b->slots[first].node] == rack ||
+                balance_neighbours(b, first, brokers[k]) > 0)
+                continue;
+            find(g, PLAN_NARROW, l->nodes[brokers[k]].id, &l->partitions[p]);
+            break;
+        }
+    }
+    free(brokers);
+}
+
 void plan_heal(struct plan *out, const struct layout *l)
 {
     size_t count = (size_t)l->partition_count;
@@ -539,7 +574,8 @@ void plan_heal(struct plan *out, const struct layout *l)
     g.order = xcalloc(count + 1, sizeof *g.order);
     for (int32_t n = 0; n < l->node_count; n++) /* PH2 */
         g.b.receives[n] = balance_takes_replicas(&g.b, n) && !l->nodes[n].demoted &&
-                          !l->nodes[n].gone && l->nodes[n].free_bytes >= 0;
+                          !l->nodes[n].gone && !l->nodes[n].avoided &&
+                          space_is_known(&l->nodes[n].space);
     /* The partitions with the fewest copies get the space and the first steps. */
     for (int32_t p = 0; p < l->partition_count; p++) {
         open_for_healing(&g, p);
@@ -550,7 +586,7 @@ void plan_heal(struct plan *out, const struct layout *l)
         replace_replicas(&g, g.order[i].partition);
     evening_relieve(&g.b);
     for (int32_t n = 0; n < l->node_count; n++)
-        if (headroom_shortfall_bytes(&g.b.headroom[n]) > 0)
+        if (headroom_shortfall_bytes(&g.b.headroom[n], false) > 0)
             find(&g, PLAN_DISK_FILLS, l->nodes[n].id, NULL);
     if (is_complete(&g)) {
         spare_sources(&g);
@@ -559,6 +595,7 @@ void plan_heal(struct plan *out, const struct layout *l)
         if (g.b.change_count == 0)
             evening_leaders(&g.b);
     }
+    find_narrow(&g);
     for (int32_t p = 0; p < l->partition_count; p++) {
         g.elects[p] = node_of(&g, g.b.first[p])->id != l->partitions[p].replicas.v[0];
         g.order[p] = (struct urgency){.partition = p, .rank = g.b.changes[p].number};

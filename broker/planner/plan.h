@@ -46,6 +46,7 @@ enum plan_problem {
     PLAN_FEWER_RACKS,    /* the partition ends up in fewer racks */
     PLAN_FRAGILE_QUORUM, /* fewer than three voters are left */
     PLAN_DISK_FILLS,     /* the disks of `node` are about to fill, and plan_heal() cannot help */
+    PLAN_NARROW,         /* after plan_heal(), the partition could still use the rack of `node` */
     PLAN_PROBLEMS,
 };
 
@@ -97,9 +98,10 @@ void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node
  * the racks and evens out. It reorders leaders only if it has no replica to move.
  *
  * PH1  It leaves alone pinned topics, frozen and moving partitions, and nodes in maintenance.
- * PH2  It gives nothing to a node that is demoted or cordoned, or whose space is unknown.
- * PH3  It keeps the replication factor. Except in a replacement, every replica that stays is in
- * sync. PH4  It leaves a margin on every target (HR1).
+ * PH2  It gives nothing to a node that is demoted, cordoned or avoided, or has unknown space.
+ * PH3  It keeps the replication factor. Except in a replacement, all replicas that stay are in
+ * sync. PH4  It keeps SA1 and SA2, and HR1 to HR4. PH5  Except in a replacement, no move leaves a
+ * partition only on nodes that are on probation.
  *
  * The findings refuse nothing. PLAN_TOO_FEW_NODES, PLAN_NO_SPACE and PLAN_NO_LEADER name a
  * partition whose replica on `node` cannot be replaced. With PLAN_REPLICA_DOWN, the replacement

@@ -24,12 +24,12 @@ static void plan_with(const struct peer_load *report)
     struct plan plan;
 
     for (int32_t n = 0; n < NODES; n++)
-        nodes[n] = (struct layout_node){.id = n,
-                                        .rack = STR_NULL,
-                                        .broker = true,
-                                        .up = true,
-                                        .capacity_bytes = n > 0 ? 1 << 30 : 0,
-                                        .free_bytes = n > 0 ? 1 << 29 : -1};
+        nodes[n] = (struct layout_node){
+            .id = n,
+            .rack = STR_NULL,
+            .broker = true,
+            .up = true,
+            .space = {.capacity_bytes = n > 0 ? 1 << 30 : 0, .free_bytes = n > 0 ? 1 << 29 : 0}};
     for (int32_t p = 0; p < PARTITIONS; p++)
         partitions[p] = (struct layout_partition){.index = p,
                                                   .leader = p % 2,
@@ -40,7 +40,7 @@ static void plan_with(const struct peer_load *report)
     loads_init(&loads, &l);
     if (loads_fold(&loads, 0, report)) {
         plan_heal(&plan, &l);
-        CHECK(plan.nodes[0].bytes_in <= MAX(nodes[0].free_bytes, (int64_t)0));
+        CHECK(plan.nodes[0].bytes_in <= space_for_copies(&nodes[0].space));
         plan_deinit(&plan);
         plan_rebalance(&plan, &l, false);
         plan_deinit(&plan);

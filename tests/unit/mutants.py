@@ -74,6 +74,8 @@ MUTANTS = {
     480: ("a patch needs no proof", "batch_patch", "erased_batches_need_a_later_batch_of_the_same_history"),
     481: ("a leader remembers a repaired replica's end", "fsm", "a_repaired_replica_returns_in_a_new_leader_epoch"),
     560: ("a deposed leader retires markers", "fsm_txn", "a_deposed_leader_retires_no_marker"),
+    660: ("a replacement fills its target", "plan_heal", "healing_fills_no_disk_and_evicts_no_last_copy_earlier"),
+    661: ("a move ignores its target's runway", "plan_heal", "healing_fills_no_disk_and_evicts_no_last_copy_earlier"),
 }
 
 

@@ -72,7 +72,7 @@ static void make_nodes(struct fixture *f, int32_t count, int32_t racks)
                                  .broker = true,
                                  .registered = true,
                                  .up = true,
-                                 .capacity_bytes = 1000 * GIB};
+                                 .space.capacity_bytes = 1000 * GIB};
 }
 
 static struct layout_partition *add(struct fixture *f, struct int32_array replicas, int64_t bytes)
@@ -115,6 +115,12 @@ static void add_random(struct fixture *f, int32_t count, int32_t factor, int32_t
     }
 }
 
+/* What clients can still write. It is negative if the disk has filled. */
+static int64_t room_of(const struct fixture *f, int32_t n)
+{
+    return f->nodes[n].space.capacity_bytes - f->held[n] - f->foreign[n];
+}
+
 /* Does what the brokers' reports would do. */
 static void measure(struct fixture *f)
 {
@@ -127,8 +133,9 @@ static void measure(struct fixture *f)
         }
     }
     for (int32_t n = 0; n < f->l.node_count; n++)
-        f->nodes[n].free_bytes =
-            MAX(f->nodes[n].capacity_bytes - f->held[n] - f->foreign[n], (int64_t)0);
+        f->nodes[n].space.free_bytes = MAX(room_of(f, n) - f->nodes[n].space.last_copy_bytes -
+                                               f->nodes[n].space.disposable_bytes,
+                                           (int64_t)0);
     plan_deinit(&f->plan);
 }
 
@@ -141,7 +148,7 @@ static void make_disks_tight(struct fixture *f)
     for (int32_t n = 0; n < f->l.node_count; n++)
         most = MAX(most, f->held[n]);
     for (int32_t n = 0; n < f->l.node_count; n++) {
-        f->nodes[n].capacity_bytes = most * draw(f, 100, 160) / 100;
+        f->nodes[n].space.capacity_bytes = most * draw(f, 100, 160) / 100;
         f->foreign[n] = draw(f, 0, 2) == 0 ? most * draw(f, 0, 50) / 100 : 0;
     }
 }
@@ -179,8 +186,9 @@ static int32_t heal(struct fixture *f)
         check_step(f, &f->plan.steps[i]);
     for (int32_t n = 0; n < f->l.node_count; n++)
         if (f->plan.nodes[n].bytes_in > 0)
-            assert_true(f->nodes[n].free_bytes - f->plan.nodes[n].bytes_in >=
-                        MIN(GIB, f->nodes[n].capacity_bytes / 21));
+            assert_true(room_of(f, n) - f->nodes[n].space.last_copy_bytes -
+                            f->plan.nodes[n].bytes_in >=
+                        MIN(GIB, f->nodes[n].space.capacity_bytes / 21));
     return f->plan.step_count;
 }
 
@@ -221,8 +229,8 @@ static int spread(const struct fixture *f)
     double low = 1, high = 0;
 
     for (int32_t n = 0; n < f->l.node_count; n++) {
-        low = MIN(low, (double)f->held[n] / (double)f->nodes[n].capacity_bytes);
-        high = MAX(high, (double)f->held[n] / (double)f->nodes[n].capacity_bytes);
+        low = MIN(low, (double)f->held[n] / (double)f->nodes[n].space.capacity_bytes);
+        high = MAX(high, (double)f->held[n] / (double)f->nodes[n].space.capacity_bytes);
     }
     return (int)(1000 * (1 - low / high));
 }
@@ -235,11 +243,11 @@ static int64_t bytes_that_must_move(struct fixture *f)
     measure(f);
     for (int32_t n = 0; n < f->l.node_count; n++) {
         held += (double)f->held[n];
-        capacity += (double)f->nodes[n].capacity_bytes;
+        capacity += (double)f->nodes[n].space.capacity_bytes;
     }
     for (int32_t n = 0; n < f->l.node_count; n++)
-        excess +=
-            MAX((double)f->held[n] - held / capacity * (double)f->nodes[n].capacity_bytes, 0.0);
+        excess += MAX(
+            (double)f->held[n] - held / capacity * (double)f->nodes[n].space.capacity_bytes, 0.0);
     return (int64_t)excess;
 }
 
@@ -254,7 +262,7 @@ static void disks_end_even_with_few_bytes_moved(void **state)
 
         make_nodes(f, nodes, 0);
         for (int32_t n = 0; n < nodes && seed % 4 < 2; n++)
-            f->nodes[n].capacity_bytes *= draw(f, 1, 2);
+            f->nodes[n].space.capacity_bytes *= draw(f, 1, 2);
         add_random(f, 60 * nodes / factor, factor, draw(f, nodes - 2, nodes));
 
         int64_t least = bytes_that_must_move(f);
@@ -402,7 +410,257 @@ static void no_fault_makes_a_plan_break_its_rules(void **state)
     assert_int_equal(reasons, (1U << MOVE_REASONS) - (1U << MOVE_FOR_GONE_BROKER));
 }
 
+/* ---- healing never loses to doing nothing ---- */
+
+#define LAYOUTS      3000
+#define TICKS        24
+#define TICK_SECONDS 300
+#define NEVER        INT32_MAX
+
+/* What happens to a cluster. The rates are in `means`. */
+struct story {
+    int32_t grows_at;
+    int32_t fails_at[NODES_MAX];
+};
+
+/* The ticks at which things first happened. */
+struct outcome {
+    int32_t filled_at, evicted_at[NODES_MAX];
+    int32_t outgrown_at; /* a log has grown by a third since healing restored a copy or a rack */
+    unsigned reasons;
+};
+
+/* The disks are unequal and up to 95 % full. The logs either grow from the start, each topic at its
+ * own rate, or begin later and without warning to grow in proportion to their sizes. */
+static struct story make_story(struct fixture *f)
+{
+    int32_t nodes = draw(f, 3, 8), pace = draw(f, 1, 12);
+    struct story s = {.grows_at = draw(f, 0, 1) * draw(f, 1, 6)};
+    int64_t mean = GIB;
+
+    make_nodes(f, nodes, draw(f, 0, 3));
+    add_random(f, draw(f, 4, 40), draw(f, 1, 3), draw(f, MAX(3, nodes - 2), nodes));
+    for (int32_t p = 0; p < f->l.partition_count; p++) {
+        if (s.grows_at == 0 && p > 0 && f->partitions[p].topic != f->partitions[p - 1].topic)
+            pace = draw(f, 0, 12);
+        f->means[p].write_rate = f->partitions[p].bytes * pace / 100 / TICK_SECONDS;
+        f->partitions[p].write_rate = 0;
+    }
+    measure(f);
+    for (int32_t n = 0; n < nodes; n++)
+        mean += f->held[n] / nodes;
+    for (int32_t n = 0; n < nodes; n++) {
+        struct space_account *a = &f->nodes[n].space;
+
+        a->last_copy_bytes = draw(f, 0, 2) == 0 ? mean * draw(f, 1, 150) / 100 : 0;
+        a->disposable_bytes = draw(f, 0, 4) == 0 ? mean / 50 : 0;
+        f->foreign[n] = draw(f, 0, 5) == 0 ? mean * draw(f, 1, 50) / 100 : 0;
+        a->capacity_bytes = (MAX(f->held[n], mean / 2) + a->last_copy_bytes + f->foreign[n]) * 100 /
+                            draw(f, 30, 95);
+        s.fails_at[n] = draw(f, 0, 7) == 0 ? draw(f, 0, 1) * draw(f, 1, 8) : NEVER;
+    }
+    return s;
+}
+
+static void live_one_tick(struct fixture *f, const struct story *s, int32_t tick)
+{
+    for (int32_t n = 0; n < f->l.node_count; n++) {
+        f->nodes[n].gone = tick >= s->fails_at[n];
+        f->nodes[n].up = !f->nodes[n].gone;
+    }
+    for (struct layout_partition *p = f->partitions; p < f->partitions + f->l.partition_count;
+         p++) {
+        p->copy_bytes = p->bytes += p->write_rate * TICK_SECONDS;
+        p->write_rate = tick >= s->grows_at ? f->means[p->index].write_rate : 0;
+        p->leader = -1;
+        for (int32_t k = p->replicas.n - 1; k >= 0; k--)
+            p->leader = f->nodes[p->replicas.v[k]].up ? p->replicas.v[k] : p->leader;
+    }
+    measure(f);
+}
+
+/* Healing cannot foresee a failure. So if a broker fails later, its disk counts in the run without
+ * healing as if it had lived. */
+static void look_at_disks(struct fixture *f, const struct story *s, int32_t tick, bool heals,
+                          struct outcome *o)
+{
+    for (int32_t n = 0; n < f->l.node_count; n++) {
+        struct space_account *a = &f->nodes[n].space;
+
+        if (heals ? f->nodes[n].gone : s->fails_at[n] == 0)
+            continue;
+        if (a->last_copy_bytes > MAX(room_of(f, n), (int64_t)0)) {
+            o->evicted_at[n] = MIN(o->evicted_at[n], tick);
+            a->last_copy_bytes = 0;
+        }
+        if (room_of(f, n) - a->last_copy_bytes < a->disposable_bytes)
+            a->disposable_bytes = 0;
+        if (room_of(f, n) < 0)
+            o->filled_at = MIN(o->filled_at, tick);
+    }
+}
+
+/* SA1 and SA2, while the sources still have their copies. Returns the reasons of the steps run. */
+static unsigned heal_one_round(struct fixture *f)
+{
+    int32_t count = MIN(heal(f), 1 << draw(f, 0, 5));
+    unsigned reasons = 0;
+
+    for (int32_t n = 0; n < f->l.node_count; n++) {
+        const struct space_account *a = &f->nodes[n].space;
+
+        if (f->plan.nodes[n].bytes_in > 0)
+            assert_true(room_of(f, n) - a->last_copy_bytes - f->plan.nodes[n].bytes_in >=
+                        a->capacity_bytes / 10);
+    }
+    for (int32_t i = 0; i < count; i++)
+        reasons |= 1U << f->plan.steps[i].reason;
+    run_steps(f, count);
+    return reasons;
+}
+
+static struct outcome live(struct fixture *f, const struct story *s, bool heals)
+{
+    const unsigned repairs = 1U << MOVE_FOR_GONE_BROKER | 1U << MOVE_FOR_RACKS;
+    struct outcome o = {.filled_at = NEVER, .outgrown_at = NEVER};
+
+    for (int32_t n = 0; n < f->l.node_count; n++)
+        o.evicted_at[n] = NEVER;
+    for (int32_t tick = 0; tick < TICKS && o.filled_at == NEVER; tick++) {
+        live_one_tick(f, s, tick);
+        look_at_disks(f, s, tick, heals, &o);
+        for (int32_t p = 0; p < f->l.partition_count; p++) {
+            if ((o.reasons & repairs) == 0)
+                f->means[p].bytes = f->partitions[p].bytes;
+            if (3 * f->partitions[p].bytes > 4 * f->means[p].bytes)
+                o.outgrown_at = MIN(o.outgrown_at, tick);
+        }
+        if (heals)
+            o.reasons |= heal_one_round(f);
+    }
+    return o;
+}
+
+/* A restored copy takes space that doing nothing leaves free. So after a repair, the promise holds
+ * until a log has grown by a third (HR4). Without one, it holds for any growth (HR3). */
+static void healing_fills_no_disk_and_evicts_no_last_copy_earlier(void **state)
+{
+    struct fixture *f = *state;
+    int later = 0, evictions = 0, replacements = 0;
+
+    for (uint64_t seed = 0; seed < LAYOUTS; seed++) {
+        struct outcome o[2];
+
+        for (int heals = 0; heals < 2; heals++) {
+            f->random = seed * 0x9e3779b97f4a7c15U;
+
+            struct story s = make_story(f);
+
+            o[heals] = live(f, &s, heals);
+        }
+
+        int32_t end = MIN(o[0].filled_at, o[1].outgrown_at);
+
+        if (o[1].filled_at < end)
+            fail_msg("seed %d: a disk has filled at tick %d", (int)seed, o[1].filled_at);
+        for (int32_t n = 0; n < f->l.node_count; n++) {
+            if (o[1].evicted_at[n] < MIN(end, o[0].evicted_at[n]))
+                fail_msg("seed %d: node %d has evicted at tick %d", (int)seed, n,
+                         o[1].evicted_at[n]);
+            evictions += o[0].evicted_at[n] != NEVER;
+        }
+        later += o[1].filled_at > o[0].filled_at;
+        replacements += (o[1].reasons & 1U << MOVE_FOR_GONE_BROKER) != 0;
+    }
+    assert_in_range(later, LAYOUTS / 4, LAYOUTS);
+    assert_in_range(evictions, LAYOUTS / 20, INT32_MAX);
+    assert_in_range(replacements, LAYOUTS / 10, LAYOUTS);
+}
+
 /* ---- cases ---- */
+
+/* Nodes n and n + 3 share a rack, and each is half full. Node 5 is gone. */
+static void lose_one_of_six(struct fixture *f)
+{
+    make_nodes(f, 6, 3);
+    for (int p = 0; p < 40; p++)
+        (void)add(f, IDS(3 * (p % 2), 1 + 3 * (p / 2 % 2), 2 + 3 * (p / 4 % 2)), 25 * GIB);
+    f->nodes[5].gone = true;
+    f->nodes[5].up = false;
+    heal_until_done(f);
+}
+
+static void space_outranks_the_racks(void **state)
+{
+    struct fixture *f = *state;
+
+    lose_one_of_six(f);
+    assert_int_equal(f->held[5], 0);
+    assert_in_range(f->held[2], 700 * GIB, 750 * GIB);
+    assert_int_equal(f->plan.findings[PLAN_NARROW].count, 40 - f->held[2] / (25 * GIB));
+    assert_int_equal(f->plan.findings[PLAN_NARROW].node, 2);
+    f->foreign[2] = 200 * GIB;
+    assert_true(heal(f) > 0);
+    assert_int_equal(f->plan.steps[0].reason, MOVE_FOR_FULL_DISK);
+    heal_until_done(f);
+    assert_int_equal(f->plan.findings[PLAN_DISK_FILLS].count, 0);
+    f->foreign[2] = 0;
+    f->nodes[5].gone = false;
+    f->nodes[5].up = true;
+    heal_until_done(f);
+    assert_int_equal(f->plan.findings[PLAN_NARROW].count, 0);
+}
+
+static void a_decommission_does_not_fill_the_rack_mate(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 6, 3);
+    for (int p = 0; p < 40; p++)
+        (void)add(f, IDS(3 * (p % 2), 1 + 3 * (p / 2 % 2), 2 + 3 * (p / 4 % 2)), 24 * GIB);
+    measure(f);
+    plan_decommission(&f->plan, &f->l, IDS(5));
+    assert_false(plan_is_refused(&f->plan));
+    assert_in_range(f->plan.nodes[2].bytes_after, 700 * GIB, 750 * GIB);
+    assert_true(f->plan.findings[PLAN_FEWER_RACKS].count > 0);
+}
+
+static void only_a_partition_below_its_min_isr_may_take_a_disk_past_relief(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 3, 0);
+    add(f, IDS(0, 1), 100 * GIB)->lost = IDS(1);
+    f->partitions[0].isr.n = 1;
+    f->foreign[2] = 850 * GIB;
+    f->topics[0].min_isr = 1;
+    assert_int_equal(heal(f), 0);
+    f->topics[0].min_isr = 2;
+    assert_int_equal(heal(f), 1);
+    f->nodes[2].space.last_copy_bytes = 60 * GIB;
+    assert_int_equal(heal(f), 0); /* SA1 has no exception */
+    f->nodes[2].space.last_copy_bytes = 0;
+    f->nodes[2].space.disposable_bytes = 150 * GIB;
+    assert_int_equal(heal(f), 1);
+}
+
+static void a_node_on_probation_gets_no_sole_copy(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 3, 0);
+    for (int p = 0; p < 24; p++)
+        (void)add(f, p < 12 ? IDS(p % 2) : IDS(0, 1), 10 * GIB);
+    f->nodes[2].avoided = true;
+    heal_until_done(f);
+    assert_int_equal(f->held[2], 0);
+    f->nodes[2].avoided = false;
+    f->nodes[2].on_probation = true;
+    heal_until_done(f);
+    assert_true(f->held[2] >= 100 * GIB);
+    for (int p = 0; p < 12; p++)
+        assert_int_not_equal(f->ids[p][0], 2);
+}
 
 static void the_fewest_copies_are_replaced_first_and_the_rest_is_explained(void **state)
 {
@@ -434,9 +692,9 @@ static void a_running_move_takes_the_space_of_its_target(void **state)
     struct fixture *f = *state;
 
     make_nodes(f, 3, 0);
-    f->nodes[0].capacity_bytes *= 10;
-    add(f, IDS(0, 1), 400 * GIB)->lost = IDS(1);
-    add(f, IDS(0, 2), 400 * GIB)->frozen = true;
+    f->nodes[0].space.capacity_bytes *= 10;
+    add(f, IDS(0, 1), 350 * GIB)->lost = IDS(1);
+    add(f, IDS(0, 2), 350 * GIB)->frozen = true;
     assert_int_equal(heal(f), 1);
     f->partitions[1].adding = IDS(2);
     assert_int_equal(heal(f), 0);
@@ -525,7 +783,7 @@ static void reports_are_checked_and_folded(void **state)
 {
     struct fixture *f = *state;
     struct peer_load_peer_load_dir dirs[] = {
-        {.total_bytes = 100, .usable_bytes = 60},
+        {.total_bytes = 100, .usable_bytes = 60, .last_copy_bytes = 15, .disposable_bytes = 46},
         {.total_bytes = 100, .usable_bytes = 60, .is_cordoned = true},
         {.file_system = 2, .total_bytes = 50, .usable_bytes = 7, .is_cordoned = true},
         {.file_system = 3, .is_failed = true}};
@@ -543,11 +801,13 @@ static void reports_are_checked_and_folded(void **state)
     loads_init(&loads, &f->l);
     assert_false(loads_fold(&loads, 0, &report));
     replicas[1].write_rate = 1;
+    assert_false(loads_fold(&loads, 0, &report));
+    dirs[0].disposable_bytes = 20;
     assert_false(loads_fold(&loads, 1, &report));
     assert_int_equal(p->bytes, 0);
     assert_true(loads_fold(&loads, 0, &report));
-    assert_int_equal(f->nodes[0].capacity_bytes, 150);
-    assert_int_equal(f->nodes[0].free_bytes, 60);
+    assert_int_equal(f->nodes[0].space.capacity_bytes, 150);
+    assert_int_equal(space_for_copies(&f->nodes[0].space), 45);
     assert_int_equal(f->nodes[0].spare_bytes, 7);
     report.node_id = 1;
     dirs[0].is_cordoned = true;
@@ -567,6 +827,11 @@ int main(void)
         TEST(a_steady_cluster_comes_to_rest),
         TEST(noise_does_not_keep_disks_apart),
         TEST(no_fault_makes_a_plan_break_its_rules),
+        TEST(healing_fills_no_disk_and_evicts_no_last_copy_earlier),
+        TEST(space_outranks_the_racks),
+        TEST(a_decommission_does_not_fill_the_rack_mate),
+        TEST(only_a_partition_below_its_min_isr_may_take_a_disk_past_relief),
+        TEST(a_node_on_probation_gets_no_sole_copy),
         TEST(the_fewest_copies_are_replaced_first_and_the_rest_is_explained),
         TEST(a_running_move_takes_the_space_of_its_target),
         TEST(a_disk_is_relieved_earlier_if_it_is_written_fast),

@@ -72,8 +72,7 @@ static void make_nodes(struct fixture *f, int32_t count, int32_t racks)
             .rack = racks > 0 ? (struct str){&names[rack_of(f, id)], 1} : STR_NULL,
             .broker = true,
             .registered = true,
-            .up = true,
-            .free_bytes = -1};
+            .up = true};
 }
 
 static struct layout_partition *add(struct fixture *f, struct int32_array replicas)
@@ -352,7 +351,8 @@ static void decommission_refuses_what_cannot_finish(void **state)
     assert_int_equal(problems_of_removing(f, IDS(2)), 0);
     assert_int_equal(problems_of_removing(f, IDS(3)), 1u << PLAN_REPLICA_DOWN);
     assert_int_equal(problems_of_removing(f, IDS(2, 3)), 0);
-    f->nodes[3].free_bytes = f->nodes[4].free_bytes = 999;
+    f->nodes[3].space = f->nodes[4].space =
+        (struct space_account){.capacity_bytes = 2000, .free_bytes = 999};
     assert_int_equal(problems_of_removing(f, IDS(2)), 1u << PLAN_NO_SPACE);
     p->bytes = p->copy_bytes = 0;
     p->leader = -1;
