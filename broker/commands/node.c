@@ -537,8 +537,11 @@ static const struct cli_action actions[] = {
      .operands_min = 1,
      .operands_max = 1,
      .summary = "list the log directories of a broker",
-     .description = "Shows each directory's state, replicas and space, and how many replicas are "
-                    "moving to it.",
+     .description =
+         "Shows each directory's state and replicas, and how many replicas are moving to "
+         "it. The other columns are of its file system. Last copies are kept deletions "
+         "and salvaged records, which only clients' writes evict. Disposable copies give "
+         "way to any write. The free space leaves out the reserve.",
      .examples = "fluxmq node disks 1\n",
      .run = node_disks},
     {.name = "move-replicas",

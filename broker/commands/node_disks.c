@@ -1,17 +1,23 @@
-/* Both use only DescribeLogDirs and AlterReplicaLogDirs, so they also work with Apache Kafka. */
+/* Both need only DescribeLogDirs and AlterReplicaLogDirs, so they also work with Apache Kafka. */
 #include "broker/commands/node_disks.h"
 
 #include <stdlib.h>
 
 #include "broker/cli/output.h"
+#include "broker/client/kept_calls.h"
 #include "broker/client/router.h"
 #include "broker/moves/survey.h"
 #include "broker/os/clock.h"
 #include "broker/text/paths.h"
 #include "broker/text/rows.h"
+#include "broker/text/units.h"
 #include "broker/text/words.h"
+#include "protocol/base/space_account.h"
+#include "storage/format/checkpoint.h"
+#include "protocol/wire/own_tags.h"
 
-#define POLL_MS 300
+#define POLL_MS          300
+#define NAMED_TOPICS_MAX 3
 
 struct placed {
     struct str topic;
@@ -20,9 +26,16 @@ struct placed {
     int64_t size_bytes;
 };
 
+struct disk {
+    struct space_account account;
+    bool has_account;      /* otherwise the broker has told only its total and its free space */
+    int64_t planned_bytes; /* what the plan moves here */
+};
+
 /* One broker's directories, and its replicas by topic and partition. */
 struct disks {
     struct describe_log_dirs_response_describe_log_dirs_result *dirs;
+    struct disk *space; /* one for each of `dirs` */
     int32_t node, dir_count;
     struct placed *replicas;
     size_t count;
@@ -66,6 +79,31 @@ static void take_replicas(struct disks *d, int32_t dir, bool takes_futures)
     }
 }
 
+static bool is_valid(const struct peer_log_dir_state *s)
+{
+    return s->capacity_bytes > 0 && s->free_bytes >= 0 && s->disposable_bytes >= 0 &&
+           s->last_copy_bytes >= 0 && s->free_bytes <= s->capacity_bytes &&
+           s->disposable_bytes <= s->capacity_bytes - s->free_bytes &&
+           s->last_copy_bytes <= s->capacity_bytes - s->free_bytes - s->disposable_bytes;
+}
+
+static struct disk read_space(struct admin *a,
+                              const struct describe_log_dirs_response_describe_log_dirs_result *dir)
+{
+    struct peer_log_dir_state s;
+
+    if (own_tag_get(a->arena, dir->unknown_tags, OWN_TAG_LOG_DIR_STATE, &peer_log_dir_state_desc,
+                    &s) &&
+        is_valid(&s))
+        return (struct disk){.account = {.capacity_bytes = s.capacity_bytes,
+                                         .last_copy_bytes = s.last_copy_bytes,
+                                         .disposable_bytes = s.disposable_bytes,
+                                         .free_bytes = s.free_bytes},
+                             .has_account = true};
+    return (struct disk){
+        .account = {.capacity_bytes = dir->total_bytes, .free_bytes = dir->usable_bytes}};
+}
+
 static bool describe(struct admin *a, int32_t node, struct disks *d)
 {
     struct describe_log_dirs_request q = {.topics.n = -1};
@@ -81,6 +119,9 @@ static bool describe(struct admin *a, int32_t node, struct disks *d)
     for (int32_t k = 0; k < d->dir_count; k++)
         for (int32_t t = 0; t < d->dirs[k].topics.n; t++)
             count += (size_t)d->dirs[k].topics.v[t].partitions.n;
+    d->space = admin_alloc(a, (size_t)MAX(d->dir_count, 1), sizeof *d->space);
+    for (int32_t k = 0; k < d->dir_count; k++)
+        d->space[k] = read_space(a, &d->dirs[k]);
     d->replicas = admin_alloc(a, count, sizeof *d->replicas);
     for (int32_t k = 0; k < d->dir_count; k++)
         take_replicas(d, k, false);
@@ -122,6 +163,7 @@ int node_disks(struct cli *cli)
 
     cli->result = json_pack("{si so}", "node", d.node, "directories", rows);
     for (int32_t k = 0; k < d.dir_count; k++) {
+        const struct disk *s = &d.space[k];
         int replicas = 0, arriving = 0;
         int64_t bytes = 0;
 
@@ -130,14 +172,18 @@ int node_disks(struct cli *cli)
             arriving += p->future == k;
             bytes += p->dir == k ? p->size_bytes : 0;
         }
-        rows_add(rows, "{so ss si si so so so}", "path", json_of_text(d.dirs[k].log_dir), "state",
-                 state_of(&d, k), "replicas", replicas, "arriving", arriving, "size_bytes",
-                 json_of_count(bytes), "free_bytes", json_of_count(d.dirs[k].usable_bytes),
-                 "total_bytes", json_of_count(d.dirs[k].total_bytes));
+        rows_add(rows, "{so ss si si so so so so so}", "path", json_of_text(d.dirs[k].log_dir),
+                 "state", state_of(&d, k), "replicas", replicas, "arriving", arriving, "size_bytes",
+                 json_of_count(bytes), "last_copy_bytes",
+                 json_of_count(s->has_account ? s->account.last_copy_bytes : -1),
+                 "disposable_bytes",
+                 json_of_count(s->has_account ? s->account.disposable_bytes : -1), "free_bytes",
+                 json_of_count(s->account.free_bytes), "total_bytes",
+                 json_of_count(d.dirs[k].total_bytes));
     }
-    cli_print_table(
-        cli, rows,
-        "path state replicas arriving SIZE=size_bytes FREE=free_bytes TOTAL=total_bytes");
+    cli_print_table(cli, rows,
+                    "path state replicas arriving SIZE=size_bytes LAST-COPIES=last_copy_bytes "
+                    "DISPOSABLE=disposable_bytes FREE=free_bytes TOTAL=total_bytes");
     return EXIT_OK;
 }
 
@@ -177,14 +223,88 @@ static bool read_dir(struct cli *cli, const struct disks *d, const char *flag, i
     return false;
 }
 
-/* The other directory that has the most space left after the moves that are planned so far. */
+/* What is left after the moves that are planned so far. */
+static int64_t room_bytes(const struct disk *s)
+{
+    return (s->has_account ? space_before_margin(&s->account) : s->account.free_bytes) -
+           s->planned_bytes;
+}
+
+struct kept_size {
+    struct str topic;
+    int64_t bytes;
+};
+
+static int by_topic(const void *a, const void *b)
+{
+    return str_cmp(((const struct kept_size *)a)->topic, ((const struct kept_size *)b)->topic);
+}
+
+static int by_falling_size(const void *a, const void *b)
+{
+    const struct kept_size *x = a, *y = b;
+
+    return x->bytes != y->bytes ? (x->bytes < y->bytes) - (x->bytes > y->bytes) : by_topic(a, b);
+}
+
+/* Names the topics of which the node keeps the most deleted records. */
+static void add_kept_topics(struct admin *a, int32_t node, struct text *t)
+{
+    const struct peer_kept_call call = kept_calls_new("list", STR_EMPTY);
+    struct peer_kept_result r;
+    size_t count = 0, topics = 0;
+
+    if (!kept_calls_ask(a, TO_NODE(node), &call, &r) || r.entries.n <= 0)
+        return;
+
+    struct kept_size *all = admin_alloc(a, (size_t)r.entries.n, sizeof *all);
+
+    for (int32_t i = 0; i < r.entries.n; i++)
+        if (r.entries.v[i].is_kept && r.entries.v[i].size_bytes > 0)
+            all[count++] = (struct kept_size){r.entries.v[i].topic, r.entries.v[i].size_bytes};
+    qsort(all, count, sizeof *all, by_topic);
+    for (size_t i = 0; i < count; i++) {
+        if (topics > 0 && str_eq(all[topics - 1].topic, all[i].topic))
+            all[topics - 1].bytes += MIN(all[i].bytes, INT64_MAX - all[topics - 1].bytes);
+        else
+            all[topics++] = all[i];
+    }
+    qsort(all, topics, sizeof *all, by_falling_size);
+    for (size_t i = 0; i < MIN(topics, (size_t)NAMED_TOPICS_MAX); i++)
+        text_add(t, "%s%.*s", i == 0 ? " (the node keeps the most of: " : ", ",
+                 STR_ARG(all[i].topic));
+    if (topics > 0)
+        text_add(t, ")");
+}
+
+/* SA1: a move evicts no last copy, so the operator must decide whether those may go. */
+static void refuse_space(struct admin *a, const struct disks *d, int32_t dir)
+{
+    const struct disk *s = &d->space[dir];
+    struct text t = {.ptr = NULL};
+    char size[UNITS_TEXT_SIZE];
+
+    text_add(&t, "these replicas do not fit into %.*s", STR_ARG(d->dirs[dir].log_dir));
+    if (s->account.last_copy_bytes >> 20 > 0 || room_bytes(s) + s->account.last_copy_bytes >= 0) {
+        text_add(&t, ", where kept deletions and salvage entries hold %s",
+                 units_format_bytes(s->account.last_copy_bytes, size));
+        add_kept_topics(a, d->node, &t);
+        text_add(&t, "; free that with `fluxmq topic purge TOPIC` or `fluxmq salvage drop`, or");
+    } else {
+        text_add(&t, ";");
+    }
+    admin_fail(a, EXIT_FINDING, "%s choose fewer with --topic", t.ptr);
+    text_deinit(&t);
+}
+
+/* The other directory that has the most space left. */
 static int32_t choose_target(struct disks *d, const struct placed *p)
 {
     int32_t best = -1;
 
     for (int32_t k = 0; k < d->dir_count; k++)
         if (k != p->dir && d->dirs[k].error_code == 0 && !d->dirs[k].is_cordoned &&
-            (best < 0 || d->dirs[k].usable_bytes > d->dirs[best].usable_bytes))
+            (best < 0 || room_bytes(&d->space[k]) > room_bytes(&d->space[best])))
             best = k;
     return p->future >= 0 ? p->future : best;
 }
@@ -198,11 +318,13 @@ static bool check_target(struct admin *a, struct disks *d, const struct placed *
                    STR_ARG(p->topic), p->partition, d->node);
         return false;
     }
-    d->dirs[p->target].usable_bytes -= p->future == p->target ? 0 : p->size_bytes;
-    if (d->dirs[p->target].usable_bytes >= 0 || d->dirs[p->target].total_bytes <= 0)
+
+    struct disk *s = &d->space[p->target];
+
+    s->planned_bytes += p->future == p->target ? 0 : p->size_bytes;
+    if (room_bytes(s) >= 0 || !space_is_known(&s->account))
         return true;
-    admin_fail(a, EXIT_FINDING, "these replicas do not fit into %.*s; choose fewer with --topic",
-               STR_ARG(d->dirs[p->target].log_dir));
+    refuse_space(a, d, p->target);
     return false;
 }
 

@@ -6,8 +6,11 @@
 #include "broker/events/commit_watch.h"
 #include "broker/events/recorder.h"
 #include "broker/events/sentence.h"
+#include "raft-meta/quorum/raft_shortage.h"
 #include "storage/dir/log_dir_health.h"
 #include "storage/dir/log_dir_salvage.h"
+#include "storage/dir/log_placement.h"
+#include "storage/salvage/salvage_catalog.h"
 
 #define WATCH_TIMER_MS      1500
 #define STANDSTILL_MS       4000 /* between two ticks */
@@ -245,6 +248,43 @@ static void watch_salvage(struct node_watch *w, uint64_t now_ns)
     w->next_salvage_ns = after_ms(now_ns, SALVAGE_EVERY_MS);
 }
 
+static void record_eviction(struct node_watch *w, const struct salvage_eviction *x)
+{
+    struct event e = event_at_node(EVENT_SALVAGE_CHANGED, w->id, str_from(x->topic), STR_EMPTY);
+    struct text t = {.ptr = NULL};
+
+    e.partition_count = x->entry_count;
+    if (x->topic[0] == '\0') {
+        e.scope = EVENT_SCOPE_CLUSTER;
+        text_add(&t, "%d more last copies, which its log names", x->entry_count);
+    } else {
+        text_add(&t, "its copy of the %s records of %s-%d, from offset %" PRId64,
+                 x->is_kept ? "deleted" : "salvaged", x->topic, x->partition, x->start_offset);
+        if (x->end_offset > x->start_offset)
+            text_add(&t, " to %" PRId64, x->end_offset - 1);
+        if (x->entry_count > 1)
+            text_add(&t, ", and %d more of that topic", x->entry_count - 1);
+    }
+    recorder_observe(w->node->recorder, e,
+                     "node %d evicted %s (%" PRIu64 " bytes), because clients' writes needed the "
+                     "disk space",
+                     w->id, t.ptr, x->bytes);
+    text_deinit(&t);
+}
+
+/* SA1 */
+static void watch_evictions(struct node_watch *w)
+{
+    size_t count;
+    struct salvage_eviction *all = log_placement_take_evictions(w->node->logs, &count);
+
+    for (size_t i = 0; i < count; i++)
+        record_eviction(w, &all[i]);
+    free(all);
+    if (raft_shortage_take(w->node->raft))
+        log_placement_want_metadata_space(w->node->logs);
+}
+
 /* ---- lifecycle ---- */
 
 void node_watch_tick(struct node_watch *w)
@@ -270,6 +310,7 @@ void node_watch_tick(struct node_watch *w)
     if (w->has_logs && !stood_still) {
         watch_dirs(w);
         watch_salvage(w, now_ns);
+        watch_evictions(w);
     }
     watch_space(w, "metadata.log.dir", w->lacks_metadata_space, quorum.contact.lacks_space);
     w->lacks_metadata_space = quorum.contact.lacks_space;

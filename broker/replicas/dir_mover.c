@@ -220,9 +220,11 @@ static enum err request_move(struct dir_mover *m, struct log *l, const struct di
     if (x != NULL && x->log == l && x->target == q->target && x->cancelled_by == NULL &&
         !x->is_relief)
         return ERR_NONE;
-    if (log_offline_reason(l) != NULL ||
-        (dir_of(l) != q->target &&
-         log_placement_space(m->home->logs, q->target).spare_bytes < log_size_bytes(l)))
+
+    struct space_account a = log_placement_space(m->home->logs, q->target).account;
+
+    if (log_offline_reason(l) != NULL || (dir_of(l) != q->target && space_is_known(&a) &&
+                                          space_before_margin(&a) < log_size_bytes(l)))
         return ERR_KAFKA_STORAGE_ERROR;
     if (x != NULL) {
         cancel(m, x,
@@ -298,6 +300,25 @@ struct dir_place dir_mover_place(struct dir_mover *m, const struct log *l)
     }
     mutex_unlock(&m->lock);
     return p;
+}
+
+int64_t dir_mover_pending_bytes(struct dir_mover *m, int target)
+{
+    const struct list *lists[] = {&m->lanes[target].quick, &m->lanes[target].queue};
+    int64_t bytes = 0;
+
+    mutex_lock(&m->lock);
+    for (size_t k = 0; k < ARRAY_COUNT(lists); k++) {
+        list_for_each (n, lists[k]) {
+            const struct move *x = list_entry(n, struct move, node);
+            int64_t left = log_size_bytes(x->log) - x->progress.size_bytes;
+
+            if (x->cancelled_by == NULL && x->step != FINISH)
+                bytes += MAX(left, INT64_C(0));
+        }
+    }
+    mutex_unlock(&m->lock);
+    return bytes;
 }
 
 /* ---- the steps ---- */
@@ -605,7 +626,7 @@ static void relieve(struct dir_mover *m, const struct image *i)
         c.dirs[k] =
             (struct relief_dir){log_placement_space(n->logs, k), dir_rules_is_target(n, i, k)};
         has_source = has_source || dir_relief_is_due(&c.dirs[k].space);
-        has_target = has_target || (c.dirs[k].is_target && c.dirs[k].space.spare_bytes > 0);
+        has_target = has_target || (c.dirs[k].is_target && !dir_relief_is_due(&c.dirs[k].space));
     }
     if (!has_source || !has_target ||
         healing_must_wait(i, config_number(n->config, i, HEALING_TIMEOUT_KEY), &ignored))

@@ -45,5 +45,7 @@ struct dir_place {
 
 /* Any thread. */
 struct dir_place dir_mover_place(struct dir_mover *m, const struct log *l);
+/* What the moves to a directory have yet to copy. */
+int64_t dir_mover_pending_bytes(struct dir_mover *m, int target);
 
 #endif

@@ -1,14 +1,17 @@
 #include "broker/replicas/dir_refill.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "broker/events/recorder.h"
+#include "broker/replicas/dir_mover.h"
 #include "broker/replicas/dir_rules.h"
 #include "broker/replicas/repair_rules.h"
 #include "broker/replicas/transitions.h"
 #include "protocol/base/hmap.h"
 #include "storage/dir/log_dir_health.h"
 #include "storage/dir/log_placement.h"
+#include "storage/log/log_account.h"
 
 #define GUARD_MS        20
 #define SEARCH_TICKS    30
@@ -29,7 +32,8 @@ struct lost {
     int64_t expected_bytes; /* 0 if the directory had failed before the start */
     int target;             /* -1 while it has none */
     uint64_t due_tick;
-    bool is_given_up, has_warned;
+    bool is_size_known, is_given_up, has_warned;
+    bool is_unplaced; /* the last search for a target has found none */
     char topic[];
 };
 
@@ -42,6 +46,9 @@ struct dir_refill {
     int failed_count, failed_dir; /* the second is any of them */
     bool is_busy;
     uint64_t guarded_dirs; /* one bit for each target of a replica that is catching up */
+    struct mutex lock;     /* for the rest */
+    int64_t unplaced_count;
+    struct unplaced_replica unplaced[DIR_REFILL_UNPLACED_MAX];
 };
 
 /* What one tick has promised. */
@@ -93,6 +100,7 @@ static void add_if_lost(struct dir_refill *r, const struct topic_image *t, int32
         x->key = key;
         x->id = (struct log_identity){x->topic, t->id, partition};
         x->expected_bytes = l != NULL ? log_size_bytes(l) : 0;
+        x->is_size_known = x->expected_bytes > 0;
         x->target = -1;
         list_push_back(&r->lost, &x->node);
         hmap_insert_text(&r->by_key, &x->by_key, text_of(&x->key));
@@ -111,7 +119,32 @@ static void search(struct dir_refill *r, const struct image *i)
                 add_if_lost(r, t, p);
 }
 
-/* ---- DM4 ---- */
+/* ---- DM4 and SA2 ---- */
+
+static bool is_urgent(const struct dir_refill *r, const struct lost *x, const struct image *i)
+{
+    const struct partition_image *p = repair_rules_partition(r->home, i, &x->id);
+
+    return p != NULL && p->isr_count < p->effective_min_isr;
+}
+
+/* What a refill may take when it begins. Unless healing is on, nothing relieves the disk later. */
+static int64_t room_to_begin(const struct space_account *a, bool is_urgent)
+{
+    if (!space_is_known(a))
+        return INT64_MAX / 2;
+    return is_urgent ? space_before_margin(a) - space_margin(a) : space_before_ample(a);
+}
+
+/* A replica of known size has fitted when it began, so a little growth does not end its copy. */
+static bool must_end(const struct dir_refill *r, const struct lost *x, const struct image *i,
+                     const struct space_account *a)
+{
+    if (is_urgent(r, x, i))
+        return space_before_margin(a) < 0;
+    return (x->is_size_known ? space_before_relief(a, SPACE_GROWTH_UNKNOWN)
+                             : space_before_ample(a)) < 0;
+}
 
 /* The replica is tried again when twice its present size is free. */
 static void give_up_if_behind(struct dir_refill *r, struct lost *x, const struct image *i)
@@ -137,13 +170,24 @@ static void on_guard(struct loop_timer *t)
     struct image *i = image_slot_acquire(&r->home->images);
 
     for (int k = 0; k < log_manager_dir_count(r->home->logs); k++) {
-        if ((r->guarded_dirs >> k & 1) == 0 ||
-            log_placement_space(r->home->logs, k).spare_bytes >= 0)
+        struct space_account a = log_placement_space(r->home->logs, k).account;
+
+        if ((r->guarded_dirs >> k & 1) == 0 || space_before_ample(&a) >= 0)
             continue;
-        r->guarded_dirs &= ~(UINT64_C(1) << k);
-        list_for_each (n, &r->lost)
-            if (list_entry(n, struct lost, node)->target == k)
-                give_up_if_behind(r, list_entry(n, struct lost, node), i);
+
+        bool has_others = false;
+
+        list_for_each (n, &r->lost) {
+            struct lost *x = list_entry(n, struct lost, node);
+
+            if (x->target != k || x->is_given_up)
+                continue;
+            if (must_end(r, x, i, &a))
+                give_up_if_behind(r, x, i);
+            has_others = has_others || !x->is_given_up;
+        }
+        if (!has_others)
+            r->guarded_dirs &= ~(UINT64_C(1) << k);
     }
     image_unref(i);
     if (r->guarded_dirs != 0)
@@ -156,16 +200,16 @@ static void promise(struct dir_refill *r, struct round *w, int target, int64_t b
     r->guarded_dirs |= UINT64_C(1) << target;
 }
 
-/* Of the directories that keep a second margin, this is the one with the fewest partitions. */
+/* Of the directories that have the space, this is the one with the fewest partitions. */
 static int choose_target(const struct dir_refill *r, const struct round *w, const struct image *i,
-                         int64_t bytes)
+                         int64_t bytes, bool is_urgent)
 {
     int best = -1, best_count = INT32_MAX;
 
     for (int k = 0; k < log_manager_dir_count(r->home->logs); k++) {
         struct placement_space s = log_placement_space(r->home->logs, k);
 
-        if (s.spare_bytes - s.margin_bytes - w->bytes[s.file_system] < bytes ||
+        if (room_to_begin(&s.account, is_urgent) - w->bytes[s.file_system] < bytes ||
             !dir_rules_is_target(r->home, i, k))
             continue;
 
@@ -192,6 +236,8 @@ static void review(struct dir_refill *r, struct round *w, struct lost *x, const 
     else if (x->due_tick <= r->ticks)
         x->target = -1;
     x->is_given_up = x->is_given_up && is_remade;
+    if (is_remade && log_account_is_held_back(l))
+        give_up_if_behind(r, x, i);
     if (p == NULL ||
         (is_remade && !x->is_given_up &&
          (log_offline_reason(l) != NULL || dir_rules_is_electable(p, r->home->config->node_id))))
@@ -212,7 +258,10 @@ static void order(struct dir_refill *r, struct round *w, struct lost *x, const s
         transitions_remake(r->home->transitions, &x->id, r->failed_dir);
         return;
     }
-    x->target = choose_target(r, w, i, x->expected_bytes);
+    x->target = choose_target(r, w, i, x->expected_bytes, false);
+    if (x->target < 0 && is_urgent(r, x, i))
+        x->target = choose_target(r, w, i, x->expected_bytes, true);
+    x->is_unplaced = x->target < 0;
     if (x->target < 0) {
         w->homeless_count += !x->has_warned;
         x->has_warned = true;
@@ -243,6 +292,36 @@ static void report(const struct node *n, const struct round *w)
                  w->homeless_count);
 }
 
+static void publish_unplaced(struct dir_refill *r)
+{
+    mutex_lock(&r->lock);
+    r->unplaced_count = 0;
+    list_for_each (n, &r->lost) {
+        const struct lost *x = list_entry(n, struct lost, node);
+
+        if (!x->is_unplaced || r->unplaced_count++ >= DIR_REFILL_UNPLACED_MAX)
+            continue;
+
+        struct unplaced_replica *u = &r->unplaced[r->unplaced_count - 1];
+
+        (void)snprintf(u->topic, sizeof u->topic, "%s", x->topic);
+        u->partition = x->id.partition;
+    }
+    mutex_unlock(&r->lock);
+}
+
+int64_t dir_refill_unplaced(struct dir_refill *r, struct unplaced_replica *out)
+{
+    if (r == NULL)
+        return 0;
+    mutex_lock(&r->lock);
+    int64_t count = r->unplaced_count;
+
+    memcpy(out, r->unplaced, (size_t)MIN(count, (int64_t)DIR_REFILL_UNPLACED_MAX) * sizeof *out);
+    mutex_unlock(&r->lock);
+    return count;
+}
+
 void dir_refill_tick(struct dir_refill *r, const struct image *i)
 {
     int dir_count = log_manager_dir_count(r->home->logs), failed_count = 0;
@@ -264,8 +343,15 @@ void dir_refill_tick(struct dir_refill *r, const struct image *i)
     r->guarded_dirs = 0;
     list_for_each_safe (n, &r->lost)
         review(r, &w, list_entry(n, struct lost, node), i);
+    for (int k = 0; k < dir_count; k++)
+        w.bytes[log_placement_space(r->home->logs, k).file_system] +=
+            dir_mover_pending_bytes(r->home->dir_mover, k);
+    list_for_each (n, &r->lost) /* these get the space first */
+        if (is_urgent(r, list_entry(n, struct lost, node), i))
+            order(r, &w, list_entry(n, struct lost, node), i);
     list_for_each (n, &r->lost)
         order(r, &w, list_entry(n, struct lost, node), i);
+    publish_unplaced(r);
     report(r->home, &w);
     r->is_busy = r->guarded_dirs != 0;
     on_guard(&r->guard);
@@ -281,6 +367,7 @@ struct dir_refill *dir_refill_new(struct node *n)
     struct dir_refill *r = xcalloc(1, sizeof *r);
 
     r->home = n;
+    mutex_init(&r->lock, n->env);
     list_init(&r->lost);
     hmap_init(&r->by_key, 0); /* no client chooses a topic id */
     return r;
@@ -297,5 +384,6 @@ void dir_refill_free(struct dir_refill *r)
     list_for_each_safe (n, &r->lost)
         forget(r, list_entry(n, struct lost, node));
     hmap_deinit(&r->by_key);
+    mutex_deinit(&r->lock);
     free(r);
 }

@@ -2,21 +2,30 @@
 
 bool dir_relief_is_due(const struct placement_space *s)
 {
-    return s->capacity_bytes > 0 && s->used_bytes * 100 >= s->capacity_bytes * RELIEF_FROM_PERCENT;
+    return space_before_relief(&s->account, SPACE_GROWTH_UNKNOWN) < 0;
 }
 
-/* Negative if the file system is above that percentage. */
-static int64_t room_bytes(const struct placement_space *s, int64_t percent)
+/* DM6: what the target may take of the source's replicas. */
+static int64_t room_bytes(const struct space_account *target, const struct space_account *source)
 {
-    return s->capacity_bytes * percent / 100 - s->used_bytes;
+    int64_t left_percent =
+        (space_for_copies(source) * 100 + source->capacity_bytes - 1) / source->capacity_bytes;
+    int64_t before_gap =
+        space_for_copies(target) - space_percent(target, left_percent + SPACE_LOW_PERCENT);
+    int64_t before_relief = space_before_relief(target, SPACE_GROWTH_UNKNOWN);
+
+    return MAX(space_before_ample(target), MIN(before_gap, before_relief));
 }
 
 static void add_bytes(struct relief_dir *dirs, int dir_count, int file_system, int64_t bytes)
 {
     for (int k = 0; k < dir_count; k++) {
         if (dirs[k].space.file_system == file_system) {
-            dirs[k].space.used_bytes += bytes;
-            dirs[k].space.spare_bytes -= bytes;
+            struct space_account *a = &dirs[k].space.account;
+            int64_t of_free = MIN(bytes, a->free_bytes);
+
+            a->free_bytes -= of_free;
+            a->disposable_bytes -= bytes - of_free;
             /* A source has its space only when its moves are over. */
             dirs[k].is_target = dirs[k].is_target && bytes > 0;
         }
@@ -34,14 +43,12 @@ static double misfit(int64_t a, int64_t b)
 static bool plan_one(struct relief_dir *dirs, int dir_count, const struct placement_space *source,
                      struct relief_replica *replicas, size_t count)
 {
-    int64_t excess = -room_bytes(source, RELIEF_TO_PERCENT), room = 0;
-    int64_t ceiling = MAX(source->used_bytes * 100 / source->capacity_bytes - RELIEF_GAP_PERCENT,
-                          (int64_t)RELIEF_TO_PERCENT);
+    int64_t excess = -space_before_ample(&source->account), room = 0;
     struct relief_replica *best = NULL;
     int target = -1;
 
     for (int k = 0; k < dir_count; k++) {
-        int64_t bytes = MIN(room_bytes(&dirs[k].space, ceiling), dirs[k].space.spare_bytes);
+        int64_t bytes = room_bytes(&dirs[k].space.account, &source->account);
 
         if (dirs[k].is_target && bytes > room) {
             room = bytes;
@@ -74,7 +81,7 @@ void dir_relief_plan(struct relief_dir *dirs, int dir_count, struct relief_repli
     for (int k = 0; k < dir_count; k++) {
         if (!dir_relief_is_due(&dirs[k].space))
             continue;
-        while (moves < RELIEF_MOVES_MAX && room_bytes(&dirs[k].space, RELIEF_TO_PERCENT) < 0 &&
+        while (moves < RELIEF_MOVES_MAX && space_before_ample(&dirs[k].space.account) < 0 &&
                plan_one(dirs, dir_count, &dirs[k].space, replicas, count))
             moves++;
     }

@@ -1,9 +1,10 @@
 /* broker/replicas/dir_relief.h -- chooses the moves that relieve a log directory that is filling.
  *
  * Invariant
- *  DM6  A relief begins only on a file system that is RELIEF_FROM_PERCENT full. It leaves each
- *       target at RELIEF_TO_PERCENT or less, or RELIEF_GAP_PERCENT below what the source had. So a
- *       replica moves back only after its target has grown.
+ *  DM6  A relief begins only on a file system that needs it (protocol/base/space_account.h), and
+ *       ends when its space is ample. It leaves each target with ample space, or else needing no
+ *       relief and SPACE_LOW_PERCENT emptier than the source was. So a replica moves back only
+ *       after its target has grown.
  *
  * This is a core. Thread: any.
  */
@@ -12,10 +13,7 @@
 
 #include "storage/dir/log_placement.h"
 
-#define RELIEF_FROM_PERCENT 80
-#define RELIEF_TO_PERCENT   70
-#define RELIEF_GAP_PERCENT  10
-#define RELIEF_MOVES_MAX    32 /* of one plan */
+#define RELIEF_MOVES_MAX 32 /* of one plan */
 
 struct relief_dir {
     struct placement_space space;

@@ -50,6 +50,14 @@ bool dir_rules_is_electable(const struct partition_image *p, int32_t node_id)
     return member;
 }
 
+bool dir_rules_is_adding(const struct partition_image *p, int32_t node_id)
+{
+    for (int r = 0; r < p->adding_count; r++)
+        if (p->adding[r] == node_id)
+            return true;
+    return false;
+}
+
 bool dir_rules_may_remake(const struct node *n, const struct image *i,
                           const struct log_identity *id)
 {

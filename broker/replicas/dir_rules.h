@@ -18,6 +18,8 @@ bool dir_rules_all_cordoned(const struct node *n, const struct image *i);
 bool dir_rules_owes_cordon(const struct node *n, const struct image *i);
 /* Whether the node is in the ISR or the ELR. */
 bool dir_rules_is_electable(const struct partition_image *p, int32_t node_id);
+/* Whether a reassignment is adding the node's replica. */
+bool dir_rules_is_adding(const struct partition_image *p, int32_t node_id);
 /* DM5: whether this node may give up its log of the partition and begin an empty one. */
 bool dir_rules_may_remake(const struct node *n, const struct image *i,
                           const struct log_identity *id);

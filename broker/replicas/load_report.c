@@ -6,10 +6,8 @@
 #include "broker/replicas/scrubber.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
-#include "raft-meta/image/tier_table.h"
 #include "replication/replica_traffic.h"
 #include "storage/dir/log_placement.h"
-#include "storage/log/log_tier.h"
 
 /* The pause grows with the replicas, which bounds the share of a core that the samples take. */
 #define PAUSE_MS             2000
@@ -57,8 +55,7 @@ struct sample {
     struct image *image;
     uint64_t now_ns;
     int64_t deleting_bytes;
-    /* The rest is for a report. Otherwise `evictable_bytes` is NULL. */
-    int64_t *evictable_bytes; /* by log directory */
+    bool is_for_report; /* only then it has rows */
     struct row *rows;
     size_t row_count, row_capacity;
 };
@@ -127,21 +124,6 @@ static void update_meter(const struct sample *s, struct meter *m, struct replica
     m->seen_ns = s->now_ns;
 }
 
-/* A full disk deletes the uploaded segments before it refuses an append (B9). The segment in which
- * the upload ends stays. */
-static int64_t evictable_bytes(const struct sample *s, struct log *log)
-{
-    const struct log_identity *id = log_identity(log);
-    struct tier_partition tier =
-        tier_table_partition(image_tiers(s->image), &id->topic_id, id->partition);
-    int64_t limit = tier_partition_limit(&tier);
-    struct log_evictable oldest;
-
-    if (limit <= 0 || !log_tier_evictable(log, limit, &oldest))
-        return 0;
-    return MAX(oldest.size_bytes, log_bytes_between(log, oldest.end_offset, limit));
-}
-
 static void add_row(struct sample *s, const struct meter *m, struct replica *r)
 {
     struct log *log = replica_log(r);
@@ -184,10 +166,8 @@ static bool visit(void *ctx, struct replica *r)
     struct meter *m = meter_of(s, log_identity(log));
 
     update_meter(s, m, r);
-    if (s->evictable_bytes != NULL) {
-        s->evictable_bytes[log_directory_index(log_directory(log))] += evictable_bytes(s, log);
+    if (s->is_for_report)
         add_row(s, m, r);
-    }
     return false;
 }
 
@@ -275,32 +255,26 @@ static void fill_dirs(const struct sample *s, struct peer_load *out)
 
     for (int d = 0; d < out->dirs.n; d++) {
         struct placement_space space = log_placement_space(n->logs, d);
-        /* That is how a directory shows that it refuses appends although it has space (B7). */
-        bool is_over_quota = space.spare_bytes == -1;
 
         dirs[d].file_system = space.file_system;
-        dirs[d].total_bytes = space.capacity_bytes;
-        dirs[d].usable_bytes = is_over_quota ? 0 : space.capacity_bytes - space.used_bytes;
+        dirs[d].total_bytes = space.account.capacity_bytes;
+        dirs[d].usable_bytes = space_for_clients(&space.account);
+        dirs[d].last_copy_bytes = space.account.last_copy_bytes;
+        dirs[d].disposable_bytes = space.account.disposable_bytes;
         dirs[d].is_failed = log_placement_view(n->logs, d).is_offline;
         dirs[d].is_cordoned = config_is_cordoned(n->config, i, d);
-        if (space.file_system != d)
-            s->evictable_bytes[space.file_system] += s->evictable_bytes[d];
     }
-    for (int d = 0; d < out->dirs.n; d++)
-        dirs[d].usable_bytes = MIN(dirs[d].usable_bytes + s->evictable_bytes[dirs[d].file_system],
-                                   dirs[d].total_bytes);
     image_unref(i);
 }
 
 bool load_report_build(struct node *n, struct arena *a, struct peer_load *out)
 {
-    struct sample s = {.report = n->load_report};
+    struct sample s = {.report = n->load_report, .is_for_report = true};
     int dirs = log_manager_dir_count(n->logs);
 
     codec_init(&peer_load_desc, out);
     if (!node_is_ready(n) || !CODEC_ARRAY(a, out->dirs, dirs, peer_load_peer_load_dir))
         return false;
-    s.evictable_bytes = xcalloc((size_t)dirs + 1, sizeof *s.evictable_bytes);
     take_sample(&s);
     fill_dirs(&s, out);
     out->node_id = n->config->node_id;
@@ -308,7 +282,6 @@ bool load_report_build(struct node *n, struct arena *a, struct peer_load *out)
 
     bool ok = s.row_count == 0 || fill_topics(&s, a, out);
 
-    free(s.evictable_bytes);
     free(s.rows);
     return ok;
 }

@@ -5,10 +5,13 @@
 
 #include "broker/context/node_context.h"
 #include "broker/replicas/dir_mover.h"
+#include "broker/replicas/dir_rules.h"
+#include "broker/replicas/repair_rules.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "raft-meta/fsm/demotion.h"
 #include "storage/dir/log_placement.h"
+#include "storage/log/log_account.h"
 
 #define NAME_SIZE         (LOG_TOPIC_SIZE + 16)
 #define ORDERS_PER_REPORT 16
@@ -81,6 +84,16 @@ bool log_orders_is_open(struct log_orders *o, struct str topic, int32_t partitio
 
 /* ---- on the directory's threads ---- */
 
+static bool is_being_added(struct node *n, const struct log_identity *id)
+{
+    struct image *i = image_slot_acquire(&n->images);
+    const struct partition_image *p = repair_rules_partition(n, i, id);
+    bool is_adding = p != NULL && dir_rules_is_adding(p, n->config->node_id);
+
+    image_unref(i);
+    return is_adding;
+}
+
 static void create(struct node *n, struct order *x)
 {
     struct log_order_result *r = &x->result;
@@ -90,6 +103,8 @@ static void create(struct node *n, struct order *x)
                      ? log_placement_forget_name(n->logs, x->dir->index, &r->id, &why)
                      : log_placement_create(n->logs, x->dir->index, &r->id, &x->config, &l, &why);
 
+    if (e == ERR_NO_SPACE && !is_being_added(n, &r->id))
+        log_account_note_client(log_placement_view(n->logs, x->dir->index).dir);
     r->has_log = l != NULL;
     r->has_failed = e != ERR_NONE;
     for (int i = 0; e == ERR_AGAIN && i < x->dir->owner->dir_count; i++)
@@ -235,16 +250,31 @@ static bool comes_by_healing(const struct image *i, const struct log_identity *i
 /* Returns the file system with the most space among the fit directories, or -1. */
 static int emptiest_file_system(const struct log_orders *o, const struct broker_image *me)
 {
-    struct placement_space best = {.file_system = -1, .spare_bytes = INT64_MIN};
+    int64_t best_bytes = INT64_MIN;
+    int best = -1;
 
     for (int k = 0; k < o->dir_count; k++) {
         struct placement_view v = view_of(&o->dirs[k]);
-        struct placement_space space = log_placement_space(o->node->logs, k);
+        struct placement_space s = log_placement_space(o->node->logs, k);
+        int64_t bytes = space_is_known(&s.account)
+                            ? space_before_relief(&s.account, SPACE_GROWTH_UNKNOWN)
+                            : INT64_MAX;
 
-        if (fitness_of(&v, me) == FIT && space.spare_bytes > best.spare_bytes)
-            best = space;
+        if (fitness_of(&v, me) == FIT && bytes > best_bytes) {
+            best_bytes = bytes;
+            best = s.file_system;
+        }
     }
-    return best.file_system;
+    return best;
+}
+
+enum fullness { ROOMY, NEEDS_RELIEF, NEARLY_FULL, FULLNESS_COUNT };
+
+static enum fullness fullness_of(const struct space_account *a)
+{
+    if (space_before_margin(a) < 0)
+        return NEARLY_FULL;
+    return space_before_relief(a, SPACE_GROWTH_UNKNOWN) < 0 ? NEEDS_RELIEF : ROOMY;
 }
 
 /* LO3 */
@@ -259,10 +289,11 @@ static int place(const struct log_orders *o, const struct image *i, const struct
     for (int k = 0; k < o->dir_count; k++) {
         struct placement_view v = view_of(&o->dirs[k]);
         enum fitness fitness = fitness_of(&v, me);
-        int64_t rank =
-            k == wished && fitness < STALLED ? -1 : (int64_t)fitness * INT32_MAX + v.log_count;
+        struct placement_space s = log_placement_space(o->node->logs, k);
+        int64_t group = (int64_t)fitness * FULLNESS_COUNT + fullness_of(&s.account);
+        int64_t rank = k == wished && fitness < STALLED ? -1 : group * INT32_MAX + v.log_count;
 
-        if (only >= 0 && log_placement_space(o->node->logs, k).file_system != only)
+        if (only >= 0 && s.file_system != only)
             continue;
         if (rank < best_rank) {
             best = k;

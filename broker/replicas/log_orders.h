@@ -9,7 +9,8 @@
  *       nothing about that partition meanwhile, and compares it with the image afterwards.
  *  LO2  Each directory carries out its orders one at a time, the oldest first.
  *  LO3  A new log goes to the directory with the fewest partitions (Kafka's rule) among the
- *       healthiest ones. If that directory stalls before the order has begun, it is placed again.
+ *       healthiest ones. Of those, the ones whose disks need relief come last.
+ *       If that directory stalls before the order has begun, it is placed again.
  *       A directory that AlterReplicaLogDirs has named comes first, and a cordoned one last.
  *       Healing has planned for the disk with the most space, so its replicas go there.
  *  LO4  A restore or a reopening may read a whole log. So those have a second queue in each

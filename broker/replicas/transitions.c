@@ -30,6 +30,7 @@
 #include "raft-meta/image/link_table.h"
 #include "raft-meta/image/tier_table.h"
 #include "storage/dir/log_placement.h"
+#include "storage/log/log_account.h"
 #include "storage/log/log_cleaning.h"
 
 #define RETRY_NS 5000000000u
@@ -193,6 +194,8 @@ static void tell_replica(struct node *n, const struct image *i, const struct par
         state.leader = -1;
         n->transitions->has_truncations = true;
     }
+    log_account_set_role(replica_log(r), state.is_electable,
+                         dir_rules_is_adding(p, n->config->node_id));
     replica_set_state(r, &state);
     log_set_in_sync(replica_log(r), in_sync(n, i, p), p->replica_count == 1);
 }

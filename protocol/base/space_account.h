@@ -82,4 +82,16 @@ static inline int64_t space_before_ample(const struct space_account *a)
     return space_for_copies(a) - space_percent(a, SPACE_AMPLE_PERCENT);
 }
 
+/* What every copy leaves free for the writes that arrive meanwhile (DM4). */
+static inline int64_t space_margin(const struct space_account *a)
+{
+    return a->capacity_bytes / 16 < INT64_C(1) << 30 ? a->capacity_bytes / 16 : INT64_C(1) << 30;
+}
+
+/* What a copy may take if an operator has asked for it, or its partition is below its min ISR. */
+static inline int64_t space_before_margin(const struct space_account *a)
+{
+    return space_for_copies(a) - space_margin(a);
+}
+
 #endif

@@ -33,7 +33,7 @@ struct raft_space {
     uint64_t free_bytes;             /* as of the last look */
     _Atomic uint64_t *reserve_bytes; /* NULL: the records have no reserve to keep for the quorum */
     size_t snapshot_bytes;           /* as of the last check */
-    bool has_ballast, reserving, closing, was_low;
+    bool has_ballast, reserving, closing, was_low, has_refused;
     bool will_be_low;    /* at the next check, although that releases the ballast */
     bool is_under_quota; /* changes only while no job runs */
     /* What the last two probes found. The larger counts, because the log directory probes too. */
@@ -284,6 +284,19 @@ void raft_space_renew(struct raft_space *s, size_t snapshot_bytes)
 bool raft_space_is_busy(const struct raft_space *s)
 {
     return s->reserving;
+}
+
+void raft_space_note_refusal(struct raft_space *s)
+{
+    s->has_refused = true;
+}
+
+bool raft_space_take_refusal(struct raft_space *s)
+{
+    bool has_refused = s->has_refused;
+
+    s->has_refused = false;
+    return has_refused;
 }
 
 bool raft_space_is_low(const struct raft_space *s)

@@ -44,6 +44,9 @@ void raft_space_renew(struct raft_space *s, size_t snapshot_bytes);
 bool raft_space_is_busy(const struct raft_space *s);
 /* Whether the last check found less than ROOM_ENOUGH, or the next one will. */
 bool raft_space_is_low(const struct raft_space *s);
+/* A command or an entry was refused for lack of space. The second function clears that note. */
+void raft_space_note_refusal(struct raft_space *s);
+bool raft_space_take_refusal(struct raft_space *s);
 /* Whether a quota was met, so that raft_space_renew() must be called on an idle node too. */
 bool raft_space_is_under_quota(const struct raft_space *s);
 

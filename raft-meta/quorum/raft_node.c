@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "raft-meta/quorum/raft_node_internal.h"
+#include "raft-meta/quorum/raft_shortage.h"
 #include "raft-meta/quorum/stalled_log.h"
 
 #define RAFT_DIR_NAME               "fluxmq-raft"
@@ -233,6 +234,11 @@ void node_on_guard_event(void *ctx)
         n->raft.current_term != n->seen_term || proposals_may_go_on(n) || feed_has_news(n) ||
         n->state == STATE_CLOSING)
         node_post_pump(n);
+}
+
+bool raft_shortage_take(struct raft_node *n)
+{
+    return n->space != NULL && raft_space_take_refusal(n->space);
 }
 
 void raft_node_watch_space(struct raft_node *n)

@@ -455,6 +455,8 @@ static void pack_and_fly(struct raft_node *n)
     if (pack_list(n, &k, &n->control))
         (void)pack_list(n, &k, &n->bulk);
     counter_add(&n->refused, k.refused);
+    if (k.refused > 0)
+        raft_space_note_refusal(n->space);
     gathering_on_entry(&n->gathering, n->waiting_count > 0, node_now_ns(n));
     if (k.count > 0)
         fly(n, &k);

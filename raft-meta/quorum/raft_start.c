@@ -284,7 +284,10 @@ static bool has_room(void *ctx, size_t bytes, bool snapshot)
     struct raft_node *n = ctx;
 
     /* A snapshot is on the disk already, and `bytes` is the size of the reference to it. */
-    return raft_space_check(n->space, snapshot ? 0 : bytes, n->snapshot_bytes) != ROOM_NONE;
+    if (raft_space_check(n->space, snapshot ? 0 : bytes, n->snapshot_bytes) != ROOM_NONE)
+        return true;
+    raft_space_note_refusal(n->space);
+    return false;
 }
 
 /* A disk that is not raft_uv tells its failures itself. */

@@ -60,9 +60,12 @@ static void tick_dir(struct log_dir *d)
 
     if (atomic_load(&d->offline) != NULL)
         return;
+
+    bool client_waits = atomic_exchange(&d->client_waits, false);
+
     log_dir_evict_if_full(d);
-    log_dir_salvage_tick(d);
-    is_short = log_space_tick(d);
+    log_dir_salvage_tick(d, client_waits);
+    is_short = log_space_tick(d, client_waits);
     if (log_space_is_dwindling(d)) {
         cleaner_scan_soon(d->manager->cleaner);
         /* Retention frees what it can before a salvage entry has to give way. */
@@ -75,6 +78,7 @@ static void tick_dir(struct log_dir *d)
 
     crowded = atomic_exchange(&d->crowded, false) || (most > 0 && (int64_t)count > most);
     log_write_back_tick(d, d->manager->dir_count, active, count);
+    log_account_count_preallocation(d, active, count);
 
     for (size_t i = 0; i < count; i++) {
         if (log_tick(active[i], is_short, crowded, sync_behind_ms, has_turn_to_sync(d, i, count)))
@@ -333,6 +337,7 @@ static void maintain_job(struct job *j)
         log_dir_each(d, retain, &now_unix_ms);
     }
     log_dir_evict_ahead(d);
+    log_dir_count_evictable(d);
 
     bool is_due = checkpoint_is_due(c, now);
 

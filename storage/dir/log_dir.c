@@ -888,7 +888,7 @@ void log_manager_dir_view(const struct log_manager *m, int i, struct log_dir_vie
     if (disk_space(m->env, d->path, &out->space, &ignored) != ERR_NONE)
         out->space = (struct disk_space){0, 0};
     out->space.free_bytes =
-        MIN(out->space.free_bytes + log_dir_kept_bytes(d), out->space.total_bytes); /* KP5 */
+        MIN(out->space.free_bytes + log_account_kept_bytes(d), out->space.total_bytes); /* KP5 */
     if (atomic_load(&d->quota.is_used_up)) /* so that no plan moves replicas here */
         out->space.free_bytes = 0;
 }

@@ -12,18 +12,6 @@ uint64_t log_manager_kept_changes(const struct log_manager *m)
     return salvage_catalog_kept_changes(m->shared.salvage);
 }
 
-uint64_t log_dir_kept_bytes(const struct log_dir *d)
-{
-    const struct log_manager *m = d->manager;
-    uint64_t dirs = 0;
-
-    if (salvage_catalog_is_empty(m->shared.salvage))
-        return 0;
-    for (int i = 0; i < MIN(m->dir_count, 64); i++)
-        dirs |= m->dirs[i].budget == d->budget ? UINT64_C(1) << i : 0;
-    return salvage_catalog_kept_bytes(m->shared.salvage, dirs);
-}
-
 /* ---- choosing the entry ---- */
 
 struct search {

@@ -17,9 +17,6 @@ void log_manager_keep_deleted(struct log_manager *m, struct log *l, int64_t high
 void log_manager_purge(struct log_manager *m, struct log *l);
 /* It rises whenever a kept entry is added or changed, and the entries are then due for a review. */
 uint64_t log_manager_kept_changes(const struct log_manager *m);
-/* The size of the kept entries on the directory's file system, which appends can have at any time.
- */
-uint64_t log_dir_kept_bytes(const struct log_dir *d);
 
 /* Whether a log can be made of the entry. */
 static inline bool salvage_can_be_restored(const struct salvage_manifest *m)

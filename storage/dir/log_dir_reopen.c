@@ -141,6 +141,8 @@ enum err log_manager_reopen(struct log_manager *m, struct log *old, const struct
 
     if (l != NULL) { /* the start offset may not have been stored yet */
         (void)!log_advance_start(l, MIN(log_start_offset(old), log_end_offset(l)));
+        if (how->truncates && l != old)
+            atomic_store(&l->copy_reason, COPY_REPAIRED);
         log_unref(l);
     }
     return e;

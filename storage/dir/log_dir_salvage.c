@@ -3,17 +3,17 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "storage/dir/log_dir_kept.h"
+#include "storage/dir/log_dir_tier.h"
 #include "storage/dir/log_manager.h"
 #include "storage/log/log_salvage.h"
 #include "storage/salvage/salvage_catalog.h"
 
 /* So many entries are looked at each second. */
 #define UPKEEP_ENTRIES 256
-/* About what the directory, the manifest and the last block of a segment add to an entry. */
-#define ENTRY_OVERHEAD_BYTES 12288
 
 static void entry_path(const struct log_manager *m, const struct salvage_entry *e,
                        char out[LOG_PATH_MAX])
@@ -202,6 +202,8 @@ enum err log_manager_delete_entry(struct log_manager *m, const struct salvage_en
         salvage_catalog_release(m->shared.salvage, e);
         return err;
     }
+    if (at_once) /* so that the account shows the free space before it loses the entry */
+        (void)log_space_shortfall_bytes(d);
     salvage_catalog_remove(m->shared.salvage, e);
     logger_write(m->logger, salvage_needs_attention(e) ? LOG_WARN : LOG_INFO, "storage",
                  "%s: salvage entry %s, with %" PRIu64 " bytes from offset %" PRId64
@@ -237,38 +239,29 @@ enum err log_manager_salvage_drop(struct log_manager *m, const char *id, struct 
     return err == ERR_NONE ? log_dir_sync_names(d, atomic_load(&d->names_changed), why) : err;
 }
 
-/* Entries that need no attention go first, and the oldest go first within each group. */
+struct eviction {
+    const struct log_dir *dir;
+    bool is_for_client;
+};
+
+/* Disposable copies go first, then deletions, and then the entries that need attention. The oldest
+ * go first within each group. */
 static int64_t rank_for_eviction(const void *ctx, const struct salvage_entry *e)
 {
-    const struct log_dir *full = ctx, *d = &full->manager->dirs[e->dir_index];
+    const struct eviction *x = ctx;
+    const struct log_dir *d = &x->dir->manager->dirs[e->dir_index];
+    bool is_last_copy = salvage_is_last_copy(e->manifest.cause);
 
-    if (d->budget != full->budget || atomic_load(&d->offline) != NULL ||
-        e->manifest.cause == SALVAGE_FOUND)
+    if (d->budget != x->dir->budget || atomic_load(&d->offline) != NULL ||
+        e->manifest.cause == SALVAGE_FOUND || (is_last_copy && !x->is_for_client)) /* SV4, SA1 */
         return -1;
-    return MIN(e->manifest.created_unix_ms, INT64_MAX / 2) +
-           (salvage_needs_attention(e) ? INT64_MAX / 2 : 0);
+    return MIN(e->manifest.created_unix_ms, INT64_MAX / 4) +
+           INT64_MAX / 4 * (is_last_copy + salvage_needs_attention(e));
 }
 
-static int64_t rank_of_kept(const void *ctx, const struct salvage_entry *e)
+uint64_t log_dir_give_way(struct log_dir *d, bool is_for_client)
 {
-    return salvage_cause_is_kept(e->manifest.cause) ? rank_for_eviction(ctx, e) : -1;
-}
-
-/* If appends would be refused even without the entries, deleting them gains nothing. */
-static bool would_free_enough(struct log_dir *d)
-{
-    uint64_t left = log_space_shortfall_bytes(d);
-    struct salvage_entry e = {.id = ""};
-
-    while (left > 0 && salvage_catalog_list(d->shared->salvage, e.id, &e, 1) > 0) {
-        if (rank_for_eviction(d, &e) >= 0)
-            left -= MIN(left, e.size_bytes + ENTRY_OVERHEAD_BYTES);
-    }
-    return left == 0;
-}
-
-uint64_t log_dir_give_way(struct log_dir *d)
-{
+    const struct eviction x = {d, is_for_client};
     struct log_manager *m = d->manager;
     struct salvage_entry e;
     struct errmsg ignored;
@@ -277,34 +270,131 @@ uint64_t log_dir_give_way(struct log_dir *d)
         return 0;
     if (log_dir_remove_one(d))
         return 1;
-
-    /* KP5. Kept records share files with their log, so what they would free is not known. */
-    bool is_claimed = salvage_catalog_claim_lowest(m->shared.salvage, rank_of_kept, d, &e) ||
-                      (would_free_enough(d) &&
-                       salvage_catalog_claim_lowest(m->shared.salvage, rank_for_eviction, d, &e));
-
-    if (!is_claimed ||
+    /* If appends would be refused even without the entries, deleting them gains nothing. */
+    if (log_space_shortfall_bytes(d) > log_account_entry_bytes(d) ||
+        !salvage_catalog_claim_lowest(m->shared.salvage, rank_for_eviction, &x, &e) ||
         log_manager_delete_entry(m, &e, "to free disk space", true, &ignored) != ERR_NONE)
         return 0;
+    if (salvage_is_last_copy(e.manifest.cause))
+        salvage_catalog_note_eviction(m->shared.salvage, &e);
     if (salvage_needs_attention(&e))
         salvage_catalog_count_eviction(m->shared.salvage);
     return MAX(e.size_bytes, UINT64_C(1));
 }
 
-void log_dir_salvage_tick(struct log_dir *d)
+static bool free_until(struct log_dir *d, uint64_t bytes, bool is_for_client)
 {
-    if (salvage_catalog_is_empty(d->shared->salvage) || log_space_shortfall_bytes(d) == 0)
-        return;
-    mutex_lock(&d->shared->giving_way);
-    /* A file system may report freed space late, so the freed bytes are counted too. */
-    for (uint64_t left = log_space_shortfall_bytes(d), freed = 1; left > 0 && freed > 0;) {
-        freed = log_dir_give_way(d);
+    uint64_t left = log_space_shortfall_for(d, bytes);
 
-        uint64_t shortfall = log_space_shortfall_bytes(d);
+    if (left == 0)
+        return true;
+    mutex_lock(&d->shared->giving_way);
+    left = log_space_shortfall_for(d, bytes);
+    /* A file system may report freed space late, so the freed bytes are counted too. */
+    for (uint64_t freed = 1; left > 0 && freed > 0;) {
+        freed = log_dir_free_space(d, is_for_client);
+
+        uint64_t shortfall = log_space_shortfall_for(d, bytes);
 
         left = MIN(left - MIN(left, freed), shortfall);
     }
     mutex_unlock(&d->shared->giving_way);
+    return left == 0;
+}
+
+bool log_dir_free_for_copy(struct log_dir *d, uint64_t bytes)
+{
+    return free_until(d, bytes, false);
+}
+
+void log_dir_salvage_tick(struct log_dir *d, bool client_waits)
+{
+    uint64_t cleaner_bytes = atomic_exchange(&d->budget->cleaner_wants_bytes, 0);
+
+    if (cleaner_bytes > 0)
+        (void)log_dir_free_for_copy(d, cleaner_bytes);
+    if (!salvage_catalog_is_empty(d->shared->salvage))
+        (void)free_until(d, atomic_load(&d->below_reserve) ? LOG_SPACE_RESUME_BYTES : 1,
+                         client_waits);
+}
+
+/* ---- files that an entry shares with its log ---- */
+
+struct shared_files {
+    uint64_t own_bytes;
+    struct shared_file {
+        int64_t base_offset;
+        uint64_t inode, size_bytes;
+    } * files; /* of the entry, by base offset */
+    size_t count;
+};
+
+static void add_file(void *ctx, const struct dir_entry *e)
+{
+    struct shared_files *x = ctx;
+    int64_t base_offset;
+
+    if (!segment_name_offset(e->name, ".log", &base_offset))
+        return;
+    if ((x->count & (x->count - 1)) == 0)
+        x->files = xrealloc(x->files, MAX(2 * x->count, (size_t)1) * sizeof *x->files);
+    x->files[x->count++] = (struct shared_file){base_offset, e->inode, e->size_bytes};
+    x->own_bytes += e->size_bytes;
+}
+
+static int by_base_offset(const void *left, const void *right)
+{
+    const struct shared_file *a = left, *b = right;
+
+    return (a->base_offset > b->base_offset) - (a->base_offset < b->base_offset);
+}
+
+static void subtract_if_shared(void *ctx, const struct dir_entry *e)
+{
+    struct shared_files *x = ctx;
+    struct shared_file key;
+
+    if (!segment_name_offset(e->name, ".log", &key.base_offset))
+        return;
+
+    const struct shared_file *f = bsearch(&key, x->files, x->count, sizeof key, by_base_offset);
+
+    if (f != NULL && f->inode == e->inode)
+        x->own_bytes -= f->size_bytes;
+}
+
+/* It changes when retention, the cleaner or a move has taken files from the log. */
+static int64_t state_of(struct log *l)
+{
+    mutex_lock(&l->lock);
+    uint64_t state = (uint64_t)(l->segment_count > 0 ? l->segments[0]->base_offset : 0) +
+                     (uint64_t)l->cleaning.cleaned_offset + l->cleaning.cuts;
+
+    mutex_unlock(&l->lock);
+    return (int64_t)(state & INT64_MAX);
+}
+
+/* Kept records and the copy of a repaired replica are hard links, which free nothing while the log
+ * has the same files. If the log is gone, a kept topic may have them, so the last figure stays. */
+static void measure_own_bytes(struct log_manager *m, const struct salvage_entry *e,
+                              const char *path)
+{
+    struct log *l = log_manager_find(m, &e->manifest.topic_id, e->manifest.partition);
+    struct shared_files x = {.own_bytes = 0};
+    struct errmsg ignored;
+
+    if (l == NULL)
+        return;
+
+    int64_t state = state_of(l);
+
+    if (salvage_catalog_needs_measuring(m->shared.salvage, e->id, state) &&
+        dir_list(m->env, path, add_file, &x, &ignored) == ERR_NONE &&
+        (x.count == 0 || l->dir->index != e->dir_index ||
+         dir_list(m->env, log_folder(l).text, subtract_if_shared, &x, &ignored) == ERR_NONE))
+        salvage_catalog_set_own_bytes(m->shared.salvage, e->id, state, x.own_bytes);
+    free(x.files);
+    log_unref(l);
 }
 
 /* ---- the metadata and the clock ---- */
@@ -407,6 +497,9 @@ static bool look_after(struct log_manager *m, struct salvage_entry *e, int64_t n
     struct errmsg ignored;
 
     entry_path(m, e, path);
+    if (e->manifest.cause == SALVAGE_KEPT_RECORDS || e->manifest.cause == SALVAGE_DAMAGED ||
+        e->manifest.cause == SALVAGE_STRAY) /* a damaged copy can become a stray */
+        measure_own_bytes(m, e, path);
     if (measures && salvage_find_end(m->env, path, &e->manifest, &ignored) != ERR_NO_DESCRIPTORS)
         salvage_catalog_set_end(m->shared.salvage, e);
     /* The entry is forgotten if it has no record, or an operator has removed its directory. */

@@ -7,6 +7,8 @@
 #include "storage/log/log_tier.h"
 
 #define WARN_INTERVAL_MS 600000
+/* The pause between two counts grows with the logs, which bounds their share of a core. */
+#define LOGS_PER_PAUSE_MS 10
 
 void log_manager_allow_eviction(struct log_manager *m, bool is_allowed)
 {
@@ -96,9 +98,15 @@ static uint64_t evict_oldest(struct log_dir *d)
     bool is_gone =
         !log_tier_evictable(v.log, INT64_MAX, &next) || next.end_offset > v.segment.end_offset;
 
+    _Atomic uint64_t *evictable = &v.log->dir->evictable_bytes;
+
     log_unref(v.log);
     if (!is_gone)
         return 0;
+
+    uint64_t counted = atomic_load(evictable);
+
+    atomic_store(evictable, counted - MIN(counted, (uint64_t)v.segment.size_bytes));
     (void)log_dir_remove_one(d); /* the log has only moved the files aside */
     (void)atomic_fetch_add(&d->manager->evicted_bytes, (uint64_t)v.segment.size_bytes);
     warn_of_eviction(d);
@@ -117,11 +125,11 @@ static uint64_t remove_or_evict(struct log_dir *d)
     return log_dir_remove_one(d) ? 1 : evict_oldest(d);
 }
 
-uint64_t log_dir_free_space(struct log_dir *d)
+uint64_t log_dir_free_space(struct log_dir *d, bool is_for_client)
 {
     uint64_t freed = remove_or_evict(d);
 
-    return freed > 0 ? freed : log_dir_give_way(d);
+    return freed > 0 ? freed : log_dir_give_way(d, is_for_client);
 }
 
 /* ---- by the clock ---- */
@@ -155,6 +163,24 @@ void log_dir_evict_if_full(struct log_dir *d)
 {
     if (may_evict(d))
         (void)evict_until(d, log_space_shortfall_bytes);
+}
+
+static void add_evictable(void *bytes, struct log *l)
+{
+    *(uint64_t *)bytes += log_tier_evictable_bytes(l);
+}
+
+void log_dir_count_evictable(struct log_dir *d)
+{
+    struct dir_clock *c = &d->manager->clocks[d->index];
+    uint64_t now_ns = env_now_ns(d->env), bytes = 0;
+
+    if (now_ns < c->evictable_due_ns)
+        return;
+    c->evictable_due_ns = after_ms(now_ns, atomic_load(&d->log_count) / LOGS_PER_PAUSE_MS);
+    if (may_evict(d))
+        log_dir_each(d, add_evictable, &bytes);
+    atomic_store(&d->evictable_bytes, bytes);
 }
 
 void log_dir_evict_ahead(struct log_dir *d)

@@ -26,8 +26,11 @@ uint64_t log_manager_evicted_bytes(const struct log_manager *m);
 /* ---- for the log manager; all [pool] ---- */
 
 /* Removes one deleted directory, or else evicts one segment, or else deletes one salvage entry.
- * Returns about how many bytes that has freed, or 0. Under log_dir_shared.giving_way. */
-uint64_t log_dir_free_space(struct log_dir *d);
+ * That is a last copy only if `is_for_client` (SA1). Returns about how many bytes it has freed, or
+ * 0. Under log_dir_shared.giving_way. */
+uint64_t log_dir_free_space(struct log_dir *d, bool is_for_client);
+/* Once a second: counts what evictions could free, for the account of space. */
+void log_dir_count_evictable(struct log_dir *d);
 /* Once a second, before salvage entries give way: evicts until the directory takes appends. */
 void log_dir_evict_if_full(struct log_dir *d);
 /* Once a second: keeps a margin free, so that appends need not wait for an eviction. */

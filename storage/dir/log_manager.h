@@ -70,7 +70,7 @@ struct dir_clock {
     _Atomic bool is_short, needs_uploads; /* of log_dir_tier.c, as is the next */
     uint64_t eviction_warn_ns;            /* under log_dir_shared.giving_way */
     uint64_t ticks; /* only `tick` uses it, and only `maintain` uses the rest */
-    uint64_t retention_due_ns, checkpoint_due_ns;
+    uint64_t retention_due_ns, checkpoint_due_ns, evictable_due_ns;
     /* When the checkpoints were last written by the clock, and all write-back until then. */
     uint64_t checkpointed_ns, checkpointed_units;
 };
@@ -208,9 +208,12 @@ enum err log_manager_delete_entry(struct log_manager *m, const struct salvage_en
 /* If the node has salvage entries, this removes one deleted directory, or else one entry on the
  * file system of `d`. Returns a lower bound of the freed bytes, which is 0 only if nothing was
  * removed. The caller holds `giving_way` and no other lock. */
-uint64_t log_dir_give_way(struct log_dir *d);
-/* Deletes entries if the directory would otherwise be full. */
-void log_dir_salvage_tick(struct log_dir *d);
+uint64_t log_dir_give_way(struct log_dir *d, bool is_for_client);
+/* Deletes disposable copies until `bytes` are left above the reserve. Returns false if too few are
+ * there. The caller holds no lock. */
+bool log_dir_free_for_copy(struct log_dir *d, uint64_t bytes);
+/* Restores the reserve. It deletes a last copy only if `client_waits` (SA1). */
+void log_dir_salvage_tick(struct log_dir *d, bool client_waits);
 /* Deletes expired entries, and forgets those whose directories are gone. */
 void log_manager_salvage_upkeep(struct log_manager *m);
 

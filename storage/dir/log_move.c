@@ -7,7 +7,6 @@
 #include "protocol/base/mutant.h"
 #include "storage/dir/log_copy.h"
 #include "storage/dir/log_manager.h"
-#include "storage/dir/log_placement.h"
 #include "storage/log/log_doubt.h"
 #include "storage/log/log_locks.h"
 
@@ -18,7 +17,7 @@ struct log_move {
     struct log *log; /* a reference */
     struct log_dir *source, *target;
     struct log_copy copy;
-    bool is_short_pass;
+    bool is_short_pass, is_relief;
     uint32_t cell; /* the log's entry in the published-offsets of the directory that it is not in */
     char name[288]; /* of the copy's directory */
     char path[];
@@ -50,6 +49,7 @@ enum err log_move_begin(struct log *l, int target, bool is_lasting, struct log_m
     v->log = log_ref(l);
     v->source = l->dir;
     v->target = d;
+    v->is_relief = !is_lasting;
     v->copy = (struct log_copy){.log = l, .target = d, .path = v->path};
     memcpy(v->name, name, strlen(name) + 1);
     memcpy(v->path, path, strlen(path) + 1);
@@ -85,17 +85,59 @@ static enum err check_ends(const struct log_move *v, struct errmsg *why)
     return ERR_CLOSED;
 }
 
-static enum err copy_some(struct log_move *v, uint64_t bytes, struct errmsg *why)
+static enum err refuse_space(const struct space_account *a, struct errmsg *why)
+{
+    errmsg_set(why, "the target directory has too little free space");
+    if (a->last_copy_bytes >> 20 > 0)
+        errmsg_set(
+            why,
+            "the target directory has too little free space: deleted topics, deleted records "
+            "and salvage entries hold %lld MiB there, which `fluxmq topic purge` and `fluxmq "
+            "salvage drop` free",
+            (long long)(a->last_copy_bytes >> 20));
+    return ERR_NO_SPACE;
+}
+
+/* DM4, and SA2 for a relief. */
+static enum err check_space(const struct log_move *v, struct space_account *a, struct errmsg *why)
 {
     uint64_t ignored;
 
     (void)log_space_is_low(v->target, &ignored); /* this reads the free space */
-    if (log_placement_space(v->target->manager, v->target->index).spare_bytes <
-        (int64_t)v->copy.left_bytes) { /* DM4 */
-        errmsg_set(why, "the target directory has too little free space");
-        return ERR_NO_SPACE;
-    }
+    *a = log_account_of(v->target);
+
+    int64_t room_bytes =
+        v->is_relief ? space_before_relief(a, SPACE_GROWTH_UNKNOWN) : space_before_margin(a);
+    bool fits = !space_is_known(a) || room_bytes >= (int64_t)v->copy.left_bytes;
+
+    return fits && !atomic_load(&v->target->below_reserve) ? ERR_NONE : refuse_space(a, why);
+}
+
+/* Disposable copies give way one step at a time, so a move that is given up costs few of them. */
+static enum err copy_step(struct log_move *v, uint64_t bytes, struct errmsg *why)
+{
+    struct space_account a;
+    enum err e = check_space(v, &a, why);
+
+    if (e != ERR_NONE)
+        return e;
+    if (!log_dir_free_for_copy(v->target,
+                               MIN(bytes, v->copy.left_bytes) + (uint64_t)space_margin(&a)))
+        return refuse_space(&a, why);
     return log_copy_some(&v->copy, bytes, why);
+}
+
+/* Nothing can give way while the log's locks are held, so the rest must fit into the free space. */
+static enum err copy_rest(struct log_move *v, struct errmsg *why)
+{
+    struct space_account a;
+    enum err e = check_space(v, &a, why);
+
+    if (e != ERR_NONE)
+        return e;
+    if (log_space_shortfall_for(v->target, v->copy.left_bytes) > 0)
+        return ERR_AGAIN;
+    return log_copy_some(&v->copy, UINT64_MAX, why);
 }
 
 static enum err begin_pass(struct log_move *v, struct errmsg *why)
@@ -118,7 +160,7 @@ enum err log_move_copy(struct log_move *v, uint64_t bytes, struct log_move_progr
                                                                          : check_ends(v, why);
 
     if (e == ERR_NONE)
-        e = copy_some(v, bytes, why);
+        e = copy_step(v, bytes, why);
     out->written_bytes = v->copy.written_bytes;
     out->has_caught_up = e == ERR_NONE && v->is_short_pass && log_copy_pass_is_over(&v->copy);
     log_copy_progress(&v->copy, &out->size_bytes, &out->end_offset);
@@ -153,7 +195,7 @@ static enum err complete_copy(struct log_move *v, struct errmsg *why)
     if (e == ERR_NONE && !MUTANT(490))
         e = log_copy_begin_pass(&v->copy, true, why);
     if (e == ERR_NONE)
-        e = v->copy.left_bytes > LAST_PASS_BYTES_MAX ? ERR_AGAIN : copy_some(v, UINT64_MAX, why);
+        e = v->copy.left_bytes > LAST_PASS_BYTES_MAX ? ERR_AGAIN : copy_rest(v, why);
     if (e == ERR_NONE)
         e = ask_for_write_errors(v->log, why);
     return e == ERR_NONE ? dir_sync(v->log->env, v->path, why) : e;

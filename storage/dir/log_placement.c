@@ -8,6 +8,7 @@
 #include "storage/dir/log_dir_kept.h"
 #include "storage/dir/log_dir_tier.h"
 #include "storage/dir/log_manager.h"
+#include "storage/salvage/salvage_catalog.h"
 
 /* ---- the directories ---- */
 
@@ -51,18 +52,22 @@ struct placement_view log_placement_view(struct log_manager *m, int index)
 struct placement_space log_placement_space(struct log_manager *m, int index)
 {
     const struct log_dir *d = &m->dirs[index];
-    int64_t capacity = (int64_t)MIN(atomic_load(&d->budget->capacity_bytes), UINT64_C(1) << 55);
-    int64_t usable = (int64_t)MIN(atomic_load(&d->budget->usable_bytes), (uint64_t)capacity);
-    struct placement_space s = {
-        .file_system = d->budget->first_dir != NULL ? d->budget->first_dir->index : index,
-        .capacity_bytes = capacity,
-        .used_bytes = MAX(capacity - usable - (int64_t)log_dir_kept_bytes(d), INT64_C(0)),
-        .margin_bytes = (int64_t)log_dir_margin_bytes((uint64_t)capacity)};
 
-    s.spare_bytes = capacity > 0 ? usable - s.margin_bytes : INT64_MAX / 2;
-    if (atomic_load(&d->below_reserve) || atomic_load(&d->quota.is_used_up))
-        s.spare_bytes = MIN(s.spare_bytes, INT64_C(-1));
-    return s;
+    return (struct placement_space){
+        .file_system = d->budget->first_dir != NULL ? d->budget->first_dir->index : index,
+        .account = log_account_of(d)};
+}
+
+void log_placement_want_metadata_space(struct log_manager *m)
+{
+    for (int i = 0; i < m->dir_count; i++)
+        if (m->dirs[i].budget->holds_metadata)
+            log_account_note_client(&m->dirs[i]);
+}
+
+struct salvage_eviction *log_placement_take_evictions(struct log_manager *m, size_t *count)
+{
+    return salvage_catalog_take_evictions(m->shared.salvage, count);
 }
 
 /* ---- new logs ---- */
@@ -232,6 +237,26 @@ enum err log_manager_create(struct log_manager *m, const struct log_identity *id
     return ERR_KAFKA_STORAGE_ERROR;
 }
 
+static bool is_damaged_copy(const void *ctx, const struct salvage_entry *e)
+{
+    const struct log_identity *id = ctx;
+
+    return e->manifest.cause == SALVAGE_DAMAGED && e->manifest.partition == id->partition &&
+           uuid_eq(&e->manifest.topic_id, &id->topic_id);
+}
+
+/* If the damage begins in the first segment, a repair sets the whole log aside. */
+static bool replaces_damaged_log(struct log_manager *m, const struct log_identity *id)
+{
+    struct salvage_entry e;
+    uint64_t bytes = 0;
+
+    for (int i = 0; i < m->dir_count; i++)
+        bytes += salvage_catalog_bytes(m->shared.salvage, i, SALVAGE_DAMAGED);
+    return bytes > 0 &&
+           salvage_catalog_list_some(m->shared.salvage, "", is_damaged_copy, id, &e, 1) > 0;
+}
+
 enum err log_placement_create(struct log_manager *m, int index, const struct log_identity *id,
                               const struct log_config *config, struct log **out, struct errmsg *why)
 {
@@ -257,6 +282,7 @@ enum err log_placement_create(struct log_manager *m, int index, const struct log
     struct log *l = log_new(d, id, config);
 
     log_add_witness(l);
+    l->copy_reason = replaces_damaged_log(m, id) ? COPY_REPAIRED : COPY_NONE;
     l->written_max = 0; /* take_name() has seen to that */
     l->metadata_dirty = l->directory_dirty = true;
     l->name_change = atomic_fetch_add(&d->names_changed, 1) + 1;
@@ -306,7 +332,7 @@ enum err log_placement_remake(struct log_manager *m, int index, const struct log
     enum err e = log_placement_create(m, index, id, &m->options.default_config, &l, why);
 
     if (e == ERR_NONE) {
-        atomic_store(&l->is_remade, true);
+        atomic_store(&l->copy_reason, COPY_REMADE);
         log_unref(l);
     }
     if (e == ERR_AGAIN)

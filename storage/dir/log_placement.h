@@ -6,6 +6,7 @@
 #ifndef FLUXMQ_STORAGE_LOG_PLACEMENT_H
 #define FLUXMQ_STORAGE_LOG_PLACEMENT_H
 
+#include "protocol/base/space_account.h"
 #include "storage/dir/log_dir.h"
 
 struct placement_view {
@@ -21,15 +22,20 @@ void log_placement_cordon(struct log_manager *m, int index, bool is_cordoned);
 /* It does not touch the disk. */
 struct placement_view log_placement_view(struct log_manager *m, int index);
 
-/* The space of a directory's file system at its last reading, without the reserve. */
 struct placement_space {
-    int file_system;                    /* the index of the first directory on it */
-    int64_t capacity_bytes, used_bytes; /* both 0: not known. Kept records count as free (KP5). */
-    int64_t margin_bytes; /* what moves leave free: 1/16 of the capacity, and at most 1 GiB */
-    int64_t spare_bytes;  /* free beyond that margin; it may be negative */
+    int file_system; /* the index of the first directory on it */
+    struct space_account account;
 };
 
+/* The space of a directory's file system at its last reading. It does not touch the disk. */
 struct placement_space log_placement_space(struct log_manager *m, int index);
+/* The metadata log, which has the clients' committed offsets, has refused a write for lack of
+ * space. If log directories share its file system, their last copies give way. */
+void log_placement_want_metadata_space(struct log_manager *m);
+struct salvage_eviction;
+/* As salvage_catalog_take_evictions(). */
+struct salvage_eviction *log_placement_take_evictions(struct log_manager *m, size_t *count);
+
 /* A directory whose checkpoints may still name an earlier partition of this name, or -1. */
 int log_placement_find_name(struct log_manager *m, const struct log_identity *id);
 /* Rewrites those checkpoints. If that takes the directory offline, it has succeeded too. [pool] */

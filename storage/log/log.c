@@ -424,10 +424,14 @@ static void look_ahead(struct log *l) REQUIRES(l->lock)
 
 static bool may_write(struct log *l) REQUIRES(l->lock)
 {
-    if (l->closed || l->stopping || log_offline_reason(l) != NULL ||
-        atomic_load(&l->dir->below_reserve))
+    if (l->closed || l->stopping || log_offline_reason(l) != NULL)
         return false;
-    return l->no_space_epoch == 0 || l->no_space_epoch != atomic_load(&l->dir->space_epoch);
+    if (!atomic_load(&l->dir->below_reserve) &&
+        (l->no_space_epoch == 0 || l->no_space_epoch != atomic_load(&l->dir->space_epoch)))
+        return true;
+    if (!log_account_is_copy(l))
+        log_account_note_client(l->dir);
+    return false;
 }
 
 void log_lock_between_writes(struct log *l) NO_LOCK_CHECK

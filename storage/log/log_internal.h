@@ -25,6 +25,7 @@
 #include "storage/format/link_state.h"
 #include "storage/format/partition_files.h"
 #include "storage/log/log.h"
+#include "storage/log/log_account.h"
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_configs.h"
 #include "storage/log/log_descriptors.h"
@@ -209,9 +210,10 @@ struct log {
     bool sync_lacked_space; /* the last one did; see log_sync_again_later() */
     bool cut_kept;          /* LOG_CUT_SUFFIX files lie beside it; see log_set_in_sync() */
     bool in_sync, alone;
-    atomic_bool was_in_sync; /* at any time since the node has started */
-    atomic_bool is_remade;   /* so until it is in sync, it leaves the margin of DM4 free */
-    bool in_sync_synced;     /* a sync has succeeded since it is in sync */
+    atomic_bool was_in_sync;     /* at any time since the node has started */
+    _Atomic uint8_t copy_reason; /* enum log_copy_reason */
+    atomic_bool is_held_back;    /* see log_account_is_held_back() */
+    bool in_sync_synced;         /* a sync has succeeded since it is in sync */
     char **older_cuts; /* names of those that an earlier recovery left, if this one has cut too */
     int older_cut_count;
     bool in_active; /* active_node is linked; its neighbours belong to the directory's lock */
@@ -288,7 +290,7 @@ struct log_dir_calls {
     void (*unref_manager)(struct log_manager *m);
     void (*remove_later)(struct log_manager *m, const char *path, int64_t delay_ms);
     void (*remove_now)(struct log_manager *m);
-    uint64_t (*give_way)(struct log_dir *d);
+    uint64_t (*give_way)(struct log_dir *d, bool is_for_client);
     void (*request_sync)(struct log_dir *d, struct log *l, enum sync_need need);
     enum err (*lower_checkpoints)(struct log *l, struct errmsg *why);
     void (*end_life)(struct log_dir *d);
@@ -344,6 +346,9 @@ struct log_dir {
     /* Directories on one file system all use the `own_budget` of the first of them. */
     struct space_budget *budget, own_budget;
     struct log_quota quota;
+    /* Its parts of the disposable bytes, as the clock has last counted them (log_account.h). */
+    _Atomic uint64_t unused_preallocated_bytes, evictable_bytes;
+    _Atomic bool client_waits; /* since the last tick, a client's write was refused for space */
     struct log_dir *next_in_budget; /* in the order of log.dirs; NULL for the last one */
 
     /* For log_health.c: when each running disk operation began, and when a sync last ended. */
@@ -621,11 +626,6 @@ MUST_USE enum err log_reload_producers(struct log *l, struct errmsg *why);
 /* ---- log_dir_state.c ---- */
 
 bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_MAX]);
-/* DM4 */
-static inline uint64_t log_dir_margin_bytes(uint64_t capacity_bytes)
-{
-    return MIN(capacity_bytes / 16, UINT64_C(1) << 30);
-}
 /* The log directory of the same node that has this index in log.dirs. */
 static inline struct log_dir *log_dir_sibling(struct log_dir *d, int index)
 {

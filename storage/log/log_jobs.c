@@ -128,7 +128,8 @@ static bool try_make_room(struct log *l)
 
 /* Uploaded segments and salvage entries are deleted before an append is refused, but after all
  * preallocation is released (B9, SV3). A file system may report freed space late, so no more is
- * deleted than the append can need. Returns false if the append still lacks space. */
+ * deleted than the append can need. A copy evicts no last copy (SA1). Returns false if the append
+ * still lacks space. */
 static bool make_room_by_deleting(struct log *l)
 {
     struct log_dir *d = l->dir;
@@ -139,13 +140,16 @@ static bool make_room_by_deleting(struct log *l)
     mutex_lock(&d->shared->giving_way);
     log_space_reclaim(l, give_back_if_in_use, give_back_if_in_use);
 
-    uint64_t left = log_space_shortfall_bytes(d) + STEP_BYTES_MAX, freed = 1;
+    uint64_t left =
+                 log_space_shortfall_for(d, log_account_margin_bytes(l) + LOG_SPACE_RESUME_BYTES) +
+                 STEP_BYTES_MAX,
+             freed = 1;
 
     mutex_lock(&l->lock);
     left += l->room_wanted;
     mutex_unlock(&l->lock);
     while (!(has_room = try_make_room(l)) && left > 0 && freed > 0) {
-        freed = d->calls->give_way(d);
+        freed = d->calls->give_way(d, !log_account_is_copy(l));
         left -= MIN(left, freed);
     }
     mutex_unlock(&d->shared->giving_way);

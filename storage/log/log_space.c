@@ -118,6 +118,8 @@ static bool read_space(const struct log_dir *d, struct space_reading *out)
     out->free_bytes = space.free_bytes;
     out->usable_bytes = space.free_bytes - MIN(space.free_bytes, out->reserve_bytes);
     atomic_store(&d->budget->usable_bytes, out->usable_bytes);
+    atomic_store(&d->budget->deficit_bytes,
+                 out->reserve_bytes - MIN(out->reserve_bytes, space.free_bytes));
     atomic_store(&d->budget->capacity_bytes,
                  space.total_bytes - MIN(space.total_bytes - 1, out->reserve_bytes));
     return true;
@@ -140,7 +142,7 @@ bool log_space_is_low(const struct log_dir *d, uint64_t *usable_bytes)
     return *usable_bytes < space.total_bytes / LOW_SPACE_PART;
 }
 
-uint64_t log_space_shortfall_bytes(const struct log_dir *d)
+uint64_t log_space_shortfall_for(const struct log_dir *d, uint64_t bytes)
 {
     struct space_reading space;
 
@@ -148,10 +150,14 @@ uint64_t log_space_shortfall_bytes(const struct log_dir *d)
         return 0;
 
     uint64_t has = space.free_bytes + atomic_load(&d->budget->preallocated_bytes);
-    uint64_t needs =
-        space.reserve_bytes + (atomic_load(&d->below_reserve) ? LOG_SPACE_RESUME_BYTES : 1);
+    uint64_t needs = space.reserve_bytes + bytes;
 
     return needs - MIN(needs, has);
+}
+
+uint64_t log_space_shortfall_bytes(const struct log_dir *d)
+{
+    return log_space_shortfall_for(d, atomic_load(&d->below_reserve) ? LOG_SPACE_RESUME_BYTES : 1);
 }
 
 uint64_t log_space_margin_shortfall_bytes(const struct log_dir *d, uint64_t count)
@@ -235,8 +241,9 @@ static uint64_t register_claim(struct log_dir *d, uint64_t bytes)
     return space.usable_bytes - MIN(space.usable_bytes, others);
 }
 
-enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
-                         uint64_t wanted_end, struct space_claim *out, struct errmsg *why)
+static enum err claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
+                      uint64_t wanted_end, uint64_t margin_bytes, struct space_claim *out,
+                      struct errmsg *why)
 {
     struct log_dir *d = l->dir;
     /* The rest of a block costs no space, and saves small appends a claim each. */
@@ -245,12 +252,7 @@ enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_
     uint64_t usable = register_claim(d, needed);
 
     *out = (struct space_claim){.budget = d->budget, .end = end, .claimed_bytes = needed};
-    /* DM4: the append waits until the node has given the replica up. */
-    if (needed > 0 && atomic_load(&l->is_remade) && !atomic_load(&l->was_in_sync) &&
-        usable < log_dir_margin_bytes(atomic_load(&d->budget->capacity_bytes))) {
-        log_space_end_claim(out);
-        return ERR_AGAIN;
-    }
+    usable -= MIN(usable, margin_bytes);
     if (needed > usable) {
         log_space_end_claim(out);
         errmsg_set(
@@ -275,6 +277,24 @@ enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_
     return ERR_NONE;
 }
 
+enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
+                         uint64_t wanted_end, struct space_claim *out, struct errmsg *why)
+{
+    return claim(l, allocated_end, needed_end, wanted_end, 0, out, why);
+}
+
+enum err log_space_claim_for_appends(struct log *l, uint64_t allocated_end, uint64_t needed_end,
+                                     uint64_t wanted_end, struct space_claim *out,
+                                     struct errmsg *why)
+{
+    enum err e =
+        claim(l, allocated_end, needed_end, wanted_end, log_account_margin_bytes(l), out, why);
+
+    if (e == ERR_NONE && out->claimed_bytes > 0)
+        atomic_store(&l->is_held_back, false);
+    return e;
+}
+
 enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end, uint64_t needed_end,
                                      struct space_claim *out, struct errmsg *why)
 {
@@ -289,6 +309,8 @@ enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end, uint
     if (needed == 0 || others + needed <= log_space_cleaner_room_bytes(l))
         return ERR_NONE;
     log_space_end_claim(out);
+    /* The cleaner tries again once it has twice the space. */
+    atomic_store(&budget->cleaner_wants_bytes, 2 * needed_end);
     errmsg_set(why,
                "the cleaned copy of a segment does not fit on the disk, even with what the cleaner "
                "may borrow of log.dir.reserve.bytes; enlarge the volume, or free space on it");
@@ -348,6 +370,16 @@ static void set_full(struct log_dir *d, const struct space_reading *space)
                  (unsigned long long)(space->reserve_bytes >> 20));
 }
 
+/* Whether a copy lacks space only because it must spare a margin or last copies. */
+static bool is_held_back(const struct log *l, uint64_t bytes, const struct space_reading *space)
+{
+    uint64_t margin = log_account_margin_bytes(l);
+
+    return log_account_is_copy(l) && (margin > 0 || log_account_has_last_copies(l->dir)) &&
+           space->usable_bytes < bytes + margin + atomic_load(&l->dir->budget->claimed_bytes) +
+                                     LOG_SPACE_RESUME_BYTES;
+}
+
 void log_space_refuse(struct log *l, uint64_t bytes)
 {
     struct space_budget *b = l->dir->budget;
@@ -357,7 +389,14 @@ void log_space_refuse(struct log *l, uint64_t bytes)
 
     atomic_store(&b->refused, true);
     (void)read_space(l->dir, &space);
-    if (space.usable_bytes < LOG_SPACE_RESUME_BYTES) {
+    if (is_held_back(l, bytes, &space)) {
+        log_name(l, name);
+        if (!atomic_exchange(&l->is_held_back, true))
+            log_warn(l->logger, "storage",
+                     "%s: the copy of this replica waits, because the space that is left in log "
+                     "directory %s is for clients' writes; see `fluxmq node disks`",
+                     name, l->dir->path);
+    } else if (space.usable_bytes < LOG_SPACE_RESUME_BYTES) {
         set_full(l->dir, &space);
     } else if (space.usable_bytes >=
                bytes + atomic_load(&b->claimed_bytes) + LOG_SPACE_RESUME_BYTES) {
@@ -383,7 +422,7 @@ bool log_space_is_dwindling(struct log_dir *d)
     return dwindles;
 }
 
-static void tick_quota(struct log_dir *d, struct space_reading *space)
+static void tick_quota(struct log_dir *d, struct space_reading *space, bool client_waits)
 {
     if (atomic_exchange(&d->quota.write_failed, false) &&
         space->usable_bytes >= LOG_SPACE_RESUME_BYTES)
@@ -395,7 +434,7 @@ static void tick_quota(struct log_dir *d, struct space_reading *space)
         return;
     mutex_lock(&d->shared->giving_way);
     for (uint64_t left = STEP_BYTES_MAX; left > 0 && atomic_load(&d->quota.is_used_up);) {
-        uint64_t freed = d->calls->give_way(d);
+        uint64_t freed = d->calls->give_way(d, client_waits);
 
         if (freed == 0)
             break;
@@ -405,12 +444,12 @@ static void tick_quota(struct log_dir *d, struct space_reading *space)
     mutex_unlock(&d->shared->giving_way);
 }
 
-bool log_space_tick(struct log_dir *d)
+bool log_space_tick(struct log_dir *d, bool client_waits)
 {
     struct space_reading space;
     bool known = read_space(d, &space);
 
-    tick_quota(d, &space);
+    tick_quota(d, &space, client_waits);
 
     uint64_t preallocated = atomic_load(&d->budget->preallocated_bytes);
 
@@ -424,17 +463,20 @@ bool log_space_tick(struct log_dir *d)
      * writing resumes. */
     uint64_t least = atomic_load(&d->space_epoch) == 1 ? LOG_SPACE_RESUME_BYTES : 1;
 
-    /* If releasing the preallocation is enough to restore the reserve, nothing is refused (B3). */
-    if (known && space.free_bytes + preallocated < space.reserve_bytes + least)
+    /* A client's append releases the preallocation and deletes salvage entries before it is refused
+     * (B3, SV3). If that would restore the reserve, the directory is not full. */
+    uint64_t for_clients = space.free_bytes + log_account_entry_bytes(d);
+
+    if (known && for_clients + preallocated < space.reserve_bytes + least)
         set_full(d, &space);
-    else if (space.usable_bytes >= LOG_SPACE_RESUME_BYTES && !atomic_load(&d->quota.is_used_up) &&
-             atomic_exchange(&d->below_reserve, false))
+    else if ((!known || for_clients >= space.reserve_bytes + LOG_SPACE_RESUME_BYTES) &&
+             !atomic_load(&d->quota.is_used_up) && atomic_exchange(&d->below_reserve, false))
         log_info(d->logger, "storage", "log directory %s has free space again and accepts appends",
                  d->path);
 
     bool full = atomic_load(&d->below_reserve);
 
-    if (atomic_exchange(&d->budget->refused, false) || full)
+    if (atomic_exchange(&d->budget->refused, false) || full || space.usable_bytes == 0)
         atomic_store(&d->shared->needs_space, true);
     if (full)
         return true;

@@ -19,7 +19,8 @@
  *  B9  Before an append is refused or a salvage entry is deleted for space, the tiered logs delete
  *      the segments that the bucket has (storage/dir/log_dir_tier.h).
  *
- * log_quota.h adds the rules for limits that the file system does not show.
+ * log_account.h says which write may take the space of which files. log_quota.h adds the rules for
+ * limits that the file system does not show.
  *
  * Thread: pool threads. The budget has no lock, so that a slow statvfs delays only its caller.
  */
@@ -48,6 +49,8 @@ struct space_budget {
     _Atomic uint64_t tiered_segment_bytes;    /* a log's share for TS14; 0: it is not known */
     /* From the last reading, and without the reserve. The first is 0 if there has been none. */
     _Atomic uint64_t capacity_bytes, usable_bytes;
+    _Atomic uint64_t deficit_bytes;       /* what other files have taken of the reserve */
+    _Atomic uint64_t cleaner_wants_bytes; /* since the last tick; 0: it has not lacked space */
 };
 
 static inline uint64_t log_space_compacted_segment_bytes(const struct space_budget *b)
@@ -79,6 +82,10 @@ void log_space_open(struct log_dir *dirs, int dir_count, const struct log_dir *m
  * preallocation. */
 MUST_USE enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
                                   uint64_t wanted_end, struct space_claim *out, struct errmsg *why);
+/* The same for the appends to a segment. A copy of a replica may have to leave a margin (DM4). */
+MUST_USE enum err log_space_claim_for_appends(struct log *l, uint64_t allocated_end,
+                                              uint64_t needed_end, uint64_t wanted_end,
+                                              struct space_claim *out, struct errmsg *why);
 /* The same for a file that the cleaner writes (B4). */
 MUST_USE enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end,
                                               uint64_t needed_end, struct space_claim *out,
@@ -90,6 +97,8 @@ uint64_t log_space_cleaner_room_bytes(const struct log *l);
 bool log_space_is_low(const struct log_dir *d, uint64_t *usable_bytes);
 /* How many bytes must be freed so that the directory takes appends, or does not become full. */
 uint64_t log_space_shortfall_bytes(const struct log_dir *d);
+/* The same, so that `bytes` are left above the reserve. */
+uint64_t log_space_shortfall_for(const struct log_dir *d, uint64_t bytes);
 /* How many bytes must be freed so that `count` margins are left for records. A margin is 1/16 of
  * the file system, and at most 1 GiB. */
 uint64_t log_space_margin_shortfall_bytes(const struct log_dir *d, uint64_t count);
@@ -99,8 +108,8 @@ void log_space_lower_preallocation(struct log *l, uint64_t bytes);
 /* B3: calls release() for each log that has preallocation on the file system of `l`, and then
  * retry() for `l`, each under that log's `structure`. The caller holds no lock. */
 void log_space_reclaim(struct log *l, void (*release)(struct log *l), void (*retry)(struct log *l));
-/* An append of `bytes` was refused. The directory becomes full, unless smaller batches still fit.
- */
+/* An append of `bytes` was refused. The directory becomes full, unless smaller batches of clients
+ * still fit. */
 void log_space_refuse(struct log *l, uint64_t bytes);
 
 /* Once a second: whether space is low, and has shrunk by a quarter since this last returned true.
@@ -108,6 +117,6 @@ void log_space_refuse(struct log *l, uint64_t bytes);
 bool log_space_is_dwindling(struct log_dir *d);
 /* Once a second: decides whether the directory is full. Returns true if its logs must release
  * their preallocation. */
-bool log_space_tick(struct log_dir *d);
+bool log_space_tick(struct log_dir *d, bool client_waits);
 
 #endif

@@ -378,7 +378,8 @@ static enum err new_segment_file(struct log *l, int64_t base, uint64_t want, str
                                  struct errmsg *why)
 {
     struct space_claim claim = {.end = 0};
-    enum err e = want == 0 ? ERR_NONE : log_space_claim(l, 0, want, STEP_BYTES_MIN, &claim, why);
+    enum err e =
+        want == 0 ? ERR_NONE : log_space_claim_for_appends(l, 0, want, STEP_BYTES_MIN, &claim, why);
 
     if (e != ERR_NONE)
         return e;
@@ -579,7 +580,7 @@ static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t 
 {
     uint64_t there = file_ready_end(f);
     struct space_claim claim;
-    enum err e = log_space_claim(l, there, needed, wanted, &claim, why);
+    enum err e = log_space_claim_for_appends(l, there, needed, wanted, &claim, why);
 
     if (e != ERR_NONE)
         return e;

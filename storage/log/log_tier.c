@@ -82,6 +82,20 @@ bool log_tier_evictable(struct log *l, int64_t high_watermark, struct log_evicta
     return is_found;
 }
 
+uint64_t log_tier_evictable_bytes(struct log *l)
+{
+    struct log_evictable oldest;
+    uint64_t bytes = 0;
+
+    mutex_lock(&l->lock);
+    int64_t limit = log_tier_find_evictable(l, INT64_MAX, &oldest) ? log_tier_limit(l) : -1;
+
+    for (int i = 0; i < l->segment_count && l->segments[i]->next_offset <= limit; i++)
+        bytes += l->segments[i]->size_bytes;
+    mutex_unlock(&l->lock);
+    return bytes;
+}
+
 /* ---- TS14 ---- */
 
 /* Whether segment.bytes is too large to keep the log near local.retention.bytes. */

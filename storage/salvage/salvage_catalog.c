@@ -6,12 +6,18 @@
 
 #include "protocol/base/elapsed.h"
 
+/* About what the directory, the manifest and the last block of a segment add to an entry. */
+#define ENTRY_OVERHEAD_BYTES 12288
+#define NOT_MEASURED         INT64_MIN
+
 struct slot {
     struct salvage_entry entry;
     /* From then on the entry ages by the monotonic clock, so a step of the wall clock deletes
      * nothing. */
     uint64_t added_ns;
     int64_t age_when_added_ms;
+    uint64_t own_bytes; /* of the segments that it does not share with its log */
+    int64_t log_state;  /* in which that was measured */
     bool is_claimed;
 };
 
@@ -23,6 +29,9 @@ struct salvage_catalog {
     _Atomic int64_t retention_ms, evictions;
     _Atomic uint64_t kept_changes;
     _Atomic bool is_paused;
+    _Atomic uint64_t bytes[SALVAGE_DIRS_MAX][SALVAGE_CAUSE_COUNT]; /* changed under the lock */
+    struct salvage_eviction *evicted; /* NULL, or SALVAGE_EVICTIONS_MAX + 1 of them */
+    _Atomic size_t evicted_count;
 };
 
 struct salvage_catalog *salvage_catalog_new(struct env *env)
@@ -40,6 +49,7 @@ void salvage_catalog_free(struct salvage_catalog *c)
     for (size_t i = 0; i < c->count; i++)
         free(c->slots[i]);
     free(c->slots);
+    free(c->evicted);
     mutex_deinit(&c->lock);
     free(c);
 }
@@ -146,6 +156,25 @@ bool salvage_catalog_would_expire(struct salvage_catalog *c, const char *id, int
     return expires;
 }
 
+static _Atomic uint64_t *sum_of(struct salvage_catalog *c, const struct slot *s)
+{
+    CHECK(s->entry.dir_index >= 0 && s->entry.dir_index < SALVAGE_DIRS_MAX);
+    return &c->bytes[s->entry.dir_index][s->entry.manifest.cause];
+}
+
+/* It adds before it subtracts, so that a reader without the lock never misses the entry. */
+static void store_entry(struct salvage_catalog *c, struct slot *s, const struct salvage_entry *e,
+                        uint64_t own_bytes) REQUIRES(c->lock)
+{
+    _Atomic uint64_t *old_sum = sum_of(c, s);
+    uint64_t old_bytes = s->own_bytes;
+
+    s->entry = *e;
+    s->own_bytes = own_bytes;
+    atomic_fetch_add(sum_of(c, s), own_bytes + ENTRY_OVERHEAD_BYTES);
+    atomic_fetch_sub(old_sum, old_bytes + ENTRY_OVERHEAD_BYTES);
+}
+
 void salvage_catalog_add(struct salvage_catalog *c, struct salvage_entry *e)
 {
     struct slot *s = xcalloc(1, sizeof *s);
@@ -159,6 +188,9 @@ void salvage_catalog_add(struct salvage_catalog *c, struct salvage_entry *e)
         salvage_make_id(e->name, attempt++, e->id);
     } while (find(c, e->id) != NULL);
     s->entry = *e;
+    s->own_bytes = e->size_bytes;
+    s->log_state = NOT_MEASURED;
+    atomic_fetch_add(sum_of(c, s), s->own_bytes + ENTRY_OVERHEAD_BYTES);
 
     size_t i = index_after(c, e->id);
 
@@ -193,20 +225,33 @@ size_t salvage_catalog_list_some(struct salvage_catalog *c, const char *after_id
     return count;
 }
 
-uint64_t salvage_catalog_kept_bytes(struct salvage_catalog *c, uint64_t dirs)
+uint64_t salvage_catalog_bytes(const struct salvage_catalog *c, int dir_index,
+                               enum salvage_cause cause)
 {
-    uint64_t bytes = 0;
+    return dir_index >= 0 && dir_index < SALVAGE_DIRS_MAX ? c->bytes[dir_index][cause] : 0;
+}
 
+bool salvage_catalog_needs_measuring(struct salvage_catalog *c, const char *id, int64_t log_state)
+{
     mutex_lock(&c->lock);
-    for (size_t i = 0; i < c->count; i++) {
-        const struct salvage_entry *e = &c->slots[i]->entry;
+    const struct slot *s = find(c, id);
+    bool needs = s != NULL && s->log_state != log_state;
 
-        if (salvage_cause_is_kept(e->manifest.cause) && e->dir_index < 64 &&
-            (dirs >> e->dir_index & 1) != 0)
-            bytes += e->size_bytes;
+    mutex_unlock(&c->lock);
+    return needs;
+}
+
+void salvage_catalog_set_own_bytes(struct salvage_catalog *c, const char *id, int64_t log_state,
+                                   uint64_t own_bytes)
+{
+    mutex_lock(&c->lock);
+    struct slot *s = find(c, id);
+
+    if (s != NULL && !s->is_claimed) {
+        store_entry(c, s, &s->entry, own_bytes);
+        s->log_state = log_state;
     }
     mutex_unlock(&c->lock);
-    return bytes;
 }
 
 uint64_t salvage_catalog_kept_changes(const struct salvage_catalog *c)
@@ -287,7 +332,8 @@ void salvage_catalog_release(struct salvage_catalog *c, const struct salvage_ent
     if (e->manifest.renewed_unix_ms != s->entry.manifest.renewed_unix_ms)
         restart_aging(c, s);
     c->kept_changes += salvage_cause_is_kept(e->manifest.cause);
-    s->entry = *e;
+    store_entry(c, s, e, e->size_bytes != s->entry.size_bytes ? e->size_bytes : s->own_bytes);
+    s->log_state = NOT_MEASURED;
     s->is_claimed = false;
     mutex_unlock(&c->lock);
 }
@@ -301,11 +347,55 @@ void salvage_catalog_remove(struct salvage_catalog *c, const struct salvage_entr
     CHECK(s != NULL && s->is_claimed);
     memmove(c->slots + i - 1, c->slots + i, (c->count - i) * sizeof(struct slot *));
     c->count--;
+    atomic_fetch_sub(sum_of(c, s), s->own_bytes + ENTRY_OVERHEAD_BYTES);
     mutex_unlock(&c->lock);
     free(s);
 }
 
-/* ---- metrics ---- */
+/* ---- evictions and metrics ---- */
+
+void salvage_catalog_note_eviction(struct salvage_catalog *c, const struct salvage_entry *e)
+{
+    const struct salvage_manifest *m = &e->manifest;
+    bool is_kept = salvage_cause_is_kept(m->cause);
+    size_t i = 0;
+
+    mutex_lock(&c->lock);
+    if (c->evicted == NULL)
+        c->evicted = xcalloc(SALVAGE_EVICTIONS_MAX + 1, sizeof *c->evicted);
+    while (i < MIN((size_t)c->evicted_count, (size_t)SALVAGE_EVICTIONS_MAX) &&
+           (c->evicted[i].is_kept != is_kept || strcmp(c->evicted[i].topic, m->topic) != 0))
+        i++;
+
+    struct salvage_eviction *x = &c->evicted[i];
+
+    if (i == c->evicted_count) {
+        *x = (struct salvage_eviction){.is_kept = is_kept,
+                                       .partition = m->partition,
+                                       .start_offset = m->start_offset,
+                                       .end_offset = m->end_offset};
+        if (i < SALVAGE_EVICTIONS_MAX)
+            memcpy(x->topic, m->topic, sizeof x->topic);
+        c->evicted_count++;
+    }
+    x->entry_count++;
+    x->bytes += e->size_bytes;
+    mutex_unlock(&c->lock);
+}
+
+struct salvage_eviction *salvage_catalog_take_evictions(struct salvage_catalog *c, size_t *count)
+{
+    *count = 0;
+    if (c->evicted_count == 0)
+        return NULL;
+    mutex_lock(&c->lock);
+    struct salvage_eviction *all = c->evicted;
+
+    *count = atomic_exchange(&c->evicted_count, 0);
+    c->evicted = NULL;
+    mutex_unlock(&c->lock);
+    return all;
+}
 
 void salvage_catalog_count_eviction(struct salvage_catalog *c)
 {

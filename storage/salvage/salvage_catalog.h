@@ -17,6 +17,27 @@
 /* The node looks for expired entries this often. */
 #define SALVAGE_SOON_MS 1000
 
+#define SALVAGE_DIRS_MAX 64
+/* Between two calls of salvage_catalog_take_evictions(), so many topics are told apart. */
+#define SALVAGE_EVICTIONS_MAX 32
+
+/* SA1. Of the other entries, a replica has the records, or SV4 keeps them on the disk. */
+static inline bool salvage_is_last_copy(enum salvage_cause cause)
+{
+    return cause != SALVAGE_MOVED && cause != SALVAGE_DAMAGED && cause != SALVAGE_FOUND;
+}
+
+/* The last copies of one topic that clients' writes have evicted. */
+struct salvage_eviction {
+    char topic[250]; /* empty: it stands for all further topics */
+    bool is_kept;
+    int32_t entry_count;
+    uint64_t bytes;
+    /* Of the first entry. */
+    int32_t partition;
+    int64_t start_offset, end_offset;
+};
+
 struct salvage_catalog;
 
 struct salvage_catalog *salvage_catalog_new(struct env *env);
@@ -37,8 +58,15 @@ size_t salvage_catalog_list(struct salvage_catalog *c, const char *after_id,
 size_t salvage_catalog_list_some(struct salvage_catalog *c, const char *after_id,
                                  bool (*wanted)(const void *ctx, const struct salvage_entry *e),
                                  const void *ctx, struct salvage_entry *out, size_t capacity);
-/* The bytes of the kept entries in the log directories whose bits are set. */
-uint64_t salvage_catalog_kept_bytes(struct salvage_catalog *c, uint64_t dirs);
+/* What deleting the entries of this cause would free in a log directory. It takes no lock. */
+uint64_t salvage_catalog_bytes(const struct salvage_catalog *c, int dir_index,
+                               enum salvage_cause cause);
+/* An entry may share files with its log. `log_state` is any number that changes when the log may
+ * have given up a file. This returns false if the entry was measured in that state. */
+bool salvage_catalog_needs_measuring(struct salvage_catalog *c, const char *id, int64_t log_state);
+/* Of the entry's segments, the log does not have `own_bytes`. */
+void salvage_catalog_set_own_bytes(struct salvage_catalog *c, const char *id, int64_t log_state,
+                                   uint64_t own_bytes);
 /* How many kept entries were ever added or changed. It takes no lock. */
 uint64_t salvage_catalog_kept_changes(const struct salvage_catalog *c);
 bool salvage_catalog_find(struct salvage_catalog *c, const char *id, struct salvage_entry *out);
@@ -59,6 +87,9 @@ bool salvage_catalog_claim_lowest(struct salvage_catalog *c,
 void salvage_catalog_release(struct salvage_catalog *c, const struct salvage_entry *e);
 void salvage_catalog_remove(struct salvage_catalog *c, const struct salvage_entry *e);
 
+void salvage_catalog_note_eviction(struct salvage_catalog *c, const struct salvage_entry *e);
+/* Returns what was noted since the last call, or NULL. The caller frees it. */
+struct salvage_eviction *salvage_catalog_take_evictions(struct salvage_catalog *c, size_t *count);
 /* Records that may have been the last copy were given up for lack of disk space. */
 void salvage_catalog_count_eviction(struct salvage_catalog *c);
 void salvage_catalog_register_metrics(struct salvage_catalog *c, struct metrics *metrics);

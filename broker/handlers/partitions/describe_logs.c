@@ -7,6 +7,7 @@
 #include "broker/context/node_context.h"
 #include "broker/network/authorize.h"
 #include "broker/replicas/dir_mover.h"
+#include "broker/replicas/dir_refill.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/cleaning_findings.h"
@@ -17,6 +18,8 @@
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/image/tier_table.h"
+#include "storage/dir/log_placement.h"
+#include "storage/log/log_account.h"
 
 /* Of each directory; the others are counted. */
 #define FINDINGS_MAX 100
@@ -32,6 +35,7 @@ struct listed_log {
 /* What is in one directory. */
 struct dir_survey {
     struct log_dir_view view;
+    struct space_account account;
     struct listed_log *logs; /* that are asked for, by topic and partition */
     size_t count, capacity;
     /* What is wrong with any of its logs, for `fluxmq status`. */
@@ -125,6 +129,11 @@ static void look_for_findings(struct request *r, struct dir_survey *d, struct lo
         take_repair(r, d, id, reason);
     else if (reason != NULL)
         take_finding(r, d, id, reason);
+    else if (log_account_is_held_back(l))
+        take_finding(
+            r, d, id,
+            "its copy waits for disk space, because a copy may not evict deleted topics or "
+            "salvage entries; see `fluxmq node disks`, and purge them or enlarge the volume");
     else if (n->fetchers != NULL && fetchers_finding(n->fetchers, id, stopped))
         take_finding(r, d, id, stopped);
     if (n->scrubber != NULL && scrubber_finding(n->scrubber, id, differs))
@@ -190,6 +199,29 @@ static void survey_log(void *ctx, struct log *l)
                                                              place.future_end_offset, true});
 }
 
+/* They are listed with the first directory that has failed. */
+static void take_unplaced(struct log_survey *s)
+{
+    struct dir_survey *d = s->dirs;
+
+    while (d < s->dirs + s->dir_count && d->view.offline_reason == NULL)
+        d++;
+    if (d == s->dirs + s->dir_count)
+        return;
+
+    struct unplaced_replica *all = xmalloc(DIR_REFILL_UNPLACED_MAX * sizeof *all);
+    int64_t count = dir_refill_unplaced(s->request->home->dir_refill, all);
+    int64_t listed = MIN(count, (int64_t)DIR_REFILL_UNPLACED_MAX);
+
+    for (const struct unplaced_replica *u = all; u < all + listed; u++)
+        take_finding(s->request, d,
+                     &(struct log_identity){.topic = u->topic, .partition = u->partition},
+                     "its log directory has failed, and it stays offline because no other one has "
+                     "the space for it; replace the disk, or move the replica to another broker");
+    d->more_findings += count - listed;
+    free(all);
+}
+
 /* All directories at once: each look at the node's logs sorts them. False without memory. */
 static bool survey(struct log_survey *s)
 {
@@ -202,9 +234,12 @@ static bool survey(struct log_survey *s)
         return false;
     for (int32_t i = 0; i < s->dir_count; i++) {
         log_manager_dir_view(logs, i, &s->dirs[i].view);
+        if (s->dirs[i].view.offline_reason == NULL)
+            s->dirs[i].account = log_placement_space(logs, i).account;
         arena_hold(&r->arena, &s->dirs[i], release_logs);
     }
     log_manager_each(logs, survey_log, s);
+    take_unplaced(s);
     return true;
 }
 
@@ -259,7 +294,6 @@ static bool fill_topics(struct request *r, const struct dir_survey *d,
     return true;
 }
 
-/* Nothing is added to the answer where all is well. */
 static bool tell_dir_state(struct request *r, const struct image *i, struct dir_survey *d,
                            struct describe_log_dirs_response_describe_log_dirs_result *out)
 {
@@ -268,7 +302,8 @@ static bool tell_dir_state(struct request *r, const struct image *i, struct dir_
 
     if (r->version < r->api->flexible_from ||
         (d->view.offline_reason == NULL && !d->view.below_reserve && d->finding_count == 0 &&
-         d->cleaning_count == 0 && d->arriving_replicas == 0 && !below_level))
+         d->cleaning_count == 0 && d->arriving_replicas == 0 && !below_level &&
+         !space_is_known(&d->account)))
         return true;
     codec_init(&peer_log_dir_state_desc, &s);
     if (d->view.offline_reason != NULL)
@@ -296,6 +331,10 @@ static bool tell_dir_state(struct request *r, const struct image *i, struct dir_
     s.arriving_replicas = d->arriving_replicas;
     s.arriving_bytes = d->arriving_bytes;
     s.copied_bytes = d->copied_bytes;
+    s.capacity_bytes = d->account.capacity_bytes;
+    s.last_copy_bytes = d->account.last_copy_bytes;
+    s.disposable_bytes = d->account.disposable_bytes;
+    s.free_bytes = d->account.free_bytes;
     return own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_LOG_DIR_STATE,
                        &peer_log_dir_state_desc, &s);
 }

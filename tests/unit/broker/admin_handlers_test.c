@@ -15,6 +15,7 @@
 #include "broker/handlers/cluster/dead_letter_configs.h"
 #include "broker/handlers/cluster/remote_configs.h"
 #include "broker/replicas/dir_mover.h"
+#include "broker/replicas/dir_refill.h"
 #include "broker/replicas/dir_rules.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/kept_rules.h"
@@ -25,6 +26,8 @@
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
 #include "storage/cleaner/cleaner.h"
+#include "storage/dir/log_placement.h"
+#include "storage/log/log_account.h"
 #include "tests/support/c/handler_fixture.h"
 
 void transitions_after(struct transitions *t, struct loop *loop, struct message *m)
@@ -180,6 +183,21 @@ void log_manager_dir_view(const struct log_manager *m, int i, struct log_dir_vie
 
     (void)m;
     *out = (struct log_dir_view){.path = paths[i]};
+}
+
+struct placement_space log_placement_space(UNUSED struct log_manager *m, int index)
+{
+    return (struct placement_space){.file_system = index};
+}
+
+bool log_account_is_held_back(UNUSED const struct log *l)
+{
+    return false;
+}
+
+int64_t dir_refill_unplaced(UNUSED struct dir_refill *r, UNUSED struct unplaced_replica *out)
+{
+    return 0;
 }
 
 struct dir_place dir_mover_place(UNUSED struct dir_mover *m, const struct log *l)

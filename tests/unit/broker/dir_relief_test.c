@@ -8,7 +8,8 @@
 
 static struct relief_dir disk(int file_system, int64_t used)
 {
-    return (struct relief_dir){{file_system, 1000, used, 60, 940 - used}, true};
+    return (struct relief_dir){{file_system, {.capacity_bytes = 1000, .free_bytes = 1000 - used}},
+                               true};
 }
 
 static int target_of(struct relief_dir a, struct relief_dir b, int64_t size)
@@ -22,20 +23,31 @@ static int target_of(struct relief_dir a, struct relief_dir b, int64_t size)
 
 static void only_a_filling_disk_is_relieved(UNUSED void **state)
 {
-    assert_int_equal(target_of(disk(0, 799), disk(1, 0), 100), -1);
-    assert_int_equal(target_of(disk(0, 800), disk(1, 0), 100), 1);
+    assert_int_equal(target_of(disk(0, 800), disk(1, 0), 100), -1);
+    assert_int_equal(target_of(disk(0, 801), disk(1, 0), 100), 1);
 }
 
 static void a_target_is_another_disk_with_space(UNUSED void **state)
 {
     struct relief_dir cordoned = {disk(1, 0).space, false};
 
-    assert_int_equal(target_of(disk(0, 800), disk(1, 600), 100), 1);
-    assert_int_equal(target_of(disk(0, 800), disk(1, 601), 100), -1);
-    assert_int_equal(target_of(disk(0, 980), disk(1, 830), 50), 1);
-    assert_int_equal(target_of(disk(0, 980), disk(1, 831), 50), -1);
+    assert_int_equal(target_of(disk(0, 801), disk(1, 600), 100), 1);
+    assert_int_equal(target_of(disk(0, 801), disk(1, 601), 100), -1);
+    assert_int_equal(target_of(disk(0, 980), disk(1, 750), 50), 1);
+    assert_int_equal(target_of(disk(0, 980), disk(1, 751), 50), -1); /* SA2 */
     assert_int_equal(target_of(disk(0, 900), disk(0, 900), 100), -1);
     assert_int_equal(target_of(disk(0, 900), cordoned, 100), -1);
+}
+
+/* SA1 */
+static void a_relief_takes_the_space_of_disposable_copies_only(UNUSED void **state)
+{
+    struct relief_dir outdated = disk(1, 900), deleted = disk(1, 900);
+
+    outdated.space.account.disposable_bytes = deleted.space.account.last_copy_bytes = 800;
+    assert_int_equal(target_of(disk(0, 900), outdated, 200), 1);
+    assert_int_equal(target_of(disk(0, 900), deleted, 200), -1);
+    assert_false(dir_relief_is_due(&outdated.space));
 }
 
 static void the_closest_size_moves_and_stays(UNUSED void **state)
@@ -56,6 +68,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_filling_disk_is_relieved),
         cmocka_unit_test(a_target_is_another_disk_with_space),
+        cmocka_unit_test(a_relief_takes_the_space_of_disposable_copies_only),
         cmocka_unit_test(the_closest_size_moves_and_stays),
     };
 

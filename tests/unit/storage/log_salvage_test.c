@@ -333,6 +333,8 @@ static void the_oldest_entry_gives_way_before_an_append_is_refused(void **state)
     pass_ms(f, 1000);
     log_manager_dir_view(f->manager, 0, &view);
     assert_false(view.below_reserve);
+    assert_int_equal(entry_count(f), 1); /* SA1: no client has written yet */
+    assert_int_equal(log_fixture_append(f, .value_bytes = 5000, .leader_epoch = 6), ERR_NONE);
     assert_int_equal(entry_count(f), 0);
     f->t.disk.space = disk_posix_ops.space;
 }
