@@ -76,7 +76,7 @@ const struct config_key config_broker_keys[] = {
           "`fluxmq status` says what it would do."),
     WORKS("cluster.healing.broker.timeout.ms", LONG, "900000", "[1000,]", NULL,
           OURS | DYNAMIC | CLUSTER_ONLY,
-          "How long a broker or a replica must be down before healing replaces it."),
+          "How long a replica must be out of sync before healing replaces it."),
     WORKS("cluster.healing.interval.ms", INT, "30000", "[100,]", NULL,
           OURS | DYNAMIC | CLUSTER_ONLY,
           "How often the controller measures the brokers and plans, while healing moves nothing."),

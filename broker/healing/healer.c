@@ -4,10 +4,12 @@
 
 #include "broker/config/config_keys.h"
 #include "broker/events/recorder.h"
+#include "broker/healing/metrics.h"
 #include "broker/healing/round.h"
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/quorum/raft_healing.h"
+#include "replication/throttle.h"
 
 #define LOADS_WAIT_NS 3000000000u
 #define BUSY_PAUSE_NS 1000000000u /* between rounds while replicas move */
@@ -26,6 +28,7 @@ struct healer {
     uint64_t first_ns; /* no round begins earlier in this term */
     struct healing_settings settings;
     struct healing_memory memory;
+    struct healing_metrics metrics;
     struct loop_timer timer;
     int64_t round_number;
     struct healing_round round; /* unless it is resting */
@@ -39,11 +42,15 @@ struct healer {
 
 static struct healing_settings settings_of(const struct config *c, const struct image *i)
 {
+    int64_t samples = config_number(c, NULL, "replication.quota.window.num");
+    int64_t sample_ms = config_number(c, NULL, "replication.quota.window.size.seconds") * 1000;
+
     return (struct healing_settings){
         .mode = healing_mode_of(i, config_value(c, i, HEALING_KEY)),
         .is_on_by_file = healing_mode_of(i, config_value(c, NULL, HEALING_KEY)) == HEALING_ON,
         .broker_timeout_ms = config_number(c, i, HEALING_TIMEOUT_KEY),
-        .interval_ms = config_number(c, i, HEALING_INTERVAL_KEY)};
+        .interval_ms = config_number(c, i, HEALING_INTERVAL_KEY),
+        .throttle_window_ms = MIN(samples, (int64_t)THROTTLE_SAMPLES_MAX) * sample_ms};
 }
 
 static bool may_act(const struct healer *h)
@@ -86,6 +93,7 @@ static void send_report(struct healer *h)
         recorder_observe(h->node->recorder, (struct event){.kind = EVENT_HEALING_WAITS, .node = -1},
                          "healing starts no moves, because %.*s", STR_ARG(r->report.waits));
     h->was_waiting = waits;
+    healing_metrics_show(&h->metrics, r);
 }
 
 static void on_decided(struct job *j)
@@ -187,6 +195,7 @@ void healer_tick(struct healer *h)
         h->term = term;
         h->was_waiting = false;
         healing_memory_clear(&h->memory);
+        healing_metrics_clear(&h->metrics);
         loop_timer_set(&h->timer, s.mode == HEALING_ON
                                       ? h->first_ns
                                       : MAX(h->first_ns, now_ns + ns_of_ms(s.interval_ms)));
@@ -202,6 +211,7 @@ struct healer *healer_new(struct node *n)
     struct healer *h = xcalloc(1, sizeof *h);
 
     h->node = n;
+    healing_metrics_register(&h->metrics, n->metrics);
     loop_timer_init(&h->timer, n->meta_loop, on_timer);
     return h;
 }

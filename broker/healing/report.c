@@ -115,9 +115,16 @@ static void note_node(struct healing_round *r, const struct healing_survey *s, i
                 &r->arena,
                 "node %d gets no replicas, because its log directories are cordoned or have failed",
                 n->id));
-    else if (!n->up && !n->gone && has_replicas)
-        note(r, arena_printf(&r->arena, "node %d keeps its replicas until it has been down for %s",
-                             n->id, units_format_duration(r->settings.broker_timeout_ms, wait)));
+    else if (n->up && n->avoided)
+        note(r,
+             arena_printf(&r->arena,
+                          "node %d gets no replicas for now, because one on it has stayed out of "
+                          "sync; check that it keeps running and reaches the other brokers",
+                          n->id));
+    else if (!n->up && !n->gone && has_replicas && s->wait == HEALING_GOES_ON)
+        note(r, arena_printf(&r->arena,
+                             "node %d keeps its replicas until healing has waited %s for it", n->id,
+                             units_format_duration(r->settings.broker_timeout_ms, wait)));
     else if (n->gone && n->registered && !has_replicas)
         note(r, arena_printf(&r->arena,
                              "node %d is gone; if it will not return, run `fluxmq node "
@@ -138,6 +145,25 @@ static void note_narrow(struct healing_round *r, const struct layout *l,
                          "%d partition%s in too few racks, until the rack of node %d can take more "
                          "replicas; add a broker or disk space there",
                          f->count, f->count == 1 ? " stays" : "s stay", n->id));
+}
+
+/* Followers that have just restarted look the same, so this waits for their timeout. */
+static void note_faulty_leaders(struct healing_round *r, const struct healing_survey *s)
+{
+    const struct layout *l = &s->layout;
+    bool *is_noted = healing_array(r, l->node_count, sizeof *is_noted);
+
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        int32_t node = s->overdue[p] > 0 ? layout_find(l, l->partitions[p].leader) : -1;
+
+        if (node < 0 || !s->serves_no_follower[node] || is_noted[node])
+            continue;
+        is_noted[node] = true;
+        note(r, arena_printf(&r->arena,
+                             "several followers cannot fetch from node %d, so new ones would not "
+                             "help; check its disks and its inter-broker listener",
+                             l->nodes[node].id));
+    }
 }
 
 void healing_report_obstacles(struct healing_round *r, const struct healing_survey *s,
@@ -165,8 +191,47 @@ void healing_report_obstacles(struct healing_round *r, const struct healing_surv
         note(r, arena_printf(&r->arena,
                              "%d partition%s cannot move, because a replica is damaged or differs",
                              s->suspect_count, words_plural(s->suspect_count)));
+    note_faulty_leaders(r, s);
     if (s->has_operator_move)
         note(r, STR_LIT("balancing waits, because an operator is moving partitions"));
-    for (int32_t n = 0; n < s->layout.node_count; n++)
+    for (int32_t n = 0; n < s->layout.node_count; n++) {
         note_node(r, s, n, plan->nodes[n].replicas_before > 0);
+        r->avoided_brokers += s->layout.nodes[n].up && s->layout.nodes[n].avoided;
+    }
+}
+
+/* The brokers that the plan would relieve. */
+static int32_t count_relieved(struct healing_round *r, const struct plan *plan)
+{
+    const struct layout *l = plan->layout;
+    bool *is_counted = healing_array(r, l->node_count, sizeof *is_counted);
+    int32_t count = 0;
+
+    for (const struct plan_step *s = plan->steps; s < plan->steps + plan->step_count; s++) {
+        for (int32_t k = 0; s->reason == MOVE_FOR_FULL_DISK && k < s->partition->replicas.n; k++) {
+            int32_t id = s->partition->replicas.v[k], node = layout_find(l, id);
+
+            if (!layout_holds(s->replicas, id) && !is_counted[node]) {
+                is_counted[node] = true;
+                count++;
+            }
+        }
+    }
+    return count;
+}
+
+void healing_report_unrepaired(struct healing_round *r, const struct healing_survey *s,
+                               const struct plan *plan)
+{
+    const struct layout *l = &s->layout;
+    struct peer_healing *out = &r->report;
+
+    for (int32_t p = 0; p < l->partition_count; p++)
+        out->unrepaired_replicas += s->overdue[p];
+    for (int32_t k = 0; k < plan->step_count && s->wait == HEALING_GOES_ON; k++)
+        if (plan->steps[k].action == PLAN_MOVE && plan->steps[k].reason <= MOVE_FOR_LOST_REPLICA)
+            out->unrepaired_replicas -= s->overdue[plan->steps[k].partition - l->partitions];
+    out->unrelieved_brokers = plan->findings[PLAN_DISK_FILLS].count;
+    if (s->wait == HEALING_WAITS)
+        out->unrelieved_brokers = MAX(out->unrelieved_brokers, count_relieved(r, plan));
 }

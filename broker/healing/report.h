@@ -16,5 +16,8 @@ void healing_report_planned(struct healing_round *r, const struct healing_survey
 /* Says what keeps healing from doing more. */
 void healing_report_obstacles(struct healing_round *r, const struct healing_survey *s,
                               const struct plan *plan);
+/* Counts the replicas and the brokers that need a move, and get none. */
+void healing_report_unrepaired(struct healing_round *r, const struct healing_survey *s,
+                               const struct plan *plan);
 
 #endif

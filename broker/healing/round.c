@@ -4,7 +4,6 @@
 #include "broker/healing/report.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
-#include "raft-meta/fsm/demotion.h"
 
 /* With more topics in one command, the timeline would summarize them and omit the reason. */
 #define ITEMS_MAX 64
@@ -111,17 +110,6 @@ static bool is_lost(const struct layout *l, const struct layout_partition *p, in
     return l->nodes[layout_find(l, id)].gone || layout_holds(p->lost, id);
 }
 
-/* A replica on a demoted directory does not join the ISR, so its move would never end. */
-static bool stays_demoted(const struct healing_round *r, const struct partition_image *p,
-                          int32_t id)
-{
-    const struct directory_health *h =
-        directory_health_of(image_broker(r->image, id), replica_directory(p, id));
-
-    return h != NULL && h->state >= DIRECTORY_SLOW &&
-           r->now_ms - h->since_ms >= r->settings.broker_timeout_ms;
-}
-
 static bool must_cancel(struct healing_round *r, const struct healing_survey *s,
                         const struct healing_move *m, const struct partition_image *p)
 {
@@ -134,11 +122,12 @@ static bool must_cancel(struct healing_round *r, const struct healing_survey *s,
     for (int32_t k = 0; k < m->copying.n; k++) {
         const struct layout_node *n = &l->nodes[layout_find(l, m->copying.v[k])];
 
-        if (is_lost(l, at, n->id) || n->cordoned || stays_demoted(r, p, n->id))
+        if (is_lost(l, at, n->id) || n->cordoned) /* HL10 */
             return true;
     }
-    /* The replica that was to be replaced is back in sync. */
-    return m->reason <= MOVE_FOR_LOST_REPLICA &&
+    /* The replica that was to be replaced is back in sync. A crash loop would cancel the move at
+     * every start, so that does not count after a relapse. */
+    return m->reason <= MOVE_FOR_LOST_REPLICA && !m->has_flapping_source &&
            healing_ids_without(r, (struct int32_array){p->removing, p->removing_count}, at->isr)
                    .n == 0;
 }
@@ -178,17 +167,23 @@ static void count_as_running(struct healing_survey *s, const struct healing_move
     s->move_count = MAX(s->move_count, at + 1);
 }
 
+static bool may_start(const struct healing_round *r, const struct healing_survey *s,
+                      enum move_reason reason)
+{
+    return r->settings.mode == HEALING_ON &&
+           (s->wait == HEALING_GOES_ON ||
+            (s->wait == HEALING_ONLY_RELIEVES && reason == MOVE_FOR_FULL_DISK));
+}
+
 static void plan_moves(struct healing_round *r, struct healing_survey *s)
 {
-    struct errmsg why;
     struct plan plan;
     int32_t later_count = 0;
 
-    if (healing_must_wait(r->image, r->settings.broker_timeout_ms, &why))
-        r->report.waits = arena_printf(&r->arena, "%s", why.text);
+    if (s->wait != HEALING_GOES_ON)
+        r->report.waits = s->wait_cause;
     plan_heal(&plan, &s->layout);
 
-    bool starts = r->settings.mode == HEALING_ON && r->report.waits.len <= 0;
     struct healing_move *later = healing_array(r, plan.step_count, sizeof *later);
 
     for (const struct plan_step *step = plan.steps; step < plan.steps + plan.step_count; step++) {
@@ -199,7 +194,8 @@ static void plan_moves(struct healing_round *r, struct healing_survey *s)
 
         if (s->has_operator_move && !move_reason_is_urgent((int)m.reason))
             continue;
-        if (!starts || !pace_admits(s, &m) || !add_item(r, &s->layout, &m, false))
+        if (!may_start(r, s, m.reason) || !pace_admits(s, &m) ||
+            !add_item(r, &s->layout, &m, false))
             later[later_count++] = m;
         else if (m.copying.n > 0)
             count_as_running(s, &m);
@@ -208,6 +204,8 @@ static void plan_moves(struct healing_round *r, struct healing_survey *s)
     for (int32_t k = 0; k < later_count; k++)
         healing_report_planned(r, s, &later[k]);
     healing_report_obstacles(r, s, &plan);
+    if (r->settings.mode == HEALING_ON)
+        healing_report_unrepaired(r, s, &plan);
     plan_deinit(&plan);
 }
 

@@ -1,9 +1,13 @@
 /* broker/healing/round.h -- decides one round of healing: an image and the brokers' loads go in,
- * and a report and at most one command come out. raft-meta/fsm/healing.h has HL1 to HL5.
+ * and a report and at most one command come out. raft-meta/fsm/healing.h has HL1 to HL5, and HL9.
  *
  *  HL6  A move starts only if its target has reported enough space in this round, and is cancelled
  *       if the rest of it no longer fits.
  *  HL7  If nothing changes, the rounds come to start no moves, and it stays so.
+ *  HL8  No broker is replaced within one timeout after a wait, its maintenance, or a controller's
+ *       first round. The exception is a broker that is no longer registered.
+ *  HL10 A move that copies nothing for the timeout is given up, and its target is avoided.
+ *  HL11 If several followers cannot fetch from a leader, none of them is replaced for that.
  *
  * Pure. Ownership: the results live until healing_round_deinit().
  */
@@ -20,16 +24,19 @@ struct healing_settings {
     enum healing_mode mode;
     bool is_on_by_file;
     int64_t broker_timeout_ms, interval_ms;
+    int64_t throttle_window_ms; /* for so long, a throttle can stop all copying */
 };
 
-/* Since when running brokers have had offline replicas, which the image does not say. A new
- * controller starts with none, and so waits longer. It starts zeroed. */
+/* HL3. Full disks put replicas out of sync, so a wait for such replicas must not stop relief. */
+enum healing_wait { HEALING_GOES_ON, HEALING_ONLY_RELIEVES, HEALING_WAITS };
+
+/* What the image does not say (history.h). It starts zeroed, also on a new controller. */
 struct healing_memory {
-    struct offline_since {
-        int32_t node_id;
-        int64_t since_ms;
-    } * v;
-    int32_t count;
+    struct replica_history *replicas; /* sorted by topic id, partition and node id */
+    struct broker_history *brokers;   /* sorted by id */
+    int32_t count, broker_count;
+    int64_t round_ms; /* of the last round */
+    enum healing_wait waited;
 };
 void healing_memory_clear(struct healing_memory *m);
 
@@ -48,6 +55,7 @@ struct healing_round {
     /* The results. */
     struct peer_healing report;
     struct bytes encoded_report;
+    int32_t avoided_brokers;
     MetaCommand *command; /* NULL: none */
 };
 

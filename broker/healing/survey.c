@@ -2,11 +2,12 @@
 
 #include <stdlib.h>
 
+#include "broker/healing/history.h"
+#include "broker/healing/judge.h"
 #include "broker/planner/headroom.h"
 #include "broker/planner/loads.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/demotion.h"
-#include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/transport/peer_frame.h"
@@ -50,8 +51,7 @@ static struct layout_node node_of(const struct healing_round *r, int32_t id)
         .registered = b != NULL,
         .up = b != NULL && !b->fenced && !b->in_controlled_shutdown,
         .maintenance = maintenance_has(maintenance_nodes(r->image), id) && !MUTANT(503),
-        .demoted = directory_state_of(b, &(struct uuid){{0}}) != DIRECTORY_HEALTHY,
-        .gone = healing_broker_is_gone(r->image, id, r->now_ms, r->settings.broker_timeout_ms)};
+        .demoted = directory_state_of(b, &(struct uuid){{0}}) != DIRECTORY_HEALTHY};
 }
 
 static void add_node(const struct healing_round *r, struct layout *l, int32_t id)
@@ -64,23 +64,6 @@ static void add_node(const struct healing_round *r, struct layout *l, int32_t id
     for (; at > 0 && l->nodes[at - 1].id > id; at--)
         l->nodes[at] = l->nodes[at - 1];
     l->nodes[at] = node_of(r, id);
-}
-
-static struct int32_array offline_replicas(struct healing_round *r, const struct layout *l,
-                                           const struct partition_image *p)
-{
-    struct int32_array ids = {0};
-
-    for (int32_t k = 0; p->isr_count < p->replica_count && k < partition_replication_factor(p);
-         k++) {
-        if (!l->nodes[layout_find(l, p->replicas[k])].up ||
-            replica_is_live(r->image, p, p->replicas[k]))
-            continue;
-        if (ids.v == NULL)
-            ids.v = healing_array(r, p->replica_count, sizeof *ids.v);
-        ids.v[ids.n++] = p->replicas[k];
-    }
-    return ids;
 }
 
 static void add_partition(struct healing_round *r, struct healing_survey *s,
@@ -99,7 +82,6 @@ static void add_partition(struct healing_round *r, struct healing_survey *s,
                                      .isr = {p->isr, p->isr_count},
                                      .adding = {p->adding, p->adding_count},
                                      .removing = {p->removing, p->removing_count},
-                                     .lost = offline_replicas(r, l, p),
                                      .frozen = p->leader_recovery != LEADER_RECOVERED ||
                                                kept_pending_origin(r->image, t, index) != NULL};
     if (p->move_reason == MOVE_BY_OPERATOR)
@@ -151,47 +133,6 @@ static bool *targets_without_leader(struct healing_round *r, const struct layout
     return is_target;
 }
 
-/* ---- offline replicas ---- */
-
-void healing_memory_clear(struct healing_memory *m)
-{
-    free(m->v);
-    *m = (struct healing_memory){0};
-}
-
-static const struct offline_since *remembered(const struct healing_memory *m, int32_t node_id)
-{
-    for (int32_t k = 0; k < m->count; k++)
-        if (m->v[k].node_id == node_id)
-            return &m->v[k];
-    return NULL;
-}
-
-/* Until the timeout is over, the broker may repair an offline replica by itself. */
-static void keep_lost_for_good(const struct healing_round *r, struct layout *l,
-                               struct healing_memory *memory)
-{
-    struct healing_memory now = {xcalloc((size_t)l->node_count + 1, sizeof *now.v), 0};
-
-    for (int32_t p = 0; p < l->partition_count; p++) {
-        struct int32_array *lost = &l->partitions[p].lost;
-        int32_t kept = 0;
-
-        for (int32_t k = 0; k < lost->n; k++) {
-            const struct offline_since *known = remembered(memory, lost->v[k]);
-            int64_t since_ms = known != NULL ? known->since_ms : r->now_ms;
-
-            if (l->partitions[p].leader >= 0 && remembered(&now, lost->v[k]) == NULL)
-                now.v[now.count++] = (struct offline_since){lost->v[k], since_ms};
-            if (r->now_ms - since_ms >= r->settings.broker_timeout_ms)
-                lost->v[kept++] = lost->v[k];
-        }
-        lost->n = kept;
-    }
-    healing_memory_clear(memory);
-    *memory = now;
-}
-
 /* ---- the loads ---- */
 
 static const struct peer_load_peer_load_replica *find_replica(const struct peer_load *load,
@@ -237,7 +178,8 @@ static void read_arrivals(struct healing_survey *s, const struct peer_load *load
     }
 }
 
-static void read_loads(struct healing_round *r, struct healing_survey *s)
+static void read_loads(struct healing_round *r, struct healing_survey *s,
+                       struct healing_memory *memory)
 {
     struct peer_load *all = healing_array(r, r->load_count, sizeof *all), *next = all;
     struct arena *arenas = healing_array(r, r->load_count, sizeof *arenas);
@@ -256,8 +198,10 @@ static void read_loads(struct healing_round *r, struct healing_survey *s)
     }
     s->suspect_count = loads.suspects;
     loads_deinit(&loads);
-    while (next > all)
+    while (next > all) {
         read_arrivals(s, --next);
+        history_take_load(memory, &s->layout, next);
+    }
     for (int32_t k = 0; k < r->load_count; k++)
         arena_deinit(&arenas[k]);
 }
@@ -275,6 +219,18 @@ static void reopen_if_stuck(const struct healing_round *r, const struct layout *
         p->adding.n = p->removing.n = 0;
 }
 
+static bool has_flapping_source(const struct healing_memory *memory, const struct layout *l,
+                                const struct layout_partition *p)
+{
+    for (int32_t k = 0; k < p->removing.n; k++) {
+        const struct replica_history *h = history_find(memory, l, p, p->removing.v[k]);
+
+        if (h != NULL && h->has_relapsed)
+            return true;
+    }
+    return false;
+}
+
 struct healing_survey *healing_survey_new(struct healing_round *r, struct healing_memory *memory)
 {
     struct healing_survey *s = healing_array(r, 1, sizeof *s);
@@ -282,11 +238,15 @@ struct healing_survey *healing_survey_new(struct healing_round *r, struct healin
 
     read_image(r, s);
     s->awaits_leader = targets_without_leader(r, l);
-    keep_lost_for_good(r, l, memory);
+    history_take_image(memory, r, l);
     s->disk_wait_ms = healing_array(r, l->node_count, sizeof *s->disk_wait_ms);
     for (int32_t n = 0; n < l->node_count; n++)
         s->disk_wait_ms[n] = -1;
-    read_loads(r, s);
+    read_loads(r, s, memory);
+    history_credit_progress(memory, r);
+    judge_survey(r, s, memory);
+    for (struct healing_move *m = s->moves; m < s->moves + s->move_count; m++)
+        m->has_flapping_source = has_flapping_source(memory, l, m->partition);
     for (int32_t n = 0; MUTANT(504) && n < l->node_count; n++)
         l->nodes[n].space = l->nodes[n].roomiest = (struct space_account){
             .capacity_bytes = LOADS_BYTES_MAX, .free_bytes = LOADS_BYTES_MAX};

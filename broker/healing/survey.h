@@ -15,6 +15,7 @@ struct healing_move {
     struct int32_array copying; /* the new replicas that are not in sync yet */
     int64_t copied_bytes;       /* of these together */
     bool lacks_space;           /* HL6: on the disk of one of these */
+    bool has_flapping_source;   /* a replica that it removes has returned and failed again */
 };
 
 struct healing_survey {
@@ -27,6 +28,11 @@ struct healing_survey {
     int32_t waiting_count;
     int32_t suspect_count; /* see struct loads */
     bool has_operator_move;
+    /* These are from judge.h. */
+    enum healing_wait wait;
+    struct str wait_cause;    /* a clause that follows "because" */
+    int32_t *overdue;         /* as the layout's partitions: the replicas whose timeout is over */
+    bool *serves_no_follower; /* as its nodes (HL11) */
 };
 
 struct healing_survey *healing_survey_new(struct healing_round *r, struct healing_memory *memory);

@@ -464,6 +464,9 @@ void status_count(const struct cluster_status *s, struct status_totals *out)
         out->well = out->well && !salvage_needs_attention(&s->salvage.v[i].entry);
     for (int32_t i = 0; i < s->problem_count; i++)
         out->well = out->well && s->problems[i].is_note;
+    if (s->healing != NULL)
+        out->well = out->well && s->healing->unrepaired_replicas <= 0 &&
+                    s->healing->unrelieved_brokers <= 0;
     /* A certificate that only expires soon must not hold up a rolling restart. */
     for (int32_t i = 0; i < s->certificate_count; i++)
         out->well =

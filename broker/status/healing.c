@@ -30,6 +30,12 @@ static void add_summary(const struct peer_healing *r, struct text *t)
                  words_plural(r->running_moves));
     if (r->mode == HEALING_ON && r->planned_moves > 0)
         text_add(t, " and %d more planned (%s)", r->planned_moves, bytes);
+    if (r->unrepaired_replicas > 0)
+        text_add(t, "; it cannot replace %d replica%s", r->unrepaired_replicas,
+                 words_plural(r->unrepaired_replicas));
+    if (r->unrelieved_brokers > 0)
+        text_add(t, "; it cannot relieve the disks of %d broker%s", r->unrelieved_brokers,
+                 words_plural(r->unrelieved_brokers));
     if (r->waits.len > 0)
         text_add(t, "; it waits, because %.*s", STR_ARG(r->waits));
     if (r->age_ms >= FRESH_MS) {
@@ -110,13 +116,15 @@ json_t *status_healing_json(const struct peer_healing *report, int limit)
     add_summary(report, &t);
 
     json_t *out = json_pack(
-        "{ss sI so so so si si sI so so}", "mode", mode_name(report), "age_ms",
+        "{ss sI so so so si si sI so so si si si}", "mode", mode_name(report), "age_ms",
         (json_int_t)report->age_ms, "summary",
         has_news(report) ? json_of_text((struct str){t.ptr, (int32_t)t.size}) : json_null(),
         "waits", report->waits.len > 0 ? json_of_text(report->waits) : json_null(), "notes", notes,
         "running_moves", report->running_moves, "planned_moves", report->planned_moves,
         "planned_bytes", (json_int_t)report->planned_bytes, "moves", list_moves(report, limit),
-        "throttles", throttles);
+        "throttles", throttles, "unrepaired_replicas", report->unrepaired_replicas,
+        "unrelieved_brokers", report->unrelieved_brokers, "narrow_partitions",
+        report->narrow_partitions);
 
     text_deinit(&t);
     return out;

@@ -7,14 +7,13 @@
 #include "raft-meta/fsm/recovery.h"
 
 #define MANY_BROKERS_SHARE 5 /* several, and more than a fifth */
-#define REMEDY             "start those brokers, or decommission them"
 
 static const struct {
     const char *name, *text;
 } REASONS[MOVE_REASONS] = {
     [MOVE_BY_OPERATOR] = {"other", "for another reason"},
     [MOVE_FOR_GONE_BROKER] = {"gone_broker", "to replace a broker that is gone"},
-    [MOVE_FOR_LOST_REPLICA] = {"lost_replica", "to replace a replica that stays offline"},
+    [MOVE_FOR_LOST_REPLICA] = {"lost_replica", "to replace a replica that stays out of sync"},
     [MOVE_FOR_FULL_DISK] = {"full_disk", "to relieve a disk that is filling"},
     [MOVE_FOR_RACKS] = {"racks", "to spread the replicas over the racks"},
     [MOVE_FOR_BYTES] = {"bytes", "to even out the disks"},
@@ -91,77 +90,112 @@ bool healing_broker_is_gone(const struct image *i, int32_t node, int64_t now_ms,
     return b == NULL || (is_away(i, b) && (now_ms - b->state_ms >= timeout_ms || MUTANT(505)));
 }
 
-/* The fenced brokers that still have replicas. The others have been replaced, and do not count. */
+/* Brokers that have failed, and still have replicas. Those that were replaced do not count. */
 struct outage {
-    const struct broker_image **lost;
+    const struct healing_absence *lost;
     int32_t lost_count, others;
+    const char *verb, *remedy;
 };
 
-static void find_holders(struct outage *o, int32_t away, const struct topic_image *t)
+/* Moves the holders of replicas of `t` to the front of `away`, and returns how many are there. */
+static int32_t find_holders(struct healing_absence *away, int32_t count, int32_t found,
+                            const struct topic_image *t)
 {
     for (int32_t index = 0; index < t->partition_count; index++) {
         const struct partition_image *p = topic_partition(t, index);
 
-        for (int32_t k = o->lost_count; p->isr_count < p->replica_count && k < away; k++) {
-            const struct broker_image *b = o->lost[k];
+        for (int32_t k = found; p->isr_count < p->replica_count && k < count; k++) {
+            struct healing_absence a = away[k];
 
-            if (!contains(p->replicas, p->replica_count, b->id))
+            if (!contains(p->replicas, p->replica_count, a.broker->id))
                 continue;
-            o->lost[k] = o->lost[o->lost_count];
-            o->lost[o->lost_count++] = b;
+            away[k] = away[found];
+            away[found++] = a;
         }
     }
+    return found;
 }
 
-static struct outage outage_of(const struct image *i)
+/* `away` must have space for all brokers. */
+static struct outage outage_of(const struct image *i, struct healing_absence *away)
 {
-    struct outage o = {.lost = (const struct broker_image **)xcalloc(
-                           (size_t)image_broker_count(i) + 1, sizeof(void *))};
-    int32_t away = 0;
+    struct outage o = {.lost = away, .verb = "vanished", .remedy = "start"};
+    int32_t count = 0;
 
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id)) {
         if (is_away(i, b))
-            o.lost[away++] = b;
+            away[count++] = (struct healing_absence){b, b->state_ms};
         else
             o.others += !b->controller_only;
     }
     for (const struct topic_image *t = image_topic_next(i, STR_NULL);
-         t != NULL && away > 1 && o.lost_count < away; t = image_topic_next(i, t->name))
-        find_holders(&o, away, t);
+         t != NULL && count > 1 && o.lost_count < count; t = image_topic_next(i, t->name))
+        o.lost_count = find_holders(away, count, o.lost_count, t);
     return o;
 }
 
-static bool rack_is_down(const struct image *i, struct str rack)
+static bool is_lost(const struct outage *o, const struct broker_image *b)
+{
+    for (int32_t k = 0; k < o->lost_count; k++)
+        if (o->lost[k].broker->id == b->id)
+            return true;
+    return false;
+}
+
+static bool rack_is_down(const struct image *i, const struct outage *o, struct str rack)
 {
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id))
-        if (!b->fenced && !b->controller_only && str_eq(b->rack, rack))
+        if (!b->fenced && !b->controller_only && str_eq(b->rack, rack) && !is_lost(o, b))
             return false;
     return rack.len > 0;
 }
 
-/* Brokers vanish together if one is fenced before the timeout of the `first` is over. */
+/* Brokers fail together if one fails before the timeout of the `first` is over. */
 static bool begins_mass_outage(const struct image *i, const struct outage *o,
-                               const struct broker_image *first, int64_t timeout_ms,
+                               const struct healing_absence *first, int64_t timeout_ms,
                                struct errmsg *why)
 {
     int32_t together = 0, in_rack = 0, all = o->lost_count + o->others;
 
     for (int32_t k = 0; k < o->lost_count; k++) {
-        int64_t later_ms = o->lost[k]->state_ms - first->state_ms;
+        int64_t later_ms = o->lost[k].since_ms - first->since_ms;
 
         if (later_ms < 0 || later_ms > timeout_ms)
             continue;
         together++;
-        in_rack += str_eq(o->lost[k]->rack, first->rack);
+        in_rack += str_eq(o->lost[k].broker->rack, first->broker->rack);
     }
-    if (in_rack > 1 && rack_is_down(i, first->rack)) {
-        errmsg_set(why, "the whole rack of node %d has vanished; " REMEDY, first->id);
+    if (in_rack > 1 && rack_is_down(i, o, first->broker->rack)) {
+        errmsg_set(why, "the whole rack of node %d has %s; %s those brokers, or decommission them",
+                   first->broker->id, o->verb, o->remedy);
         return true;
     }
-    errmsg_set(why, "%d of %d brokers have vanished together; " REMEDY, together, all);
+    errmsg_set(why, "%d of %d brokers have %s together; %s those brokers, or decommission them",
+               together, all, o->verb, o->remedy);
     return together > 1 && together * MANY_BROKERS_SHARE > all;
+}
+
+static bool is_mass_outage(const struct image *i, const struct outage *o, int64_t timeout_ms,
+                           struct errmsg *why)
+{
+    for (int32_t k = 0; k < o->lost_count; k++)
+        if (begins_mass_outage(i, o, &o->lost[k], timeout_ms, why))
+            return !MUTANT(501);
+    return false;
+}
+
+bool healing_is_mass_failure(const struct image *i, const struct healing_absence *all,
+                             int32_t count, int64_t timeout_ms, struct errmsg *why)
+{
+    struct outage o = {
+        .lost = all, .lost_count = count, .verb = "fallen out of sync", .remedy = "repair"};
+
+    for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
+         b = image_broker_next(i, b->id))
+        o.others += !b->controller_only && !is_away(i, b) && !is_lost(&o, b);
+    return is_mass_outage(i, &o, timeout_ms, why);
 }
 
 static bool awaits_recovery(const struct image *i)
@@ -185,13 +219,45 @@ bool healing_must_wait(const struct image *i, int64_t timeout_ms, struct errmsg 
         return true;
     }
 
-    struct outage o = outage_of(i);
-    bool waits = false;
+    struct healing_absence *away = xcalloc((size_t)image_broker_count(i) + 1, sizeof *away);
+    struct outage o = outage_of(i, away);
+    bool waits = is_mass_outage(i, &o, timeout_ms, why);
 
-    for (int32_t k = 0; k < o.lost_count && !waits; k++)
-        waits = begins_mass_outage(i, &o, o.lost[k], timeout_ms, why);
-    free((void *)o.lost);
-    return waits && !MUTANT(501);
+    free(away);
+    return waits;
+}
+
+/* ---- probation (HL9) ---- */
+
+static bool has_stayed_up(const struct broker_image *b, int64_t now_ms, int64_t timeout_ms)
+{
+    return b != NULL && !b->controller_only && !b->fenced && !b->in_controlled_shutdown &&
+           now_ms - b->state_ms >= timeout_ms;
+}
+
+bool healing_is_on_probation(const struct image *i, int32_t node, int64_t now_ms,
+                             int64_t timeout_ms)
+{
+    if (has_stayed_up(image_broker(i, node), now_ms, timeout_ms) || MUTANT(637))
+        return false;
+    for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
+         b = image_broker_next(i, b->id))
+        if (has_stayed_up(b, now_ms, timeout_ms))
+            return true;
+    return false;
+}
+
+static bool moves_onto_probation(const struct image *i, const struct partition_image *p,
+                                 const MetaAlterReassignments__Item *in, int64_t timeout_ms)
+{
+    bool adds = false;
+
+    for (size_t k = 0; k < in->n_replicas; k++) {
+        if (!healing_is_on_probation(i, in->replicas[k], image_time_ms(i), timeout_ms))
+            return false;
+        adds = adds || !contains(p->replicas, p->replica_count, in->replicas[k]);
+    }
+    return adds;
 }
 
 /* ---- moves ---- */
@@ -235,11 +301,15 @@ bool healing_admits_command(const struct image *i, const MetaHealing *h, struct 
 }
 
 static const char *refuses_target(const struct image *i, const struct partition_image *p,
-                                  const MetaAlterReassignments__Item *in, int64_t timeout_ms)
+                                  const MetaAlterReassignments__Item *in, const MetaHealing *h)
 {
     struct str maintenance = maintenance_nodes(i);
     int16_t count = (int16_t)in->n_replicas;
+    bool has_probation = image_feature(i, "fluxmq.version") >= PROBATION_LEVEL;
+    bool replaces = h->reason <= MOVE_FOR_LOST_REPLICA;
 
+    if (has_probation && !replaces && moves_onto_probation(i, p, in, h->broker_timeout_ms))
+        return "All replicas would be on brokers that have only just started.";
     for (int16_t k = 0; k < count; k++)
         if (!contains(p->replicas, p->replica_count, in->replicas[k]) &&
             (!broker_is_active(i, in->replicas[k]) ||
@@ -252,8 +322,10 @@ static const char *refuses_target(const struct image *i, const struct partition_
             continue;
         if (maintenance_has(maintenance, node) && !MUTANT(503))
             return "A replica that would be removed is in maintenance.";
+        if (has_probation && replaces)
+            continue; /* a broker in a crash loop is never fenced for long (HL4) */
         if (!broker_is_active(i, node) && !contains(p->removing, p->removing_count, node) &&
-            !healing_broker_is_gone(i, node, image_time_ms(i), timeout_ms))
+            !healing_broker_is_gone(i, node, image_time_ms(i), h->broker_timeout_ms))
             return "A replica that would be removed has not been down for long enough.";
     }
     return NULL;
@@ -276,5 +348,5 @@ const char *healing_refuses_item(const struct image *i, const struct topic_image
         return "The partition has no leader.";
     if (in->n_replicas != (size_t)partition_replication_factor(p))
         return "The replication factor would change.";
-    return refuses_target(i, p, in, h->broker_timeout_ms);
+    return refuses_target(i, p, in, h);
 }

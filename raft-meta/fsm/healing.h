@@ -9,8 +9,12 @@
  *  HL2  Healing changes no pinned topic and no move of an operator. It neither adds nor removes a
  *       replica on a node in maintenance.
  *  HL3  No healing move starts during a restore, or after a rack or many brokers have vanished.
- *  HL4  A fenced broker keeps its replicas until cluster.healing.broker.timeout.ms is over.
+ *  HL4  A replica is replaced only after it has been out of sync for
+ *       cluster.healing.broker.timeout.ms. Only the controller knows that time. Below
+ *       PROBATION_LEVEL, a fenced broker also keeps its replicas until it has been fenced so long.
  *  HL5  A change of configs cancels the moves that it forbids, unless that would break HL1.
+ *  HL9  From PROBATION_LEVEL on, only a replacement may move a partition wholly onto brokers that
+ *       are on probation.
  *
  * Pure.
  */
@@ -40,6 +44,17 @@ bool healing_broker_is_gone(const struct image *i, int32_t node, int64_t now_ms,
                             int64_t timeout_ms);
 /* HL3. If it returns true, `why` is a clause that follows "because". */
 bool healing_must_wait(const struct image *i, int64_t timeout_ms, struct errmsg *why);
+/* The same for registered brokers that are down or out of sync, each since its own time. */
+struct healing_absence {
+    const struct broker_image *broker;
+    int64_t since_ms;
+};
+bool healing_is_mass_failure(const struct image *i, const struct healing_absence *all,
+                             int32_t count, int64_t timeout_ms, struct errmsg *why);
+/* HL9. A broker is on probation until it has been up for the timeout. If no broker has been, as in
+ * a new cluster, none is safer than another, and none is on probation. */
+bool healing_is_on_probation(const struct image *i, int32_t node, int64_t now_ms,
+                             int64_t timeout_ms);
 /* HL1. Whether `p` has a healing move whose new replicas have nothing that others may lack. */
 bool healing_may_cancel(const struct partition_image *p);
 

@@ -35,6 +35,8 @@ function reasons(s) {
     ...s.node_problems.filter((p) => p.needs_attention).map((p) => p.text),
     s.partitions_with_silent_leader > 0 &&
       `partitions whose leader does not respond: ${count(s.partitions_with_silent_leader)}`,
+    s.healing && s.healing.unrepaired_replicas + s.healing.unrelieved_brokers > 0 &&
+      "healing cannot repair everything, and the notes below say why",
     s.share_group_state?.why,
     ...s.disks.map((f) => [`node ${f.node}, `, place(f), `: ${f.why}`]),
     ...s.partitions.map((f) => [place(f), `: ${f.why}`]),

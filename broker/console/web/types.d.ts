@@ -34,7 +34,10 @@ interface Status {
   missing: string[]; partitions_with_silent_leader: number;
   node_problems: { node: number; kind: string; text: string; needs_attention: boolean }[];
   single_replica_topics: { count: number; topics: string[] };
-  healing: { summary: string | null; notes: string[]; moves: HealingMove[] } | null;
+  healing: {
+    summary: string | null; notes: string[]; moves: HealingMove[]; unrepaired_replicas: number;
+    unrelieved_brokers: number;
+  } | null;
   share_group_state: { why: string | null; note: string | null } | null;
   nodes: StatusNode[];
   controllers: StatusNode[]; other_clusters: Finding[]; disks: Finding[]; partitions: Finding[]; compaction: Finding[];

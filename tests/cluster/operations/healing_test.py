@@ -1,6 +1,9 @@
-"""`cluster.healing` on real nodes: a new broker gets its share, `off` stops moves, and a dead broker is replaced."""
+"""`cluster.healing` on real nodes: a new broker gets its share, `off` stops moves, and failed brokers are replaced."""
 
 import json
+import time
+
+import pytest
 
 from tests.cluster.operations.racks import BROKER_TYPE, SLOW, TOPIC, Site
 from tests.support.harness.cluster import Cluster
@@ -25,6 +28,10 @@ def await_report(s, what, holds):
 
 def replicas(s, topic=TOPIC):
     return [sorted(p.replicas) for p in s.c.partitions([topic], by=s.node).values()]
+
+
+def gauges(s, name):
+    return sorted(s.c.nodes[i].metric(f"fluxmq_healing_{name}") for i in s.c.running())
 
 
 def fill(s):
@@ -84,6 +91,9 @@ def a_dead_broker_is_replaced(s):
     patiently(lambda: replicas(s) == [s.c.running()] * PARTITIONS, s.c.patience, what="new replicas")
     await_report(s, "a note on the pinned topic", lambda r: "the topic is pinned" in str(r["notes"]))
     assert replicas(s, "pinned") == [[1, 2, 3]]
+    await_report(s, "the pinned replica as unrepaired", lambda r: r["unrepaired_replicas"] == 1)
+    assert "it cannot replace 1 replica" in s.run("status").stdout
+    patiently(lambda: gauges(s, "unrepaired_replicas") == [0, 0, 1], what="the controller's metric")
     assert "by healing, to replace a broker that is gone" in s.run("events", "--kind", "move_started").stdout
 
 
@@ -94,3 +104,45 @@ def test_healing(fluxmq):
         for step in (fill, report_only, off_stops_the_moves, a_new_broker_gets_its_share,
                      a_drained_broker_stays_empty, a_dead_broker_is_replaced):
             step(site)
+
+
+def test_a_crash_loop_is_replaced(fluxmq):
+    """Node 4 is in sync after each start, and the test ends each of its stops at half a timeout."""
+    timeout_s = 4
+    properties = {"cluster.healing": "on", "cluster.healing.interval.ms": 100, TIMEOUT: timeout_s * 1000}
+    with Cluster(fluxmq=fluxmq, properties=properties) as c:
+        c.add(4)
+        c.start()
+        site = Site(fluxmq, c)
+        c.create(TOPIC, replicas=[[1, 2, 4]])
+
+        def crash():
+            c.kill(4)
+            time.sleep(timeout_s / 2)
+            if replicas(site) == [[1, 2, 3]]:
+                return True
+            c.start([4])
+            c.wait_in_sync([TOPIC])
+            return False
+        patiently(crash, c.patience, what="a new replica")
+
+
+@pytest.mark.slow
+def test_a_target_that_copies_nothing_is_given_up(fluxmq):
+    """Node 4 asks for a batch, and its throttle then stops it for longer than the controller expects."""
+    properties = {"cluster.healing.interval.ms": 100, TIMEOUT: 2000, "replication.quota.window.num": 1}
+    with Cluster(fluxmq=fluxmq, properties=properties) as c:
+        c.add(4).properties.update(SLOW)
+        c.add(5)
+        c.start()
+        site = Site(fluxmq, c)
+        c.create(TOPIC, replicas=[[1, 2, 3, 5]])
+        for _ in range(20):
+            c.ask(lambda conn: wire.produce(conn, TOPIC, 0, wire.encode_batch([(None, b"." * 5000, ())])))
+        configure(site, RATE, 1)
+        c.kill(5)
+        configure(site, "cluster.healing", "on")
+        await_report(site, "the failed target", lambda r: "node 4 gets no replicas for now" in str(r["notes"]))
+        c.add(6)
+        c.start([6])
+        patiently(lambda: replicas(site) == [[1, 2, 3, 6]], c.patience, what="a replica on the new broker")

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "broker/status/print.h"
+#include "raft-meta/fsm/healing.h"
 
 #define IDS(...)                                                                                   \
     ((struct int32_array){(int32_t[]){__VA_ARGS__},                                                \
@@ -445,6 +446,19 @@ static void nodes_are_grouped_by_version(void **state)
                   "  an older release, up to level 10: node 2\nall is well");
 }
 
+static void what_healing_cannot_repair_is_not_well(void **state)
+{
+    struct fixture *f = *state;
+    struct peer_healing report = {.mode = HEALING_ON, .narrow_partitions = 3};
+
+    f->s.healing = &report;
+    assert_prints(f, true, "healing: on");
+    report.unrelieved_brokers = 1;
+    assert_prints(f, false, "it cannot relieve the disks of 1 broker\n");
+    report = (struct peer_healing){.mode = HEALING_ON, .unrepaired_replicas = 2};
+    assert_prints(f, false, "it cannot replace 2 replicas\n");
+}
+
 /* Its offsets are unknown or old, so they show nothing about the voters. */
 static void a_node_out_of_touch_calls_no_voter_behind(void **state)
 {
@@ -503,6 +517,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(followers_are_not_blamed_for_the_address_of_their_leader,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(what_healing_cannot_repair_is_not_well, setup, teardown),
         cmocka_unit_test_setup_teardown(below_min_isr_says_what_stands_still, setup, teardown),
         cmocka_unit_test_setup_teardown(min_isr_is_bounded_by_the_replicas, setup, teardown),
         cmocka_unit_test_setup_teardown(a_partition_without_leader_says_whom_it_waits_for, setup,
