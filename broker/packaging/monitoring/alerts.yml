@@ -176,6 +176,23 @@ groups:
           summary: '{{ or $value "Some" }} partitions of {{ $labels.job }} have replicas outside the ISR.'
           description: A broker is down or cannot keep up. Run fluxmq status.
 
+      # The count drops to 0 while healing tries a target again, and for a timeout after a change of controller.
+      - alert: FluxmqHealingIsStuck
+        expr: >-
+          max by (job) (fluxmq_healing_unrepaired_replicas + fluxmq_healing_unrelieved_brokers) > 0
+          or on (job) fluxmq:held_for_view{alertname="FluxmqHealingIsStuck"}
+          or on (job) (fluxmq:active{alertname="FluxmqHealingIsStuck"}
+            and on (job) max_over_time(fluxmq_healing_unrepaired_replicas[3m]) > 0)
+          or on (job) (fluxmq:active{alertname="FluxmqHealingIsStuck"}
+            and ignoring (alertstate, severity) ALERTS{alertstate="firing"}
+            and on (job) fluxmq_healing_on == 1
+            and on (job) kafka_server_replicamanager_underreplicatedpartitions > 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Healing cannot replace some replicas of {{ $labels.job }}, or cannot relieve a disk."
+          description: The cluster will not repair this by itself. Run fluxmq status, which gives the causes.
+
       - alert: FluxmqFollowerFallsBehind
         expr: >-
           kafka_server_replicafetchermanager_maxlag > 10000

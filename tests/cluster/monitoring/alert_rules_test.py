@@ -57,6 +57,8 @@ CASES = {
     "FluxmqOfflinePartitions": above_zero(CONTROLLER + "offlinepartitionscount", 1, {}),
     "FluxmqUnderMinIsr": above_zero(REPLICAS + "underminisrpartitioncount", 1, {}),
     "FluxmqUnderReplicated": above_zero(REPLICAS + "underreplicatedpartitions", 10, {}),
+    "FluxmqHealingIsStuck": Case({"fluxmq_healing_unrepaired_replicas": (0, 0),
+                                  "fluxmq_healing_unrelieved_brokers": (0, 1)}, 10, {}),
     # A follower that catches up is healthy, however far behind it is.
     "FluxmqFollowerFallsBehind": Case({"kafka_server_replicafetchermanager_maxlag": ((90000, -100), (90000, 100))},
                                       15, NODE),
@@ -213,6 +215,19 @@ def test_with_promtool(tmp_path):
     run_case("FluxmqSalvageEvicted", Case(before_first_scrape, 0, NODE), tmp_path)
     new_series = {'fluxmq_sharegroup_lost_records_total{group="g"}': (None, 9)}
     run_case("FluxmqShareRecordsLost", Case(new_series, 0, GROUP), tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("monitoring_programs")
+def test_stuck_healing_fires_through_a_crash_loop_and_a_retry(tmp_path):
+    name = "FluxmqHealingIsStuck"
+    series = {"fluxmq_healing_unrepaired_replicas": "2x4 0 2x6 0x30", "fluxmq_healing_unrelieved_brokers": "0x43",
+              "fluxmq_healing_on": "1x43", REPLICAS + "underreplicatedpartitions": "2x4 0 2x24 0x12"}
+    inputs = [{"series": selector(key, {"job": "c", **NODE}), "values": text} for key, text in series.items()]
+    ended = {**expectation(name, 31, {}), "exp_samples": []}
+    run_promtool([{"interval": "1m", "input_series": inputs,
+                   "promql_expr_test": [expectation(name, 9), expectation(name, 10, {}), expectation(name, 30, {}),
+                                        ended]}], tmp_path, f"{name} lasts until the replicas are in sync")
 
 
 @pytest.mark.slow
