@@ -147,6 +147,14 @@
     X(503, "n=5,w=5,f=1,s=1000,e=80000", "healing replaces a node in maintenance")                 \
     X(504, "n=5,w=5,f=1,s=1000,e=80000", "healing ignores the free space")                         \
     X(505, "n=5,w=5,f=1,s=9000,e=80000", "healing does not wait for a broker's timeout")           \
+    X(630, "n=5,w=5,f=1,s=1000,e=80000", "a moment in sync resets a replica's time out of sync")   \
+    X(631, "n=5,w=5,f=1,s=1000,e=80000", "a broker's restarts add up for ever")                    \
+    X(632, "n=5,w=5,f=1,s=1000,e=80000", "a move that copies nothing goes on")                     \
+    X(633, "n=5,w=5,f=1,s=1000,e=80000", "the followers of a faulty leader are replaced")          \
+    X(634, "n=5,w=5,f=1,s=1000,e=80000", "a target that has failed is chosen again at once")       \
+    X(635, "n=5,w=5,f=1,s=1000,e=80000", "the timeouts go on through a wait")                      \
+    X(636, "n=5,w=5,f=1,s=1000,e=80000", "a new controller trusts the time of a fence")            \
+    X(637, "n=5,w=5,f=1,s=1000,e=80000", "no broker is on probation")                              \
     X(540, "n=3,w=5,f=1,s=1,e=100000", "the controller's suspicion alone fences a node")           \
     X(541, "n=3,w=5,f=1,s=1,e=100000", "voters suspect a node although delays are usual")          \
     X(542, "n=3,w=5,f=1,s=1,e=100000", "a lost node keeps its whole session")                      \

@@ -82,7 +82,7 @@ def test_seeds_that_undo_deletions(plan):
 
 def test_seeds_with_healing():
     plan = "n=5,w=405,f=180013,s=10000,e=80000"
-    assert subprocess.call([SIMULATOR, "--seeds", "4", "--first", "1", "--plan", plan]) == 0
+    assert subprocess.call([SIMULATOR, "--seeds", "6", "--first", "1", "--plan", plan]) == 0
 
 
 @pytest.mark.parametrize("faults", ["601", "4000601"], ids=["one_directory", "two_directories"])

@@ -28,7 +28,11 @@ void __wrap_healing_round_decide(struct healing_round *r, struct healing_memory 
 {
     while ((plan_is_held = holds_plans != NULL))
         fiber_sleep(holds_plans, POLL_NS);
+
+    bool is_first = memory->round_ms == 0;
+
     __real_healing_round_decide(r, memory);
+    healing_rules_check_round(r, memory, is_first);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -175,9 +179,165 @@ static void lose_two(struct run *r)
     faults_take_down_by(r->faults, 5, FAULT_KILL);
     give_time(r);
     faults_bring_back_alone(r->faults, 4);
+    fiber_sleep(r->sim, SIM_MS(HEALING_TIMEOUT_MS / 2)); /* HL8 */
     faults_bring_back(r->faults, 5);
     await_healed(r, 0);
     outage_await_recovery(r, sim_now(r->sim));
+    r->producer_pause_ns = 0;
+}
+
+/* ---- brokers that fail without staying down ---- */
+
+/* The replicas on the node that are out of sync, and that healing is adding or could replace. */
+static int count_out_of_sync(const struct run *r, int node, bool only_new)
+{
+    struct image *i;
+    int count = 0;
+
+    while ((i = run_newest_image(r)) == NULL)
+        fiber_sleep(r->sim, POLL_NS);
+    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
+         t = image_topic_next(i, t->name)) {
+        for (int32_t index = 0; index < t->partition_count; index++) {
+            const struct partition_image *p = topic_partition(t, index);
+            struct int32_array replicas = {p->replicas, p->replica_count};
+            struct int32_array adding = {p->adding, p->adding_count};
+
+            count += layout_holds(only_new ? adding : replicas, node) && p->leader >= 0 &&
+                     !layout_holds((struct int32_array){p->isr, p->isr_count}, node) &&
+                     partition_replication_factor(p) < r->node_count &&
+                     !healing_is_pinned(i, t->name);
+        }
+    }
+    image_unref(i);
+    return count;
+}
+
+static bool await_none_out_of_sync(struct run *r, int node, bool only_new, uint64_t within_ns)
+{
+    for (uint64_t end_ns = sim_now(r->sim) + within_ns; count_out_of_sync(r, node, only_new) > 0;
+         fiber_sleep(r->sim, POLL_NS))
+        if (sim_now(r->sim) > end_ns)
+            return false;
+    return true;
+}
+
+static void require_replaced(struct run *r, bool is_replaced, int node, const char *fault)
+{
+    sim_checked(r->sim, "A5");
+    if (!is_replaced)
+        sim_violation(r->sim, "A5", "node %d keeps replicas that are out of sync, with %s", node,
+                      fault);
+}
+
+/* The responses of the leader do not reach the follower. 0 stands for all other nodes. */
+static void cut_fetches(struct run *r, int leader, int follower, bool on)
+{
+    for (int from = 1; from <= r->node_count; from++)
+        for (int to = 1; to <= r->node_count; to++)
+            if (from != to && (from == leader || to == follower))
+                net_cut_port(sim_net(r->sim), from, to,
+                             on ? machine_port(run_machine(r, from)) : 0);
+}
+
+/* Each stop is shorter than the timeout, and the node is in sync for a round after each start. */
+static void crash_in_a_loop(struct run *r, int node)
+{
+    uint64_t deadline_ns = sim_now(r->sim) + BOUND_NS;
+
+    for (bool is_replaced = false; !is_replaced;) {
+        faults_take_down_by(r->faults, node, FAULT_KILL);
+        fiber_sleep(r->sim, SIM_MS(HEALING_TIMEOUT_MS * 2 / 3));
+        is_replaced = count_unhealed(r, node) == 0;
+        require_replaced(r, is_replaced || sim_now(r->sim) < deadline_ns, node, "a crash loop");
+        faults_bring_back_alone(r->faults, node);
+        (void)await_none_out_of_sync(r, node, false, SIM_S(1));
+        fiber_sleep(r->sim, SIM_MS(600));
+    }
+}
+
+/* The checker of HL4 sees it if these stops add up. */
+static void restart_now_and_then(struct run *r, int node)
+{
+    for (int k = 0; k < 3; k++) {
+        faults_take_down_by(r->faults, node, FAULT_KILL);
+        fiber_sleep(r->sim, SIM_MS(HEALING_TIMEOUT_MS * 2 / 3));
+        faults_bring_back(r->faults, node);
+        fiber_sleep(r->sim, SIM_MS(HEALING_TIMEOUT_MS * 2));
+    }
+}
+
+static void hang_disk(struct run *r, int node)
+{
+    struct machine *m = run_machine(r, node);
+
+    machine_set_disk_fault(m, &(struct disk_fault_options){.kind = DISK_FAULT_STALL});
+    fiber_sleep(r->sim, SIM_S(6)); /* until it is demoted */
+    require_replaced(r, await_none_out_of_sync(r, node, false, BOUND_NS), node, "a hung disk");
+    machine_set_disk_fault(m, &(struct disk_fault_options){.kind = DISK_FAULT_NONE});
+}
+
+/* The node loses its replicas, and then fails as the target of the moves that balance the rest. */
+static void block_follower(struct run *r, int node)
+{
+    int cancelled = healing_rules_cancelled_moves(node);
+
+    cut_fetches(r, 0, node, true);
+    faults_take_down_by(r->faults, node, FAULT_KILL);
+    await_healed(r, node);
+    faults_bring_back_alone(r->faults, node);
+    give_time(r);
+    if (count_out_of_sync(r, node, true) > 0) {
+        sim_checked(r->sim, "HL10");
+        if (!await_none_out_of_sync(r, node, true, BOUND_NS))
+            sim_violation(r->sim, "HL10", "moves to node %d copy nothing, and go on", node);
+        healing_rules_expect_avoided(healing_rules_cancelled_moves(node) > cancelled ? node : 0);
+        fiber_sleep(r->sim, SIM_MS(HEALING_TIMEOUT_MS / 2));
+        healing_rules_expect_avoided(0);
+    }
+    cut_fetches(r, 0, node, false);
+}
+
+static void block_leader(struct run *r, int node)
+{
+    cut_fetches(r, node, 0, true);
+    healing_rules_expect_faulty_leader(node);
+    fiber_sleep(r->sim, SIM_MS(MIN(r->plan.lag_ms, 10000) * 3 / 2));
+    give_time(r);
+    healing_rules_expect_faulty_leader(0);
+    cut_fetches(r, node, 0, false);
+}
+
+/* Balancing then finds an empty broker, and only the controller is not on probation (HL9). */
+static void return_in_a_rolling_restart(struct run *r, int node)
+{
+    faults_take_down_by(r->faults, node, FAULT_KILL);
+    await_healed(r, node);
+
+    int controller = quorum_leader(r);
+
+    for (int other = 1; other <= r->node_count; other++) {
+        if (other == node || other == controller)
+            continue;
+        faults_take_down_by(r->faults, other, FAULT_KILL);
+        faults_bring_back_alone(r->faults, other);
+        (void)await_none_out_of_sync(r, other, false, SIM_MS(500));
+    }
+    faults_bring_back(r->faults, node);
+    give_time(r);
+}
+
+static void fail_without_staying_down(struct run *r)
+{
+    static void (*const drills[])(
+        struct run *, int) = {crash_in_a_loop, restart_now_and_then, hang_disk,
+                              block_follower,  block_leader,         return_in_a_rolling_restart,
+                              crash_in_a_loop}; /* seven, so that each meets each kind of topic */
+
+    r->producer_pause_ns = SIM_MS(200);
+    drills[r->plan.seed % ARRAY_COUNT(drills)](r, 1 + (int)sim_below(r->sim, DICE_FAULTS, 5));
+    await_healed(r, 0);
+    outage_await_recovery(r, sim_now(r->sim) + SIM_S(20)); /* a demotion or a cut lingers */
     r->producer_pause_ns = 0;
 }
 
@@ -207,8 +367,10 @@ void self_healing_begin(struct run *r)
 
     uint64_t voters = voter_ids(r);
 
-    if (r->node_count == 5)
+    if (r->node_count == 5) {
+        fail_without_staying_down(r);
         lose_two(r);
+    }
     lose_one(r);
     if (voter_ids(r) != voters)
         sim_violation(r->sim, "A5", "the voters have changed without an operator");

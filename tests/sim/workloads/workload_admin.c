@@ -177,6 +177,13 @@ static bool create_topic(struct client *c, const char *name, int partitions, boo
     struct topic_wish w;
 
     draw_wish(c, &w);
+    /* Few topics draw two replicas, for which healing has the least to go by. */
+    if (plan_has_outages(&c->run->plan, EXTRA_HEALING) && topic == 0 && count == 0 &&
+        c->run->plan.seed % 3 == 0) {
+        w.replicas = 2;
+        w.min_isr = 1;
+        wish_setting(&w, &(struct topic_setting){"min.insync.replicas", "1"});
+    }
     for (int i = 0; i < count; i++)
         wish_setting(&w, &settings[i]);
     wish_tiering(c, topic, is_tiered, &w);
