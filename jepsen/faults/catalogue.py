@@ -74,6 +74,9 @@ KINDS = {
     "dead-disk": Kind(lasting.dead_disk, (), in_mix=False),
     "dead-node": Kind(lasting.dead_node, (), in_mix=False),
     "new-node": Kind(lasting.new_node, (), in_mix=False),
+    "crash-loop": Kind(lasting.crash_loop, (), in_mix=False),
+    "hung-disk": Kind(lasting.hung_disk, (), ("faultio",), in_mix=False),
+    "return": Kind(lasting.return_node, (), in_mix=False),
 }
 OFFERED = tuple(name for name, kind in KINDS.items() if kind.targets)
 MIX = tuple(name for name, kind in KINDS.items() if kind.in_mix)

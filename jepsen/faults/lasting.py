@@ -1,15 +1,18 @@
 """Faults that the harness never heals. Each adds a chore that only waits for the cluster to do that."""
 
+import time
 from pathlib import Path
 
-from jepsen.faults.disks import write_error
+from jepsen.faults.disks import end_interception, write_error
 from jepsen.faults.fault import Aim, Fault, Probe, eventually
 from jepsen.faults.processes import gone
-from jepsen.runner.nodes import Nodes
+from jepsen.runner.nodes import Nodes, replace_text
+from tests.support.harness.broker import NotReady
 from tests.support.harness.wire import kafka as wire
 
 FIRST_SEGMENT = f"{0:020}.log"
 ROTTING_PARTITIONS = 3
+BACKOFF_S = 5  # of a crash loop; it is below the timeout of healing
 
 
 def assigned(nodes: Nodes, i: int) -> set[str]:
@@ -81,3 +84,40 @@ def new_node(aim: Aim) -> Fault:
     nodes.start([i])
     yield Probe(i in nodes.running(), f"every node lists node {i}")
     nodes.chores.append((f"node {i} had replicas", lambda: bool(assigned(nodes, i))))
+
+
+def crash_loop(aim: Aim) -> Fault:
+    """The victim dies just after each start, until it has no replicas. It then stays down."""
+    nodes, (i,) = aim.nodes, aim.victims
+    deadline, starts = time.monotonic() + nodes.patience, 0
+    nodes.kill_all([i])
+    while assigned(nodes, i):
+        if time.monotonic() > deadline:
+            raise NotReady(f"node {i} still has replicas after {starts} short runs")
+        time.sleep(BACKOFF_S)
+        nodes.start([i])
+        nodes.kill_all([i])
+        starts += 1
+    yield Probe(starts > 1, f"the node was killed after each of {starts} starts")
+    nodes.ids.remove(i)
+
+
+def hung_disk(aim: Aim) -> Fault:
+    """No write or sync in the victim's log directory returns, and its process keeps running."""
+    nodes, (i,) = aim.nodes, aim.victims
+    machine = nodes.machines[i]
+    replace_text(machine.io_file, f"hang 0 {machine.log_dirs[0]}\n")
+    yield Probe(eventually(lambda: machine.io_hits.stat().st_size > 0), "a call to the disk hangs")
+    nodes.chores.append((f"no replica was assigned to node {i}", lambda: not assigned(nodes, i)))
+
+
+def return_node(aim: Aim) -> Fault:
+    """Ends a crash loop or a hung disk. The victim has no replicas, but its disk still has their old files."""
+    nodes, (i,) = aim.nodes, aim.victims
+    end_interception(aim)
+    if i not in nodes.ids:
+        nodes.ids.append(i)
+        nodes.start([i])
+    yield Probe(i in nodes.running(), f"node {i} runs, and its disk responds")
+    share = sum(len(assigned(nodes, other)) for other in nodes.ids) / len(nodes.ids)
+    nodes.chores.append((f"node {i} had half its share", lambda: len(assigned(nodes, i)) >= share / 2))

@@ -157,6 +157,8 @@ class Nodes(Cluster):
         node.log_path, node.config = str(self.folder / f"node-{i}.log"), str(self.folder / f"node-{i}.properties")
         if self.machines[i].log_disks:
             node.properties["metadata.log.dir"] = self.machines[i].data
+        if self.plan.racks:
+            node.properties["broker.rack"] = f"rack-{i % self.plan.racks}"
 
     def add_machine(self) -> int:
         """Adds a node without a vote, which does not run yet, and returns its id."""

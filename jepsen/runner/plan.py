@@ -106,11 +106,12 @@ class Plan:
     # Prometheus can reach the nodes. Each has its own disk even with a script, so no alert depends on the machine.
     is_monitored: bool = False
     log_disks_mb: Sequence[int] = ()  # if set, each node has these disks for its logs, apart from its metadata
+    racks: int = 0  # the nodes are dealt to this many racks, and each rack has one voter
 
     @property
     def voters(self) -> int:
         """The nodes with the lowest ids vote."""
-        return 3 if self.profile else self.nodes
+        return self.racks or (3 if self.profile else self.nodes)
 
     @property
     def broker(self) -> str:

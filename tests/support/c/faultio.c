@@ -9,8 +9,9 @@
  * means no faults; it is looked at again at every call.
  *
  * A write to a file that was opened with O_DSYNC belongs to both classes. The line
- * "slow MILLISECONDS PATH" delays the calls of both classes instead. If FAULTIO_HITS names a file,
- * one byte is appended to it for each call that fails or is delayed.
+ * "slow MILLISECONDS PATH" delays the calls of both classes instead, and "hang 0 PATH" holds them
+ * until the line is gone. If FAULTIO_HITS names a file, one byte is appended to it for each call
+ * that fails or is delayed.
  *
  * Stores through a mapping are not calls and are not seen here. Calls that the C library makes
  * itself, and io_uring, are not seen either. */
@@ -53,7 +54,8 @@ static bool read_fault(struct fault *f)
 
 static bool applies(const struct fault *f, const char *class, int fd)
 {
-    if (strcmp(f->class, class) == 0 || strcmp(f->class, "slow") == 0)
+    if (strcmp(f->class, class) == 0 || strcmp(f->class, "slow") == 0 ||
+        strcmp(f->class, "hang") == 0)
         return true;
     return strcmp(f->class, "sync") == 0 && (fcntl(fd, F_GETFL) & O_DSYNC) != 0;
 }
@@ -90,8 +92,10 @@ static bool fails(const char *class, int fd)
     if (strstr(path, f.path) == NULL)
         return false;
     count_hit();
-    if (strcmp(f.class, "slow") == 0) {
+    if (strcmp(f.class, "slow") == 0 || strcmp(f.class, "hang") == 0) {
         usleep((useconds_t)f.number * 1000);
+        while (read_fault(&f) && strcmp(f.class, "hang") == 0)
+            usleep(100000);
         errno = saved;
         return false;
     }
