@@ -12,6 +12,9 @@
 /* When all nodes restart, the first leader is below the min ISR for a moment (R23). */
 #define RETURN_WAIT_NS (5ull * 1000000000u)
 
+/* A follower on a full or stalled disk has this long instead of the lag time (R27). */
+#define STUCK_LAG_NS UINT64_C(1000000000)
+
 /* A moment that has not been; the clock may start at it, so moments are kept one later. */
 #define NEVER 0
 
@@ -44,6 +47,7 @@ struct member {
     int32_t id;
     /* Told by the image. */
     bool live;                /* unfenced and not shutting down */
+    bool is_stuck;            /* its disk is full or stalled (R27) */
     bool in_isr;              /* committed in partition_epoch */
     bool proposed;            /* in the proposal in flight (R7) */
     bool unresolved;          /* in one of this partition epoch whose outcome is unknown (R7) */
@@ -259,7 +263,7 @@ static bool is_near(const struct partition *p, const struct member *m, const str
 static bool is_awaited(const struct partition *p, const struct member *m,
                        const struct log_view *log, uint64_t now_ns)
 {
-    return in_maximal_isr(m) || (is_eligible(m) && is_near(p, m, log, now_ns));
+    return in_maximal_isr(m) || (is_eligible(m) && !m->is_stuck && is_near(p, m, log, now_ns));
 }
 
 bool partition_awaits(const struct partition *p, int32_t replica, const struct log_view *log,
@@ -400,6 +404,49 @@ static bool has_deleted_enough(const struct member *m, const struct log_view *lo
            (m->required_start_offset >= 0 && m->log_start_offset >= m->required_start_offset);
 }
 
+/* How many replicas, or members of the ISR, have the record at `offset`. */
+static int count_holders(const struct partition *p, const struct log_view *log, int64_t offset,
+                         bool only_isr)
+{
+    int count = 0;
+
+    for (const struct member *m = p->members; m < p->members + p->member_count; m++) {
+        int64_t end = m->id == p->node_id ? own_end(log) : counted_end(m, log->durable_counts);
+
+        count += (m->in_isr || !only_isr) && end > offset;
+    }
+    return count;
+}
+
+/* Whether the ISR could commit a record without this follower, and cannot with it. */
+static bool holds_up_commit(const struct partition *p, const struct member *m,
+                            const struct log_view *log)
+{
+    int64_t end = MAX(counted_end(m, log->durable_counts), p->high_watermark);
+
+    return count_holders(p, log, end, true) >= p->effective_min_isr;
+}
+
+/* R27. While the follower has all records it stays, so that it can succeed the leader. */
+static bool is_stuck_behind(const struct partition *p, const struct member *m,
+                            const struct log_view *log, uint64_t now_ns)
+{
+    return m->is_stuck && moment(now_ns) > m->caught_up_ns + STUCK_LAG_NS &&
+           holds_up_commit(p, m, log) && !MUTANT(602);
+}
+
+/* A stuck follower that has just left the ISR often has all up to the high watermark, and would
+ * join and leave for ever. So it must have all records, or let the high watermark rise. */
+static bool is_stuck_outside(const struct partition *p, const struct member *m,
+                             const struct log_view *log)
+{
+    int64_t end = counted_end(m, log->durable_counts);
+
+    return m->is_stuck && end < log->log_end_offset && !MUTANT(603) &&
+           (end <= p->high_watermark || holds_up_commit(p, m, log) ||
+            count_holders(p, log, p->high_watermark, false) < p->effective_min_isr);
+}
+
 /* A follower joins once it has all that consumers may have read and all of earlier epochs: else it
  * could lead before it holds what was committed between the leader's HW and its epoch's start. And
  * it has followed all acknowledged deletions: that stays deleted whoever leads [H34]. None
@@ -410,7 +457,8 @@ static void maybe_expand_isr(struct partition *p, struct member *joins, const st
     int64_t end = counted_end(joins, log->durable_counts);
 
     if (p->in_flight || p->recovering || joins->in_isr || !is_eligible(joins) ||
-        end < p->high_watermark || end < p->epoch_start_offset || !has_deleted_enough(joins, log))
+        end < p->high_watermark || end < p->epoch_start_offset || !has_deleted_enough(joins, log) ||
+        is_stuck_outside(p, joins, log))
         return;
     for (int i = 0; i < p->member_count; i++)
         p->members[i].proposed = p->members[i].in_isr;
@@ -460,7 +508,8 @@ void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t
 
     for (int i = 0; i < p->member_count; i++) {
         struct member *m = &p->members[i];
-        bool lags = m->in_isr && m->id != p->node_id && !is_caught_up(p, m, log, now_ns);
+        bool lags = m->in_isr && m->id != p->node_id &&
+                    (!is_caught_up(p, m, log, now_ns) || is_stuck_behind(p, m, log, now_ns));
 
         m->proposed = m->in_isr && !lags;
         lagging += lags;
@@ -539,7 +588,8 @@ static void take_members(struct partition *p, const struct partition_state *s, u
         if (old != NULL)
             old->history = NULL;
         members[i].registered_epoch = registered_epoch_of(s, i, &members[i].live);
-        if (!members[i].live) /* DeleteRecords does not wait for it now (R12) */
+        members[i].is_stuck = s->is_stuck[i];
+        if (!members[i].live || members[i].is_stuck) /* DeleteRecords may not wait for it (R12) */
             members[i].required_start_offset = -1;
         if (MUTANT(7) && members[i].fetched_epoch >= 0 && members[i].registered_epoch >= 0)
             members[i].fetched_epoch = members[i].registered_epoch;
@@ -712,9 +762,9 @@ int64_t partition_low_watermark(const struct partition *p, const struct log_view
 {
     int64_t lowest = log->log_start_offset;
 
-    for (int i = 0; i < p->member_count; i++)
-        if (p->members[i].id != p->node_id && p->members[i].live)
-            lowest = MIN(lowest, p->members[i].log_start_offset);
+    for (const struct member *m = p->members; m < p->members + p->member_count; m++)
+        if (m->id != p->node_id && m->live && (!m->is_stuck || in_maximal_isr(m)))
+            lowest = MIN(lowest, m->log_start_offset);
     return lowest;
 }
 
@@ -745,7 +795,8 @@ int32_t partition_preferred_replica(const struct partition *p, int64_t offset,
         int64_t start = self ? log->log_start_offset : m->log_start_offset;
         int64_t end = self ? log->log_end_offset : m->log_end_offset;
 
-        if (!m->in_isr || !m->live || end < offset || start > offset || !wanted(ctx, m->id))
+        if (!m->in_isr || !m->live || (m->is_stuck && !self) || end < offset || start > offset ||
+            !wanted(ctx, m->id))
             continue;
         if (self)
             return m->id;
@@ -791,7 +842,7 @@ static void note_required_start(struct member *m, const struct log_view *log)
 {
     if (m->required_start_offset >= 0)
         m->required_start_offset = MAX(m->required_start_offset, m->log_start_offset);
-    else if (m->live)
+    else if (m->live && !m->is_stuck)
         m->required_start_offset = MAX(log->log_start_offset, m->log_start_offset);
 }
 

@@ -23,6 +23,8 @@
  *      is told that it has reached the end.
  *  R26 A leader that must report its log takes no client's record, and keeps its high watermark,
  *      until the image has the report.
+ *  R27 A follower on a full or stalled disk stays in the ISR until it holds up a commit for a
+ *      second. Outside the ISR, nothing waits for it.
  *
  * Thread:    one at a time; replica_manager.c holds the replica's lock around each call.
  * Ownership: borrows the log's numbers through `log_view` of each event; owns its follower table.
@@ -66,6 +68,7 @@ struct partition_state {
      * whole, else -1: only such a replica may join the ISR (KIP-903) and counts as live. When
      * brokers change, the same partition epoch is told again with new values. */
     int64_t live_broker_epochs[PARTITION_REPLICAS_MAX];
+    bool is_stuck[PARTITION_REPLICAS_MAX]; /* the disk of replicas[i] is full or stalled (R27) */
     int replica_count, isr_count;
     int incoming;     /* replicas that a reassignment adds: it is not under-replicated for them */
     bool reassigning; /* some come, or some go */

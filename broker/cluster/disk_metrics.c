@@ -19,12 +19,11 @@ static void write_each(struct node *n, struct metric_lines *out, enum disk_metri
         struct directory_vitals v;
         const char *path = log_manager_measure(n->logs, i, &v);
         int32_t latency_ms = MAX(v.stall_ms, v.sync_ms);
-        bool is_demoted =
-            !uuid_is_zero(&v.id) && directory_state_of(self, &v.id) != DIRECTORY_HEALTHY;
+        const struct directory_health *h = self != NULL ? directory_health_of(self, &v.id) : NULL;
         const double values[] = {
             [DISK_LATENCY] = latency_ms / 1e3,
-            [DISK_DEMOTED] = is_demoted,
-            [DISK_SLOW] = is_demoted || latency_ms >= SLOW_MS,
+            [DISK_DEMOTED] = h != NULL && h->state != DIRECTORY_HEALTHY,
+            [DISK_SLOW] = directory_is_slow(h) || latency_ms >= SLOW_MS,
         };
 
         metric_line(out, values[metric], "path=\"%s\"", metric_label(str_from(path), label));
@@ -59,6 +58,6 @@ void disk_metrics_register(struct node *n)
                        n);
     metrics_add_family(
         n->metrics, METRIC_GAUGE, "fluxmq_disk_slow",
-        "1 if the directory is demoted or its latency is at least a second, otherwise 0",
+        "1 if the directory is demoted as slow or its latency is at least a second, otherwise 0",
         write_slow, n);
 }

@@ -436,7 +436,7 @@ const struct config_key config_broker_keys[] = {
           "The data directory if log.dirs is not set. Kafka's default is /tmp/kafka-logs."),
     WORKS(
         "log.dir.demotion.ms", INT, "30000", "[0,]", NULL, OURS,
-        "How long a directory that was stalled or slow must be healthy before its replicas return. "
+        "How long a directory that was demoted must be healthy before its replicas return. "
         "Each relapse doubles this time, up to five times. The active controller's value counts."),
     ACCEPTED("log.dir.failure.timeout.ms", LONG, "30000", "[1,]", NULL, 0,
              "How long a broker tries to report a failed directory before it stops."),

@@ -14,10 +14,11 @@ void demotion_text_add(struct sentence *s, const struct broker_image *b,
         sentence_add(s, "has a healthy disk under %s again, so that directory is reinstated", path);
         return;
     case DIRECTORY_RECOVERING:
-        sentence_add(s,
-                     "has a recovering disk under %s; that directory stays demoted until it has "
-                     "been healthy for ",
-                     path);
+        if (h->was_full)
+            sentence_add(s, "has free space under %s again", path);
+        else
+            sentence_add(s, "has a recovering disk under %s", path);
+        sentence_add(s, "; that directory stays demoted until it has been healthy for ");
         if (h->relapses > 0)
             sentence_add(s, "%d times ", 1 << h->relapses);
         sentence_add(s, "log.dir.demotion.ms");
@@ -28,6 +29,9 @@ void demotion_text_add(struct sentence *s, const struct broker_image *b,
     case DIRECTORY_STALLED:
         sentence_add(s, "has a stalled disk under %s: it completed no sync for at least %d ms",
                      path, h->wait_ms);
+        break;
+    case DIRECTORY_FULL:
+        sentence_add(s, "has a full disk under %s", path);
         break;
     }
     sentence_add(s, "; that directory is demoted, so healthier %s take over where they can",

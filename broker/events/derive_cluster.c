@@ -37,10 +37,9 @@ static void derive_broker(struct derivation *d, const struct broker_image *was)
 static void derive_demotions(struct derivation *d, const struct broker_image *was)
 {
     static const enum event_kind kinds[] = {
-        [DIRECTORY_HEALTHY] = EVENT_DISK_REINSTATED,
-        [DIRECTORY_RECOVERING] = EVENT_DISK_RECOVERED,
-        [DIRECTORY_SLOW] = EVENT_DISK_DEMOTED,
-        [DIRECTORY_STALLED] = EVENT_DISK_DEMOTED,
+        [DIRECTORY_HEALTHY] = EVENT_DISK_REINSTATED, [DIRECTORY_RECOVERING] = EVENT_DISK_RECOVERED,
+        [DIRECTORY_SLOW] = EVENT_DISK_DEMOTED,       [DIRECTORY_STALLED] = EVENT_DISK_DEMOTED,
+        [DIRECTORY_FULL] = EVENT_DISK_DEMOTED,
     };
     const struct broker_image *b = image_broker(d->after, was->id);
 

@@ -146,6 +146,7 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         s->live_broker_epochs[r] = replica_may_be_in_sync(i, p, p->replicas[r])
                                        ? image_broker(i, p->replicas[r])->epoch
                                        : -1;
+        s->is_stuck[r] = replica_is_stuck(i, p, p->replicas[r]);
     }
     for (int r = 0; r < s->isr_count; r++) {
         const struct broker_image *b = image_broker(i, p->isr[r]);

@@ -6,6 +6,7 @@
 #include "broker/tier/tier_upload.h"
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/demotion.h"
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/image/link_table.h"
 #include "storage/log/log_tier.h"
@@ -47,16 +48,18 @@ static bool has_unrecorded_gap(const struct situation *s)
            tier_partition_limit(&s->tiered) < s->replica.log_start_offset;
 }
 
-/* A broker that runs, and whose replica is outside the ISR, may have a full disk. */
+/* A broker that runs, and whose replica is outside the ISR, may have a full disk. So may one whose
+ * replica is still in the ISR, if the partition is idle. */
 static bool has_lagging_replica(const struct image *i, const struct partition_image *p)
 {
-    for (int16_t k = 0; p != NULL && p->isr_count < p->replica_count && k < p->replica_count; k++) {
+    for (int16_t k = 0; p != NULL && k < p->replica_count; k++) {
         const struct broker_image *b = image_broker(i, p->replicas[k]);
         bool is_in_sync = false;
 
         for (int16_t m = 0; m < p->isr_count; m++)
             is_in_sync = is_in_sync || p->isr[m] == p->replicas[k];
-        if (!is_in_sync && b != NULL && !b->fenced && !b->in_controlled_shutdown)
+        if ((!is_in_sync || replica_directory_state(i, p, p->replicas[k]) == DIRECTORY_FULL) &&
+            b != NULL && !b->fenced && !b->in_controlled_shutdown)
             return true;
     }
     return false;

@@ -20,6 +20,9 @@ struct directory_vitals {
     int32_t sync_age_ms; /* since the last completed probe began; INT32_MAX: none, or it failed */
     /* What this process has asked of the file system so far. A sync counts as some bytes. */
     int64_t work_bytes;
+    bool is_full; /* a log directory refuses appends, for its reserve or its quota */
+    /* It is full, and a leader in it has records above the high watermark. */
+    bool has_uncommitted;
 };
 
 #endif

@@ -21,6 +21,8 @@
 /* A disk that completes this much between two reports is working, whatever its syncs take. */
 #define WORKING_BYTES (256 << 10)
 
+#define FILLS_MAX 16
+
 enum role { ROLE_LOG = 1, ROLE_QUORUM = 2 };
 
 struct directory {
@@ -31,7 +33,9 @@ struct directory {
     /* This grows while the disk is slow, and falls twice as fast while it is not. */
     uint64_t slowness_ns;
     uint64_t stalled_at_ns, troubled_at_ns;
-    uint64_t workless_ns; /* since the last report that showed WORKING_BYTES */
+    uint64_t workless_ns;              /* since the last report that showed WORKING_BYTES */
+    uint64_t filled_at_ns, full_at_ns; /* the first and the last report of its latest fullness */
+    int fills;                         /* how often it has filled since it was last healthy */
 };
 
 struct report {
@@ -114,6 +118,9 @@ static struct directory *add_directory(struct report *r, const struct directory_
         .slowness_ns = state == DIRECTORY_SLOW ? DISK_SLOW_FOR_NS : 0,
         .stalled_at_ns = now_ns,
         .troubled_at_ns = now_ns,
+        .filled_at_ns = now_ns,
+        .full_at_ns = now_ns,
+        .fills = 1,
     };
     return &r->directories[r->count++];
 }
@@ -212,7 +219,7 @@ static void observe(struct disk_judge *j, const struct report *r, struct directo
     bool is_slow = c.faster > 0 && 2 * c.faster >= c.peers &&
                    (c.has_faster_as_busy || state == DIRECTORY_SLOW);
 
-    if (is_suspect || state != DIRECTORY_HEALTHY)
+    if (is_suspect || (state != DIRECTORY_HEALTHY && state != DIRECTORY_FULL))
         j->probes_until_ns = r->heard_ns + j->o.stall_ns;
     d->outpaced = c.is_outpaced ? MIN(d->outpaced + 1, 2) : 0;
     if (is_slow && state != DIRECTORY_STALLED)
@@ -223,6 +230,41 @@ static void observe(struct disk_judge *j, const struct report *r, struct directo
         d->stalled_at_ns = d->troubled_at_ns = r->heard_ns;
     if (is_slow && d->slowness_ns >= TROUBLE_NS)
         d->troubled_at_ns = r->heard_ns;
+}
+
+/* ---- space ---- */
+
+static bool is_full(const struct directory *d)
+{
+    return d->vitals.is_full && (d->roles & ROLE_LOG) != 0 && !MUTANT(600);
+}
+
+static void observe_space(struct directory *d, enum directory_state state, bool was_full,
+                          uint64_t now_ns)
+{
+    if (!is_full(d))
+        return;
+    if (!was_full) {
+        d->filled_at_ns = now_ns;
+        d->fills = state == DIRECTORY_HEALTHY ? 1 : MIN(d->fills + 1, FILLS_MAX);
+    }
+    d->full_at_ns = d->troubled_at_ns = now_ns;
+}
+
+/* Retention or an eviction often frees space within a second, and that demotes nothing. A disk that
+ * hovers at its limit must have space for twice as long after each time that it fills. */
+static bool counts_as_full(const struct disk_judge *j, const struct directory *d,
+                           enum directory_state state, bool nearly, uint64_t now_ns)
+{
+    if (is_full(d))
+        return nearly || state == DIRECTORY_FULL ||
+               elapsed_ns(now_ns, d->filled_at_ns) >=
+                   (d->vitals.has_uncommitted ? DISK_DRAIN_NS : DISK_FULL_FOR_NS);
+
+    uint64_t hold_ns = MIN(DISK_FULL_FOR_NS << (d->fills - 1), j->o.demotion_ns);
+
+    return state == DIRECTORY_FULL &&
+           elapsed_ns(now_ns, d->full_at_ns) + (nearly ? DISK_FULL_FOR_NS : 0) <= hold_ns;
 }
 
 /* ---- verdicts ---- */
@@ -239,11 +281,14 @@ static enum directory_state verdict(const struct disk_judge *j, const struct bro
     if (nearly ? d->outpaced > 0 && stall_ns(d) >= third_ns
                : d->outpaced > 1 && stall_ns(d) >= j->o.stall_ns)
         return DIRECTORY_STALLED;
-    if (state == DIRECTORY_STALLED)
-        return elapsed_ns(r->heard_ns, d->stalled_at_ns) > (nearly ? 0 : 2 * third_ns) &&
-                       stall_ns(d) < third_ns
-                   ? DIRECTORY_RECOVERING
-                   : state;
+    if (state == DIRECTORY_STALLED &&
+        (elapsed_ns(r->heard_ns, d->stalled_at_ns) <= (nearly ? 0 : 2 * third_ns) ||
+         stall_ns(d) >= third_ns))
+        return state;
+    if (counts_as_full(j, d, state, nearly, r->heard_ns))
+        return DIRECTORY_FULL;
+    if (state == DIRECTORY_STALLED || state == DIRECTORY_FULL)
+        return DIRECTORY_RECOVERING;
     if (state == DIRECTORY_SLOW)
         return d->slowness_ns <= DISK_SLOW_FOR_NS / 2 + early_ns ? DIRECTORY_RECOVERING : state;
     if (d->slowness_ns + early_ns >= DISK_SLOW_FOR_NS)
@@ -275,8 +320,12 @@ bool disk_judge_on_report(struct disk_judge *j, const struct image *i, const str
 
         if (d == NULL)
             d = add_directory(r, &v[k], state, now_ns);
+
+        bool was_full = d->vitals.is_full;
+
         d->roles = roles_of(i, b, &v[k].id);
         take_vitals(d, &v[k], passed_ns);
+        observe_space(d, state, was_full, now_ns);
         observe(j, r, d, state, MIN(passed_ns, j->o.silence_ns));
         is_due = is_due || verdict(j, b, r, d, false) != state;
     }
@@ -304,6 +353,15 @@ bool disk_judge_has_working_voter(const struct disk_judge *j, const struct image
             return true;
     }
     return image_voter_count(i) == 0;
+}
+
+bool disk_judge_voter_has_space(const struct disk_judge *j, const struct image *i,
+                                const struct voter_image *v, uint64_t now_ns)
+{
+    const struct report *r = find_report(j, image_broker(i, v->node_id));
+    const struct directory *d = find_directory(r, &v->directory_id);
+
+    return d != NULL && is_recent(j, r, now_ns) && !d->vitals.is_full;
 }
 
 /* If most voters' disks are stalled, a command would be committed only when its cause has ended. */

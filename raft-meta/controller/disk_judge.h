@@ -1,12 +1,13 @@
 /* raft-meta/controller/disk_judge.h -- decides from heartbeats which directories are demoted.
  *
  * A directory is compared with its *peers*: the log directories of the other brokers, or the
- * metadata directories of the other voters. It is demoted only if a peer has shown that it is
- * faster now. raft-meta/fsm/demotion.h says what a demotion does to the replicas.
+ * metadata directories of the other voters. It is slow or stalled only if a peer has shown that it
+ * is faster now. A full directory needs no comparison. raft-meta/fsm/demotion.h says what a
+ * demotion does to the replicas.
  *
  * Invariants
  *  Q46  If all peers are as ill as a directory, or if its own load explains its latency, that
- *       directory is not demoted.
+ *       directory is not demoted for its latency.
  *  Q47  A directory is reinstated only after it has been healthy for `demotion_ns`, doubled for
  *       each relapse. A new controller begins that wait again.
  *
@@ -18,7 +19,11 @@
 #include "meta_command.pb-c.h"
 #include "raft-meta/image/image.h"
 
-#define DISK_SLOW_FOR_NS  UINT64_C(20000000000)
+#define DISK_SLOW_FOR_NS UINT64_C(20000000000)
+#define DISK_FULL_FOR_NS UINT64_C(2000000000)
+/* A change of leaders would drop the records that the followers have not copied yet. So while a
+ * full directory has uncommitted records, its verdict waits for up to this long. */
+#define DISK_DRAIN_NS     UINT64_C(10000000000)
 #define DISK_VERDICTS_MAX 1000 /* in one command */
 
 struct disk_judge_options {
@@ -42,6 +47,9 @@ bool disk_judge_wants_probes(const struct disk_judge *j, uint64_t now_ns);
  * and has not stalled since. A voter that cannot report such a probe counts as working. */
 bool disk_judge_has_working_voter(const struct disk_judge *j, const struct image *i, int32_t except,
                                   uint64_t within_ns, uint64_t now_ns);
+/* Whether the voter has lately reported that its metadata directory is not full. */
+bool disk_judge_voter_has_space(const struct disk_judge *j, const struct image *i,
+                                const struct voter_image *v, uint64_t now_ns);
 
 /* Call this when a verdict is due. The command also has the verdicts that are nearly due, so that
  * disks which fail or recover together do not pass their leaderships to each other. Returns NULL if

@@ -54,7 +54,7 @@ static uint64_t mix(uint64_t *state)
     return z ^ (z >> 31);
 }
 
-/* Whether the node is in maintenance, or all its log directories are slow or stalled. */
+/* Whether the node is in maintenance, or all its log directories are slow, stalled or full. */
 static bool is_avoided(const struct image *i, const struct broker_image *b)
 {
     bool has_good_directory = b->health_count == 0;

@@ -34,6 +34,17 @@ static int16_t unfence_broker_level(const MetaCommand *c)
     return c->unfence_broker->lost_leader_epoch != 0 ? LOG_LOSS_LEVEL : 0;
 }
 
+static int16_t set_directory_health_level(const MetaCommand *c)
+{
+    for (size_t k = 0; k < c->set_directory_health->n_items; k++) {
+        const MetaDirectoryHealth *h = c->set_directory_health->items[k]->health;
+
+        if (h != NULL && h->state == DIRECTORY_FULL)
+            return FULL_DIRECTORY_LEVEL;
+    }
+    return 0;
+}
+
 static int16_t partition_change_level(const MetaCommand *c)
 {
     for (size_t k = 0; k < c->partition_change->n_items; k++) {
@@ -279,7 +290,7 @@ static const struct command_kind kinds[] = {
     ROW(CONTROLLED_SHUTDOWN, "ControlledShutdown", FIRST_LEVEL,
         COMMAND_CONTROL | COMMAND_CHANGES_BROKERS, NULL),
     ROW(SET_DIRECTORY_HEALTH, "SetDirectoryHealth", DEMOTION_LEVEL,
-        COMMAND_CONTROL | COMMAND_CHANGES_BROKERS, NULL),
+        COMMAND_CONTROL | COMMAND_CHANGES_BROKERS, set_directory_health_level),
     ROW(UNREGISTER_BROKER, "UnregisterBroker", FIRST_LEVEL, COMMAND_CHANGES_BROKERS, NULL),
     ROW(CREATE_TOPICS, "CreateTopics", FIRST_LEVEL,
         COMMAND_PLACED | COMMAND_LINK_MAY_SEND | COMMAND_GROWS_IMAGE, create_topics_level),

@@ -17,6 +17,12 @@ const struct directory_health *directory_health_of(const struct broker_image *b,
     return NULL;
 }
 
+/* A full disk still serves reads, so a stalled one is worse. */
+static int severity(enum directory_state state)
+{
+    return state == DIRECTORY_STALLED ? DIRECTORY_FULL + 1 : (int)state;
+}
+
 enum directory_state directory_state_of(const struct broker_image *b, const struct uuid *id)
 {
     enum directory_state worst = DIRECTORY_HEALTHY;
@@ -24,19 +30,28 @@ enum directory_state directory_state_of(const struct broker_image *b, const stru
     for (int32_t k = 0; b != NULL && k < b->health_count; k++) {
         const struct directory_health *h = &b->health[k];
 
-        if (h->state > worst &&
+        if (severity(h->state) > severity(worst) &&
             (uuid_is_zero(id) ? broker_has_directory(b, &h->id) : uuid_eq(&h->id, id)))
             worst = h->state;
     }
     return worst;
 }
 
+bool directory_is_slow(const struct directory_health *h)
+{
+    if (h == NULL || h->state == DIRECTORY_HEALTHY || h->state == DIRECTORY_FULL)
+        return false;
+    return h->state != DIRECTORY_RECOVERING || !h->was_full;
+}
+
 enum directory_state metadata_directory_state(const struct image *i, int32_t node)
 {
     const struct broker_image *b =
         image_demoted_directory_count(i) > 0 ? image_broker(i, node) : NULL;
+    enum directory_state state =
+        b != NULL ? directory_state_of(b, &b->metadata_directory) : DIRECTORY_HEALTHY;
 
-    return b != NULL ? directory_state_of(b, &b->metadata_directory) : DIRECTORY_HEALTHY;
+    return state != DIRECTORY_FULL ? state : DIRECTORY_HEALTHY;
 }
 
 enum directory_state replica_directory_state(const struct image *i, const struct partition_image *p,
@@ -51,11 +66,12 @@ enum directory_state replica_directory_state(const struct image *i, const struct
 bool directory_health_decode(const struct broker_image *b, const MetaDirectoryHealth *m,
                              struct directory_health *out)
 {
-    if (m == NULL || m->state < DIRECTORY_HEALTHY || m->state > DIRECTORY_STALLED ||
-        m->wait_ms < 0 || m->relapses < 0 || m->relapses > DIRECTORY_RELAPSES_MAX ||
-        m->since_ms < 0 || m->path.len >= DIRECTORY_PATH_SIZE)
+    if (m == NULL || m->state < DIRECTORY_HEALTHY || m->state > DIRECTORY_FULL || m->wait_ms < 0 ||
+        m->relapses < 0 || m->relapses > DIRECTORY_RELAPSES_MAX || m->since_ms < 0 ||
+        m->path.len >= DIRECTORY_PATH_SIZE)
         return false;
     *out = (struct directory_health){.state = (enum directory_state)m->state,
+                                     .was_full = m->was_full,
                                      .relapses = m->relapses,
                                      .since_ms = m->since_ms,
                                      .wait_ms = m->wait_ms};
@@ -73,6 +89,7 @@ MetaDirectoryHealth directory_health_encode(const struct directory_health *h)
     m.state = (int32_t)h->state;
     m.path = proto_borrow(str_from(h->path));
     m.wait_ms = h->wait_ms;
+    m.was_full = h->was_full;
     m.relapses = h->relapses;
     m.since_ms = h->since_ms;
     return m;
@@ -80,15 +97,13 @@ MetaDirectoryHealth directory_health_encode(const struct directory_health *h)
 
 /* ---- replicas ---- */
 
-/* A node in maintenance may stop at any time, so only a stalled disk is worse (Q42). */
+/* A node in maintenance may stop at any time, so only a full or stalled disk is worse (Q42). */
 int replica_rank(const struct image *i, struct str maintenance, const struct partition_image *p,
                  int32_t node)
 {
     static const int ranks[][2] = {
-        [DIRECTORY_HEALTHY] = {0, 3},
-        [DIRECTORY_RECOVERING] = {1, 4},
-        [DIRECTORY_SLOW] = {2, 5},
-        [DIRECTORY_STALLED] = {6, 7},
+        [DIRECTORY_HEALTHY] = {0, 3}, [DIRECTORY_RECOVERING] = {1, 4}, [DIRECTORY_SLOW] = {2, 5},
+        [DIRECTORY_FULL] = {6, 7},    [DIRECTORY_STALLED] = {8, 9},
     };
 
     return ranks[replica_directory_state(i, p, node)][maintenance_has(maintenance, node)];
@@ -116,13 +131,23 @@ bool replica_is_dispensable(const struct image *i, const struct partition_image 
     if (replica_directory_state(i, p, node) == DIRECTORY_HEALTHY)
         return false;
 
+    /* With a min ISR of 1, the ELR stays empty, so only a second member can succeed the leader. */
+    bool keeps_second = image_feature(i, "fluxmq.version") >= SECOND_REPLICA_LEVEL && !MUTANT(601);
     struct str maintenance = maintenance_nodes(i);
     int rank = replica_rank(i, maintenance, p, node), better = 0;
 
     for (int16_t k = 0; k < p->isr_count; k++)
         better +=
             replica_rank(i, maintenance, p, p->isr[k]) < rank && replica_is_live(i, p, p->isr[k]);
-    return better >= p->effective_min_isr || MUTANT(330); /* Q45 */
+    return better >= MAX((int)p->effective_min_isr, keeps_second ? 2 : 1) || MUTANT(330); /* Q45 */
+}
+
+bool replica_is_stuck(const struct image *i, const struct partition_image *p, int32_t node)
+{
+    enum directory_state state = replica_directory_state(i, p, node);
+
+    return (state == DIRECTORY_FULL || state == DIRECTORY_STALLED) &&
+           image_feature(i, "fluxmq.version") >= SECOND_REPLICA_LEVEL;
 }
 
 bool replica_may_be_in_sync(const struct image *i, const struct partition_image *p, int32_t node)
@@ -160,6 +185,7 @@ static enum err set_health(struct fsm_step *s, const MetaSetDirectoryHealth__Ite
     if (h.state == (was != NULL ? was->state : DIRECTORY_HEALTHY))
         return ERR_NONE;
     h.since_ms = image_time_ms(s->after);
+    h.was_full = was != NULL && was->state == DIRECTORY_FULL;
     h.relapses = count_relapses(was, h.since_ms);
     CHECK(old->health != NULL || old->health_count == 0);
     b.health = xcalloc((size_t)old->health_count + 1, sizeof *b.health);

@@ -139,6 +139,16 @@ bool maintenance_spares_quorum(const struct image *i, int32_t leaving, int32_t j
     return false;
 }
 
+/* Whether `member` can take over the writes from `leaving`. A full replica is no worse than another
+ * full one, so a node can enter maintenance to get a larger disk while all disks are full. */
+static bool can_stand_in(const struct image *i, const struct partition_image *p, int32_t member,
+                         int32_t leaving)
+{
+    enum directory_state state = replica_directory_state(i, p, member);
+
+    return state == DIRECTORY_FULL ? replica_is_stuck(i, p, leaving) : state != DIRECTORY_STALLED;
+}
+
 static bool spares_partitions(const struct image *i, struct str nodes, int32_t node,
                               struct errmsg *why)
 {
@@ -151,14 +161,16 @@ static bool spares_partitions(const struct image *i, struct str nodes, int32_t n
             if (!contains(p->isr, p->isr_count, node))
                 continue;
             for (int16_t k = 0; k < p->isr_count; k++)
-                left += !maintenance_has(nodes, p->isr[k]) &&
-                        replica_directory_state(i, p, p->isr[k]) != DIRECTORY_STALLED;
+                left += !maintenance_has(nodes, p->isr[k]) && can_stand_in(i, p, p->isr[k], node);
             if (left >= p->effective_min_isr)
                 continue;
             errmsg_set(why,
                        "Partition %.*s-%d would have %d in-sync replica(s) on nodes that are not "
                        "in maintenance, and min.insync.replicas needs %d.%s",
-                       STR_ARG(t->name), index, left, p->effective_min_isr, stall_hint(i));
+                       STR_ARG(t->name), index, left, p->effective_min_isr,
+                       image_demoted_directory_count(i) > 0
+                           ? " A replica on a stalled or full disk does not count."
+                           : "");
             return false;
         }
     }

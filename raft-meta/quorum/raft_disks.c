@@ -7,6 +7,7 @@
 #include "raft-meta/fsm/demotion.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/quorum/raft_node_internal.h"
+#include "raft-meta/quorum/stalled_log.h"
 
 #define MS UINT64_C(1000000)
 /* The quorum takes no command while it tries a handover. */
@@ -28,6 +29,7 @@ void raft_disks_report(struct raft_node *n, struct arena *a, struct peer_heartbe
         image_feature(n->image, "fluxmq.version") < DEMOTION_LEVEL)
         return;
 
+    bool reports_space = image_feature(n->image, "fluxmq.version") >= FULL_DIRECTORY_LEVEL;
     bool is_asked =
         n->disks.judge != NULL ? raft_disks_wants_probes(n) : n->disks.controller_wants_probes;
     struct directory_vitals v[DIRECTORY_VITALS_MAX];
@@ -39,8 +41,10 @@ void raft_disks_report(struct raft_node *n, struct arena *a, struct peer_heartbe
     for (int k = 0; k < count; k++) {
         struct str path = arena_printf(a, "%s", v[k].path);
 
-        if (uuid_eq(&v[k].id, &n->o.directory_id))
+        if (uuid_eq(&v[k].id, &n->o.directory_id)) {
             n->disks.metadata_stall_ms = (uint32_t)v[k].stall_ms;
+            v[k].is_full = v[k].is_full || stalled_log_lacks_space(n);
+        }
         m->directories.v[k] = (struct peer_heartbeat_peer_directory){
             .id = v[k].id,
             .path = {(const uint8_t *)path.ptr, path.len},
@@ -48,6 +52,8 @@ void raft_disks_report(struct raft_node *n, struct arena *a, struct peer_heartbe
             .sync_ms = v[k].sync_ms,
             .sync_age_ms = v[k].sync_age_ms,
             .work_bytes = v[k].work_bytes,
+            .is_full = reports_space && v[k].is_full,
+            .has_uncommitted = reports_space && v[k].has_uncommitted,
         };
     }
 }
@@ -111,7 +117,8 @@ static void propose_verdicts(struct raft_node *n)
 
 /* A handover helps only if the voters with better disks are a majority. Returns 0 if they are not.
  */
-static raft_id healthier_voter(const struct raft_node *n, enum directory_state own)
+static raft_id healthier_voter(const struct raft_node *n, enum directory_state own,
+                               bool needs_space)
 {
     enum directory_state best_state = own;
     raft_id best = 0;
@@ -123,7 +130,10 @@ static raft_id healthier_voter(const struct raft_node *n, enum directory_state o
         enum directory_state state = metadata_directory_state(n->image, v->node_id);
 
         if (v->stage != VOTER_MEMBER || b == NULL || b->fenced || b->in_controlled_shutdown ||
-            state >= own)
+            state >= own ||
+            (needs_space &&
+             (v->node_id == n->o.node_id ||
+              !disk_judge_voter_has_space(n->disks.judge, n->image, v, node_now_ns(n)))))
             continue;
         better++;
         if (state < best_state) {
@@ -134,22 +144,26 @@ static raft_id healthier_voter(const struct raft_node *n, enum directory_state o
     return 2 * better > node_voter_count(n) ? best : 0;
 }
 
-/* Nothing is committed without the leader's own disk [H14]. */
+/* Nothing is committed without the leader's own disk [H14]. If another program has taken the
+ * reserve, the leader may soon be unable to store even the demotion of its own directory. */
 static void hand_over_if_ill(struct raft_node *n)
 {
-    enum directory_state own = metadata_directory_state(n->image, n->o.node_id);
+    bool needs_space = stalled_log_lacks_space(n) &&
+                       image_feature(n->image, "fluxmq.version") >= FULL_DIRECTORY_LEVEL;
+    enum directory_state own =
+        needs_space ? DIRECTORY_STALLED : metadata_directory_state(n->image, n->o.node_id);
 
     if (own < DIRECTORY_SLOW || node_now_ns(n) < n->disks.next_handover_ns)
         return;
 
-    raft_id successor = healthier_voter(n, own);
+    raft_id successor = healthier_voter(n, own, needs_space);
 
     if (successor == 0)
         return;
     n->disks.next_handover_ns = node_now_ns(n) + HANDOVER_EVERY_NS;
     log_warn(n->o.logger, "raft",
-             "the disk of metadata.log.dir is slow, so this node hands the quorum over to node %d",
-             image_voter(n->image, successor)->node_id);
+             "the disk of metadata.log.dir is %s, so this node hands the quorum over to node %d",
+             needs_space ? "full" : "slow", image_voter(n->image, successor)->node_id);
     guard_transfer_to(n->guard, successor);
 }
 
@@ -163,7 +177,9 @@ static bool decode_vitals(const struct peer_heartbeat_peer_directory *d,
                                      .stall_ms = d->stall_ms,
                                      .sync_ms = d->sync_ms,
                                      .sync_age_ms = d->sync_age_ms,
-                                     .work_bytes = d->work_bytes};
+                                     .work_bytes = d->work_bytes,
+                                     .is_full = d->is_full,
+                                     .has_uncommitted = d->has_uncommitted};
     if (d->path.len > 0)
         memcpy(out->path, d->path.ptr, (size_t)d->path.len);
     return true;

@@ -339,7 +339,7 @@ static void fill_heartbeat(struct raft_node *n, struct arena *a, struct peer_hea
     n->o.vitals(n->o.ctx, &v);
     codec_init(&peer_heartbeat_desc, m);
     m->broker_epoch = b != NULL && uuid_eq(&b->incarnation, &n->o.incarnation) ? b->epoch : -1;
-    m->applied_index = (int64_t)image_index(n->image);
+    m->applied_index = (int64_t)stalled_log_reported_index(n);
     m->turn_age_ms = (int64_t)(v.turn_age_ns / MS);
     m->disk_age_ms =
         (int64_t)MIN(MAX(v.disk_age_ns, stalled_log_hung_ns(n)) / MS, (uint64_t)INT32_MAX);

@@ -52,6 +52,21 @@ static bool has_turn_to_sync(const struct log_dir *d, size_t index, size_t count
     return period > 0 && count >= 2 * period && (index + m->clocks[d->index].ticks) % period == 0;
 }
 
+/* A follower's high watermark trails its leader's, so only logs that a leader wrote last count. */
+static bool has_uncommitted(const struct log_manager *m, struct log **logs, size_t count)
+{
+    for (size_t i = 0; i < count && m->options.high_watermark != NULL; i++) {
+        mutex_lock(&logs[i]->lock);
+
+        bool leads = logs[i]->write_back.leads;
+
+        mutex_unlock(&logs[i]->lock);
+        if (leads && m->options.high_watermark(m->options.ctx, logs[i]) < log_end_offset(logs[i]))
+            return true;
+    }
+    return false;
+}
+
 static void tick_dir(struct log_dir *d)
 {
     int64_t sync_behind_ms = d->manager->options.sync_behind_ms;
@@ -79,6 +94,8 @@ static void tick_dir(struct log_dir *d)
     crowded = atomic_exchange(&d->crowded, false) || (most > 0 && (int64_t)count > most);
     log_write_back_tick(d, d->manager->dir_count, active, count);
     log_account_count_preallocation(d, active, count);
+    atomic_store(&d->manager->clocks[d->index].is_drained,
+                 atomic_load(&d->below_reserve) && !has_uncommitted(d->manager, active, count));
 
     for (size_t i = 0; i < count; i++) {
         if (log_tick(active[i], is_short, crowded, sync_behind_ms, has_turn_to_sync(d, i, count)))

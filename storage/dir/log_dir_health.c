@@ -80,6 +80,8 @@ const char *log_manager_measure(const struct log_manager *m, int i, struct direc
     if (began_ns != 0)
         out->sync_age_ms = to_ms(elapsed_ns(now_ns, began_ns));
     out->work_bytes = (int64_t)work_bytes(m, d);
+    out->is_full = i < m->dir_count && atomic_load(&d->below_reserve);
+    out->has_uncommitted = out->is_full && !atomic_load(&m->clocks[i].is_drained);
     return d->path;
 }
 

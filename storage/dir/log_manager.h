@@ -67,6 +67,7 @@ struct dir_clock {
     bool starts_wanted;
     _Atomic bool needs_space;
     _Atomic bool is_cordoned;
+    _Atomic bool is_drained; /* it is full, and its leaders have committed all their records */
     _Atomic bool is_short, needs_uploads; /* of log_dir_tier.c, as is the next */
     uint64_t eviction_warn_ns;            /* under log_dir_shared.giving_way */
     uint64_t ticks; /* only `tick` uses it, and only `maintain` uses the rest */

@@ -1,5 +1,5 @@
-/* tests/sim/sick_disks.h -- directories stall, relapse and turn slow in an otherwise healthy
- * cluster.
+/* tests/sim/sick_disks.h -- directories stall, relapse, turn slow and fill up in an otherwise
+ * healthy cluster.
  *
  * tests/sim/README.md has the steps and their bounds.
  */

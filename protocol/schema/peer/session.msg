@@ -15,6 +15,7 @@ data PeerHeartbeat 0 flexible 0+
         SyncAgeMs  int32  0+
         WorkBytes  int64  0+
         IsFull     bool   0+  tag 0    # from fluxmq.version 21
+        HasUncommitted  bool  0+  tag 1
     Suspect        int32  0+  tag 1  = -1    # from fluxmq.version 20; see silence_watch.h
 
 data PeerHeartbeatResult 0 flexible 0+

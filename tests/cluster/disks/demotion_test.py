@@ -63,6 +63,23 @@ def test_one_of_two_directories_stalls(disk_cluster):
     write(c, "t", ill)
 
 
+@pytest.mark.parametrize("ill", [pytest.param(1, marks=pytest.mark.slow), 2], ids=["leader", "follower"])
+def test_a_recovered_replica_takes_over(disk_cluster, ill):
+    """With two replicas and a min ISR of 1, writes pass the stalled replica, and it returns when it has caught up."""
+    c = disk_cluster(3, {"log.dir.demotion.ms": 3600_000, "replica.lag.time.max.ms": 3600_000})
+    c.start()
+    c.create("t", replicas=[[1, 2]], configs={"flush.messages": "1", "min.insync.replicas": "1"})
+    write(c, "t")
+    with c.disks[ill][0].stalled():
+        write(c, "t")
+        patiently(lambda: layout(c, "t") == (3 - ill, [3 - ill]), what="an ISR without the stalled replica")
+    c.wait_in_sync()
+    c.kill(3 - ill)
+    patiently(lambda: layout(c, "t")[0] == ill, what="the demoted replica as the leader")
+    write(c, "t")
+    assert events(c, "disk_reinstated") == []
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("metadata_dir", [True, False], ids=["data", "everything"])
 def test_a_shared_stall_changes_nothing(disk_cluster, fs, metadata_dir):

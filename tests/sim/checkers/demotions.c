@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "raft-meta/fsm/demotion.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm.h"
 
 static struct sim *observed;
@@ -26,6 +27,27 @@ static struct standing standing_of(const struct partition_image *p)
     return s;
 }
 
+static int illness_of(const struct image *i, const struct partition_image *p, int32_t node)
+{
+    static const int order[] = {[DIRECTORY_HEALTHY] = 0,
+                                [DIRECTORY_RECOVERING] = 1,
+                                [DIRECTORY_SLOW] = 2,
+                                [DIRECTORY_FULL] = 3,
+                                [DIRECTORY_STALLED] = 4};
+
+    return order[replica_directory_state(i, p, node)];
+}
+
+static bool has_needless_full_leader(const struct image *i, const struct partition_image *p)
+{
+    if (p->leader < 0 || replica_directory_state(i, p, p->leader) != DIRECTORY_FULL)
+        return false;
+    for (int16_t k = 0; k < p->isr_count; k++)
+        if (illness_of(i, p, p->isr[k]) < illness_of(i, p, p->leader))
+            return true;
+    return false;
+}
+
 static const char *fault_of(const struct image *i, const struct partition_image *p,
                             struct standing was)
 {
@@ -35,9 +57,13 @@ static const char *fault_of(const struct image *i, const struct partition_image 
         return "has lost its leader";
     if (left != 0 && p->isr_count < p->effective_min_isr)
         return "has fallen below its min ISR";
+    if (left != 0 && p->isr_count < 2 && image_feature(i, "fluxmq.version") >= SECOND_REPLICA_LEVEL)
+        return "has only one electable replica left";
+    if (has_needless_full_leader(i, p))
+        return "keeps a full leader although a healthier replica is in sync";
     if (was.leader >= 0 && p->leader != was.leader &&
         ((was.isr & 1u << p->leader) == 0 ||
-         replica_directory_state(i, p, p->leader) >= replica_directory_state(i, p, was.leader)))
+         illness_of(i, p, p->leader) >= illness_of(i, p, was.leader)))
         return "has a new leader that is no healthier or was not in sync";
     for (; left != 0; left &= left - 1)
         if (replica_directory_state(i, p, __builtin_ctz(left)) == DIRECTORY_HEALTHY)

@@ -203,6 +203,8 @@ struct topic_setting {
  * it. The settings replace those that are drawn. */
 int workload_create_apart(struct client *c, const char *name, int partitions,
                           const struct topic_setting *settings, int count);
+/* Creates such a topic with one partition, two replicas and a min ISR of 1. */
+int workload_create_pair(struct client *c, const char *name);
 /* The same as workload_create_topic(), but the topic is tiered, and has these settings too. */
 bool workload_create_tiered(struct client *c, const char *name, int partitions,
                             const struct topic_setting *settings, int count);

@@ -168,7 +168,9 @@ static void wish_tiering(struct client *c, int topic, bool is_forced, struct top
     oracle_tiering_begins(oracle_of(c), topic);
 }
 
-static bool create_topic(struct client *c, const char *name, int partitions, bool is_tiered,
+enum topic_kind { TOPIC_DRAWN, TOPIC_TIERED, TOPIC_PAIR };
+
+static bool create_topic(struct client *c, const char *name, int partitions, enum topic_kind kind,
                          const struct topic_setting *settings, int count)
 {
     struct oracle *o = oracle_of(c);
@@ -186,7 +188,12 @@ static bool create_topic(struct client *c, const char *name, int partitions, boo
     }
     for (int i = 0; i < count; i++)
         wish_setting(&w, &settings[i]);
-    wish_tiering(c, topic, is_tiered, &w);
+    if (kind == TOPIC_PAIR) {
+        w.replicas = 2;
+        w.min_isr = 1;
+        wish_setting(&w, &(struct topic_setting){"min.insync.replicas", "1"});
+    }
+    wish_tiering(c, topic, kind == TOPIC_TIERED, &w);
     /* The oracle holds a single replica to its writes with acks=1, which a move may lose. */
     if (plan_has_outages(&c->run->plan, EXTRA_HEALING) && (w.replicas == 1 || topic == 1))
         wish_setting(&w, &(struct topic_setting){"healing.pinned", "true"});
@@ -218,13 +225,13 @@ static bool create_topic(struct client *c, const char *name, int partitions, boo
 
 bool workload_create_topic(struct client *c, const char *name, int partitions)
 {
-    return create_topic(c, name, partitions, false, NULL, 0);
+    return create_topic(c, name, partitions, TOPIC_DRAWN, NULL, 0);
 }
 
 bool workload_create_tiered(struct client *c, const char *name, int partitions,
                             const struct topic_setting *settings, int count)
 {
-    return create_topic(c, name, partitions, true, settings, count);
+    return create_topic(c, name, partitions, TOPIC_TIERED, settings, count);
 }
 
 int workload_create_apart(struct client *c, const char *name, int partitions,
@@ -232,7 +239,16 @@ int workload_create_apart(struct client *c, const char *name, int partitions,
 {
     int topic = oracle_topic_count(oracle_of(c));
 
-    CHECK(create_topic(c, name, partitions, false, settings, count));
+    CHECK(create_topic(c, name, partitions, TOPIC_DRAWN, settings, count));
+    oracle_set_apart(oracle_of(c), topic);
+    return topic;
+}
+
+int workload_create_pair(struct client *c, const char *name)
+{
+    int topic = oracle_topic_count(oracle_of(c));
+
+    CHECK(create_topic(c, name, 1, TOPIC_PAIR, NULL, 0));
     oracle_set_apart(oracle_of(c), topic);
     return topic;
 }

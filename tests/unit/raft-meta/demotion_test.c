@@ -322,11 +322,11 @@ static void a_long_queue_is_no_stall_while_the_disk_works(void **state)
     assert_state(f, 1, DIRECTORY_STALLED);
 }
 
-static void raise_level(struct fixture *f)
+static void set_level(struct fixture *f, int16_t level)
 {
     struct image *i = image_edit(f->m->image);
 
-    image_put_feature(i, STR_LIT("fluxmq.version"), DEMOTION_LEVEL);
+    image_put_feature(i, STR_LIT("fluxmq.version"), level);
     image_unref(f->m->image);
     f->m->image = i;
 }
@@ -335,7 +335,7 @@ static void only_a_stalled_disk_is_worse_than_maintenance(void **state)
 {
     struct fixture *f = *state;
 
-    raise_level(f);
+    set_level(f, DEMOTION_LEVEL);
     create(f->m, "pair", "1", 2);
     assert_int_equal(meta_do(f->m, set_config(CONFIG_BROKER, "", MAINTENANCE_KEY,
                                               META_SET_CONFIGS__OP__APPEND, "2")),
@@ -356,7 +356,7 @@ static void no_command_makes_the_quorum_depend_on_a_stalled_voter(void **state)
 
     assert_int_equal(meta_do(f->m, delete_topic("t")), ERR_NONE);
     assert_int_equal(meta_do(f->m, record_voters(3)), ERR_NONE);
-    raise_level(f);
+    set_level(f, DEMOTION_LEVEL);
     stall(f, 1, 1, true);
     pass(f, 4000);
     assert_int_not_equal(meta_do(f->m, set_config(CONFIG_BROKER, "", MAINTENANCE_KEY,
@@ -420,6 +420,194 @@ static void a_restart_ends_a_demotion(void **state)
     assert_none_demoted(f);
 }
 
+/* ---- full directories ---- */
+
+static void fill(struct fixture *f, int first, int last, bool on)
+{
+    for (int n = first; n <= last; n++)
+        f->disks[n].vitals.is_full = on;
+}
+
+static const struct directory_health *health_of(const struct fixture *f, int node)
+{
+    return directory_health_of(image_broker(f->m->image, node), &f->disks[node].vitals.id);
+}
+
+static void a_full_directory_gives_way_until_it_has_space(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, FULL_DIRECTORY_LEVEL);
+    create(f->m, "alone", "1", 1);
+    fill(f, 1, 1, true);
+    pass(f, 2000);
+    assert_none_demoted(f);
+    pass(f, BEAT_MS);
+    assert_partition(f, "t", 2, 2, 3);
+    assert_partition(f, "alone", 1, 1);
+    assert_null(controller_balance(f->m->image));
+    assert_state(f, 1, DIRECTORY_HEALTHY); /* the quorum has its reserve */
+    assert_false(directory_is_slow(health_of(f, 1)));
+    meta_reload(f->m);
+    elect_controller(f);
+    pass(f, 60000);
+    fill(f, 1, 1, false);
+    pass(f, 29500);
+    meta_reload(f->m);
+    assert_int_equal(health_of(f, 1)->state, DIRECTORY_RECOVERING);
+    assert_false(directory_is_slow(health_of(f, 1)));
+    pass(f, BEAT_MS);
+    assert_int_equal(meta_do(f->m, partition_change(f->m, 2, -1, 3, 1, 2, 3)), ERR_NONE);
+    assert_int_equal(meta_do(f->m, controller_balance(f->m->image)), ERR_NONE);
+    assert_partition(f, "t", 1, 1, 2, 3);
+}
+
+static void a_full_leader_waits_for_its_followers_to_copy(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, FULL_DIRECTORY_LEVEL);
+    fill(f, 1, 1, true);
+    f->disks[1].vitals.has_uncommitted = true;
+    pass(f, 10000);
+    assert_none_demoted(f);
+    pass(f, BEAT_MS);
+    assert_partition(f, "t", 2, 2, 3);
+}
+
+static void two_full_replicas_keep_the_min_isr(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, FULL_DIRECTORY_LEVEL);
+    fill(f, 1, 2, true);
+    pass(f, 3000);
+    assert_partition(f, "t", 3, 1, 2, 3);
+}
+
+static void replicas_that_fill_together_keep_their_places(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, FULL_DIRECTORY_LEVEL);
+    for (int round = 0; round < 3; round++) {
+        fill(f, 1, 1, true);
+        pass(f, 1000);
+        fill(f, 2, 3, true);
+        pass(f, 20000);
+        assert_int_equal(image_demoted_directory_count(f->m->image), 3);
+        fill(f, 2, 3, false);
+        pass(f, 1000);
+        fill(f, 1, 1, false);
+        pass(f, 20000);
+    }
+    pass(f, 20000);
+    assert_none_demoted(f);
+    assert_int_equal(partition_of(f->m, "t", 0)->partition_epoch, 0);
+}
+
+static void a_disk_that_hovers_at_its_limit_is_demoted_once(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t settled_index = 0;
+
+    set_level(f, FULL_DIRECTORY_LEVEL);
+    for (int round = 0; round < 20; round++) {
+        settled_index = round == 5 ? f->m->index : settled_index;
+        fill(f, 1, 1, true);
+        pass(f, 3000);
+        fill(f, 1, 1, false);
+        pass(f, 10000);
+    }
+    assert_int_equal(partition_of(f->m, "t", 0)->partition_epoch, 1);
+    assert_int_equal(f->m->index, settled_index);
+    pass(f, 21000);
+    assert_none_demoted(f);
+}
+
+static void a_stall_is_worse_than_a_full_disk(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, FULL_DIRECTORY_LEVEL);
+    fill(f, 1, 3, true);
+    pass(f, 3000);
+    stall(f, 1, 1, true);
+    pass(f, 4000);
+    assert_true(directory_is_slow(health_of(f, 1)));
+    assert_partition(f, "t", 2, 2, 3);
+    stall(f, 1, 1, false);
+    pass(f, 4000);
+    assert_int_equal(health_of(f, 1)->state, DIRECTORY_FULL);
+}
+
+static enum err begin_maintenance(struct fixture *f, const char *node)
+{
+    return meta_do(
+        f->m, set_config(CONFIG_BROKER, "", MAINTENANCE_KEY, META_SET_CONFIGS__OP__APPEND, node));
+}
+
+static void a_full_replica_stands_in_only_for_another_full_one(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, FULL_DIRECTORY_LEVEL);
+    fill(f, 1, 2, true);
+    pass(f, 3000);
+    assert_int_not_equal(begin_maintenance(f, "3"), ERR_NONE);
+    assert_int_equal(begin_maintenance(f, "2"), ERR_NONE);
+}
+
+static void a_full_directory_needs_its_level(void **state)
+{
+    struct fixture *f = *state;
+
+    f->holds_commands = true;
+    fill(f, 1, 1, true);
+    pass(f, 3000);
+
+    MetaCommand *c = decide(f);
+
+    assert_int_equal(command_level(c), FULL_DIRECTORY_LEVEL);
+    meta_command__free_unpacked(c, NULL);
+}
+
+/* ---- a min ISR of 1 ---- */
+
+static void a_demotion_keeps_a_second_replica(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, SECOND_REPLICA_LEVEL);
+    create(f->m, "pair", "1", 2);
+    create(f->m, "triple", "1", 3);
+    f->disks[1].sync_ms = 150;
+    pass(f, 30000);
+    assert_partition(f, "pair", 2, 1, 2);
+    assert_partition(f, "triple", 2, 2, 3);
+    assert_false(replica_is_stuck(f->m->image, partition_of(f->m, "pair", 0), 1));
+    stall(f, 1, 1, true);
+    pass(f, 4000);
+    assert_partition(f, "pair", 2, 1, 2);
+    assert_true(replica_is_stuck(f->m->image, partition_of(f->m, "pair", 0), 1));
+    assert_false(replica_may_be_in_sync(f->m->image, partition_of(f->m, "triple", 0), 1));
+    assert_int_equal(meta_do(f->m, fence(f->m, 2)), ERR_NONE);
+    assert_partition(f, "pair", 1, 1);
+    assert_true(replica_may_be_in_sync(f->m->image, partition_of(f->m, "triple", 0), 1));
+}
+
+static void below_its_level_a_demotion_leaves_one_replica(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, DEMOTION_LEVEL);
+    create(f->m, "pair", "1", 2);
+    stall(f, 1, 1, true);
+    pass(f, 4000);
+    assert_partition(f, "pair", 2, 2);
+    assert_false(replica_is_stuck(f->m->image, partition_of(f->m, "pair", 0), 1));
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -441,6 +629,16 @@ int main(void)
         TEST(a_voter_that_has_stalled_since_its_probe_is_not_working),
         TEST(a_new_topic_avoids_a_node_without_a_good_disk),
         TEST(a_restart_ends_a_demotion),
+        TEST(a_full_directory_gives_way_until_it_has_space),
+        TEST(a_full_leader_waits_for_its_followers_to_copy),
+        TEST(two_full_replicas_keep_the_min_isr),
+        TEST(replicas_that_fill_together_keep_their_places),
+        TEST(a_disk_that_hovers_at_its_limit_is_demoted_once),
+        TEST(a_stall_is_worse_than_a_full_disk),
+        TEST(a_full_replica_stands_in_only_for_another_full_one),
+        TEST(a_full_directory_needs_its_level),
+        TEST(a_demotion_keeps_a_second_replica),
+        TEST(below_its_level_a_demotion_leaves_one_replica),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

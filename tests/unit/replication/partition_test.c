@@ -1115,6 +1115,81 @@ static void a_follower_needs_the_deletions_that_it_reported(void **state)
     assert_false(joins_with_start(f, 28));
 }
 
+/* ---- followers on a full or stalled disk (R27) ---- */
+
+/* The ISR is brokers 1 to `count`. */
+static void commit_isr(struct fixture *f, int count)
+{
+    f->state.partition_epoch++;
+    f->state.isr_count = count;
+    f->state.isr[2] = 3;
+    f->state.isr_broker_epochs[2] = EPOCH_OF + 3;
+    tell_state(f);
+}
+
+static void a_stuck_follower_leaves_only_when_it_holds_up_a_commit(void **state)
+{
+    struct fixture *f = *state;
+
+    f->state.effective_min_isr = 1;
+    f->state.is_stuck[1] = true;
+    commit_isr(f, 2);
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 100), ERR_NONE);
+    f->now_ns += 10 * SECOND;
+    tick(f);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR));
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 100), ERR_NONE);
+    grow_to(f, 110);
+    tick(f);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR));
+    f->now_ns += 2 * SECOND;
+    tick(f);
+    expect_proposal(f, 1, 1, 0, 0);
+    commit_isr(f, 1);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR));
+    assert_int_equal(high_watermark(f), 110);
+    f->log.log_start_offset = 50;
+    assert_int_equal(partition_low_watermark(f->p, &f->log), -1); /* broker 3 is still awaited */
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 50, .log_start_offset = 50), ERR_NONE);
+    assert_int_equal(partition_low_watermark(f->p, &f->log), 50);
+
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 110), ERR_NONE);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR)); /* it has missed a deletion (R12) */
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 110, .log_start_offset = 50), ERR_NONE);
+    expect_proposal(f, 2, 1, 2, 0);
+}
+
+static void a_stuck_follower_stays_if_the_min_isr_needs_it(void **state)
+{
+    struct fixture *f = *state;
+
+    f->state.is_stuck[1] = f->state.is_stuck[2] = true;
+    commit_isr(f, 3);
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 80), ERR_NONE);
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 80), ERR_NONE);
+    f->now_ns += 2 * SECOND;
+    tick(f);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR));
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 90), ERR_NONE);
+    tick(f);
+    expect_proposal(f, 2, 1, 2, 0);
+}
+
+/* Deletions stop at the high watermark, so full replicas could otherwise never free more space. */
+static void a_stuck_follower_joins_only_if_the_hw_can_rise(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 100), ERR_NONE);
+    grow_to(f, 200);
+    f->state.is_stuck[1] = true;
+    commit_isr(f, 1);
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 100), ERR_NONE);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR));
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 150), ERR_NONE);
+    expect_proposal(f, 2, 1, 2, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -1176,6 +1251,9 @@ int main(void)
         t(an_unclean_leader_begins_with_what_it_has),
         t(a_followers_hw_goes_down_with_its_log),
         t(a_follower_takes_the_leaders_hw),
+        t(a_stuck_follower_leaves_only_when_it_holds_up_a_commit),
+        t(a_stuck_follower_stays_if_the_min_isr_needs_it),
+        t(a_stuck_follower_joins_only_if_the_hw_can_rise),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

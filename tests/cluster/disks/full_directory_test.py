@@ -1,0 +1,107 @@
+"""A full directory is demoted like a stalled one, but it is not called slow."""
+
+import contextlib
+import os
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.disks.demotion_test import events, gauge, layout, write
+from tests.cluster.faults.small_disk_test import MIB, volume
+from tests.cluster.operations.outage_views_test import status_says
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
+
+pytestmark = pytest.mark.namespaces("mount")
+
+
+@pytest.fixture
+def small(fluxmq):
+    """No follower leaves an ISR for its lag, so only a demotion lets the writes go on."""
+    with contextlib.ExitStack() as stack:
+        volumes = [stack.enter_context(volume("tmpfs")) for _ in range(3)]
+        c = stack.enter_context(Cluster(3, {"replica.lag.time.max.ms": 3600_000, "log.dir.demotion.ms": 4000},
+                                        fluxmq=fluxmq, workers=1,
+                                        place=lambda i: {"log_dirs": [f"{volumes[i - 1]}/data"]}))
+        c.fillers = {i: Path(path, "filler") for i, path in enumerate(volumes, 1)}
+        c.start()
+        yield c
+
+
+def fill(c, node, leave_mib=21):
+    """Another program takes the space. The reserve is a little above 24 MiB."""
+    with c.fillers[node].open("ab") as f:
+        excess = shutil.disk_usage(f.name).free - leave_mib * MIB
+        if excess > 0:
+            os.posix_fallocate(f.fileno(), f.tell(), excess)
+
+
+def is_demoted(c, node):
+    return gauge(c.nodes[node], "demoted", c.nodes[node].log_dirs[0]) == 1
+
+
+def test_a_full_directory_gives_way_and_returns(small):
+    c, path = small, small.nodes[1].log_dirs[0]
+    c.create("t", replicas=[[1, 2, 3], [2, 1, 3]], configs={"min.insync.replicas": "2"})
+    c.create("pair", replicas=[[1, 2]], configs={"min.insync.replicas": "1"})
+    write(c, "t")
+    write(c, "pair")
+    fill(c, 1)
+    patiently(lambda: layout(c, "t", 0) == layout(c, "t", 1) == (2, [2, 3]), what="the demotion")
+    assert layout(c, "pair") == (2, [1, 2])  # The second replica has all records.
+    for topic, partition in (("t", 0), ("t", 1), ("pair", 0)):
+        write(c, topic, partition)
+    assert layout(c, "pair") == (2, [2])
+    status_says(c.nodes[2], 1, f"node 1 has a full disk under {path}")
+    assert any(f"full disk under {path}" in text for text in events(c, "disk_demoted"))
+    patiently(lambda: is_demoted(c, 1) and gauge(c.nodes[1], "slow", path) == 0, what="a demoted disk that is not slow")
+
+    with c.nodes[2].connect() as conn:
+        assert [error for error, _ in wire.delete_records(conn, [("t", [(0, 1)])]).values()] == [0]
+
+    def start_of_full_replica():
+        with c.nodes[1].connect() as conn:
+            return wire.list_offsets(conn, [("t", [(0, wire.EARLIEST)])], replica_id=-2)["t", 0][2]
+
+    patiently(lambda: start_of_full_replica() == 1, what="the deletion on the full replica")
+    c.fillers[1].unlink()
+    c.wait_in_sync()
+    patiently(lambda: events(c, "disk_reinstated"), what="the reinstatement")
+
+
+@pytest.mark.slow
+def test_nothing_moves_if_all_copies_are_full(small):
+    c = small
+    c.create("t", replicas=[[1, 2, 3], [2, 3, 1], [3, 1, 2]])
+    c.wait_in_sync()
+    for node in c.nodes:
+        fill(c, node)
+    patiently(lambda: all(is_demoted(c, node) for node in c.nodes), what="three full disks")
+    time.sleep(5)  # for a late change
+    for filler in c.fillers.values():
+        filler.unlink()
+    patiently(lambda: not any(is_demoted(c, node) for node in c.nodes), what="three reinstatements")
+    assert [layout(c, "t", p) for p in range(3)] == [(i, [1, 2, 3]) for i in c.nodes]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("leads_quorum", [True, False], ids=["leader", "follower"])
+def test_a_voter_that_has_lost_its_reserve_gives_way(small, leads_quorum):
+    """The other program also takes what the quorum releases, so the voter cannot store its own demotion."""
+    c = small
+    full = c.raft_leader() if leads_quorum else c.raft_leader() % 3 + 1
+    others = [i for i in c.nodes if i != full]
+    c.create("t", replicas=[[full, *others]], configs={"min.insync.replicas": "2"})
+    write(c, "t")
+
+    def has_moved():
+        """another leader of the partition in the metadata of the full node"""
+        fill(c, full, leave_mib=1)
+        return c.partitions(["t"], by=full)["t", 0].leader in others
+
+    patiently(has_moved, pause=0.05)
+    write(c, "t")
+    assert c.raft_leader() != full
