@@ -49,8 +49,9 @@ static int64_t spare_rate(const struct healing_survey *s, int32_t node, bool is_
     const struct layout_node *n = &s->layout.nodes[node];
     int64_t rate = MAX(PACE_RATE_LEAST * (is_urgent ? URGENT_FACTOR : 1), n->write_rate / 2);
 
-    return rate / (n->demoted ? SLOWDOWN_MAX
-                              : MIN(1 + MAX(s->disk_wait_ms[node], 0) / HEALTHY_MS, SLOWDOWN_MAX));
+    return rate / (s->has_slow_disk[node]
+                       ? SLOWDOWN_MAX
+                       : MIN(1 + MAX(s->disk_wait_ms[node], 0) / HEALTHY_MS, SLOWDOWN_MAX));
 }
 
 static int32_t copies_from(const struct healing_survey *s, int32_t leader)

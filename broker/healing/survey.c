@@ -240,8 +240,14 @@ struct healing_survey *healing_survey_new(struct healing_round *r, struct healin
     s->awaits_leader = targets_without_leader(r, l);
     history_take_image(memory, r, l);
     s->disk_wait_ms = healing_array(r, l->node_count, sizeof *s->disk_wait_ms);
-    for (int32_t n = 0; n < l->node_count; n++)
+    s->has_slow_disk = healing_array(r, l->node_count, sizeof *s->has_slow_disk);
+    for (int32_t n = 0; n < l->node_count; n++) {
+        const struct broker_image *b = image_broker(r->image, l->nodes[n].id);
+
         s->disk_wait_ms[n] = -1;
+        for (int32_t d = 0; b != NULL && d < b->directory_count; d++)
+            s->has_slow_disk[n] |= directory_is_slow(directory_health_of(b, &b->directories[d]));
+    }
     read_loads(r, s, memory);
     history_credit_progress(memory, r);
     judge_survey(r, s, memory);

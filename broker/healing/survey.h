@@ -21,6 +21,7 @@ struct healing_move {
 struct healing_survey {
     struct layout layout;
     int32_t *disk_wait_ms; /* as the layout's nodes; -1: the node has sent no valid load */
+    bool *has_slow_disk;   /* likewise: one of its log directories is demoted for its latency */
     bool *awaits_leader;   /* likewise: it is the target of a move whose partition has no leader */
     struct healing_move moves[HEALING_MOVES_MAX];
     int32_t move_count;
