@@ -141,6 +141,10 @@
     X(330, "n=3,w=5,f=1,s=3000,e=8000", "a demotion ignores the min ISR")                          \
     X(331, "n=3,w=5,f=1,s=3000,e=8000", "a stalled disk is demoted although all are stalled")      \
     X(332, "n=3,w=5,f=1,s=3000,e=8000", "a relapse does not prolong a demotion")                   \
+    X(600, "n=3,w=5,f=1,s=1000,e=8000", "a full directory is not demoted")                         \
+    X(601, "n=3,w=5,f=1,s=1000,e=8000", "a demotion leaves one electable replica")                 \
+    X(602, "n=3,w=5,f=1,s=1000,e=8000", "a full follower has the whole lag time")                  \
+    X(603, "n=3,w=5,f=1,s=1000,e=8000", "a full follower rejoins although it holds up a commit")   \
     X(500, "n=5,w=5,f=1,s=1000,e=80000", "healing moves a pinned topic")                           \
     X(501, "n=5,w=5,f=1,s=1000,e=80000", "healing replaces brokers that vanished together")        \
     X(502, "n=5,w=5,f=1,s=1000,e=80000", "moves go on when healing is turned off")                 \
