@@ -556,6 +556,14 @@ static void take_out_of_table(struct log_manager *m, struct log *l)
     give_up_witness(l);
 }
 
+/* An entry would hold its log's preallocation for days, and no account would show it. The files of
+ * an offline log stay as they are. */
+static void release_preallocation(struct log *l)
+{
+    if (log_offline_reason(l) == NULL && atomic_load(&l->dir->offline) == NULL)
+        log_give_back(l);
+}
+
 /* Lets go of a log that has left the table. */
 static void let_go(struct log *l)
 {
@@ -592,6 +600,7 @@ void log_manager_set_aside_because(struct log_manager *m, struct log *l, enum sa
     log_lock_files(l);
     log_wait_for_openers(l);
     log_note_stray(l, cause);
+    release_preallocation(l);
     log_dir_set_folder_aside(l->dir, name, "-stray", FOLDER_KEPT);
     log_unlock_files(l);
     let_go(l);
@@ -724,6 +733,8 @@ static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
         log_note_kept(l, high_watermark);
     else if (fate == FATE_DAMAGED)
         log_note_damaged(l);
+    if (fate == FATE_STRAY || fate == FATE_KEPT)
+        release_preallocation(l);
     if (fate == FATE_DELETED || fate == FATE_DELETED_NOW)
         log_dir_set_folder_aside(l->dir, folder, "-delete", fate == FATE_DELETED ? delay_ms : 0);
     else
