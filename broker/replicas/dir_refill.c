@@ -17,6 +17,8 @@
 #define SEARCH_TICKS    30
 #define RETRY_TICKS     5
 #define ORDERS_PER_TICK 1000
+/* Small replicas do no harm, so refills may take this much of a disk whose space is not ample. */
+#define ALLOWANCE_PERCENT 1
 
 struct lost_key {
     struct uuid topic_id;
@@ -30,6 +32,7 @@ struct lost {
     struct lost_key key;
     struct log_identity id;
     int64_t expected_bytes; /* 0 if the directory had failed before the start */
+    int64_t urgent_bytes;   /* the same, for a partition that is below its min ISR */
     int target;             /* -1 while it has none */
     uint64_t due_tick;
     bool is_size_known, is_given_up, has_warned;
@@ -46,7 +49,8 @@ struct dir_refill {
     int failed_count, failed_dir; /* the second is any of them */
     bool is_busy;
     uint64_t guarded_dirs; /* one bit for each target of a replica that is catching up */
-    struct mutex lock;     /* for the rest */
+    int64_t allowance_bytes[CONFIG_DIRS_MAX]; /* by directory, beyond its ample space */
+    struct mutex lock;                        /* for the rest */
     int64_t unplaced_count;
     struct unplaced_replica unplaced[DIR_REFILL_UNPLACED_MAX];
 };
@@ -99,7 +103,7 @@ static void add_if_lost(struct dir_refill *r, const struct topic_image *t, int32
         memcpy(x->topic, t->name.ptr, (size_t)t->name.len);
         x->key = key;
         x->id = (struct log_identity){x->topic, t->id, partition};
-        x->expected_bytes = l != NULL ? log_size_bytes(l) : 0;
+        x->expected_bytes = x->urgent_bytes = l != NULL ? log_size_bytes(l) : 0;
         x->is_size_known = x->expected_bytes > 0;
         x->target = -1;
         list_push_back(&r->lost, &x->node);
@@ -128,12 +132,27 @@ static bool is_urgent(const struct dir_refill *r, const struct lost *x, const st
     return p != NULL && p->isr_count < p->effective_min_isr;
 }
 
-/* What a refill may take when it begins. Unless healing is on, nothing relieves the disk later. */
-static int64_t room_to_begin(const struct space_account *a, bool is_urgent)
+/* It is set when a directory fails, so that all refills together get it once. */
+static void set_allowances(struct dir_refill *r)
+{
+    for (int k = 0; k < log_manager_dir_count(r->home->logs); k++) {
+        struct space_account a = log_placement_space(r->home->logs, k).account;
+
+        r->allowance_bytes[k] =
+            MAX(space_percent(&a, ALLOWANCE_PERCENT) - space_before_ample(&a), INT64_C(0));
+    }
+}
+
+/* What refills may take of a directory. Unless healing is on, nothing relieves the disk later. */
+static int64_t room_to_begin(const struct dir_refill *r, int dir, const struct space_account *a,
+                             bool is_urgent)
 {
     if (!space_is_known(a))
         return INT64_MAX / 2;
-    return is_urgent ? space_before_margin(a) - space_margin(a) : space_before_ample(a);
+    if (is_urgent)
+        return space_before_margin(a) - space_margin(a);
+    return MIN(space_before_ample(a) + r->allowance_bytes[dir],
+               space_before_relief(a, SPACE_GROWTH_UNKNOWN));
 }
 
 /* A replica of known size has fitted when it began, so a little growth does not end its copy. */
@@ -143,10 +162,11 @@ static bool must_end(const struct dir_refill *r, const struct lost *x, const str
     if (is_urgent(r, x, i))
         return space_before_margin(a) < 0;
     return (x->is_size_known ? space_before_relief(a, SPACE_GROWTH_UNKNOWN)
-                             : space_before_ample(a)) < 0;
+                             : room_to_begin(r, x->target, a, false)) < 0;
 }
 
-/* The replica is tried again when twice its present size is free. */
+/* The replica is tried again when twice its present size fits. That guess may be too high, so it
+ * does not hold back a replica that becomes urgent. */
 static void give_up_if_behind(struct dir_refill *r, struct lost *x, const struct image *i)
 {
     const struct partition_image *p = repair_rules_partition(r->home, i, &x->id);
@@ -157,6 +177,7 @@ static void give_up_if_behind(struct dir_refill *r, struct lost *x, const struct
     if (p != NULL && p->leader >= 0 && !dir_rules_is_electable(p, r->home->config->node_id) &&
         log_offline_reason(l) == NULL) {
         x->expected_bytes = MAX(x->expected_bytes, 2 * log_size_bytes(l));
+        x->urgent_bytes = MAX(x->urgent_bytes, (1 + is_urgent(r, x, i)) * log_size_bytes(l));
         x->is_given_up = true;
         x->due_tick = 0;
         log_placement_give_up(l);
@@ -172,7 +193,7 @@ static void on_guard(struct loop_timer *t)
     for (int k = 0; k < log_manager_dir_count(r->home->logs); k++) {
         struct space_account a = log_placement_space(r->home->logs, k).account;
 
-        if ((r->guarded_dirs >> k & 1) == 0 || space_before_ample(&a) >= 0)
+        if ((r->guarded_dirs >> k & 1) == 0 || room_to_begin(r, k, &a, false) >= 0)
             continue;
 
         bool has_others = false;
@@ -209,7 +230,7 @@ static int choose_target(const struct dir_refill *r, const struct round *w, cons
     for (int k = 0; k < log_manager_dir_count(r->home->logs); k++) {
         struct placement_space s = log_placement_space(r->home->logs, k);
 
-        if (room_to_begin(&s.account, is_urgent) - w->bytes[s.file_system] < bytes ||
+        if (room_to_begin(r, k, &s.account, is_urgent) - w->bytes[s.file_system] < bytes ||
             !dir_rules_is_target(r->home, i, k))
             continue;
 
@@ -260,7 +281,7 @@ static void order(struct dir_refill *r, struct round *w, struct lost *x, const s
     }
     x->target = choose_target(r, w, i, x->expected_bytes, false);
     if (x->target < 0 && is_urgent(r, x, i))
-        x->target = choose_target(r, w, i, x->expected_bytes, true);
+        x->target = choose_target(r, w, i, x->urgent_bytes, true);
     x->is_unplaced = x->target < 0;
     if (x->target < 0) {
         w->homeless_count += !x->has_warned;
@@ -337,6 +358,8 @@ void dir_refill_tick(struct dir_refill *r, const struct image *i)
     }
     if (failed_count == 0 || dir_count == 1 || !dir_rules_apply(i))
         return;
+    if (failed_count != r->failed_count)
+        set_allowances(r);
     if (failed_count != r->failed_count || r->search_tick <= r->ticks)
         search(r, i);
     r->failed_count = failed_count;

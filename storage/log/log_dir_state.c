@@ -28,10 +28,10 @@ void log_dir_no_space(struct log_dir *d)
 {
     struct space_account a = log_account_of(d);
 
-    atomic_store(&d->quota.write_failed, true);
     /* Other files have taken the reserve, and a client's write would evict enough to restore it. */
     if (a.free_bytes == 0 && a.last_copy_bytes >= (int64_t)LOG_SPACE_RESUME_BYTES)
         return;
+    atomic_store(&d->quota.write_failed, true);
     if (!atomic_exchange(&d->below_reserve, true))
         log_warn(d->logger, "storage",
                  "log directory %s: no space left; appends are refused until you free space, "
