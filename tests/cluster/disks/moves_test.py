@@ -300,8 +300,9 @@ def test_a_failed_directory_and_its_return(disk_cluster):
     assert list(Path(node.log_dirs[1]).glob("t-0.*-stray"))
 
 
+@pytest.mark.namespaces("mount")
 def test_the_old_copy_of_a_remade_replica_needs_no_attention(fluxmq):
-    with two_dirs(3, fluxmq=fluxmq) as c:
+    with volume("tmpfs") as disk, two_dirs(3, dirs=[disk + "/a", disk + "/b"], fluxmq=fluxmq) as c:
         node = c.nodes[1]
         for topic, replicas in (("led", (1, 2, 3)), ("followed", (2, 3, 1))):
             create_in(c, 1, topic, replicas)

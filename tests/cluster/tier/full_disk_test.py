@@ -98,7 +98,12 @@ def test_uploaded_segments_go_before_a_salvage_entry(start_small):
     leave_free(c, 1, 21)
     patiently(lambda: shutil.disk_usage(c.volumes[1]).free > 26 * MIB, what="further evictions")
     assert stray.exists()
-    patiently(lambda: leave_free(c, 1, 21) or not stray.exists(), pause=1, what="the entry's deletion")
+
+    def write_to_a_filled_disk():
+        leave_free(c, 1, 21)
+        c.fill("old", mib=1)
+        return not stray.exists()
+    patiently(write_to_a_filled_disk, what="the entry's eviction by a client")
 
 
 @pytest.mark.parametrize("doubt", ["owner", "manifest", "data", "paused"])

@@ -9,7 +9,12 @@
 
 #include <cmocka.h>
 
+#include "storage/dir/log_dir_kept.h"
 #include "storage/dir/log_manager.h"
+#include "storage/dir/log_move.h"
+#include "storage/dir/log_placement.h"
+#include "storage/log/log_keep.h"
+#include "storage/salvage/salvage_catalog.h"
 #include "tests/support/c/cleaner_fixture.h"
 
 #define MIB         (UINT64_C(1) << 20)
@@ -329,6 +334,228 @@ static void recovery_releases_preallocation(void **state)
     assert_in_range(allocated_bytes(f), record_bytes, record_bytes + 8192);
 }
 
+/* ---- the account, and last copies (SA1) ---- */
+
+#define KEPT_BYTES     (8 * MIB)
+#define OUTDATED_BYTES (6 * MIB)
+#define SLACK_BYTES    (MIB / 4)
+
+static struct space_account account(const struct fixture *f)
+{
+    return log_placement_space(f->base.manager, 0).account;
+}
+
+static void assert_about(int64_t bytes, uint64_t expected)
+{
+    assert_in_range(bytes, expected - MIN(expected, SLACK_BYTES), expected + SLACK_BYTES);
+}
+
+static void write_bytes(struct fixture *f, int log, uint64_t bytes)
+{
+    for (uint64_t i = 0; i < bytes / BATCH_BYTES; i++)
+        assert_int_equal(append(f, log, BATCH_BYTES), ERR_NONE);
+}
+
+/* The deleted topic is the older of the two entries. No preallocation is left. */
+static void make_entries(struct fixture *f, bool has_outdated)
+{
+    write_bytes(f, 6, KEPT_BYTES);
+    log_manager_keep_deleted(f->base.manager, f->logs[6], log_end_offset(f->logs[6]));
+    pass_seconds(f, 1);
+    if (has_outdated) {
+        write_bytes(f, 7, OUTDATED_BYTES);
+        log_manager_set_aside_because(f->base.manager, f->logs[7], SALVAGE_MOVED, "it has moved");
+    }
+    pass_seconds(f, 2 * IDLE_TICKS_MAX);
+}
+
+static size_t evictions(struct fixture *f)
+{
+    size_t count;
+    struct salvage_eviction *all = log_placement_take_evictions(f->base.manager, &count);
+
+    if (count > 0) {
+        assert_string_equal(all[0].topic, "orders");
+        assert_int_equal(all[0].partition, 6);
+    }
+    free(all);
+    return count;
+}
+
+static void write_until_refused(struct fixture *f, int log)
+{
+    for (uint64_t i = 0; append(f, log, BATCH_BYTES) == ERR_NONE; i++)
+        assert_in_range(i, 0, f->total_bytes / BATCH_BYTES);
+}
+
+static void every_byte_is_in_one_part_of_the_account(void **state)
+{
+    struct fixture *f = *state;
+
+    make_entries(f, true);
+    write_bytes(f, 0, 3 * MIB);
+    pass_seconds(f, 1);
+
+    struct space_account a = account(f);
+
+    assert_int_equal(a.capacity_bytes, f->total_bytes - RESERVE);
+    assert_int_equal(a.free_bytes, free_bytes(f) - RESERVE);
+    assert_about(a.last_copy_bytes, KEPT_BYTES);
+    assert_about(space_of_replicas(&a), 3 * MIB);
+}
+
+static void a_client_evicts_disposable_copies_and_then_last_copies(void **state)
+{
+    struct fixture *f = *state;
+
+    make_entries(f, true);
+    write_bytes(f, 0, 15 * MIB);
+    assert_about(account(f).last_copy_bytes, KEPT_BYTES);
+    assert_int_equal(evictions(f), 0);
+    write_bytes(f, 0, 5 * MIB);
+    assert_int_equal(account(f).last_copy_bytes, 0);
+    assert_int_equal(evictions(f), 1);
+    assert_int_equal(evictions(f), 0);
+}
+
+static void check_copy_stops(struct fixture *f, uint64_t margin_bytes)
+{
+    write_until_refused(f, 0);
+    pass_seconds(f, 3);
+    write_until_refused(f, 0);
+    assert_true(log_account_is_held_back(f->logs[0]));
+    assert_about(log_size_bytes(f->logs[0]), f->total_bytes - RESERVE - KEPT_BYTES - margin_bytes);
+    assert_about(account(f).last_copy_bytes, KEPT_BYTES);
+    assert_false(is_full(f, 0));
+    assert_int_equal(evictions(f), 0);
+
+    log_account_set_role(f->logs[0], true, true); /* it has joined the ISR */
+    pass_seconds(f, 1);
+    write_bytes(f, 0, 3 * MIB);
+    assert_int_equal(evictions(f), 1);
+}
+
+static void an_added_replica_takes_disposable_space_and_spares_last_copies(void **state)
+{
+    struct fixture *f = *state;
+
+    make_entries(f, true);
+    log_account_set_role(f->logs[0], false, true);
+    check_copy_stops(f, (f->total_bytes - RESERVE) / 16);
+}
+
+static void a_repaired_replica_spares_last_copies(void **state)
+{
+    struct fixture *f = *state;
+    struct log_identity id = f->base.id;
+    struct log *damaged = f->logs[0];
+    struct errmsg why;
+
+    make_entries(f, false);
+    write_bytes(f, 0, 2 * MIB);
+    log_manager_keep_damaged(f->base.manager, f->logs[0]);
+    log_unref(f->logs[0]);
+    assert_int_equal(log_manager_create(f->base.manager, &id, &f->base.config, &f->logs[0], &why),
+                     ERR_NONE);
+    (void)log_ref(f->logs[0]);
+    log_unref(damaged); /* the base fixture's reference passes to the new log */
+    log_account_set_role(f->logs[0], false, false);
+    check_copy_stops(f, 0);
+}
+
+static void another_program_evicts_no_last_copy_until_a_client_writes(void **state)
+{
+    struct fixture *f = *state;
+
+    make_entries(f, true);
+    f->foreign_bytes = free_bytes(f) - MIB / 2;
+    pass_seconds(f, 5);
+    assert_int_equal(account(f).disposable_bytes, 0);
+    assert_int_equal(evictions(f), 0);
+    assert_false(is_full(f, 0));
+    assert_int_equal(append(f, 0, BATCH_BYTES), ERR_NONE);
+    assert_int_equal(evictions(f), 1);
+}
+
+static void a_refused_write_of_the_metadata_log_evicts_a_last_copy(void **state)
+{
+    struct fixture *f = *state;
+
+    make_entries(f, false);
+    f->foreign_bytes = free_bytes(f) - RESERVE / 2;
+    pass_seconds(f, 2);
+    assert_int_equal(evictions(f), 0);
+    log_placement_want_metadata_space(f->base.manager);
+    pass_seconds(f, 1);
+    assert_int_equal(evictions(f), 1);
+}
+
+static void a_deletion_lets_a_full_disk_take_writes_and_stays_until_then(void **state)
+{
+    struct fixture *f = *state;
+
+    write_bytes(f, 6, KEPT_BYTES);
+    write_until_refused(f, 0);
+    assert_true(is_full(f, 0));
+    pass_seconds(f, 2);
+    log_manager_keep_deleted(f->base.manager, f->logs[6], log_end_offset(f->logs[6]));
+    pass_seconds(f, 3);
+    assert_false(is_full(f, 0));
+    assert_int_equal(evictions(f), 0);
+    write_bytes(f, 0, MIB);
+    assert_int_equal(evictions(f), 1);
+}
+
+static enum err copy_to_other_directory(struct fixture *f, int log, struct errmsg *why)
+{
+    struct log_move_progress progress = {.has_caught_up = false};
+    struct log_move *v;
+    enum err e = log_move_begin(f->logs[log], 1 - f->logs[log]->dir->index, true, &v, why);
+
+    assert_int_equal(e, ERR_NONE);
+    while (e == ERR_NONE && !progress.has_caught_up)
+        e = log_move_copy(v, MIB, &progress, why);
+    log_move_free(v);
+    return e;
+}
+
+static void a_move_takes_disposable_space_and_spares_last_copies(void **state)
+{
+    struct fixture *f = *state;
+    struct errmsg why;
+
+    make_entries(f, true);
+    write_bytes(f, 0, 6 * MIB);
+    assert_int_equal(copy_to_other_directory(f, 0, &why), ERR_NONE);
+    assert_true(free_bytes(f) >= RESERVE);
+    assert_int_equal(copy_to_other_directory(f, 0, &why), ERR_NO_SPACE);
+    assert_non_null(strstr(why.text, "fluxmq topic purge"));
+    assert_about(account(f).last_copy_bytes, KEPT_BYTES);
+}
+
+static void kept_records_count_once_the_log_has_given_their_files_up(void **state)
+{
+    struct fixture *f = *state;
+    struct log *l = f->logs[0];
+
+    f->base.config.segment_bytes = (int32_t)MIB;
+    log_configure(l, &f->base.config);
+    write_bytes(f, 0, 8 * MIB);
+
+    struct log_config shorter = f->base.config;
+
+    shorter.retention_ms = 600000;
+    log_keep_from_retention(
+        l, &shorter, &f->base.config,
+        (struct keep_order){.below_offset = log_end_offset(l), .keep_ms = INT32_MAX});
+    log_configure(l, &shorter);
+    pass_seconds(f, 3);
+    assert_in_range(account(f).last_copy_bytes, 1, SLACK_BYTES);
+    pass_seconds(f, 1000);
+    assert_int_equal(log_size_bytes(l), 0);
+    assert_about(account(f).last_copy_bytes, 8 * MIB);
+}
+
 /* ---- compacted logs (B4, B5) ---- */
 
 static void set_policy(struct fixture *f, bool compact)
@@ -513,6 +740,15 @@ int main(void)
         TEST(full_disk_removes_a_deleted_partition_at_once),
         TEST(truncation_by_copy_stays_out_of_the_reserve),
         TEST(recovery_releases_preallocation),
+        TEST(every_byte_is_in_one_part_of_the_account),
+        TEST(a_client_evicts_disposable_copies_and_then_last_copies),
+        TEST(an_added_replica_takes_disposable_space_and_spares_last_copies),
+        TEST(a_repaired_replica_spares_last_copies),
+        TEST(another_program_evicts_no_last_copy_until_a_client_writes),
+        TEST(a_refused_write_of_the_metadata_log_evicts_a_last_copy),
+        TEST(a_deletion_lets_a_full_disk_take_writes_and_stays_until_then),
+        TEST(a_move_takes_disposable_space_and_spares_last_copies),
+        TEST(kept_records_count_once_the_log_has_given_their_files_up),
         TEST(full_disk_is_compacted_although_most_records_are_live),
         TEST(full_disk_is_compacted_for_a_small_gain),
         TEST(full_disk_is_compacted_after_a_change_of_the_policy),
