@@ -102,7 +102,8 @@ def test_a_reassignment_waits_for_the_space_of_a_deleted_topic(fluxmq, tmp_path)
         c.create("t", replicas=[[2]])
         fill(c, 12)
         alter(node, 0)
-        request = {"TimeoutMs": 30000, "Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "Replicas": [1]}]}]}
+        request = {"TimeoutMs": 30000,
+                   "Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "Replicas": [1]}]}]}
         with node.connect() as conn:
             assert call(conn, "AlterPartitionReassignments", 0, request)["ErrorCode"] == 0
         patiently(lambda: "its copy waits for disk space" in status(node), pause=0.2, what="the finding")
