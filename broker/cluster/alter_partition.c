@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/line_budget.h"
+#include "raft-meta/fsm/fsm_log_loss.h"
 
 #define ISRS_MAX 1000 /* in one command */
 
@@ -125,15 +126,18 @@ static void log_reports(struct isr_proposer *m)
 
         struct image *i = image_slot_acquire(&m->node->images);
         const struct topic_image *t = image_topic_by_id(i, &p->topic_id);
+        const struct partition_image *now = t != NULL ? topic_partition(t, p->partition) : NULL;
 
         p->is_logged = true;
-        if (t != NULL)
+        if (now != NULL)
             logger_write(
                 m->node->logger, lines++ < LINE_BUDGET_LINES ? LOG_INFO : LOG_DEBUG, "node",
                 "%.*s-%d may have lost the end of its log, which now ends at %" PRId64
-                ", with the high watermark %" PRId64
+                ", with the high watermark %" PRId64 ". Its records are confirmed up to %" PRId64
                 ". Groups that have read further go back to one of these offsets",
-                STR_ARG(t->name), p->partition, p->report.end_offset, p->report.high_watermark);
+                STR_ARG(t->name), p->partition, p->report.end_offset, p->report.high_watermark,
+                MAX(p->report.high_watermark,
+                    log_loss_confirmed_offset(now, p->report.last_epoch, p->report.end_offset)));
         image_unref(i);
     }
 }

@@ -9,7 +9,7 @@ from jepsen.runner.interface import Recorder
 from jepsen.workloads.load import KEY_OF
 
 REPORT = re.compile(rb"(\S+)-(\d+) may have lost the end of its log, which now ends at (\d+), "
-                    rb"with the high watermark (\d+)")
+                    rb"with the high watermark (\d+)(?:\. Its records are confirmed up to (\d+))?")
 
 
 class LogLosses:
@@ -25,8 +25,8 @@ class LogLosses:
                 log.seek(self.sizes.get(path, 0))
                 lines = log.read().rpartition(b"\n")[0]
             self.sizes[path] = self.sizes.get(path, 0) + len(lines)
-            for topic, partition, end, high_watermark in REPORT.findall(lines):
+            for topic, partition, end, high_watermark, confirmed in REPORT.findall(lines):
                 if (key := KEY_OF.get((topic.decode(), int(partition)))) is not None:
-                    offsets[key] |= {int(high_watermark), int(end)}
+                    offsets[key] |= {int(confirmed or high_watermark), int(end)}
         for key, found in offsets.items():
             self.recorder.observe("log-loss", key=key, offsets=sorted(found), invoked=since_ns)

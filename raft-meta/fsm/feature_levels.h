@@ -203,5 +203,7 @@
 #define PROBATION_LEVEL 21
 /* Empty topics push no kept topic out, and a kept topic has its size and its replication factor. */
 #define KEPT_SIZES_LEVEL 21
+/* A group stays where the replicas that left the ISR last confirm the new leader's log (Q48). */
+#define CONFIRMED_LOG_LEVEL 21
 
 #endif

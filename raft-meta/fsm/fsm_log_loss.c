@@ -22,6 +22,96 @@ bool log_report_is_valid(const MetaPartitionChange__LogReport *r)
            r->base_end_offset <= r->end_offset;
 }
 
+/* ---- what the last known members confirm ----
+ *
+ * If a group has committed in a later leader epoch than that of the new leader's last record, there
+ * are two explanations. Either the partition was quiet, or a later leader has replaced the end of
+ * this log with other records, and the group has read those. The epoch that a client names cannot
+ * decide that, because it may be stale. Nor can the high watermark, whose checkpoint may be old.
+ *
+ * The other logs can decide it:
+ *  1. A group reads only committed records, and the replica that left the ISR and the ELR last had
+ *     all of them.
+ *  2. A crash takes only the end of a log (S7, S14). So wherever that replica still has a record
+ *     that a group has passed, it is the one that the group has read.
+ *  3. If two logs end in the same leader epoch, they are equal up to the end of the shorter one.
+ * So if that replica's log ends in the same epoch as the leader's, a group skips nothing by staying
+ * at or below both ends.
+ *
+ * A disk that was restored from a snapshot breaks step 2. So the other last known members must
+ * confirm the log too. Only a replica that was out of sync before is left out, because it may lag.
+ */
+
+/* Step 1 needs a leader whose log the groups have been moved to. That is missing after a recovery,
+ * a restore or a claim, and after an election whose leader has failed before its report. */
+static bool groups_follow_members(const struct partition_image *p)
+{
+    bool is_reported = p->recovering_epoch == 0;
+
+    for (int16_t k = 0; k < p->loss_count; k++)
+        is_reported = is_reported || (p->losses[k].leader_epoch >= p->recovering_epoch &&
+                                      p->losses[k].last_epoch != LOSS_OF_CLAIM);
+    return is_reported && p->leader_recovery == LEADER_RECOVERED;
+}
+
+static bool was_out_of_sync(const struct last_known_end *e)
+{
+    return e->broker_epoch == ENDS_NOT_AWAITED || e->reached == ENDS_NOT_AWAITED;
+}
+
+/* Of a whole log, `reached` says no more than the end does. */
+struct last_known_end log_loss_reported_end(const struct image *i,
+                                            const struct last_known_end *before,
+                                            struct last_known_end reported)
+{
+    if (image_feature(i, "fluxmq.version") >= CONFIRMED_LOG_LEVEL && was_out_of_sync(before) &&
+        reported.reached <= reported.end_offset)
+        reported.reached = ENDS_NOT_AWAITED;
+    return reported;
+}
+
+bool log_loss_confirm(const struct image *i, const struct partition_image *p,
+                      struct last_known_end *out)
+{
+    if (image_feature(i, "fluxmq.version") < CONFIRMED_LOG_LEVEL || !partition_is_lost(p) ||
+        !groups_follow_members(p) || MUTANT(653))
+        return false;
+
+    const struct last_known_end *last = &p->last_known_ends[p->last_known_elr_count - 1];
+
+    /* Without a broker epoch, no later election takes this for the leader's own report. */
+    *out = (struct last_known_end){
+        .broker_epoch = -1, .last_epoch = last->last_epoch, .end_offset = last->end_offset};
+    for (const struct last_known_end *e = p->last_known_ends; e <= last; e++) {
+        if (was_out_of_sync(e))
+            continue;
+        if (e->broker_epoch < 0 || e->last_epoch != out->last_epoch)
+            return false;
+        out->end_offset = MIN(out->end_offset, e->end_offset);
+    }
+    return !was_out_of_sync(last) && out->last_epoch >= 0 && out->end_offset > 0;
+}
+
+static const struct last_known_end *confirmation_of(const struct partition_image *p)
+{
+    return p->last_known_elr_count == 1 && p->last_known_elr[0] == p->leader &&
+                   p->last_known_ends[0].broker_epoch == -1 && p->last_known_ends[0].end_offset > 0
+               ? &p->last_known_ends[0]
+               : NULL;
+}
+
+int64_t log_loss_confirmed_offset(const struct partition_image *p, int32_t last_epoch,
+                                  int64_t end_offset)
+{
+    const struct last_known_end *e = confirmation_of(p);
+
+    if (e == NULL || e->last_epoch != last_epoch)
+        return 0;
+    return MUTANT(654) ? end_offset : MIN(e->end_offset, end_offset);
+}
+
+/* ---- losses ---- */
+
 /* This log has no record from after the `earlier` loss, so it may be the very log that was given up
  * then. Its high watermark says nothing about the records that groups have read since. */
 static void undo_earlier_loss(struct reported_loss *n, const struct log_loss *earlier)
@@ -31,6 +121,15 @@ static void undo_earlier_loss(struct reported_loss *n, const struct log_loss *ea
     n->loss.shared_offset =
         MIN(n->loss.shared_offset, is_same_epoch ? earlier->end_offset : earlier->shared_offset);
     n->epochs_are_ambiguous = n->epochs_are_ambiguous || !is_same_epoch;
+}
+
+/* `earlier` is the first loss since this log's last record. A consumer from before it may have read
+ * other records above its shared offset, and the new loss would not say so. */
+static bool outlasts(const struct image *i, const struct log_loss *earlier,
+                     const struct log_loss *l)
+{
+    return image_feature(i, "fluxmq.version") >= CONFIRMED_LOG_LEVEL &&
+           earlier->last_epoch == l->last_epoch && earlier->shared_offset < earlier->end_offset;
 }
 
 /* The merged loss errs on the side of repeating records. */
@@ -58,18 +157,26 @@ void fsm_note_log_loss(struct fsm_step *s, const struct topic_partition *place,
                               .loss = {.leader_epoch = p.leader_epoch,
                                        .last_epoch = r->last_epoch,
                                        .end_offset = r->end_offset,
-                                       .shared_offset = r->high_watermark,
                                        .time_ms = image_time_ms(s->after)},
                               .first_lost_epoch = p.first_lost_epoch,
                               .base_end_offset = r->base_end_offset};
     struct log_loss list[LOG_LOSSES_MAX + 1];
     int16_t count = 0;
+    bool has_undone = false;
 
+    n.loss.shared_offset =
+        MAX(r->high_watermark, log_loss_confirmed_offset(&p, r->last_epoch, r->end_offset));
+    if (confirmation_of(&p) != NULL)
+        p.last_known_elr_count = 0;
     for (int16_t k = 0; k < p.loss_count; k++) {
-        if (p.losses[k].leader_epoch <= r->last_epoch || p.losses[k].last_epoch == LOSS_OF_CLAIM)
+        bool is_followed =
+            p.losses[k].leader_epoch <= r->last_epoch || p.losses[k].last_epoch == LOSS_OF_CLAIM;
+
+        if (is_followed || (!has_undone && outlasts(s->after, &p.losses[k], &n.loss)))
             list[count++] = p.losses[k];
-        else
+        if (!is_followed)
             undo_earlier_loss(&n, &p.losses[k]);
+        has_undone = has_undone || !is_followed;
     }
     /* A single replica has no other log to differ from. An offset below the start would make
      * consumers follow auto.offset.reset. */

@@ -6,8 +6,9 @@
  *
  * An offset *depends on* the partition's leader epoch at the commit, or on a higher one that the
  * client has named. If the new leader has a record of that epoch or a later one, the logs agree up
- * to its end. Otherwise they are known to agree only up to its high watermark. After a recovery,
- * an offset also goes back to where the epochs of the recovery's base end in the log.
+ * to its end. Otherwise they are known to agree only up to its high watermark, or as far as the
+ * last known members *confirm* its log. After a recovery, an offset also goes back to where the
+ * epochs of the recovery's base end in the log.
  *
  * A claim of the bucket can replace records, and two histories can share their epochs (TS9). The
  * offsets then go back to where the histories fork.
@@ -34,6 +35,21 @@ struct log_losses {
     struct reported_loss *v;
     size_t count;
 };
+
+/* What the image stores of a replica's report, in the place of `before`. From CONFIRMED_LOG_LEVEL
+ * on, `reached` is ENDS_NOT_AWAITED if the replica is whole and was in neither the ISR nor the ELR.
+ */
+struct last_known_end log_loss_reported_end(const struct image *i,
+                                            const struct last_known_end *before,
+                                            struct last_known_end reported);
+/* `p` is about to get a leader by an unclean election. Returns whether its last known members
+ * confirm a log. Until the leader reports, it stays the only last known member, with the end `out`.
+ */
+bool log_loss_confirm(const struct image *i, const struct partition_image *p,
+                      struct last_known_end *out);
+/* How far that confirms the log of the leader that is about to report it, or 0. */
+int64_t log_loss_confirmed_offset(const struct partition_image *p, int32_t last_epoch,
+                                  int64_t end_offset);
 
 bool log_report_is_valid(const MetaPartitionChange__LogReport *r);
 /* Stores the loss in the partition, and adds it to `all`. */

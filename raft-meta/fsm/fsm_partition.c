@@ -347,10 +347,11 @@ static void take_end(struct fsm_step *s, const MetaReplicaEnds *c, const MetaRep
         return;
     }
     memcpy(ends, n.last_known_ends, (size_t)n.last_known_elr_count * sizeof *ends);
-    ends[at] = (struct last_known_end){.broker_epoch = c->broker_epoch,
-                                       .last_epoch = in->last_epoch,
-                                       .end_offset = in->end_offset,
-                                       .reached = in->reached};
+    ends[at] = log_loss_reported_end(s->after, &ends[at],
+                                     (struct last_known_end){.broker_epoch = c->broker_epoch,
+                                                             .last_epoch = in->last_epoch,
+                                                             .end_offset = in->end_offset,
+                                                             .reached = in->reached});
     n.last_known_ends = ends;
 
     struct uuid id = t->id;

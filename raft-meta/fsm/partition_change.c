@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/image/kept_table.h"
 
@@ -504,6 +505,12 @@ bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t pa
     if (c->durable >= 0)
         n.durable = c->durable != 0 && e.elr_count == 0;
     settle_last_known(p, c, n.leader, unclean, &e);
+    if (unclean && log_loss_confirm(s->after, p, &e.ends[0]))
+        e.last_known[e.last_known_count++] = n.leader;
+    /* The dropped replica may be the one that left last, so the others confirm no log (Q48). */
+    if (e.isr_count + e.elr_count == 0 && drops_replica(p, &n) &&
+        image_feature(s->after, "fluxmq.version") >= CONFIRMED_LOG_LEVEL)
+        n.leader_recovery = LEADER_RECOVERING;
     forget_dropped(&n, &e);
     if (n.leader < 0 && e.isr_count == 0 && e.elr_count == 0 && e.last_known_count > 0)
         add_others(&n, &e);

@@ -56,15 +56,15 @@ def test_an_offset_goes_back(events, expected):
 
 
 def test_each_whole_line_of_a_log_is_recorded_once(tmp_path):
-    def line(topic, end):
+    def line(topic, end, confirmed=""):
         return (f"INFO node: {topic}-{KEYS[1][1]} may have lost the end of its log, which now ends at {end}, with the "
-                "high watermark 40. Groups that have read further go back to one of these offsets\n")
+                f"high watermark 40{confirmed}. Groups that have read further go back to one of these offsets\n")
 
     seen, log = [], tmp_path / "node-1.log"
     losses = LogLosses(SimpleNamespace(observe=lambda f, **fields: seen.append((f, fields))))
-    text = line(KEYS[1][0], 50) + line("other", 60) + line(KEYS[1][0], 70)
+    text = line(KEYS[1][0], 50) + line("other", 60) + line(KEYS[1][0], 70, ". Its records are confirmed up to 45")
     for since_ns, size in enumerate((text.rindex("40") + 1, len(text), len(text))):
         log.write_text(text[:size])
         losses.record([log, tmp_path / "missing.log"], since_ns)
     assert seen == [("log-loss", {"key": 1, "offsets": [40, 50], "invoked": 0}),
-                    ("log-loss", {"key": 1, "offsets": [40, 70], "invoked": 1})]
+                    ("log-loss", {"key": 1, "offsets": [45, 70], "invoked": 1})]

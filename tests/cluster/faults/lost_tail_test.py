@@ -1,5 +1,6 @@
 """If a log loses its end, a group that has read the lost records gets the new ones at those offsets."""
 
+import contextlib
 import json
 import os
 import shutil
@@ -41,6 +42,14 @@ def commit(node, group, offset, epoch):
             {"Name": "t", "Partitions": [{"CommittedOffset": offset, "CommittedLeaderEpoch": epoch}]}]})
         assert answer["Topics"][0]["Partitions"][0]["ErrorCode"] == 0
         return groups.fetch(conn, group)[1]["t", 0][1]
+
+
+def commit_anywhere(cluster, group, offset, epoch):
+    """Returns None unless a node is the group's coordinator."""
+    for node in cluster.nodes.values():
+        with contextlib.suppress(AssertionError):
+            return commit(node, group, offset, epoch)
+    return None
 
 
 def lose_power(cluster, size):
@@ -179,3 +188,32 @@ def test_unclean_election(fluxmq):
         new = patiently(accepted)
         assert consume(c.nodes[1]) == new
         assert rewound_groups(c.nodes[1]) == ["billing"]
+
+
+def test_a_group_stays_if_every_log_is_whole(fluxmq):
+    """The leader epoch rises after the last record, and no checkpoint has the high watermark."""
+    with Cluster(3, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
+        c.start()
+        c.create("t", replicas=[[1, 2, 3]])
+        c.wait_in_sync()
+        write(c.nodes[1], "quiet", 100)
+        assert c.stop(1) == 0
+        c.start([1])
+        epochs = {"named": 0, "unnamed": -1}
+        for _ in range(2):
+            c.wait_in_sync()
+            for group, epoch in epochs.items():
+                assert patiently(lambda g=group, e=epoch: commit_anywhere(c, g, 100, e), what="a commit") == 100
+            for i in c.nodes:
+                c.pause(i)
+            for i, node in c.nodes.items():
+                c.kill(i)
+                for name in "storage-life", "replication-offset-checkpoint":
+                    Path(node.log_dirs[0], name).unlink(missing_ok=True)
+            c.start()
+            patiently(lambda: any(REPORT.search(n.log_since_start().encode()) for n in c.nodes.values()),
+                      pause=0.1, what="the new leader's report")
+            c.wait_in_sync()
+            assert not rewound_groups(c.nodes[1])
+            for group in epochs:
+                assert not run(c.nodes[1], "consume", "t", "--group", group, "--from-beginning", "--until-end")

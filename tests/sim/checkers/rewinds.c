@@ -4,7 +4,8 @@
 #include <stdio.h>
 
 #include "raft-meta/fsm/command.h"
-#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/image/group_table.h"
 #include "raft-meta/image/tier_table.h"
 
@@ -18,10 +19,18 @@ static struct {
 } given[GIVEN_MAX];
 static int given_count;
 
+/* An election at which all replicas have reported the same log. */
+static struct whole_log {
+    struct topic_partition place;
+    int32_t leader_epoch;
+    int64_t last_epoch, end_offset;
+} whole[GIVEN_MAX];
+static int whole_count;
+
 void rewinds_observe(struct sim *s)
 {
     observed = s;
-    given_count = 0;
+    given_count = whole_count = 0;
 }
 
 bool rewinds_have_given(struct str topic, int32_t partition, int64_t offset)
@@ -62,7 +71,7 @@ static void check_offset(const struct topic_image *t, const MetaPartitionChange_
     const struct log_loss *l = &p->losses[p->loss_count - 1];
 
     sim_checked(observed, "Q48");
-    if (o->offset > (may_differ ? log->high_watermark : log->end_offset))
+    if (o->offset > (may_differ ? MAX(log->high_watermark, l->shared_offset) : log->end_offset))
         sim_violation(
             observed, "Q48",
             "%.*s-%d ends at %" PRId64 " in epoch %d, but a group stays at %" PRId64 " of epoch %d",
@@ -70,6 +79,53 @@ static void check_offset(const struct topic_image *t, const MetaPartitionChange_
     if (o->offset == l->end_offset || o->offset == l->shared_offset ||
         o->offset == log->base_end_offset)
         give(t, in->partition, o->offset);
+}
+
+static const struct whole_log *find_whole(const struct topic_partition *place, int32_t epoch)
+{
+    for (const struct whole_log *w = whole; w < whole + whole_count; w++)
+        if (w->leader_epoch == epoch && topic_partition_cmp(&w->place, place) == 0)
+            return w;
+    return NULL;
+}
+
+/* After an earlier loss, groups may have read another history, so only a first one is noted. */
+static void note_election(const struct image *i, const MetaPartitionChange__Item *in)
+{
+    struct topic_partition place = {.partition = in->partition};
+    const struct topic_image *t =
+        proto_uuid(&in->topic_id, &place.topic) ? image_topic_by_id(i, &place.topic) : NULL;
+    const struct partition_image *p = t != NULL ? topic_partition(t, in->partition) : NULL;
+
+    if (p == NULL || !partition_is_lost(p) || p->partition_epoch != in->expected_partition_epoch ||
+        p->recovering_epoch != 0 || p->leader_recovery != LEADER_RECOVERED ||
+        image_feature(i, "fluxmq.version") < CONFIRMED_LOG_LEVEL ||
+        find_whole(&place, p->leader_epoch + 1) != NULL || whole_count == GIVEN_MAX)
+        return;
+
+    const struct last_known_end *ends = p->last_known_ends;
+
+    for (int16_t k = 0; k < p->last_known_elr_count; k++)
+        if (last_known_told(i, p, k) == NULL || ends[k].last_epoch != ends[0].last_epoch ||
+            ends[k].end_offset != ends[0].end_offset)
+            return;
+    whole[whole_count++] =
+        (struct whole_log){place, p->leader_epoch + 1, ends[0].last_epoch, ends[0].end_offset};
+}
+
+static void check_whole(const struct topic_image *t, const struct topic_partition *place)
+{
+    const struct partition_image *p = topic_partition(t, place->partition);
+    const struct log_loss *l = &p->losses[p->loss_count - 1];
+    const struct whole_log *w = find_whole(place, (int32_t)l->leader_epoch);
+
+    if (w == NULL || w->last_epoch < 0 || w->last_epoch != l->last_epoch)
+        return;
+    sim_count(observed, "groups: all replicas confirm the log");
+    if (l->shared_offset < MIN(w->end_offset, l->end_offset))
+        sim_violation(observed, "Q48",
+                      "all replicas of %.*s-%d end at %" PRId64 ", but groups go back to %" PRId64,
+                      STR_ARG(t->name), place->partition, w->end_offset, l->shared_offset);
 }
 
 static void check_groups(const struct image *i, const MetaPartitionChange__Item *in)
@@ -83,6 +139,7 @@ static void check_groups(const struct image *i, const MetaPartitionChange__Item 
 
     const struct topic_image *t = image_topic_by_id(i, &place.topic);
 
+    check_whole(t, &place);
     for (const struct group_image *g = group_table_next(groups, STR_NULL); g != NULL;
          g = group_table_next(groups, group_image_id(g))) {
         if (group_image_offset(g, &place, &o))
@@ -100,6 +157,10 @@ MetaOutcome *__wrap_fsm_partition_change(struct fsm_step *s, const MetaPartition
 
 MetaOutcome *__wrap_fsm_partition_change(struct fsm_step *s, const MetaPartitionChange *c)
 {
+    for (size_t k = 0; k < c->n_items; k++)
+        if (c->items[k]->last_known)
+            note_election(fsm_step_image(s), c->items[k]);
+
     MetaOutcome *o = __real_fsm_partition_change(s, c);
 
     for (size_t k = 0; k < o->n_items; k++) {

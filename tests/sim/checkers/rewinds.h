@@ -1,4 +1,8 @@
-/* tests/sim/checkers/rewinds.h -- checks Q48 on every node that applies a leader's report. */
+/* tests/sim/checkers/rewinds.h -- checks Q48 on every node that applies a leader's report.
+ *
+ * It also checks that no group goes back below the end of a log that all replicas have reported.
+ * skips.h checks against the records that a group which stays skips none.
+ */
 #ifndef FLUXMQ_TESTS_SIM_REWINDS_H
 #define FLUXMQ_TESTS_SIM_REWINDS_H
 

@@ -2,6 +2,7 @@
 #include "tests/support/c/meta_fixture.h"
 
 #include "meta_group.pb-c.h"
+#include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/groups/group_changes.h"
@@ -398,6 +399,202 @@ static void a_node_raises_the_epochs_above_those_that_it_knows(void **state)
     assert_int_equal(log_loss_shared_offset(now(m), now(m)->leader_epoch), INT64_MAX);
 }
 
+/* ---- what the last known members confirm ---- */
+
+/* All three nodes have a replica. The last record has epoch 0, and the leader epoch is 2. */
+static struct meta *quiet_cluster(int16_t level)
+{
+    struct meta *m = meta_new(3);
+    MetaCommand *create = create_topic("t", -1, -1);
+
+    set_level(m, level);
+    add_manual(create, 0, 3, 1, 2, 3);
+    add_config(create, "min.insync.replicas", "1");
+    assert_int_equal(meta_do(m, create), ERR_NONE);
+    for (int32_t node = 1; node <= 2; node++) {
+        assert_int_equal(meta_do(m, fence(m, node)), ERR_NONE);
+        assert_int_equal(meta_do(m, unfence(m, node)), ERR_NONE);
+        assert_int_equal(meta_do(m, partition_change(m, now(m)->leader, -1, 3, 1, 2, 3)), ERR_NONE);
+    }
+    assert_int_equal(now(m)->leader_epoch, 2);
+    return m;
+}
+
+/* The nodes restart in the order of their ids, so node 3 leaves the ISR last. */
+static void lose_power(struct meta *m)
+{
+    int16_t level = image_feature(m->image, "fluxmq.version");
+
+    for (int32_t node = 1; node <= 3; node++) {
+        MetaCommand *c = register_broker(node, (uint8_t)(m->index % 150 + 2));
+
+        vouch_for(c->register_broker, 0, false);
+        set_level(m, 0); /* The fixture's brokers name no features. */
+        assert_int_equal(meta_do(m, c), ERR_NONE);
+        set_level(m, level);
+    }
+    for (int32_t node = 1; node <= 3; node++)
+        assert_int_equal(meta_do(m, unfence(m, node)), ERR_NONE);
+    assert_true(partition_is_lost(now(m)));
+}
+
+static void report_end(struct meta *m, int32_t node, int32_t last_epoch, int64_t end)
+{
+    MetaCommand *c = command_new(META_COMMAND__BODY_REPLICA_ENDS);
+    MetaReplicaEnds__Item *item = xmalloc(sizeof *item);
+
+    meta_replica_ends__item__init(item);
+    item->topic_id = binary(image_topic(m->image, STR_LIT("t"))->id.b, sizeof(struct uuid));
+    item->last_epoch = last_epoch;
+    item->end_offset = item->reached = end;
+    meta_replica_ends__init(c->replica_ends = xmalloc(sizeof *c->replica_ends));
+    c->replica_ends->node = node;
+    c->replica_ends->broker_epoch = image_broker(m->image, node)->epoch;
+    c->replica_ends->n_items = 1;
+    *(c->replica_ends->items = xmalloc(sizeof(void *))) = item;
+    assert_int_equal(meta_do(m, c), ERR_NONE);
+}
+
+static void elect_longest(struct meta *m)
+{
+    MetaCommand *c = partition_change(m, 1, -1, 0);
+    MetaPartitionChange__Item *item = c->partition_change->items[0];
+
+    c->partition_change->node = -1;
+    item->has_isr = false;
+    item->has_leader = item->last_known = true;
+    item->leader = last_known_longest(m->image, now(m));
+    assert_int_equal(meta_do(m, c), ERR_NONE);
+    meta_reload(m);
+}
+
+/* The three logs end in epoch 0, and the new leader has no checkpoint of its high watermark. */
+static void come_back_with(struct meta *m, int64_t end_1, int64_t end_2, int64_t end_3)
+{
+    lose_power(m);
+    report_end(m, 1, 0, end_1);
+    report_end(m, 2, 0, end_2);
+    report_end(m, 3, 0, end_3);
+    meta_reload(m);
+    elect_longest(m);
+    assert_int_equal(meta_do(m, report(m, 0, 0, MAX(end_1, MAX(end_2, end_3)))), ERR_NONE);
+    assert_int_equal(now(m)->last_known_elr_count, 0);
+}
+
+static void a_group_stays_if_every_log_is_whole(UNUSED void **state)
+{
+    struct meta *m = quiet_cluster(CONFIRMED_LOG_LEVEL);
+    struct pending_offset p = {
+        .place = place_of(m, 0),
+        .producer_id = 7,
+        .order = 1,
+        .value = {.offset = 500, .partition_leader_epoch = 2, .metadata = STR_EMPTY}};
+    struct image *i = image_edit(m->image);
+
+    group_table_put_pending(image_edit_groups(i),
+                            group_table_make(image_edit_groups(i), STR_LIT("open")), &p);
+    image_unref(m->image);
+    m->image = i;
+    for (int crashes = 0; crashes < 2 * LOG_LOSSES_MAX; crashes++) {
+        assert_int_equal(commit(m, "named", 500, 0), 500);
+        assert_int_equal(commit(m, "current", 500, now(m)->leader_epoch), 500);
+        assert_int_equal(commit(m, "unnamed", 400, UNKNOWN), 400);
+        come_back_with(m, 500, 500, 500);
+        assert_int_equal(stored(m, "named", 0).offset, 500);
+        assert_int_equal(stored(m, "current", 0).offset, 500);
+        assert_int_equal(stored(m, "unnamed", 0).offset, 400);
+        assert_true(
+            group_image_pending(group_table_find(image_groups(m->image), STR_LIT("open")), &p, &p));
+        assert_int_equal(p.value.offset, 500);
+        assert_int_equal(log_loss_shared_offset(now(m), 2), 500); /* for share groups */
+    }
+    meta_free(m);
+}
+
+/* Returns where a group at offset 150 goes on. `absent` has left the ISR before, or is 0. */
+static int64_t offset_after(int16_t level, int32_t absent, int64_t end_1, int64_t end_2,
+                            int64_t end_3)
+{
+    struct meta *m = quiet_cluster(level);
+
+    if (absent != 0)
+        assert_int_equal(meta_do(m, fence(m, absent)), ERR_NONE);
+    assert_int_equal(commit(m, "g", 150, 0), 150);
+    come_back_with(m, end_1, end_2, end_3);
+
+    int64_t offset = stored(m, "g", 0).offset;
+
+    meta_free(m);
+    return offset;
+}
+
+static void a_group_stays_as_far_as_the_members_confirm_the_log(UNUSED void **state)
+{
+    assert_int_equal(offset_after(CONFIRMED_LOG_LEVEL - 1, 0, 150, 150, 150), 0);
+    /* Node 1 lags, or has records that were never committed. */
+    assert_int_equal(offset_after(CONFIRMED_LOG_LEVEL, 1, 20, 150, 150), 150);
+    assert_int_equal(offset_after(CONFIRMED_LOG_LEVEL, 1, 200, 150, 150), 150);
+    /* The others have lost the records with which they had replaced those. */
+    assert_int_equal(offset_after(CONFIRMED_LOG_LEVEL, 1, 200, 100, 100), 100);
+    /* Node 3 left last, but its disk may be an old snapshot. */
+    assert_int_equal(offset_after(CONFIRMED_LOG_LEVEL, 0, 100, 100, 200), 100);
+}
+
+static void assert_unconfirmed(struct meta *m, int32_t last_epoch)
+{
+    elect_longest(m);
+    assert_int_equal(meta_do(m, report(m, last_epoch, 30, 200)), ERR_NONE);
+    assert_int_equal(stored(m, "g", 0).offset, 30);
+    meta_free(m);
+}
+
+static struct meta *lost_after_commit(void)
+{
+    struct meta *m = quiet_cluster(CONFIRMED_LOG_LEVEL);
+
+    assert_int_equal(meta_do(m, fence(m, 1)), ERR_NONE);
+    assert_int_equal(commit(m, "g", 150, UNKNOWN), 150);
+    lose_power(m);
+    return m;
+}
+
+static void other_reports_confirm_nothing(UNUSED void **state)
+{
+    struct meta *m = lost_after_commit();
+
+    report_end(m, 1, 0, 200); /* The replica that left last has not reported. */
+    report_end(m, 2, 0, 200);
+    assert_unconfirmed(m, 0);
+
+    m = lost_after_commit();
+    report_end(m, 1, 1, 200); /* The members end in another epoch. */
+    report_end(m, 2, 0, 200);
+    report_end(m, 3, 0, 200);
+    assert_unconfirmed(m, 1);
+
+    m = lost_after_commit();
+    report_end(m, 1, 0, 200); /* This leader fails before the groups are moved to its log. */
+    elect_longest(m);
+    lose_power(m);
+    report_end(m, 1, 0, 200);
+    assert_unconfirmed(m, 0);
+}
+
+/* A consumer from before the first election may have read other records from offset 100 on. */
+static void a_confirmed_log_does_not_hide_an_earlier_loss(UNUSED void **state)
+{
+    struct meta *m = quiet_cluster(CONFIRMED_LOG_LEVEL);
+
+    come_back_with(m, 200, 100, 100);
+    for (int crashes = 0; crashes < 2 * LOG_LOSSES_MAX; crashes++) {
+        assert_int_equal(commit(m, "g", 200, UNKNOWN), 200);
+        come_back_with(m, 200, 200, 200);
+        assert_int_equal(stored(m, "g", 0).offset, 200);
+        assert_int_equal(log_loss_shared_offset(now(m), 2), 100);
+    }
+    meta_free(m);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -413,6 +610,10 @@ int main(void)
         TEST(an_offset_from_a_backup_ends_with_the_backups_epochs),
         TEST(each_later_loss_bounds_what_an_epoch_shares),
         TEST(a_node_raises_the_epochs_above_those_that_it_knows),
+        TEST(a_group_stays_if_every_log_is_whole),
+        TEST(a_group_stays_as_far_as_the_members_confirm_the_log),
+        TEST(other_reports_confirm_nothing),
+        TEST(a_confirmed_log_does_not_hide_an_earlier_loss),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
