@@ -38,7 +38,8 @@ bool repair_rules_cover(struct node *n, const struct log *l)
 {
     struct image *i = image_slot_acquire(&n->images);
     const struct partition_image *p = repair_rules_partition(n, i, log_identity(l));
-    bool applies = log_is_damaged(l) && p != NULL && repair_rules_apply(n, i, p);
+    bool applies =
+        log_is_damaged(l) && !log_has_damaged_tail(l) && p != NULL && repair_rules_apply(n, i, p);
 
     image_unref(i);
     return applies;
@@ -61,6 +62,16 @@ int32_t repair_rules_witness(const struct node *n, const struct image *i,
             return p->replicas[k];
     }
     return -1;
+}
+
+bool repair_rules_gives_up_tail(const struct node *n, int64_t waited_ms)
+{
+    return waited_ms >= config_number(n->config, NULL, "unclean.recovery.wait.ms");
+}
+
+bool repair_rules_may_be_last_copy(const struct partition_image *p)
+{
+    return p->isr_count + p->elr_count == 0;
 }
 
 uint64_t repair_rules_pause_ns(const struct node *n, const struct image *i,

@@ -33,6 +33,7 @@ struct repair {
     bool has_found;      /* a scan of this log has found damage */
     bool is_unexplained; /* the log before it was reopened although no scan had */
     bool has_warned;
+    bool is_waiting; /* for an obstacle, and nothing was tried since */
     struct log_scan scan;
     struct log_place damage; /* the last that was found */
     /* Each replica is asked for the damaged batch, and then for the one before it. */
@@ -88,7 +89,7 @@ static void go_on(struct repairer *r)
 static void begin_scan(struct repairer *r, struct repair *x)
 {
     x->stage = SCANNING;
-    x->scan = (struct log_scan){.at = LOG_PLACE_FIRST, .previous = LOG_PLACE_FIRST};
+    x->scan = log_scan_begin(x->log);
     x->damage = LOG_PLACE_FIRST;
     x->has_found = x->has_warned = false;
     x->began_ns = now_ns(r);
@@ -102,18 +103,23 @@ static void begin_search(struct repair *x, bool has_place)
     x->search = (struct repair_search){.has_place = has_place};
 }
 
+static int64_t waited_ms_of(const struct repairer *r, const struct repair *x)
+{
+    return (int64_t)(elapsed_ns(now_ns(r), x->began_ns) / 1000000);
+}
+
 /* Each search makes the other replicas read a segment, so the pauses grow to a minute. */
 static void wait_for(struct repairer *r, struct repair *x, const char *obstacle)
 {
     const struct log_identity *id = log_identity(x->log);
-    int64_t waited_ms = (int64_t)(elapsed_ns(now_ns(r), x->began_ns) / 1000000);
+    int64_t waited_ms = waited_ms_of(r, x);
 
     if (!x->has_warned)
         log_warn(r->home->logger, "repair",
                  "%s-%d cannot be repaired yet, and this node keeps trying: %s (see "
                  "docs/operate/troubleshooting.md)",
                  id->topic, id->partition, obstacle);
-    x->has_warned = true;
+    x->has_warned = x->is_waiting = true;
     if (x->stage != SCANNING)
         begin_search(x, x->search.has_place);
     put_off(r, x, MIN(MAX(waited_ms / 8, (int64_t)RETRY_MS), (int64_t)ANSWER_MS));
@@ -128,16 +134,34 @@ static struct log_place truncation_place(const struct repair *x)
 
 static void reopen(struct repairer *r, struct repair *x, bool truncates)
 {
-    const struct log_reopening how = {.high_watermark =
-                                          replica_manager_high_watermark(r->home->replicas, x->log),
-                                      .truncates = truncates,
-                                      .end = truncation_place(x)};
+    struct image *i = image_slot_acquire(&r->home->images);
+    const struct partition_image *p = repair_rules_partition(r->home, i, log_identity(x->log));
+    const struct log_reopening how = {
+        .high_watermark = replica_manager_high_watermark(r->home->replicas, x->log),
+        .truncates = truncates,
+        .end = truncation_place(x),
+        .may_be_last_copy = p == NULL || repair_rules_may_be_last_copy(p)};
 
+    image_unref(i);
     x->stage = REOPENING;
+    x->is_waiting = false;
     x->reopened_ns = now_ns(r);
     x->reopen_count++;
     x->is_unexplained = !truncates && !x->has_found;
     transitions_reopen(r->home->transitions, x->log, &how);
+}
+
+/* S18. A crash must not keep a partition offline, so this does not depend on another replica. */
+static void give_up_tail(struct repairer *r, struct repair *x)
+{
+    const struct log_identity *id = log_identity(x->log);
+
+    log_warn(r->home->logger, "repair",
+             "%s-%d: the damaged tail of the log cannot be patched, so this replica is truncated "
+             "at the damage. Check the disk",
+             id->topic, id->partition);
+    counter_add(&r->truncations, 1);
+    reopen(r, x, false);
 }
 
 static void truncate_log(struct repairer *r, struct repair *x)
@@ -240,6 +264,7 @@ static void on_worked(struct job *j)
 
 static void submit(struct repairer *r, struct repair *x)
 {
+    x->is_waiting = false;
     r->working = x;
     r->job = (struct job){.work = work, .done = on_worked, .report_to = r->loop};
     env_pool_submit_to(r->home->env, log_dir_pool_set(log_directory(x->log)), JOB_LONG, &r->job);
@@ -344,6 +369,7 @@ static void ask(struct repairer *r, struct repair *x, const struct image *i, int
         is_unfenced(i, x->peer) ? node_peer_endpoint(r->home, peer) : NULL;
     char host[256];
 
+    x->is_waiting = false;
     r->asking = x;
     if (at == NULL) {
         on_answer(r, NULL);
@@ -381,7 +407,7 @@ static void watch_question(struct repairer *r, const struct image *i)
 static int32_t witness_of(struct repairer *r, struct repair *x, const struct image *i,
                           const struct partition_image *p)
 {
-    x->search.waited_ms = (int64_t)(elapsed_ns(now_ns(r), x->began_ns) / 1000000);
+    x->search.waited_ms = waited_ms_of(r, x);
     return repair_rules_witness(r->home, i, p, &x->search);
 }
 
@@ -409,6 +435,10 @@ static void search(struct repairer *r, struct repair *x, const struct image *i,
             ask(r, x, i, x->attempt % 2 == 0 ? x->scan.claimed_offset : x->scan.previous.offset);
         return;
     }
+    if (log_has_damaged_tail(x->log) && !x->search.has_silent) {
+        give_up_tail(r, x);
+        return;
+    }
     x->peer = witness_of(r, x, i, p);
     x->checked_offset = truncation_place(x).offset;
     if (x->peer >= 0)
@@ -427,6 +457,8 @@ static void check(struct repairer *r, struct repair *x, const struct image *i,
         begin_search(x, x->search.has_place);
     else if (x->checked_offset >= 0)
         ask(r, x, i, x->checked_offset);
+    else if (log_has_damaged_tail(x->log))
+        give_up_tail(r, x);
     else
         truncate_log(r, x);
 }
@@ -467,6 +499,15 @@ static void step_undamaged(struct repairer *r, struct repair *x, bool is_listed)
     }
 }
 
+/* The wait for a silent replica ends between two searches, and so does that for a failing scan. */
+static bool must_give_up_tail(const struct repairer *r, const struct repair *x,
+                              const struct image *i, const struct partition_image *p)
+{
+    return log_has_damaged_tail(x->log) &&
+           (!repair_rules_apply(r->home, i, p) ||
+            (x->is_waiting && repair_rules_gives_up_tail(r->home, waited_ms_of(r, x))));
+}
+
 static void step(struct repairer *r, struct repair *x, const struct image *i)
 {
     const struct partition_image *p = repair_rules_partition(r->home, i, log_identity(x->log));
@@ -479,6 +520,8 @@ static void step(struct repairer *r, struct repair *x, const struct image *i)
         put_off(r, x, POLL_MS);
     else if (!log_is_damaged(x->log))
         step_undamaged(r, x, is_listed);
+    else if (is_listed && must_give_up_tail(r, x, i, p))
+        give_up_tail(r, x);
     else if (!is_listed || !repair_rules_apply(r->home, i, p))
         put_off(r, x, RETRY_MS);
     else if (x->stage == SCANNING)

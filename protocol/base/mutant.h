@@ -203,6 +203,10 @@
     X(451, "n=3,w=5,f=180010,b=3", "a manifest that a sweep has deleted proves another store")     \
     X(482, "n=3,w=1,f=1,s=1000,e=20000", "a damaged replica supplies no batch for a repair")       \
     X(483, "n=3,w=1,f=1,s=1000,e=20000", "the scrubber takes a sole replica offline")              \
+    X(650, "n=3,w=1,f=1,s=1000,e=20000", "recovery takes a damaged tail for a torn write")         \
+    X(651, "n=3,w=1,f=1,s=1000,e=20000", "a damaged tail is truncated without a salvage entry")    \
+    X(652, "n=1,w=1,f=4,s=15000", "recovery takes a torn write for damage")                        \
+    X(653, "n=3,w=1,f=200004,s=3000,q=4001", "a group goes back although all logs are whole")      \
     X(490, "n=1,w=20015,f=7,s=8000,e=40000", "a move between directories omits its last pass")     \
     X(491, "n=1,w=5,f=7,s=5000,e=40000", "a moved replica stays assigned to its source")           \
     X(492, "n=3,w=5,f=7,s=5000,e=40000", "the copy of a failed directory wins at a start")

@@ -105,9 +105,7 @@ int64_t log_loss_confirmed_offset(const struct partition_image *p, int32_t last_
 {
     const struct last_known_end *e = confirmation_of(p);
 
-    if (e == NULL || e->last_epoch != last_epoch)
-        return 0;
-    return MUTANT(654) ? end_offset : MIN(e->end_offset, end_offset);
+    return e != NULL && e->last_epoch == last_epoch ? MIN(e->end_offset, end_offset) : 0;
 }
 
 /* ---- losses ---- */

@@ -624,13 +624,13 @@ void log_add_witness(struct log *l)
         log_warn(l->logger, "storage", "%s", why.text);
 }
 
-void log_recover_while_running(struct log *l, const struct salvage_manifest *known,
-                               struct errmsg *why)
+static void recover_known(struct log *l, const struct salvage_manifest *known,
+                          const struct log_tail *tail, struct errmsg *why)
 {
     struct log_dir *d = l->dir;
 
     l->name_change = atomic_fetch_add(&d->names_changed, 1) + 1;
-    log_recover(l, known->synced_offset, known->start_offset);
+    log_recover(l, known->synced_offset, known->start_offset, tail);
     l->reached = known->end_offset;
     if (known->high_watermark > 0)
         l->checkpointed_high_watermark = MIN(known->high_watermark, log_end_offset(l));
@@ -638,6 +638,12 @@ void log_recover_while_running(struct log *l, const struct salvage_manifest *kno
     l->metadata_dirty = l->directory_dirty = true;
     mutex_unlock(&l->lock);
     log_failed(l, log_dir_sync_names(d, l->name_change, why), why); /* D3 */
+}
+
+void log_recover_while_running(struct log *l, const struct salvage_manifest *known,
+                               struct errmsg *why)
+{
+    recover_known(l, known, NULL, why);
     log_add_witness(l);
 }
 
@@ -684,18 +690,30 @@ static int64_t close_log(struct log *l)
     return delay_ms;
 }
 
-/* The old log stays in the table meanwhile, so that the checkpoints keep naming the partition. */
-void log_dir_recover_again(struct log *old, const struct salvage_manifest *known)
+/* The old log stays in the table meanwhile, so that the checkpoints keep naming the partition. Its
+ * end stays in published-offsets until the new log is online, in case the node crashes (S18). */
+void log_dir_recover_again(struct log *old, const struct salvage_manifest *known,
+                           const struct log_tail *tail)
 {
     struct log_manager *m = old->dir->manager;
     struct log *l = log_new(old->dir, &old->id, &m->options.default_config);
     struct errmsg why = {""};
 
+    log_lock_between_writes(old);
+    l->cell = old->cell;
+    old->cell = 0;
+    mutex_unlock(&old->lock);
     (void)close_log(old);
     log_lock_files(old); /* this waits for whatever still changes them */
     log_wait_for_openers(old);
     log_unlock_files(old);
-    log_recover_while_running(l, known, &why);
+    if (log_outdate_stamps(l, &why) != ERR_NONE)
+        log_warn(l->logger, "storage", "%s", why.text);
+    recover_known(l, known, tail, &why);
+    if (l->cell == 0)
+        log_add_witness(l);
+    else if (log_offline_reason(l) == NULL && log_witness(l, log_end_offset(l), &why) != ERR_NONE)
+        log_warn(l->logger, "storage", "%s", why.text);
     mutex_lock(&m->lock);
     log_manager_unlist(m, old);
     hmap_insert(&m->by_id, &l->by_id, hash_id(m, &l->id.topic_id, l->id.partition));

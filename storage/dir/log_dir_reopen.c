@@ -4,6 +4,7 @@
 
 #include "storage/dir/log_manager.h"
 #include "storage/log/log_salvage.h"
+#include "storage/log/log_tail.h"
 
 /* ---- the front of a log, in a new directory ---- */
 
@@ -127,11 +128,16 @@ enum err log_manager_reopen(struct log_manager *m, struct log *old, const struct
                             struct errmsg *why)
 {
     const struct salvage_manifest facts = facts_of(old, how->high_watermark);
+    const struct log_tail tail = {.end_offset = facts.end_offset,
+                                  .stamp = old->found_offline ? old->stamp : 0,
+                                  .salvages = old->has_damaged_tail,
+                                  .cause =
+                                      how->may_be_last_copy ? SALVAGE_ELECTION : SALVAGE_DAMAGED};
     enum err e = ERR_NONE;
 
     CHECK(log_offline_reason(old) != NULL);
     if (!how->truncates)
-        log_dir_recover_again(old, &facts);
+        log_dir_recover_again(old, &facts, &tail);
     else if (how->end.segment >= 0)
         e = reopen_front(old, how, why);
     else

@@ -15,6 +15,9 @@ struct log_reopening {
      * `end`. With LOG_PLACE_FIRST, the caller must create the new log. */
     bool truncates;
     struct log_place end;
+    /* Without that, recovery decides where a log with a damaged tail ends, and salvages the rest
+     * (S18). This says whether the rest may be the last copy of acknowledged records. */
+    bool may_be_last_copy;
 };
 
 /* The new log may be offline too. After an error, the manager has the old log or none. */

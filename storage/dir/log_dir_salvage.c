@@ -439,6 +439,14 @@ static void supersede(struct log_manager *m, const char *id)
     salvage_catalog_release(m->shared.salvage, &e);
 }
 
+/* A stray can become a replica again, which a damaged log's tail must not (S18). */
+static enum salvage_cause cause_of_last_copy(const struct salvage_entry *e)
+{
+    const char *suffix = strrchr(e->name, '-');
+
+    return suffix != NULL && strcmp(suffix, SALVAGE_SUFFIX) == 0 ? SALVAGE_ELECTION : SALVAGE_STRAY;
+}
+
 static int64_t rank_of_records(const void *ctx, const struct salvage_entry *e)
 {
     (void)ctx;
@@ -463,7 +471,7 @@ void log_manager_salvage_review(struct log_manager *m, bool includes_kept,
         if (r == SALVAGE_TOPIC_DELETED)
             try_delete(m, e.id, "with its topic");
         else if (r == SALVAGE_MAY_BE_LAST_COPY)
-            renew(m, e.id, SALVAGE_STRAY, env_unix_ms(m->env));
+            renew(m, e.id, cause_of_last_copy(&e), env_unix_ms(m->env));
         else if (r == SALVAGE_IS_KEPT_TOPIC)
             renew(m, e.id, SALVAGE_KEPT_TOPIC, env_unix_ms(m->env));
         else if (r == SALVAGE_NO_LONGER_KEPT)

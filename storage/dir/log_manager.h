@@ -296,7 +296,8 @@ MUST_USE enum err log_dir_reopen_stray(struct log_dir *d, const struct log_ident
 /* ---- for log_dir_reopen.c ---- */
 
 /* Recovers the directory of an offline log, and puts the result in its place. */
-void log_dir_recover_again(struct log *old, const struct salvage_manifest *known);
+void log_dir_recover_again(struct log *old, const struct salvage_manifest *known,
+                           const struct log_tail *tail);
 /* As log_manager_keep_as_stray() and log_note_stray(), with the cause SALVAGE_DAMAGED. */
 void log_manager_keep_damaged(struct log_manager *m, struct log *l);
 void log_note_damaged(struct log *l);

@@ -531,7 +531,7 @@ static void recover_folder(struct dir_opening *d, const struct pending *p)
         start = start >= 0 ? start : p->at_stop->settled_start;
     }
     l->checkpointed_high_watermark = checked_offset(&d->checks, folder, CHECK_REPLICATION);
-    log_recover(l, MAX(recovery_point, (int64_t)0), MAX(start, (int64_t)0));
+    log_recover(l, MAX(recovery_point, (int64_t)0), MAX(start, (int64_t)0), NULL);
     if (p->at_stop != NULL)
         compare_with_stop(l, p->at_stop, folder);
     l->synced_at_start = log_durable_end_offset(l);

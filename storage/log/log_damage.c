@@ -17,6 +17,11 @@ bool log_is_damaged(const struct log *l)
            atomic_load(&l->dir->offline) == NULL;
 }
 
+bool log_has_damaged_tail(const struct log *l)
+{
+    return log_is_damaged(l) && l->has_damaged_tail;
+}
+
 /* ---- one segment's file ---- */
 
 struct raw_segment {
@@ -99,6 +104,20 @@ static enum err raw_next(struct raw_segment *s, struct record_batch *b, struct e
 
 /* ---- scanning ---- */
 
+struct log_scan log_scan_begin(const struct log *l)
+{
+    int64_t point = l->recovery_point;
+    struct log_place first =
+        l->has_damaged_tail ? (struct log_place){point, 0, point, INT32_MIN} : LOG_PLACE_FIRST;
+
+    return (struct log_scan){.at = first, .previous = first};
+}
+
+static int64_t known_end(const struct log *l)
+{
+    return MAX(log_end_offset(l), l->has_damaged_tail ? l->reached : 0);
+}
+
 /* If recovery has failed, the log's end and its last epoch are only lower bounds. */
 static bool has_wrong_epoch(struct log *l, const struct record_batch *b)
 {
@@ -120,7 +139,7 @@ static bool has_wrong_offset(const struct raw_segment *s, const struct log_place
 static enum err scan_segment_end(const struct raw_segment *s, struct log_scan *scan)
 {
     if (s->next_base == INT64_MAX || (scan->at.offset < s->next_base && !s->has_gaps))
-        return scan->at.offset < log_end_offset(s->log) ? ERR_CORRUPT : ERR_NONE;
+        return scan->at.offset < known_end(s->log) ? ERR_CORRUPT : ERR_NONE;
     scan->at = (struct log_place){s->next_base, 0, s->next_base, scan->at.epoch};
     return ERR_AGAIN;
 }
@@ -129,7 +148,7 @@ static enum err scan_segment_end(const struct raw_segment *s, struct log_scan *s
 static enum err scan_batch(struct raw_segment *s, struct log_scan *scan, struct errmsg *why)
 {
     const struct log_place at = scan->at;
-    const enum err if_invalid = at.offset < log_end_offset(s->log) ? ERR_CORRUPT : ERR_NONE;
+    const enum err if_invalid = at.offset < known_end(s->log) ? ERR_CORRUPT : ERR_NONE;
     struct record_batch b;
     enum err e = raw_next(s, &b, why);
 

@@ -3,7 +3,7 @@
  *
  * An offline log's segments and indexes cannot be trusted, so scans and patches use the files.
  *
- * Thread: pool threads, except for log_is_damaged().
+ * Thread: pool threads, except for the functions that take a const log.
  */
 #ifndef FLUXMQ_STORAGE_LOG_DAMAGE_H
 #define FLUXMQ_STORAGE_LOG_DAMAGE_H
@@ -16,6 +16,8 @@
 
 /* Whether the log is offline because its files hold wrong bytes, and its directory works. */
 bool log_is_damaged(const struct log *l);
+/* Whether recovery has found that damage above the recovery point (S18 in log_tail.h). */
+bool log_has_damaged_tail(const struct log *l);
 
 /* As log_sum(), but the log stays online whatever it finds. ERR_CORRUPT and ERR_IO: the batch after
  * those in `out` is damaged or cannot be read. */
@@ -40,6 +42,8 @@ struct log_scan {
     int64_t claimed_offset; /* in the damaged header, if that is plausible; otherwise at.offset */
 };
 
+/* A scan of a damaged tail leaves out the segments below the recovery point. */
+struct log_scan log_scan_begin(const struct log *l);
 /* Checks some more batches. ERR_AGAIN: call it again. ERR_NONE: it has reached the end.
  * ERR_CORRUPT: it has stopped at damage. */
 MUST_USE enum err log_scan_some(struct log *l, struct log_scan *s, struct errmsg *why);

@@ -239,6 +239,7 @@ struct log {
     /* The first stays set, because older snapshots lack what log_add_producers() has added. */
     _Atomic bool has_lost_snapshot, lacks_producers;
     bool found_offline;     /* by this start */
+    bool has_damaged_tail;  /* that is why (S18) */
     uint32_t truncations;   /* a sync that began before one says nothing */
     int64_t rebuilt_offset; /* below it, `producers` was loaded, or was copied across a gap */
     int64_t stray_snapshot; /* offset of a producer snapshot that belongs to no segment, -1 */
@@ -605,8 +606,11 @@ MUST_USE enum err log_judge(struct log *l, struct segment *s, struct errmsg *why
 
 /* ---- recovery.c, recovery_producers.c ---- */
 
-/* Fills a new log from its folder. Never fails: a log that cannot be trusted is offline. */
-void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset);
+/* Fills a new log from its folder. Never fails: a log that cannot be trusted is offline. If `tail`
+ * is NULL, it is taken from what the start has found in published-offsets. */
+struct log_tail;
+void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset,
+                 const struct log_tail *tail);
 
 /* A sound snapshot of the producers at `offset`, where a segment begins, is on stable storage when
  * it returns (its name is not): made anew from the segments before it where it is missing. Under

@@ -130,20 +130,22 @@ static enum err add_segments(struct salvaging *x, struct errmsg *why)
     return e == ERR_NO_SPACE ? ERR_NONE : e;
 }
 
-static enum err publish(struct salvaging *x, const char *folder, struct errmsg *why)
+enum err log_salvage_publish(struct log *l, struct salvage_entry *entry, const char *built_path,
+                             struct errmsg *why)
 {
-    struct log_dir *d = x->log->dir;
-    char path[LOG_PATH_MAX];
+    struct log_dir *d = l->dir;
+    char folder[288], path[LOG_PATH_MAX];
 
-    log_dir_name_aside(d, folder, SALVAGE_SUFFIX, x->entry.name);
-    (void)log_dir_path(d, x->entry.name, path);
+    log_name(l, folder);
+    log_dir_name_aside(d, folder, SALVAGE_SUFFIX, entry->name);
+    (void)log_dir_path(d, entry->name, path);
 
-    enum err e = salvage_manifest_write(d->env, x->path, &x->entry.manifest, !MUTANT(211), why);
+    enum err e = salvage_manifest_write(d->env, built_path, &entry->manifest, !MUTANT(211), why);
 
     if (e == ERR_NONE)
-        e = disk_rename(d->env, x->path, path, why);
+        e = disk_rename(d->env, built_path, path, why);
     if (e == ERR_NONE)
-        salvage_catalog_add(d->shared->salvage, &x->entry);
+        salvage_catalog_add(d->shared->salvage, entry);
     return e;
 }
 
@@ -163,7 +165,7 @@ static enum err make_entry(struct salvaging *x, struct errmsg *why)
     if (e == ERR_NONE)
         e = add_segments(x, why);
     if (e == ERR_NONE && x->entry.size_bytes > 0)
-        e = publish(x, folder, why);
+        e = log_salvage_publish(x->log, &x->entry, x->path, why);
     if (e != ERR_NONE || x->entry.size_bytes == 0)
         d->calls->remove_later(d->manager, x->path, 0);
     return e;

@@ -23,6 +23,10 @@ MUST_USE enum err log_restart_salvaging(struct log *l, int64_t offset, const uin
 
 /* Describes the whole log as it is now. */
 struct salvage_manifest log_salvage_manifest(struct log *l, enum salvage_cause cause);
+/* Writes the manifest into the complete directory `built_path`, gives that an entry's name, and
+ * lists the entry. The caller must sync the log directory. */
+MUST_USE enum err log_salvage_publish(struct log *l, struct salvage_entry *entry,
+                                      const char *built_path, struct errmsg *why);
 
 /* ---- between log_truncate.c and log_salvage.c, under `structure` with appends held off ---- */
 

@@ -10,6 +10,7 @@
 #include "storage/log/log_doubt.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/log_stamp.h"
+#include "storage/log/log_tail.h"
 
 #define AT_LEADER_EPOCH 12 /* in a batch */
 
@@ -27,7 +28,7 @@ struct recovery {
     bool scanned;           /* the tail was read: epochs from it are known */
     bool gaps;       /* offsets may be missing: FILE_GAPS, or what a cleaner thinned out was seen */
     uint8_t *buffer; /* BATCH_READER_LARGE */
-    const struct published_entry *before; /* or NULL */
+    struct log_tail tail;
     struct errmsg why;
 
     /* Of the segment that is looked at, if it lies below the recovery point: a sync may come
@@ -167,8 +168,7 @@ static enum err next_batch(struct recovery *r, struct batch_reader *reader, cons
 static enum err correct_epoch(struct recovery *r, const struct segment *s, struct file *f,
                               struct record_batch *b)
 {
-    int32_t epoch = r->before != NULL ? log_stamp_epoch(r->before->stamp, r->before->end_offset, b)
-                                      : b->partition_leader_epoch;
+    int32_t epoch = log_stamp_epoch(r->tail.stamp, r->tail.end_offset, b);
     uint8_t bytes[4];
     char name[288];
 
@@ -490,7 +490,59 @@ static enum err keep_cut(struct recovery *r, const char *name, uint64_t from, st
     return e == ERR_NONE ? sync_folder(r) : e;
 }
 
-static enum err cut_tail(struct recovery *r, struct segment *s, struct file *f)
+/* Whether a log that ends at `offset` lacks records that it had, and that were not deleted. */
+static bool ends_early(const struct recovery *r, int64_t offset)
+{
+    return MAX(offset, r->start_offset) < r->tail.end_offset && !MUTANT(650);
+}
+
+/* S18. `what` may lie in r->why. */
+static enum err found_damaged_tail(struct recovery *r, int64_t base, const char *what)
+{
+    struct errmsg why;
+
+    errmsg_set(&why, "%020lld.log: %s; this is no torn write, as the log had reached offset %lld",
+               (long long)base, what, (long long)r->tail.end_offset);
+    r->why = why;
+    r->l->has_damaged_tail = true;
+    return ERR_CORRUPT;
+}
+
+/* The valid batches of the segment have ended. If only zeros follow in the whole log, there is
+ * nothing to patch or to salvage, and the start reports the loss (L1). */
+static bool is_damaged_tail(struct recovery *r, const struct segment *s, struct file *f,
+                            int64_t next_base, bool is_rest_zero)
+{
+    const struct log_tail_break at = {f, s->size_bytes, s->base_offset, s->next_offset,
+                                      next_base != INT64_MAX};
+
+    if (r->tail.salvages || !ends_early(r, s->next_offset))
+        return false;
+    if (is_rest_zero)
+        return r->tail.is_cache_kept && at.has_next_segment && s->next_offset < next_base &&
+               !r->gaps;
+    return r->tail.is_cache_kept || log_tail_is_damage(&at, r->buffer) || MUTANT(652);
+}
+
+/* S18. The log will end at `offset`, without the segments from `next_base` on. */
+static enum err salvage_rest(struct recovery *r, int64_t offset, const char *cut_file,
+                             int64_t next_base)
+{
+    const struct folder *f = r->folder;
+    int first = 0;
+
+    if (!r->tail.salvages || !ends_early(r, offset) || MUTANT(651))
+        return ERR_NONE;
+    while (first < f->segment_count && f->segments[first] < next_base)
+        first++;
+
+    const struct log_tail_rest rest = {offset, r->start_offset, cut_file, f->segments + first,
+                                       f->segment_count - first};
+
+    return log_tail_salvage(r->l, &r->tail, &rest, r->buffer, &r->why);
+}
+
+static enum err cut_tail(struct recovery *r, struct segment *s, struct file *f, int64_t next_base)
 {
     char log[288], stem[64], name[CUT_NAME_SIZE];
     struct errmsg why = r->why;
@@ -499,6 +551,8 @@ static enum err cut_tail(struct recovery *r, struct segment *s, struct file *f)
 
     if (e != ERR_NONE)
         return e;
+    if (is_damaged_tail(r, s, f, next_base, zero))
+        return found_damaged_tail(r, s->base_offset, why.text);
     if (!zero) {
         (void)snprintf(stem, sizeof stem, "%020lld.%lld", (long long)s->base_offset,
                        (long long)s->next_offset);
@@ -511,6 +565,8 @@ static enum err cut_tail(struct recovery *r, struct segment *s, struct file *f)
                  (unsigned long long)(file_size(f) - s->size_bytes));
         note_cut(r, name);
         e = keep_cut(r, name, s->size_bytes, f);
+        if (e == ERR_NONE)
+            e = salvage_rest(r, s->next_offset, name, next_base);
         /* It goes whole (begin_at); until then the next start must see why. */
         if (s->next_offset < r->start_offset)
             return e;
@@ -561,7 +617,7 @@ static enum err recover_tail(struct recovery *r, struct segment *s, struct file 
         /* Zeros below the recovery point are no preallocation: records were there. */
         if (s->next_offset < r->recovery_point)
             return found_corrupt(r, s, r->why.text);
-        e = cut_tail(r, s, f);
+        e = cut_tail(r, s, f, next_base);
     } else if (e == ERR_NONE) {
         /* Preallocation that does not show in the file's size outlives a crash, and the space
          * budget does not know of it. */
@@ -608,6 +664,21 @@ static enum err set_aside(struct recovery *r, int64_t base, const char *reason)
     log_discard_file(r->l, base, ".snapshot");
     note_cut(r, name);
     return disk_rename(r->l->env, from, to, &r->why);
+}
+
+/* The first segment that does not continue the log ends it. */
+static enum err end_before(struct recovery *r, int64_t base, const char *reason)
+{
+    enum err e = ERR_NONE;
+
+    if (!r->ended) {
+        int64_t end = log_active(r->l)->next_offset;
+
+        if (r->tail.is_cache_kept && ends_early(r, end))
+            return found_damaged_tail(r, base, reason);
+        e = salvage_rest(r, end, NULL, base);
+    }
+    return e == ERR_NONE ? set_aside(r, base, reason) : e;
 }
 
 static enum err recover_segment(struct recovery *r, int64_t base, int64_t next_base)
@@ -737,7 +808,7 @@ static enum err recover_segments(struct recovery *r, const struct folder *f)
         }
         r->indexes_synced = i + 2 < f->segment_count && f->segments[i + 2] <= r->recovery_point;
         reason = misfit(r, base);
-        e = reason != NULL ? set_aside(r, base, reason) : recover_segment(r, base, next);
+        e = reason != NULL ? end_before(r, base, reason) : recover_segment(r, base, next);
         /* All but the last one are complete; the seal puts in what their time index lacks. */
         struct segment *s = log_active(r->l);
 
@@ -1153,7 +1224,21 @@ static enum err store_gap_limit(struct recovery *r)
     return e;
 }
 
-void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
+/* If Kafka has had the directory since, published-offsets is about another log. */
+static struct log_tail tail_at_start(const struct log *l)
+{
+    struct log_dir *d = l->dir;
+    const struct published_entry *e =
+        published_find(d->before.v, d->before.count, &l->id.topic_id, l->id.partition);
+
+    if (e == NULL || d->marker == MARKER_KAFKA || d->adopted)
+        return (struct log_tail){.end_offset = 0};
+    return (struct log_tail){
+        .end_offset = e->end_offset, .stamp = e->stamp, .is_cache_kept = kept_page_cache(d)};
+}
+
+void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset,
+                 const struct log_tail *tail)
 {
     struct recovery r = {.l = l,
                          .epoch = INT32_MIN,
@@ -1162,8 +1247,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
     char path[LOG_PATH_MAX];
     struct folder f;
 
-    r.before =
-        published_find(l->dir->before.v, l->dir->before.count, &l->id.topic_id, l->id.partition);
+    r.tail = tail != NULL ? *tail : tail_at_start(l);
     l->recovering = true;
     log_path(l, "", path);
 
@@ -1191,7 +1275,12 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
             errmsg_set(&r.why, "%s: cannot be read", path);
         atomic_store(&l->is_damaged, e == ERR_CORRUPT);
         l->found_offline = true;
-        if (e == ERR_CORRUPT)
+        if (l->has_damaged_tail)
+            log_set_offline(l,
+                            "%s. The node patches the log from the other replicas, or else "
+                            "truncates it and salvages the rest",
+                            r.why.text);
+        else if (e == ERR_CORRUPT)
             log_set_offline(
                 l,
                 "%s. Stop the node, then put the right files back or run `fluxmq repair "

@@ -6,6 +6,7 @@
  *    what lies before it: a gap, an overlap of two segments, a leader epoch that goes back. Zeros
  *    behind it were preallocated; anything else is kept beside the log as BASE.OFFSET.unsynced.cut,
  *    later segments as BASE.log.unsynced.cut, until another replica has them (log_set_in_sync());
+ *  - if that batch is known to have been written whole, it is damage too (S18 in log_tail.h);
  *  - indexes, epochs and producer snapshots are hints: what is sound is used, the rest is made anew
  *    from the batches.
  * A start never fails for one bad file: the log is offline with a reason. What is cut, and under

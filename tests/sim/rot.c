@@ -8,6 +8,7 @@
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/outage.h"
+#include "tests/sim/recovery/disk_scan.h"
 #include "tests/sim/world/disk_sim.h"
 #include "tests/sim/world/volume.h"
 
@@ -15,6 +16,7 @@
 #define BATCHES      9
 #define LENGTH_END   12 /* a batch's length counts from here */
 #define EPOCH_END    16
+#define AT_DELTA     23 /* of the last offset */
 #define HEADER_BYTES 61
 #define WITHIN_NS    SIM_S(120)
 
@@ -24,13 +26,15 @@ struct spot {
     struct inode *file;
     uint64_t position;
     uint8_t original;
+    int64_t next_offset; /* after its batch */
 };
 
 struct rot {
     struct client *client;
     struct run *run;
     int topic, count;
-    uint64_t hash; /* of the log before the damage */
+    uint64_t hash;         /* of the log before the damage */
+    struct disk_scan owed; /* the records after the damage in a sole replica's tail */
     struct spot spots[NODES_MAX];
 };
 
@@ -114,6 +118,11 @@ static struct spot draw_spot(const struct rot *x, int node, const struct inode *
         for (uint64_t size; (size = batch_size(s.file, s.position)) > 0; s.position += size) {
             if (batch-- > 0)
                 continue;
+
+            uint8_t header[HEADER_BYTES];
+
+            inode_read(s.file, s.position, header, sizeof header);
+            s.next_offset = (int64_t)load_be64(header) + load_be32(header + AT_DELTA) + 1;
             s.position += draw_byte(x->client, size);
             inode_read(s.file, s.position, &s.original, 1);
             return s;
@@ -205,15 +214,67 @@ static void restart_cleanly(const struct rot *x)
     }
 }
 
+static bool has_synced_nothing(const struct rot *x)
+{
+    int node = x->spots[0].node;
+    struct image *image = run_image(x->run, node);
+    struct log *l = log_manager_find(machine_node(run_machine(x->run, node))->logs,
+                                     &image_topic(image, STR_LIT(TOPIC))->id, 0);
+    bool is_so = log_durable_end_offset(l) == 0;
+
+    log_unref(l);
+    image_unref(image);
+    return is_so;
+}
+
+static bool is_salvaged(const struct rot *x)
+{
+    struct disk_scan found = {.v = NULL};
+    size_t count = 0;
+
+    if (availability_missing(x->run->availability) != NULL)
+        return false;
+    disk_scan_salvage(&found, run_machine(x->run, x->spots[0].node));
+    for (size_t k = 0; k < x->owed.count; k++) {
+        size_t at = 0;
+
+        while (at < found.count && found.v[at].record != x->owed.v[k].record)
+            at++;
+        count += at < found.count;
+    }
+    free(found.v);
+    return count == x->owed.count;
+}
+
+/* S18 */
+static void damage_sole_tail(struct rot *x)
+{
+    const struct spot *s = &x->spots[0];
+    const struct machine *m = run_machine(x->run, s->node);
+    size_t count = 0;
+
+    faults_take_down_by(x->run->faults, s->node, FAULT_KILL);
+    disk_scan_files(&x->owed, m);
+    for (const struct record_copy *c = x->owed.v; c < x->owed.v + x->owed.count; c++)
+        if (c->directory == find_directory(m)->number && c->offset >= s->next_offset)
+            x->owed.v[count++] = *c;
+    x->owed.count = count;
+    flip_bits(x);
+    (void)oracle_damaged(x->run->oracle, s->node, "/" TOPIC "-0/tail.log");
+    faults_bring_back_alone(x->run->faults, s->node);
+    write_batch(x);
+    await(x, is_salvaged, "salvaged");
+    free(x->owed.v);
+    sim_count(x->run->sim, "damaged tail of a sole replica salvaged");
+    restart_cleanly(x);
+}
+
 static void damage_all_copies(const struct rot *x)
 {
     struct faults *f = x->run->faults;
     int down = client_chance(x->client, 0.6) ? x->count : 0;
     bool kills = client_chance(x->client, 0.5);
 
-    /* After a crash, recovery takes damage above the recovery point for a torn write. */
-    if (down > 0 && kills)
-        restart_cleanly(x);
     for (int k = 0; k < down; k++) {
         if (kills)
             faults_take_down_by(f, x->spots[k].node, FAULT_KILL);
@@ -230,6 +291,21 @@ static void damage_all_copies(const struct rot *x)
     restart_cleanly(x);
 }
 
+void rot_check_torn_writes(struct run *r)
+{
+    const uint32_t disk_faults =
+        1U << FAULT_DISK_FULL | 1U << FAULT_WRITE_EIO | 1U << FAULT_READ_EIO |
+        1U << FAULT_SYNC_EIO | 1U << FAULT_NAME_EIO | 1U << FAULT_BIT_FLIP | 1U << FAULT_DIRECTORY;
+
+    if ((r->plan.faults & disk_faults) != 0 || plan_has_outages(&r->plan, EXTRA_ROT))
+        return;
+    for (int node = 1; node <= r->node_count; node++) {
+        sim_checked(r->sim, "repair");
+        if (machine_damaged_tails(run_machine(r, node)) > 0)
+            sim_violation(r->sim, "repair", "node %d has taken a torn write for damage", node);
+    }
+}
+
 void rot_run(struct client *c)
 {
     struct run *r = c->run;
@@ -240,7 +316,12 @@ void rot_run(struct client *c)
         write_batch(&x);
     draw_spots(&x);
     faults_disturb(r->faults, true);
-    (x.count > 1 ? damage_all_copies : damage_sole_copy)(&x);
+    if (x.count > 1)
+        damage_all_copies(&x);
+    else if (client_chance(c, 0.5) && has_synced_nothing(&x))
+        damage_sole_tail(&x);
+    else
+        damage_sole_copy(&x);
     client_compare_replicas(c, x.topic, 0, sim_now(r->sim) + WITHIN_NS);
     for (int node = 0; node <= r->node_count; node++) {
         client_turn_to(c, node);

@@ -1062,6 +1062,7 @@ static void drive(void *arg)
     client_deinit(&c);
     r->shutting_down = true;
     faults_stop(r->faults);
+    rot_check_torn_writes(r);
     oracle_finish(r->oracle);
     sim_stop(r->sim);
 }

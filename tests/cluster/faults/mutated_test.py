@@ -584,8 +584,20 @@ class Mutated:
                 not re.search(r"\b(at|offset)\D{0,12}\d+", log):
             self.complain("M1", "names no offset in %s:\n%s" % (named[0].path, log[-1500:]))
 
+    def await_damaged_tails(self):
+        """The server salvages such a tail by itself, unless it then finds other damage (S18)."""
+        deadline = time.monotonic() + SETTLE_S
+        for name in set(re.findall(r"(\S+) is offline: .*is no torn write", self.broker.log_since_start())):
+            while not re.search(r" %s (may have lost the end|is offline: (?!.*is no torn write))" % name,
+                                self.broker.log_since_start()):
+                if time.monotonic() > deadline:
+                    self.complain("M3", "%s: stays offline with a damaged tail" % name)
+                    break
+                time.sleep(0.02)
+
     def look(self, rng, done, truth):
         served = {}
+        self.await_damaged_tails()
         with self.broker.connect() as conn:
             survey = Survey(self.broker, conn, self.complain, rng)
             survey.damaged = {d.path for d in done}

@@ -56,7 +56,7 @@ struct machine {
     bool stopped_cleanly; /* with that code */
     uint64_t exit_ns;
     char exit_reason[512];
-    int quorum_shortages;
+    int quorum_shortages, damaged_tails;
     struct fiber *stop_watcher;
 };
 
@@ -78,8 +78,10 @@ static void to_trace(void *ctx, const char *line, size_t size)
     struct machine *m = machine_of_incarnation(ctx);
 
     static const char shortage[] = "metadata changes are refused";
+    static const char damaged_tail[] = "this is no torn write";
 
     m->quorum_shortages += memmem(line, size, shortage, sizeof shortage - 1) != NULL;
+    m->damaged_tails += memmem(line, size, damaged_tail, sizeof damaged_tail - 1) != NULL;
     sim_trace(m->sim, "log %.*s", (int)(size > 0 ? size - 1 : 0), line);
 }
 
@@ -557,6 +559,11 @@ int machine_quorum_shortages(const struct machine *m)
 void machine_set_disk_fault(struct machine *m, const struct disk_fault_options *o)
 {
     disk_set_fault(m->disk, o);
+}
+
+int machine_damaged_tails(const struct machine *m)
+{
+    return m->damaged_tails;
 }
 
 bool machine_flip_bit(struct machine *m, const char *pattern, char what[256])

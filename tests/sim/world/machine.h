@@ -136,6 +136,8 @@ struct disk_fault_options {
 void machine_set_disk_fault(struct machine *m, const struct disk_fault_options *o);
 /* How often its quorum has logged that it refuses metadata changes for lack of space. */
 int machine_quorum_shortages(const struct machine *m);
+/* How many lines of its log have reported a damaged tail (S18). */
+int machine_damaged_tails(const struct machine *m);
 /* Flips a bit in the durable image of a random file that matches, while the node is down. Writes
  * what it hit. */
 bool machine_flip_bit(struct machine *m, const char *pattern, char what[256]);

@@ -51,6 +51,16 @@ static void sync_and_checkpoint(struct log_fixture *f)
     (void)test_env_run(&f->t);
 }
 
+/* The next start does not know where the log had ended. log_tail_test.c has the starts that do. */
+static void lose_power(struct log_fixture *f)
+{
+    char path[1024];
+
+    log_fixture_crash(f);
+    (void)snprintf(path, sizeof path, "%s/" FILE_PUBLISHED, f->dir);
+    assert_int_equal(unlink(path), 0);
+}
+
 static void reopen(struct log_fixture *f)
 {
     log_fixture_crash(f);
@@ -84,7 +94,7 @@ static void torn_tail_is_cut_and_kept(void **state)
 
     uint64_t size = log_active(f->log)->size_bytes;
 
-    log_fixture_crash(f);
+    lose_power(f);
     log_fixture_flip(f, FIRST, size * 4 / 5);
     log_fixture_open(f);
     assert_null(log_offline_reason(f->log));
@@ -179,7 +189,7 @@ static void zeroed_page_ends_the_log(void **state)
     uint8_t zeros[4096] = {0};
 
     fill(f, 800);
-    log_fixture_crash(f);
+    lose_power(f);
 
     int fd = open(log_fixture_path(f, path, FIRST), O_WRONLY);
 
@@ -474,7 +484,7 @@ static void missing_middle_segment_above_ends_the_log(void **state)
     fill_segments(f, 3);
     middle = base_of(f, 1);
     last = base_of(f, 2);
-    log_fixture_crash(f);
+    lose_power(f);
     remove_file(f, middle, ".log");
     log_fixture_open(f);
     assert_null(log_offline_reason(f->log));
@@ -535,7 +545,7 @@ static void overlap_above_ends_the_log(void **state)
 
     fill_segments(f, 2);
     last = base_of(f, 1);
-    log_fixture_crash(f);
+    lose_power(f);
     name_of(last, ".log", from);
     name_of(last - 3, ".log", to);
     copy_file(f, from, to);
@@ -604,7 +614,7 @@ static void epoch_that_goes_back_ends_the_log(void **state)
     while (log_segment_count(f->log) < 2)
         assert_int_equal(log_fixture_append(f, .value_bytes = 200, .leader_epoch = 5), ERR_NONE);
     last = base_of(f, 1);
-    log_fixture_crash(f);
+    lose_power(f);
     name_of(last, ".log", name);
     set_epoch(f, name, 0, 3);
     log_fixture_open(f);
@@ -630,7 +640,7 @@ static void lost_base_offset_ends_the_log(void **state)
     off_t position = (off_t)log_active(f->log)->size_bytes;
 
     assert_int_equal(log_fixture_append(f, .leader_epoch = 2), ERR_NONE);
-    log_fixture_crash(f);
+    lose_power(f);
 
     int fd = open(log_fixture_path(f, path, FIRST), O_WRONLY);
 
@@ -665,7 +675,7 @@ static void deleted_records_may_be_missing(void **state)
 
     uint64_t size = log_active(f->log)->size_bytes;
 
-    log_fixture_crash(f);
+    lose_power(f);
     assert_int_equal(truncate(log_fixture_path(f, path, FIRST), (off_t)(size / 2 + 40)), 0);
     checkpoint(f, "recovery-point-offset-checkpoint", 99);
     log_fixture_open(f);
@@ -832,7 +842,7 @@ static void leap_into_the_next_segment_ends_the_log(void **state)
     int64_t base = s->base_offset, last = s->next_offset - 1;
     uint64_t batch = s->size_bytes / (uint64_t)(s->next_offset - s->base_offset);
 
-    log_fixture_crash(f);
+    lose_power(f);
     name_of(base, ".log", name);
     store_be64(far, (uint64_t)last + 131072);
 
@@ -955,7 +965,7 @@ static void a_mirror_has_no_gap_between_segments(void **state)
     log_link_set(f->log, 0);
     for (int offset = 50; offset < 53; offset++)
         copy_batch(f, offset);
-    log_fixture_crash(f);
+    lose_power(f);
     assert_int_equal(truncate(log_fixture_path(f, path, "00000000000000000051.log"), 0), 0);
     log_fixture_open(f);
     assert_null(log_offline_reason(f->log));
@@ -1052,7 +1062,7 @@ static void snapshot_ahead_of_the_log_is_passed_over(void **state)
                          ERR_NONE);
     last = base_of(f, 1);
     name_of(base_of(f, 2), ".snapshot", name);
-    log_fixture_crash(f);
+    lose_power(f);
     copy_file(f, name, "00000000000000009999.snapshot");
     log_fixture_flip(f, FIRST, (uint64_t)log_fixture_file_size(f, FIRST) / 2);
     log_fixture_open(f);
@@ -1162,7 +1172,7 @@ static void crash_in_recovery_changes_nothing(void **state)
         bases[0] = base_of(f, 1);
         bases[1] = base_of(f, 2);
         half = f->log->segments[0]->size_bytes / 2;
-        log_fixture_crash(f);
+        lose_power(f);
         log_fixture_flip(f, FIRST, half);
 
         calls.left = step;
@@ -1189,7 +1199,7 @@ static void crash_in_recovery_changes_nothing(void **state)
         }
         /* From the beginning: an empty log for the next step. */
         log_manager_delete(f->manager, f->log);
-        log_fixture_crash(f);
+        lose_power(f);
         f->id.topic_id.b[0]++;
         log_fixture_open(f);
         assert_int_equal(log_end_offset(f->log), 0);
@@ -1256,7 +1266,7 @@ static void cut_is_kept_before_it_is_made(void **state)
     struct log_fixture *f = *state;
 
     fill(f, 50);
-    log_fixture_crash(f);
+    lose_power(f);
     calls.size = log_fixture_file_size(f, FIRST);
     calls.cut_synced = 0;
     log_fixture_flip(f, FIRST, calls.size / 2);
@@ -1371,7 +1381,7 @@ static void deleted_segments_come_back(void **state)
     start = base_of(f, 3);
     for (int i = 0; i < 3; i++)
         bases[i] = base_of(f, i);
-    log_fixture_crash(f);
+    lose_power(f);
     for (int i = 0; i < 3; i++)
         remove_file(f, bases[i], ".log");
     log_fixture_open(f);
@@ -1381,7 +1391,7 @@ static void deleted_segments_come_back(void **state)
     assert_int_equal(log_start_offset(f->log), start);
     assert_false(f->log->settled_start >= start);
     assert_int_equal(log_save_checkpoints(f->log), ERR_NONE);
-    log_fixture_crash(f);
+    lose_power(f);
     overwrite(f, FIRST, "torn");
     log_fixture_open(f);
     assert_null(log_offline_reason(f->log));
@@ -1449,7 +1459,7 @@ static void a_deleted_segment_that_stays_leaves_no_hole(void **state)
 
     uint64_t size = log_active(f->log)->size_bytes;
 
-    log_fixture_crash(f);
+    lose_power(f);
     assert_int_equal(truncate(log_fixture_path(f, path, FIRST), (off_t)(size / 2 + 40)), 0);
     checkpoint(f, "recovery-point-offset-checkpoint", 99);
     name_of(0, ".log", stuck);
@@ -1763,7 +1773,7 @@ static void second_cut_takes_another_name(void **state)
     char name[64];
 
     fill(f, 50);
-    log_fixture_crash(f);
+    lose_power(f);
     log_fixture_flip(f, FIRST, log_fixture_file_size(f, FIRST) / 2);
     log_fixture_open(f);
 
@@ -1775,7 +1785,7 @@ static void second_cut_takes_another_name(void **state)
     uint64_t size = log_fixture_file_size(f, name);
 
     fill(f, 3);
-    log_fixture_crash(f);
+    lose_power(f);
     log_fixture_flip(f, FIRST, position + 100);
     log_fixture_open(f);
     assert_int_equal(log_end_offset(f->log), end);
@@ -1799,7 +1809,7 @@ static void what_was_cut_goes_when_in_sync(void **state)
     struct log_fixture *f = *state;
 
     fill(f, 50);
-    log_fixture_crash(f);
+    lose_power(f);
     log_fixture_flip(f, FIRST, log_fixture_file_size(f, FIRST) / 2);
     overwrite(f, "00000000000000000000.7.cut", "by repair");
     log_fixture_open(f);
@@ -1836,7 +1846,7 @@ static void what_was_cut_stays_with_a_single_replica(void **state)
 
     fill(f, 50);
     for (int life = 0; life < 2; life++) {
-        log_fixture_crash(f);
+        lose_power(f);
         log_fixture_flip(f, FIRST, log_fixture_file_size(f, FIRST) * 3 / 4);
         log_fixture_open(f);
         ends[life] = log_end_offset(f->log);

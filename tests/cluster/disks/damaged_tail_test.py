@@ -1,0 +1,100 @@
+"""After a kill, damage in acknowledged records that were not synced is repaired or salvaged (S18)."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.disks.repair_test import PATCHES, TRUNCATIONS, damage
+from tests.cluster.operations.tool import Tool
+from tests.cluster.operations.undo_test import await_well, held
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
+
+VALUES = [b"%04d" % n * 250 for n in range(12)]
+AT_VALUE, AT_LENGTH = 500, 10
+
+
+def write_and_kill(c, keeps_page_cache=True):
+    """Each record is a batch. Returns the records."""
+    c.start()
+    c.create("t", replicas=[list(c.nodes)])
+    c.wait_in_sync()
+    with c.nodes[1].connect() as conn:
+        for value in VALUES:
+            wire.produce(conn, "t", 0, wire.encode_batch([(None, value, ())]))
+    t = Tool(c.nodes[1].binary, c.bootstrap)
+    records = held(t, "t")
+    for i in c.nodes:
+        c.pause(i)
+    for i, node in c.nodes.items():
+        c.kill(i)
+        Path(node.log_dirs[0], "recovery-point-offset-checkpoint").unlink(missing_ok=True)
+        if not keeps_page_cache:
+            Path(node.log_dirs[0], "storage-life").unlink(missing_ok=True)
+    return t, records
+
+
+def assert_salvaged(c, t, records, end, lost=()):
+    c.wait_in_sync()
+    c.wait_serving()
+    patiently(lambda: held(t, "t") == records[:end], pause=0.1, what=f"the log ends at {end}")
+    patiently(lambda: b"salvage export" in t.run("status").stdout, pause=0.1, what="status names the entry")
+    assert t.run("status").returncode == 1
+    exported = t.run("salvage", "export", "t").stdout
+    assert [n for n, value in enumerate(VALUES) if n >= end and value not in exported] == list(lost)
+    t.out("produce", "t", given=b"next\n")
+
+
+@pytest.mark.parametrize("keeps_page_cache", [True, False], ids=["kill", "as-power-failure"])
+def test_copies_with_different_damage_patch_each_other(fluxmq, keeps_page_cache):
+    with Cluster(3, fluxmq=fluxmq) as c:
+        t, records = write_and_kill(c, keeps_page_cache)
+        for i, at in {1: AT_VALUE, 2: AT_LENGTH, 3: 7}.items():
+            damage(c.nodes[i], 0, 3 * i, at)
+        c.start()
+        await_well(t)
+        assert held(t, "t") == records and not t.json("salvage", "list")["entries"]
+        assert [(node.metric(PATCHES), node.metric(TRUNCATIONS)) for node in c.nodes.values()] == [(1, 0)] * 3
+
+
+def test_copies_with_the_same_damage_are_salvaged(fluxmq):
+    with Cluster(3, fluxmq=fluxmq) as c:
+        t, records = write_and_kill(c)
+        for node in c.nodes.values():
+            damage(node, 0, 5, AT_VALUE)
+        c.start()
+        assert_salvaged(c, t, records, 5, lost=[5])
+
+
+def test_without_repairs_the_tails_are_salvaged(fluxmq):
+    with Cluster(3, {"replica.repair.enable": "false"}, fluxmq=fluxmq) as c:
+        t, records = write_and_kill(c)
+        for i, node in c.nodes.items():
+            damage(node, 0, 3 * i, AT_VALUE)
+        c.start()
+        assert_salvaged(c, t, records, 9)
+
+
+def test_a_replica_that_stays_down_holds_up_no_salvage(fluxmq):
+    with Cluster(3, {"unclean.recovery.wait.ms": 1000}, fluxmq=fluxmq) as c:
+        def entries():
+            return json.loads(t.run("salvage", "list", "--json").stdout or "{}").get("entries", [])
+
+        t, _ = write_and_kill(c)
+        for i in (1, 2):
+            damage(c.nodes[i], 0, 5, AT_VALUE)
+        c.start([1, 2])
+        patiently(lambda: c.nodes[1].metric(TRUNCATIONS) == c.nodes[2].metric(TRUNCATIONS) == 1, pause=0.1,
+                  what="both replicas give up")
+        patiently(lambda: [e["start_offset"] for e in entries()] == [5, 5],
+                  pause=0.1, what="both entries")
+
+
+def test_a_single_replica_comes_back_by_itself(fluxmq):
+    with Cluster(1, fluxmq=fluxmq) as c:
+        t, records = write_and_kill(c)
+        damage(c.nodes[1], 0, 4, AT_LENGTH)
+        c.start()
+        assert_salvaged(c, t, records, 4, lost=[4])
