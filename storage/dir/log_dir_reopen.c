@@ -145,8 +145,11 @@ enum err log_manager_reopen(struct log_manager *m, struct log *old, const struct
 
     struct log *l = log_manager_find(m, &old->id.topic_id, old->id.partition);
 
-    if (l != NULL) { /* the start offset may not have been stored yet */
-        (void)!log_advance_start(l, MIN(log_start_offset(old), log_end_offset(l)));
+    if (l != NULL) {
+        /* The start offset may not have been stored yet. But that of a log whose recovery has
+         * failed is only a checkpoint's, which the new log has checked (S13). */
+        if (!old->found_offline)
+            (void)!log_advance_start(l, MIN(log_start_offset(old), log_end_offset(l)));
         if (how->truncates && l != old)
             atomic_store(&l->copy_reason, COPY_REPAIRED);
         log_unref(l);

@@ -318,7 +318,7 @@ void rot_run(struct client *c)
     faults_disturb(r->faults, true);
     if (x.count > 1)
         damage_all_copies(&x);
-    else if (client_chance(c, 0.5) && has_synced_nothing(&x))
+    else if (client_chance(c, 0.7) && has_synced_nothing(&x))
         damage_sole_tail(&x);
     else
         damage_sole_copy(&x);

@@ -289,6 +289,20 @@ static void the_damage_is_remembered_across_starts(UNUSED void **state)
     assert_salvaged_after(f, 14, 15);
 }
 
+static void a_wrong_start_checkpoint_hides_no_record(UNUSED void **state)
+{
+    struct log_fixture *f = killed_log();
+    static const char text[] = "0\n1\norders 0 12\n";
+    struct errmsg why = {""};
+    char path[1024];
+
+    (void)snprintf(path, sizeof path, "%s/log-start-offset-checkpoint", f->dir);
+    assert_int_equal(file_replace(&f->t.env, path, text, sizeof text - 1, &why), ERR_NONE);
+    flip(f, 14, AT_VALUE);
+    start(f);
+    assert_salvaged_after(f, 14, 15);
+}
+
 static enum err scan(struct log_fixture *f, struct log_scan *s)
 {
     struct errmsg why = {""};
@@ -338,6 +352,7 @@ int main(void)
         cmocka_unit_test(a_torn_write_is_truncated_quietly),
         cmocka_unit_test(bytes_after_the_known_end_are_a_torn_write),
         cmocka_unit_test(the_damage_is_remembered_across_starts),
+        cmocka_unit_test(a_wrong_start_checkpoint_hides_no_record),
         cmocka_unit_test(a_patch_moves_the_end),
     };
 
