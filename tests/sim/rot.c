@@ -217,7 +217,11 @@ static void restart_cleanly(const struct rot *x)
 static bool has_synced_nothing(const struct rot *x)
 {
     int node = x->spots[0].node;
-    struct image *image = run_image(x->run, node);
+    struct image *image;
+
+    while ((image = run_image(x->run, node)) == NULL)
+        fiber_sleep(x->run->sim, SIM_MS(1));
+
     struct log *l = log_manager_find(machine_node(run_machine(x->run, node))->logs,
                                      &image_topic(image, STR_LIT(TOPIC))->id, 0);
     bool is_so = log_durable_end_offset(l) == 0;
