@@ -126,8 +126,7 @@ static size_t entries(struct log_fixture *f, struct salvage_entry *out)
     struct salvage_entry all[2];
     size_t count = log_manager_salvage_list(f->manager, "", all, ARRAY_COUNT(all));
 
-    if (count > 0)
-        *out = all[0];
+    *out = count > 0 ? all[0] : (struct salvage_entry){.size_bytes = 0};
     return count;
 }
 
