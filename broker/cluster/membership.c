@@ -8,6 +8,7 @@
 #include "broker/cluster/alter_partition.h"
 #include "broker/cluster/own_proposal.h"
 #include "broker/cluster/removal_offsets.h"
+#include "broker/cluster/kept_reports.h"
 #include "broker/cluster/replica_reports.h"
 #include "broker/config/config_controller.h"
 #include "broker/context/features.h"
@@ -50,6 +51,7 @@ struct membership {
     struct replica_reports reports;
     struct isr_proposer proposer;
     struct removal_offsets *removal_offsets;
+    struct kept_reports kept_reports;
     struct adopt_join adopt;
 };
 
@@ -486,6 +488,7 @@ void membership_tick(struct membership *m)
 {
     replica_reports_tick(&m->reports);
     removal_offsets_tick(m->removal_offsets);
+    kept_reports_tick(&m->kept_reports);
     adopt_join_tick(&m->adopt);
 }
 
@@ -658,6 +661,7 @@ struct membership *membership_new(struct node *n, const struct membership_option
 void membership_free(struct membership *m)
 {
     adopt_join_deinit(&m->adopt);
+    kept_reports_deinit(&m->kept_reports);
     removal_offsets_free(m->removal_offsets);
     free(m);
 }
@@ -669,6 +673,7 @@ void membership_attach(struct membership *m, struct loop *meta_loop)
     replica_reports_attach(&m->reports, meta_loop);
     isr_proposer_attach(&m->proposer, meta_loop);
     m->removal_offsets = removal_offsets_new(m->node);
+    m->kept_reports.node = m->node;
     loop_timer_init(&m->leaving.timer, meta_loop, on_leave_tick);
 }
 

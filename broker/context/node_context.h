@@ -24,6 +24,7 @@ enum node_lane {
     NODE_LANE_REPLICAS = 2,       /* ISR proposals, replicas gone offline; unfencing, behind them */
     NODE_LANE_MARKERS = 4,        /* markers that are written or can be retired */
     NODE_LANE_TIER = 5,           /* uploads, retention and folders of tiered storage */
+    NODE_LANE_KEPT = 6,           /* the offsets of the deleted partitions that this node has led */
     NODE_LANE_HEALING = 7,        /* the moves that this node starts as the controller */
     NODE_LANE_REMOVAL = 8,        /* removal offsets of compacted partitions */
     NODE_LANE_EXPORT = 9,         /* creation of offsets.export.topic */

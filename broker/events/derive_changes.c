@@ -8,6 +8,7 @@
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_acl.h"
+#include "raft-meta/fsm/fsm_kept.h"
 #include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/kept_table.h"
@@ -48,6 +49,72 @@ static void derive_topic(struct derivation *d, const struct topic_change *t)
         sentence_add(&s, "grew from %d to %d partitions", t->before->partition_count, count);
     }
     derive_emit(d, e, &s);
+}
+
+/* ---- deleted topics that a limit erases (KP7) ---- */
+
+static void derive_erasure(struct derivation *d, struct str name, const struct uuid *topic_id,
+                           int32_t partition_count, enum kept_contents contents)
+{
+    struct sentence s = {0};
+    char id[UUID_TEXT_SIZE];
+
+    uuid_format(topic_id, id);
+    sentence_add(&s,
+                 "the deleted topic %.*s with id %s cannot be restored, because the cluster has "
+                 "reached its limit of kept topics; %s",
+                 STR_ARG(name), id,
+                 contents == KEPT_HAS_RECORDS ? "its records are erased"
+                 : contents == KEPT_EMPTIED
+                     ? "it was empty, but any kept records of earlier deletions are erased"
+                     : "it may have had records");
+    derive_emit(d, event_of_topic(EVENT_DELETED_TOPIC_ERASED, name, partition_count), &s);
+}
+
+/* One command can report a topic's contents and erase it, so the earlier image lacks them. */
+static enum kept_contents contents_with_report(const struct derivation *d,
+                                               const struct kept_topic *t)
+{
+    return d->command->body_case == META_COMMAND__BODY_MEASURE_KEPT
+               ? fsm_kept_contents_after(t, d->command->measure_kept)
+               : t->contents;
+}
+
+static void derive_erasures(struct derivation *d)
+{
+    const struct kept_table *before = image_kept(d->before), *after = image_kept(d->after);
+
+    for (const struct kept_topic *t = kept_table_topic_next(before, NULL); t != NULL;
+         t = kept_table_topic_next(before, &t->id)) {
+        if (kept_table_topic(after, &t->id) != NULL ||
+            image_topic_by_id(d->after, &t->restored_as) != NULL)
+            continue;
+
+        enum kept_contents contents = contents_with_report(d, t);
+
+        if (contents != KEPT_NEVER_WRITTEN)
+            derive_erasure(d, t->name, &t->id, t->partition_count, contents);
+    }
+}
+
+/* A limit may also keep a topic from being kept at all. */
+static void derive_erasures_of_deletion(struct derivation *d)
+{
+    int32_t expected_count = pmap_count(&image_kept(d->before)->topics);
+
+    for (int32_t i = 0; i < d->delta->topic_count; i++) {
+        const struct topic_image *t = d->delta->topics[i].before;
+
+        if (t == NULL || d->delta->topics[i].after != NULL)
+            continue;
+        if (kept_table_topic(image_kept(d->after), &t->id) != NULL)
+            expected_count++;
+        else if (t->partition_count > KEPT_PARTITIONS_MAX ||
+                 fsm_kept_obstacle(d->before, t) == NULL)
+            derive_erasure(d, t->name, &t->id, t->partition_count, KEPT_CONTENTS_UNKNOWN);
+    }
+    if (pmap_count(&image_kept(d->after)->topics) < expected_count)
+        derive_erasures(d);
 }
 
 /* ---- configs ---- */
@@ -222,7 +289,12 @@ void derive_changes(struct derivation *d)
         derive_topic(d, &d->delta->topics[i]);
     for (int32_t i = 0; i < d->delta->config_count; i++)
         derive_config(d, &d->delta->configs[i]);
-    if (c->body_case == META_COMMAND__BODY_CREATE_ACLS) {
+    if (c->body_case == META_COMMAND__BODY_DELETE_TOPICS) {
+        if (c->delete_topics->keep_ms > 0 && !c->delete_topics->purges)
+            derive_erasures_of_deletion(d);
+    } else if (c->body_case == META_COMMAND__BODY_MEASURE_KEPT) {
+        derive_erasures(d);
+    } else if (c->body_case == META_COMMAND__BODY_CREATE_ACLS) {
         for (size_t i = 0; i < c->create_acls->n_acls; i++)
             derive_acl(d, c->create_acls->acls[i]);
     } else if (c->body_case == META_COMMAND__BODY_DELETE_ACLS) {

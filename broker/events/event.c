@@ -6,6 +6,7 @@ static const struct {
 } kinds[EVENT_KIND_COUNT] = {
     [EVENT_TOPIC_CREATED] = {"topic_created", false},
     [EVENT_TOPIC_DELETED] = {"topic_deleted", false},
+    [EVENT_DELETED_TOPIC_ERASED] = {"deleted_topic_erased", true},
     [EVENT_PARTITIONS_ADDED] = {"partitions_added", false},
     [EVENT_RECORDS_DELETED] = {"records_deleted", false},
     [EVENT_CONFIG_CHANGED] = {"config_changed", false},

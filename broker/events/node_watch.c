@@ -265,10 +265,10 @@ static void record_eviction(struct node_watch *w, const struct salvage_eviction 
         if (x->entry_count > 1)
             text_add(&t, ", and %d more of that topic", x->entry_count - 1);
     }
-    recorder_observe(w->node->recorder, e,
-                     "node %d evicted %s (%" PRIu64 " bytes), because clients' writes needed the "
-                     "disk space",
-                     w->id, t.ptr, x->bytes);
+    recorder_observe(w->node->recorder, e, "node %d evicted %s (%" PRIu64 " bytes), because %s",
+                     w->id, t.ptr, x->bytes,
+                     x->is_for_limit ? "it has too many entries of deleted records"
+                                     : "clients' writes needed the disk space");
     text_deinit(&t);
 }
 

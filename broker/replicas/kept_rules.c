@@ -80,8 +80,8 @@ void kept_rules_follow_retention(struct node *n, const struct image *before,
     }
 }
 
-int64_t kept_rules_high_watermark(struct node *n, const struct image *i,
-                                  const struct uuid *topic_id, int32_t partition)
+int64_t kept_rules_prepare_entry(struct node *n, const struct image *i, const struct uuid *topic_id,
+                                 int32_t partition)
 {
     if (kept_table_topic(image_kept(i), topic_id) == NULL)
         return -1;
@@ -91,6 +91,8 @@ int64_t kept_rules_high_watermark(struct node *n, const struct image *i,
 
     if (r != NULL)
         replica_look(r, &v);
+    if (r != NULL && v.role == PARTITION_LEADER)
+        log_note_last_leader(replica_log(r));
     replica_unref(r);
     return MAX(v.high_watermark, INT64_C(0));
 }

@@ -22,10 +22,10 @@ struct keep_order kept_rules_order(const struct config *c, const struct image *i
  * before they get the new configs. `before` may be NULL. */
 void kept_rules_follow_retention(struct node *n, const struct image *before,
                                  const struct image *after, const struct topic_image *t);
-/* The high watermark with which this node keeps its replica of a deleted topic. -1: it keeps none.
- */
-int64_t kept_rules_high_watermark(struct node *n, const struct image *i,
-                                  const struct uuid *topic_id, int32_t partition);
+/* Call this before a replica is removed. Returns the high watermark with which this node keeps it,
+ * or -1 if its topic is not kept. */
+int64_t kept_rules_prepare_entry(struct node *n, const struct image *i, const struct uuid *topic_id,
+                                 int32_t partition);
 
 /* False if the partition was not restored, or no entry counts for it any more. */
 bool kept_rules_origin(const struct image *i, const struct topic_image *t, int32_t partition,

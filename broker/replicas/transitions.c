@@ -237,7 +237,7 @@ static void drop_partition(struct node *n, const struct transition *x, const str
 {
     struct log *l = log_manager_find(n->logs, topic_id, partition);
     bool is_kept = l != NULL && may_be_last_copy(n, l, old, new);
-    int64_t kept_high_watermark = kept_rules_high_watermark(n, x->after, topic_id, partition);
+    int64_t kept_high_watermark = kept_rules_prepare_entry(n, x->after, topic_id, partition);
 
     replica_manager_remove(n->replicas, topic_id, partition);
     if (l != NULL) {

@@ -209,7 +209,8 @@
     X(653, "n=3,w=1,f=200004,s=3000,q=4001", "a group goes back although all logs are whole")      \
     X(490, "n=1,w=20015,f=7,s=8000,e=40000", "a move between directories omits its last pass")     \
     X(491, "n=1,w=5,f=7,s=5000,e=40000", "a moved replica stays assigned to its source")           \
-    X(492, "n=3,w=5,f=7,s=5000,e=40000", "the copy of a failed directory wins at a start")
+    X(492, "n=3,w=5,f=7,s=5000,e=40000", "the copy of a failed directory wins at a start")         \
+    X(620, "n=1,w=1,f=1,s=10000,e=10000", "a deleted partition is reported as empty")
 
 #ifdef FLUXMQ_MUTANTS
 /* 0: none. Set once, before the first thread; the one mutable datum that all nodes of a process

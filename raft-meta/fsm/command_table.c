@@ -296,6 +296,7 @@ static const struct command_kind kinds[] = {
         COMMAND_PLACED | COMMAND_LINK_MAY_SEND | COMMAND_GROWS_IMAGE, create_topics_level),
     ROW(DELETE_TOPICS, "DeleteTopics", FIRST_LEVEL, COMMAND_MAKES_ROOM, delete_topics_level),
     ROW(FORGET_KEPT, "ForgetKept", KEPT_TOPICS_LEVEL, COMMAND_MAKES_ROOM, NULL),
+    ROW(MEASURE_KEPT, "MeasureKept", KEPT_SIZES_LEVEL, 0, NULL),
     ROW(CREATE_PARTITIONS, "CreatePartitions", FIRST_LEVEL,
         COMMAND_PLACED | COMMAND_LINK_MAY_SEND | COMMAND_GROWS_IMAGE, NULL),
     ROW(SET_CONFIGS, "SetConfigs", FIRST_LEVEL, COMMAND_LINK_MAY_SEND, set_configs_level),

@@ -45,6 +45,8 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
         return fsm_delete_topics(s, c->delete_topics);
     case META_COMMAND__BODY_FORGET_KEPT:
         return fsm_forget_kept(s, c->forget_kept);
+    case META_COMMAND__BODY_MEASURE_KEPT:
+        return fsm_measure_kept(s, c->measure_kept);
     case META_COMMAND__BODY_CREATE_PARTITIONS:
         return fsm_create_partitions(s, c->create_partitions);
     case META_COMMAND__BODY_SET_CONFIGS:

@@ -5,6 +5,7 @@
 
 #include "protocol/base/export_topic_id.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_purge_floor.h"
@@ -15,8 +16,15 @@
 #include "raft-meta/image/txn_table.h"
 
 #define KEEP_MS_MAX (INT64_MAX / 4)
+/* A report adds at most so much to the state of a partition. */
+#define MEASURE_BYTES_MAX 24
 #define BORROWED_TEXT                                                                              \
     "The restored topic '%.*s' reads these records in the bucket. Delete it first."
+
+static bool measures_topics(const struct image *i)
+{
+    return image_feature(i, "fluxmq.version") >= KEPT_SIZES_LEVEL;
+}
 
 /* NULL if the topic is not tiered, or only borrows its folder. */
 static const struct uuid *own_folder(const struct image *i, const struct uuid *topic_id)
@@ -62,6 +70,12 @@ static MetaKeptState__Partition *partition_state(const struct image *i, const st
     m->leader_epoch = p->leader_epoch;
     m->lacks_markers = lacks_markers(i, &(struct topic_partition){t->id, partition});
     m->writable_epoch = fsm_kept_writable_epoch(i, &t->id, partition);
+    if (measures_topics(i)) {
+        m->n_adding = (size_t)p->adding_count;
+        m->adding = copy_ids(p->adding, p->adding_count, NULL, 0);
+        m->n_removing = (size_t)p->removing_count;
+        m->removing = copy_ids(p->removing, p->removing_count, NULL, 0);
+    }
     if (own_folder(i, &t->id) != NULL) {
         struct tier_partition tier = tier_table_partition(image_tiers(i), &t->id, partition);
 
@@ -124,6 +138,16 @@ static void add_shares(const struct image *i, const struct topic_image *t, MetaK
     }
 }
 
+/* Frees the state. The caller frees the bytes. */
+static uint8_t *pack_and_free(MetaKeptState *m, size_t *size)
+{
+    uint8_t *bytes = xmalloc(meta_kept_state__get_packed_size(m) + 1);
+
+    *size = meta_kept_state__pack(m, bytes);
+    meta_kept_state__free_unpacked(m, NULL);
+    return bytes;
+}
+
 /* The caller frees the bytes. */
 static uint8_t *pack_state(const struct image *i, const struct topic_image *t, size_t *size)
 {
@@ -139,12 +163,7 @@ static uint8_t *pack_state(const struct image *i, const struct topic_image *t, s
         m->partitions[m->n_partitions++] = partition_state(i, t, p);
     if (folder != NULL)
         proto_set_bytes(&m->folder, folder->b, sizeof folder->b);
-
-    uint8_t *bytes = xmalloc(meta_kept_state__get_packed_size(m) + 1);
-
-    *size = meta_kept_state__pack(m, bytes);
-    meta_kept_state__free_unpacked(m, NULL);
-    return bytes;
+    return pack_and_free(m, size);
 }
 
 static bool are_valid_shares(const MetaKeptState__Shares *m, int32_t partition_count)
@@ -168,7 +187,8 @@ MetaKeptState *kept_state_unpack(const struct kept_topic *t)
     for (size_t k = 0; is_valid && k < m->n_shares; k++)
         is_valid = are_valid_shares(m->shares[k], t->partition_count);
     for (size_t k = 0; is_valid && k < m->n_partitions; k++)
-        is_valid = m->partitions[k]->writable_epoch >= 0 &&
+        is_valid = m->partitions[k]->writable_epoch >= 0 && m->partitions[k]->start_offset >= 0 &&
+                   m->partitions[k]->end_offset >= m->partitions[k]->start_offset &&
                    (m->partitions[k]->tier != NULL) == (m->folder.len > 0);
     if (!is_valid && m != NULL)
         meta_kept_state__free_unpacked(m, NULL);
@@ -187,17 +207,51 @@ static int compare_keys(const void *left, const void *right)
     return (*a > *b) - (*a < *b);
 }
 
+/* KP4: a replica outside the ELR may have missed a DeleteRecords. */
+int32_t kept_state_former_leader(const MetaKeptState__Partition *was)
+{
+    return was->leader < 0 && was->n_complete > 0 ? was->complete[was->n_complete - 1]
+                                                  : was->leader;
+}
+
+static enum kept_contents contents_of(const MetaKeptState__Partition *was)
+{
+    int64_t tiered_start = was->tier != NULL ? was->tier->start_offset : 0;
+    int64_t tiered_end = was->tier != NULL ? was->tier->end_offset : 0;
+
+    if (tiered_end > tiered_start || was->end_offset > MAX(was->start_offset, tiered_start))
+        return KEPT_HAS_RECORDS;
+    if (!was->is_measured)
+        return KEPT_CONTENTS_UNKNOWN;
+    return was->end_offset > 0 || tiered_end > 0 ? KEPT_EMPTIED : KEPT_NEVER_WRITTEN;
+}
+
+static enum kept_contents contents_of_topic(const MetaKeptState *state)
+{
+    enum kept_contents contents = KEPT_NEVER_WRITTEN;
+
+    for (size_t p = 0; p < state->n_partitions; p++)
+        contents = MAX(contents, contents_of(state->partitions[p]));
+    return contents;
+}
+
 void fsm_kept_put_topic(struct image *i, struct kept_topic t)
 {
     MetaKeptState *state = kept_state_unpack(&t);
     uint64_t *keys = xcalloc((size_t)t.state.len + 1, sizeof *keys); /* a node takes a byte */
+    int32_t *reporters = xcalloc((size_t)t.partition_count, sizeof *reporters);
 
     CHECK(state != NULL);
     t.complete = keys;
     t.complete_count = 0;
+    t.contents = contents_of_topic(state);
+    t.reporters = reporters;
+    t.awaited_count = 0;
     for (size_t p = 0; p < state->n_partitions; p++) {
         const MetaKeptState__Partition *was = state->partitions[p];
 
+        reporters[p] = was->is_measured ? -1 : kept_state_former_leader(was);
+        t.awaited_count += reporters[p] >= 0;
         if (was->n_replicas == 1)
             keys[t.complete_count++] = replica_key(p, was->replicas[0]);
         for (size_t k = 0; was->n_replicas > 1 && k < was->n_complete; k++)
@@ -205,6 +259,7 @@ void fsm_kept_put_topic(struct image *i, struct kept_topic t)
     }
     qsort(keys, t.complete_count, sizeof *keys, compare_keys);
     kept_table_put_topic(image_edit_kept(i), &t);
+    free(reporters);
     free(keys);
     meta_kept_state__free_unpacked(state, NULL);
 }
@@ -246,7 +301,7 @@ static const struct kept_topic *first_to_go(const struct image *i, int64_t time_
     return NULL;
 }
 
-/* KP2 */
+/* KP2 below level 21. */
 static bool make_room(struct image *i, const struct kept_topic *added)
 {
     struct kept_table *table = image_edit_kept(i);
@@ -263,6 +318,45 @@ static bool make_room(struct image *i, const struct kept_topic *added)
     return true;
 }
 
+static bool exceeds_limits(const struct kept_table *t, enum kept_contents contents)
+{
+    const struct kept_sum *unknown = &t->unknown;
+
+    if (contents == KEPT_CONTENTS_UNKNOWN)
+        return unknown->topic_count > KEPT_UNKNOWN_TOPICS_MAX ||
+               unknown->partition_count > KEPT_UNKNOWN_PARTITIONS_MAX ||
+               unknown->bytes > KEPT_UNKNOWN_BYTES_MAX;
+    return pmap_count(&t->topics) - unknown->topic_count > KEPT_TOPICS_MAX ||
+           t->partition_count - unknown->partition_count > KEPT_PARTITIONS_MAX ||
+           t->kept_bytes - unknown->bytes > KEPT_BYTES_MAX;
+}
+
+/* The records of a restored topic are in the new topic, so the old one counts as emptied. */
+static enum kept_contents contents_left(const struct image *i, const struct kept_topic *t)
+{
+    return t->contents == KEPT_HAS_RECORDS && image_topic_by_id(i, &t->restored_as) != NULL
+               ? KEPT_EMPTIED
+               : t->contents;
+}
+
+/* KP7. Among equal topics, those that expire first are forgotten. */
+void fsm_kept_apply_limits(struct image *i)
+{
+    for (enum kept_contents c = KEPT_NEVER_WRITTEN; measures_topics(i) && c <= KEPT_HAS_RECORDS;
+         c++) {
+        const struct kept_topic *t;
+        int32_t rank = 0;
+
+        while (exceeds_limits(image_kept(i), c) &&
+               (t = kept_table_topic_by_expiry(image_kept(i), rank)) != NULL) {
+            if (contents_left(i, t) == c && !is_being_restored(i, t))
+                forget(image_edit_kept(i), t->id);
+            else
+                rank++;
+        }
+    }
+}
+
 MetaCommand *fsm_kept_expiry(const struct image *i, int64_t now_ms)
 {
     if (first_to_go(i, now_ms) == NULL)
@@ -275,6 +369,85 @@ MetaCommand *fsm_kept_expiry(const struct image *i, int64_t now_ms)
     c->forget_kept = xmalloc(sizeof *c->forget_kept);
     meta_forget_kept__init(c->forget_kept);
     return c;
+}
+
+/* ---- measuring (KP7) ---- */
+
+/* A node with several disks may have an outdated copy too, so the highest end counts. */
+static bool measure_partition(MetaKeptState *state, int32_t node, const MetaMeasureKept__Item *item)
+{
+    if (item->partition < 0 || (size_t)item->partition >= state->n_partitions ||
+        item->start_offset < 0 || item->end_offset < item->start_offset)
+        return false;
+
+    MetaKeptState__Partition *was = state->partitions[item->partition];
+
+    if (node != kept_state_former_leader(was) ||
+        (was->is_measured && item->end_offset <= was->end_offset))
+        return false;
+    was->is_measured = true;
+    was->start_offset = item->start_offset;
+    was->end_offset = item->end_offset;
+    return true;
+}
+
+/* The items are those of one topic. */
+static void measure_topic(struct image *i, int32_t node, MetaMeasureKept__Item *const *items,
+                          size_t count)
+{
+    struct uuid id;
+    const struct kept_topic *kept =
+        proto_uuid(&items[0]->topic_id, &id) ? kept_table_topic(image_kept(i), &id) : NULL;
+
+    if (kept == NULL)
+        return;
+
+    struct kept_topic measured = *kept;
+    MetaKeptState *state = kept_state_unpack(kept);
+    bool has_changed = false;
+    size_t size;
+
+    CHECK(state != NULL); /* a snapshot is checked when it is read */
+    for (size_t k = 0; k < count; k++)
+        has_changed = measure_partition(state, node, items[k]) || has_changed;
+
+    uint8_t *bytes = pack_and_free(state, &size);
+
+    measured.state = (struct bytes){bytes, to_int32_checked((int64_t)size)};
+    if (has_changed)
+        fsm_kept_put_topic(i, measured);
+    free(bytes);
+}
+
+enum kept_contents fsm_kept_contents_after(const struct kept_topic *t, const MetaMeasureKept *c)
+{
+    MetaKeptState *state = kept_state_unpack(t);
+    struct uuid id;
+
+    CHECK(state != NULL); /* a snapshot is checked when it is read */
+    for (size_t k = 0; t->awaited_count > 0 && k < c->n_items; k++) {
+        if (proto_uuid(&c->items[k]->topic_id, &id) && uuid_eq(&id, &t->id))
+            (void)measure_partition(state, c->node, c->items[k]);
+    }
+
+    enum kept_contents contents = contents_of_topic(state);
+
+    meta_kept_state__free_unpacked(state, NULL);
+    return contents;
+}
+
+MetaOutcome *fsm_measure_kept(struct fsm_step *s, const MetaMeasureKept *c)
+{
+    if (c->node < 0)
+        return outcome_new(ERR_INVALID_REQUEST, "The command is malformed.");
+    for (size_t first = 0, end = 0; first < c->n_items; first = end) {
+        while (end < c->n_items && str_eq(proto_bytes_view(&c->items[end]->topic_id),
+                                          proto_bytes_view(&c->items[first]->topic_id)))
+            end++;
+        measure_topic(s->after, c->node, c->items + first, end - first);
+    }
+    fsm_kept_apply_limits(s->after);
+    return outcome_new(ERR_NONE, NULL);
 }
 
 /* ---- purging (KP4) ---- */
@@ -481,6 +654,15 @@ bool fsm_kept_admits_deletion(const struct fsm_step *s, const struct topic_image
     return str_is_null(borrower);
 }
 
+/* A topic that exceeds a limit by itself must not push the others out. */
+static bool admit(struct image *i, const struct kept_topic *t)
+{
+    return measures_topics(i)
+               ? usage_of_kept_topic(t) + (int64_t)MEASURE_BYTES_MAX * t->partition_count <=
+                     KEPT_BYTES_MAX
+               : make_room(i, t);
+}
+
 /* A purged topic is kept too, but only until it has been deleted and its folder is retired. */
 void fsm_kept_on_topic_deletion(struct fsm_step *s, const struct topic_image *t,
                                 const MetaDeleteTopics *c)
@@ -501,7 +683,7 @@ void fsm_kept_on_topic_deletion(struct fsm_step *s, const struct topic_image *t,
                                             MIN(MAX(c->keep_ms, INT64_C(0)), KEEP_MS_MAX),
                               .state = {state, to_int32_checked((int64_t)size)}};
 
-    if (c->purges || make_room(s->after, &kept))
+    if (c->purges || admit(s->after, &kept))
         fsm_kept_put_topic(s->after, kept);
     free(state);
 }

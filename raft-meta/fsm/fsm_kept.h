@@ -21,6 +21,12 @@ void fsm_kept_on_topic_deletion(struct fsm_step *s, const struct topic_image *t,
                                 const MetaDeleteTopics *c);
 void fsm_kept_after_topic_deletion(struct fsm_step *s, const struct uuid *id,
                                    const MetaDeleteTopics *c);
+/* KP2 and KP7: forgets the topics that are beyond the limits. DeleteTopics calls it once, at its
+ * end. Below level 21 it does nothing, because each deletion has made its own space. */
+void fsm_kept_apply_limits(struct image *i);
+MetaOutcome *fsm_measure_kept(struct fsm_step *s, const MetaMeasureKept *c);
+/* What the topic is known to have had, once the command has been applied. */
+enum kept_contents fsm_kept_contents_after(const struct kept_topic *t, const MetaMeasureKept *c);
 MetaOutcome *fsm_forget_kept(struct fsm_step *s, const MetaForgetKept *c);
 /* KP4: whether the node's replica of this deleted topic may still have purged records, because it
  * was not in sync at the deletion. Such a replica is never restored. */
@@ -30,6 +36,8 @@ bool fsm_kept_missed_purge(const struct image *i, const struct uuid *id, int32_t
 /* The command that forgets what has expired at this cluster time, or NULL. The caller frees it. */
 MetaCommand *fsm_kept_expiry(const struct image *i, int64_t now_ms);
 
+/* The last leader of a deleted partition, or -1 if no replica is known to have all its records. */
+int32_t kept_state_former_leader(const MetaKeptState__Partition *was);
 /* Its state must be valid. */
 void fsm_kept_put_topic(struct image *i, struct kept_topic t);
 /* Returns NULL if the state is not valid, which only a damaged snapshot can cause. Free it with

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_kept.h"
 #include "raft-meta/fsm/fsm_purge_floor.h"
@@ -87,6 +88,11 @@ bool fsm_origin_admits_topic(const struct fsm_step *s, const MetaCreateTopics__T
     return refusal == NULL;
 }
 
+bool fsm_origin_ignores_cordons(const struct fsm_step *s, const MetaCreateTopics__Topic *t)
+{
+    return t->origin != NULL && image_feature(s->after, "fluxmq.version") >= KEPT_SIZES_LEVEL;
+}
+
 /* ---- partitions ---- */
 
 /* Of equal logs, the last member is elected. The former leader has the best high watermark, from
@@ -116,13 +122,6 @@ static void await_logs(struct fsm_step *s, const struct uuid *id, int32_t partit
     image_put_partition(s->after, id, partition, &p);
 }
 
-/* KP4: a replica outside the ELR may have missed a DeleteRecords. */
-static int32_t former_leader_of(const MetaKeptState__Partition *was)
-{
-    return was->leader < 0 && was->n_complete > 0 ? was->complete[was->n_complete - 1]
-                                                  : was->leader;
-}
-
 /* `was` is NULL unless the source is a deleted topic. */
 static struct origin_partition begin_partition(struct fsm_step *s, const struct topic_origin *o,
                                                const MetaOrigin *m, int32_t p,
@@ -141,7 +140,7 @@ static struct origin_partition begin_partition(struct fsm_step *s, const struct 
         out.start_offset = was->tier->start_offset;
         out.end_offset = out.end_offset < 0 ? -1 : MAX(out.end_offset, out.start_offset);
     }
-    await_logs(s, &o->id, p, out.first_epoch, was != NULL ? former_leader_of(was) : -1);
+    await_logs(s, &o->id, p, out.first_epoch, was != NULL ? kept_state_former_leader(was) : -1);
     return out;
 }
 

@@ -13,6 +13,8 @@
 /* Returns false, and fills `item`, if the topic's `origin` is refused. */
 bool fsm_origin_admits_topic(const struct fsm_step *s, const MetaCreateTopics__Topic *t,
                              MetaItemOutcome *item);
+/* A drain cordons a broker but leaves its entries, which may be the last copies of the topic. */
+bool fsm_origin_ignores_cordons(const struct fsm_step *s, const MetaCreateTopics__Topic *t);
 /* The admitted topic is in the image, with its partitions. */
 void fsm_origin_on_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
                          const struct uuid *id);

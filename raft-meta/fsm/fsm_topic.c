@@ -229,7 +229,8 @@ static bool check_manual(struct fsm_step *s, const MetaCreateTopics__Topic *t,
             goto fail;
         }
         if (assignment_is_bad(s, m->replicas, m->n_replicas, factor, &why) ||
-            assignment_adds_cordoned(s, NULL, m->replicas, m->n_replicas, &why)) {
+            (!fsm_origin_ignores_cordons(s, t) &&
+             assignment_adds_cordoned(s, NULL, m->replicas, m->n_replicas, &why))) {
             item_set(item, ERR_INVALID_REPLICA_ASSIGNMENT, "%s", why.text);
             goto fail;
         }
@@ -487,6 +488,7 @@ MetaOutcome *fsm_delete_topics(struct fsm_step *s, const MetaDeleteTopics *c)
     outcome_set_items(o, c->n_topics);
     for (size_t i = 0; i < c->n_topics; i++)
         delete_topic(s, c, c->topics[i], o->items[i]);
+    fsm_kept_apply_limits(s->after);
     return o;
 }
 

@@ -189,22 +189,37 @@ void kept_table_drop(struct kept_table *t)
     deleted_topics_drop(&t->purged);
 }
 
+/* `sign` is 1 for a topic that is added, and -1 for one that is removed. */
+static void count_topic(struct kept_table *t, const struct kept_topic *topic, int64_t sign)
+{
+    t->partition_count += sign * topic->partition_count;
+    t->kept_bytes += sign * usage_of_kept_topic(topic);
+    t->awaited_count += sign * topic->awaited_count;
+    if (topic->contents != KEPT_CONTENTS_UNKNOWN)
+        return;
+    t->unknown.topic_count += sign;
+    t->unknown.partition_count += sign * topic->partition_count;
+    t->unknown.bytes += sign * usage_of_kept_topic(topic);
+}
+
 void kept_table_put_topic(struct kept_table *t, const struct kept_topic *topic)
 {
     size_t size = topic->complete_count * sizeof *topic->complete;
-    struct item *n = item_new(size + (size_t)topic->name.len + (size_t)topic->state.len);
+    size_t reporters_size = (size_t)topic->partition_count * sizeof *topic->reporters;
+    struct item *n =
+        item_new(size + reporters_size + (size_t)topic->name.len + (size_t)topic->state.len);
     struct item *index = item_new(0);
     uint8_t *at = (uint8_t *)n->rest;
 
     n->topic = *topic;
     n->topic.complete = copy_to(&at, topic->complete, size);
+    n->topic.reporters = copy_to(&at, topic->reporters, reporters_size);
     n->topic.name.ptr = copy_to(&at, topic->name.ptr, (size_t)topic->name.len);
     n->topic.state.ptr = copy_to(&at, topic->state.ptr, (size_t)topic->state.len);
     n->item.key = id_key(&n->topic.id);
     index->item.key = expiry_key(topic, index->expiry_key);
     kept_table_remove_topic(t, topic->id); /* `topic` may point into what this frees */
-    t->partition_count += n->topic.partition_count;
-    t->kept_bytes += usage_of_kept_topic(&n->topic);
+    count_topic(t, &n->topic, 1);
     pmap_put(&t->topics, &n->item);
     pmap_put(&t->by_expiry, &index->item);
 }
@@ -216,8 +231,7 @@ void kept_table_remove_topic(struct kept_table *t, struct uuid id)
 
     if (topic == NULL)
         return;
-    t->partition_count -= topic->partition_count;
-    t->kept_bytes -= usage_of_kept_topic(topic);
+    count_topic(t, topic, -1);
     (void)pmap_remove(&t->by_expiry, expiry_key(topic, key));
     (void)pmap_remove(&t->topics, id_key(&id));
 }

@@ -1,7 +1,7 @@
 /* raft-meta/image/kept_table.h -- what the image needs to undo a deletion.
  *
  * The records themselves are salvage entries on the brokers. docs/internals/salvage.md has the
- * invariants KP1 to KP5, and proto/meta_kept.proto the commands.
+ * invariants KP1 to KP8, and proto/meta_kept.proto the commands.
  *
  * Thread:    as the image. Lookups neither allocate nor lock.
  * Ownership: what is looked up is borrowed from the table.
@@ -15,10 +15,27 @@
 
 #define KEPT_RETENTION_KEY "log.deleted.retention.ms"
 
-/* KP2: beyond any of these, the topics that expire first are forgotten. */
+/* KP2: beyond any of these, topics are forgotten, in the order of KP7. */
 #define KEPT_TOPICS_MAX     2000
 #define KEPT_PARTITIONS_MAX 10000
 #define KEPT_BYTES_MAX      (INT64_C(16) << 20)
+/* KP7: from level 21 on, the topics whose contents are not known have limits of their own. Every
+ * topic is among them until its brokers report, so they must hold several large requests. */
+#define KEPT_UNKNOWN_TOPICS_MAX     20000
+#define KEPT_UNKNOWN_PARTITIONS_MAX 100000
+#define KEPT_UNKNOWN_BYTES_MAX      (INT64_C(64) << 20)
+
+/* What a topic had at its deletion. Of a topic's partitions, the one that is last here decides. */
+enum kept_contents {
+    KEPT_NEVER_WRITTEN,
+    KEPT_EMPTIED, /* it had no record left, but the brokers may keep its deleted records */
+    KEPT_CONTENTS_UNKNOWN,
+    KEPT_HAS_RECORDS,
+};
+
+struct kept_sum {
+    int64_t topic_count, partition_count, bytes;
+};
 
 /* A deleted topic whose replicas the brokers keep. */
 struct kept_topic {
@@ -28,9 +45,12 @@ struct kept_topic {
     int64_t deleted_ms, expires_ms; /* cluster time */
     struct uuid restored_as;        /* zero: it has not been restored */
     struct bytes state;             /* a packed MetaKeptState */
-    /* An index of the state's complete replicas, which fsm_kept_put_topic() makes. */
+    /* fsm_kept_put_topic() derives the rest from the state. */
     size_t complete_count;
-    const uint64_t *complete;
+    const uint64_t *complete; /* an index of the complete replicas */
+    enum kept_contents contents;
+    const int32_t *reporters; /* for each partition, the node whose report is awaited, or -1 */
+    int32_t awaited_count;    /* of those reports */
 };
 
 struct origin_partition {
@@ -73,6 +93,8 @@ struct kept_table {
     struct deleted_topics purged;        /* the last deleted topics that were purged */
     int64_t partition_count, kept_bytes; /* of `topics` */
     int64_t topic_bytes;                 /* of `origins` and `purges` */
+    struct kept_sum unknown;             /* of the topics with KEPT_CONTENTS_UNKNOWN */
+    int64_t awaited_count;               /* of `topics` */
 };
 
 static inline int64_t usage_of_origin(int64_t partition_count)

@@ -7,6 +7,11 @@
 #include "storage/salvage/salvage_catalog.h"
 #include "storage/salvage/salvage_range.h"
 
+void log_note_last_leader(struct log *l)
+{
+    atomic_store(&l->was_in_sync, true);
+}
+
 uint64_t log_manager_kept_changes(const struct log_manager *m)
 {
     return salvage_catalog_kept_changes(m->shared.salvage);

@@ -13,6 +13,8 @@
 
 /* [pool] As log_manager_delete(), but the directory becomes an entry of a kept topic. */
 void log_manager_keep_deleted(struct log_manager *m, struct log *l, int64_t high_watermark);
+/* The log has led its partition up to the deletion, so its entry will not be doubtful. */
+void log_note_last_leader(struct log *l);
 /* [pool] As log_manager_delete(), but without file.delete.delay.ms. */
 void log_manager_purge(struct log_manager *m, struct log *l);
 /* It rises whenever a kept entry is added or changed, and the entries are then due for a review. */

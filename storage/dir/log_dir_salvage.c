@@ -276,7 +276,7 @@ uint64_t log_dir_give_way(struct log_dir *d, bool is_for_client)
         log_manager_delete_entry(m, &e, "to free disk space", true, &ignored) != ERR_NONE)
         return 0;
     if (salvage_is_last_copy(e.manifest.cause))
-        salvage_catalog_note_eviction(m->shared.salvage, &e);
+        salvage_catalog_note_eviction(m->shared.salvage, &e, false);
     if (salvage_needs_attention(&e))
         salvage_catalog_count_eviction(m->shared.salvage);
     return MAX(e.size_bytes, UINT64_C(1));
@@ -480,8 +480,10 @@ void log_manager_salvage_review(struct log_manager *m, bool includes_kept,
             supersede(m, e.id);
     }
     for (; records_count > KEPT_RECORDS_ENTRIES_MAX; records_count--) { /* KP2 */
-        if (salvage_catalog_claim_lowest(c, rank_of_records, NULL, &e))
-            (void)log_manager_delete_entry(m, &e, "because the node has too many", false, &ignored);
+        if (salvage_catalog_claim_lowest(c, rank_of_records, NULL, &e) &&
+            log_manager_delete_entry(m, &e, "because the node has too many", false, &ignored) ==
+                ERR_NONE)
+            salvage_catalog_note_eviction(c, &e, true);
     }
 }
 

@@ -354,7 +354,8 @@ void salvage_catalog_remove(struct salvage_catalog *c, const struct salvage_entr
 
 /* ---- evictions and metrics ---- */
 
-void salvage_catalog_note_eviction(struct salvage_catalog *c, const struct salvage_entry *e)
+void salvage_catalog_note_eviction(struct salvage_catalog *c, const struct salvage_entry *e,
+                                   bool is_for_limit)
 {
     const struct salvage_manifest *m = &e->manifest;
     bool is_kept = salvage_cause_is_kept(m->cause);
@@ -364,13 +365,15 @@ void salvage_catalog_note_eviction(struct salvage_catalog *c, const struct salva
     if (c->evicted == NULL)
         c->evicted = xcalloc(SALVAGE_EVICTIONS_MAX + 1, sizeof *c->evicted);
     while (i < MIN((size_t)c->evicted_count, (size_t)SALVAGE_EVICTIONS_MAX) &&
-           (c->evicted[i].is_kept != is_kept || strcmp(c->evicted[i].topic, m->topic) != 0))
+           (c->evicted[i].is_kept != is_kept || c->evicted[i].is_for_limit != is_for_limit ||
+            strcmp(c->evicted[i].topic, m->topic) != 0))
         i++;
 
     struct salvage_eviction *x = &c->evicted[i];
 
     if (i == c->evicted_count) {
         *x = (struct salvage_eviction){.is_kept = is_kept,
+                                       .is_for_limit = is_for_limit,
                                        .partition = m->partition,
                                        .start_offset = m->start_offset,
                                        .end_offset = m->end_offset};

@@ -27,10 +27,10 @@ static inline bool salvage_is_last_copy(enum salvage_cause cause)
     return cause != SALVAGE_MOVED && cause != SALVAGE_DAMAGED && cause != SALVAGE_FOUND;
 }
 
-/* The last copies of one topic that clients' writes have evicted. */
+/* The last copies of one topic that clients' writes or the limit of KP2 have evicted. */
 struct salvage_eviction {
     char topic[250]; /* empty: it stands for all further topics */
-    bool is_kept;
+    bool is_kept, is_for_limit;
     int32_t entry_count;
     uint64_t bytes;
     /* Of the first entry. */
@@ -87,7 +87,8 @@ bool salvage_catalog_claim_lowest(struct salvage_catalog *c,
 void salvage_catalog_release(struct salvage_catalog *c, const struct salvage_entry *e);
 void salvage_catalog_remove(struct salvage_catalog *c, const struct salvage_entry *e);
 
-void salvage_catalog_note_eviction(struct salvage_catalog *c, const struct salvage_entry *e);
+void salvage_catalog_note_eviction(struct salvage_catalog *c, const struct salvage_entry *e,
+                                   bool is_for_limit);
 /* Returns what was noted since the last call, or NULL. The caller frees it. */
 struct salvage_eviction *salvage_catalog_take_evictions(struct salvage_catalog *c, size_t *count);
 /* Records that may have been the last copy were given up for lack of disk space. */

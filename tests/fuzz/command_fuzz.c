@@ -13,10 +13,10 @@
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/controller/controller.h"
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/fsm_kept.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/fsm/snapshot.h"
-#include "raft-meta/image/kept_table.h"
 #include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/share_table.h"
 #include "raft-meta/image/tier_table_edit.h"
@@ -162,7 +162,7 @@ static void add_kept(struct image *i)
     state.n_partitions = state.n_shares = 1;
     t.state = (struct bytes){bytes, (int32_t)meta_kept_state__pack(&state, bytes)};
     image_put_feature(i, STR_LIT("fluxmq.version"), KEPT_TOPICS_LEVEL);
-    kept_table_put_topic(image_edit_kept(i), &t);
+    fsm_kept_put_topic(i, t);
 }
 
 static void check_decodes(const struct snapshot *s, uint64_t digest)

@@ -13,6 +13,7 @@
 #include "broker/network/worker.h"
 #include "broker/replicas/kept_rules.h"
 #include "broker/replicas/salvage_rules.h"
+#include "broker/replicas/transitions.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/feature_levels.h"
@@ -164,7 +165,11 @@ static bool show_topic(struct kept_call *c, const struct kept_topic *t,
             .complete = {p->complete, (int32_t)p->n_complete},
             .lacks_markers = p->lacks_markers != 0,
             .tiered_start_offset = p->tier != NULL ? p->tier->start_offset : 0,
-            .tiered_end_offset = p->tier != NULL ? p->tier->end_offset : 0};
+            .tiered_end_offset = p->tier != NULL ? p->tier->end_offset : 0,
+            .adding = {p->adding, (int32_t)p->n_adding},
+            .removing = {p->removing, (int32_t)p->n_removing},
+            .start_offset = p->start_offset,
+            .end_offset = p->is_measured ? p->end_offset : -1};
     }
     return true;
 }
@@ -220,6 +225,12 @@ static bool add_entry(struct kept_call *c, const struct salvage_entry *e)
     return topic.len > 0;
 }
 
+static void count_hidden(struct kept_call *c, const struct salvage_manifest *m)
+{
+    c->out.hidden_entries += salvage_cause_is_kept(m->cause) && m->start_offset != m->end_offset &&
+                             !salvage_rules_is_void(c->image, m);
+}
+
 static void free_entries(void *call)
 {
     free(((struct kept_call *)call)->out.entries.v);
@@ -229,6 +240,9 @@ static bool list_entries(struct kept_call *c)
 {
     struct salvage_entry *page = xmalloc(PAGE_ENTRIES * sizeof *page);
     char after[SALVAGE_ID_SIZE] = "";
+    bool counts_hidden =
+        c->in.topic.len <= 0 &&
+        authorize_allows_in(c->request, c->image, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     size_t count;
     bool ok = true;
 
@@ -239,8 +253,12 @@ static bool list_entries(struct kept_call *c)
 
         c->out.entries.v = xrealloc(c->out.entries.v, most * sizeof *c->out.entries.v);
         ok = most <= ENTRIES_MAX;
-        for (size_t k = 0; ok && k < count; k++)
-            ok = !is_listed(c, str_from(page[k].manifest.topic)) || add_entry(c, &page[k]);
+        for (size_t k = 0; ok && k < count; k++) {
+            if (is_listed(c, str_from(page[k].manifest.topic)))
+                ok = add_entry(c, &page[k]);
+            else if (counts_hidden)
+                count_hidden(c, &page[k].manifest);
+        }
         memcpy(after, page[count - 1].id, sizeof after);
     }
     free(page);
@@ -261,6 +279,15 @@ static bool list_brokers(struct kept_call *c)
     return ids->v != NULL;
 }
 
+static int32_t lowest_replication_factor(const struct topic_image *t)
+{
+    int32_t factor = INT32_MAX;
+
+    for (int32_t p = 0; p < t->partition_count; p++)
+        factor = MIN(factor, partition_replication_factor(topic_partition(t, p)));
+    return factor;
+}
+
 static void list(struct kept_call *c)
 {
     const struct config *config = c->request->home->config;
@@ -269,13 +296,16 @@ static void list(struct kept_call *c)
         t != NULL && is_listed(c, t->name) ? fsm_kept_obstacle(c->image, t) : NULL;
 
     /* The response is as large as what is kept, which has its own limits. */
-    c->request->arena.bytes_max += 4 * (size_t)KEPT_BYTES_MAX;
+    c->request->arena.bytes_max +=
+        4 * (size_t)MAX(KEPT_BYTES_MAX, image_kept(c->image)->kept_bytes);
     c->out.keep_ms = kept_rules_keep_ms(config, c->image);
     c->out.obstacle = obstacle != NULL ? str_from(obstacle) : STR_EMPTY;
     if (t != NULL && is_listed(c, t->name) && kept_rules_order(config, c->image, t).keep_ms == 0)
         c->out.records_obstacle = STR_LIT("the records of a repartition topic are not kept");
     c->out.is_tiered = t != NULL && is_listed(c, t->name) &&
                        tier_table_topic(image_tiers(c->image), &t->id) != NULL;
+    if (t != NULL && is_listed(c, t->name))
+        c->out.replication_factor = lowest_replication_factor(t);
     c->out.default_replication_factor = config_controller_replicas(config, c->image);
     if (c->out.default_replication_factor == 0)
         c->out.default_replication_factor =
@@ -286,6 +316,27 @@ static void list(struct kept_call *c)
     }
     c->out.topics.n = c->out.entries.n = 0;
     kept_call_refuse(c, ERR_POLICY_VIOLATION, "The list is too long. Name a topic.");
+}
+
+static void on_followed(struct message *m)
+{
+    list(CONTAINER_OF(m, struct request, message)->handler_state);
+}
+
+/* KA4: a restore that follows a deletion at once would otherwise find no entry, and fail. */
+static void list_when_followed(struct kept_call *c)
+{
+    const struct kept_table *table = image_kept(c->image);
+    const struct kept_topic *t = kept_table_topic_next(table, NULL);
+    struct request *r = c->request;
+
+    while (t != NULL && c->in.topic.len > 0 && !str_eq(t->name, c->in.topic))
+        t = kept_table_topic_next(table, &t->id);
+    r->message.run = on_followed;
+    if (t != NULL)
+        transitions_after(r->home->transitions, r->worker->loop, &r->message);
+    else
+        list(c);
 }
 
 /* ---- remains ---- */
@@ -309,7 +360,7 @@ static void on_barrier(struct barrier_wait *w)
         kept_call_refuse(c, ERR_REQUEST_TIMED_OUT,
                          "The metadata quorum did not respond in time. Run `fluxmq status`.");
     else if (is_action(c, "list"))
-        list(c);
+        list_when_followed(c);
     else if (is_action(c, "remains"))
         remains(c);
     else if (image_feature(c->image, "fluxmq.version") < KEPT_TOPICS_LEVEL)

@@ -42,6 +42,11 @@ data PeerKeptResult 0 flexible 0+
             LacksMarkers       bool     0+
             TieredStartOffset  int64    0+
             TieredEndOffset    int64    0+
+            # From fluxmq.version 21. The offsets are those of the former leader's local log.
+            Adding             []int32  0+  tag 0
+            Removing           []int32  0+  tag 1
+            StartOffset        int64    0+  tag 2
+            EndOffset          int64    0+  tag 3  = -1    # -1: not known
     Entries  []PeerKeptEntry  0+                 # list: this node's salvage entries that can be restored
         Topic        string  0+
         TopicId      uuid    0+
@@ -68,3 +73,6 @@ data PeerKeptResult 0 flexible 0+
         Key        string  0+
         Value      string  0+
         IsDropped  bool    0+                    # the old topic had it, and the new one does not
+    # Release 0.4.0 sends neither.
+    ReplicationFactor  int32  0+  tag 0          # list: of the topic that has the name now, after its reassignments
+    HiddenEntries      int32  0+  tag 1          # list: entries with records that KA1 leaves out

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "raft-meta/fsm/budget.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/group_table.h"
 #include "tests/support/c/tier_commands.h"
 
@@ -273,6 +274,163 @@ static void without_a_time_nothing_is_kept(void **state)
     assert_applies(m, purge(id_of(m, "t")));
     assert_null(kept(m, delete_for(m, "t", 0, false)));
     assert_int_equal(image_kept(m->image)->topic_bytes, 0);
+}
+
+/* ---- what a limit takes first (KP7) ---- */
+
+#define DAY_MS 86400000
+
+/* The node reports these offsets for the partitions from `first` up to `end`. */
+static void measure(struct meta *m, struct uuid id, int32_t node, int32_t first, int32_t end,
+                    int64_t start_offset, int64_t end_offset)
+{
+    MetaCommand *c = command_new(META_COMMAND__BODY_MEASURE_KEPT);
+    MetaMeasureKept *b = c->measure_kept = tier_message(&meta_measure_kept__descriptor);
+
+    b->node = node;
+    b->items = (MetaMeasureKept__Item **)xcalloc((size_t)(end - first), sizeof *b->items);
+    for (int32_t p = first; p < end; p++) {
+        MetaMeasureKept__Item *item = b->items[b->n_items++] =
+            tier_message(&meta_measure_kept__item__descriptor);
+
+        item->topic_id = binary(id.b, sizeof id.b);
+        item->partition = p;
+        item->start_offset = start_offset;
+        item->end_offset = end_offset;
+    }
+    assert_applies(m, c);
+}
+
+/* Each such topic expires after the previous one. */
+static struct uuid delete_unknown(struct meta *m, int32_t partitions)
+{
+    m->now_ms++;
+    assert_applies(m, create_on_all("next", partitions));
+    return delete_for(m, "next", DAY_MS, false);
+}
+
+static struct uuid delete_measured(struct meta *m, int32_t partitions, int64_t start_offset,
+                                   int64_t end_offset)
+{
+    const struct uuid id = delete_unknown(m, partitions);
+
+    measure(m, id, 1, 0, partitions, start_offset, end_offset);
+    return id;
+}
+
+static void empty_topics_push_out_no_records(void **state)
+{
+    struct meta *m = *state;
+
+    assert_applies(m, raise_level(KEPT_SIZES_LEVEL));
+
+    const struct uuid full = delete_measured(m, 1, 0, 5), emptied = delete_measured(m, 1, 5, 5);
+    const struct uuid unknown = delete_unknown(m, 1), empty = delete_measured(m, 1, 0, 0);
+
+    meta_reload(m);
+    for (int k = 0; k < KEPT_TOPICS_MAX; k++)
+        (void)delete_measured(m, 1, 0, 0);
+    assert_int_equal(pmap_count(&image_kept(m->image)->topics), KEPT_TOPICS_MAX + 1);
+    assert_null(kept(m, empty));
+    assert_null(kept(m, delete_measured(m, KEPT_PARTITIONS_MAX, 0, 0)));
+    assert_int_equal(kept(m, full)->contents, KEPT_HAS_RECORDS);
+    assert_int_equal(kept(m, emptied)->contents, KEPT_EMPTIED);
+    assert_int_equal(kept(m, unknown)->contents, KEPT_CONTENTS_UNKNOWN);
+}
+
+static void emptied_and_restored_topics_go_before_those_with_records(void **state)
+{
+    struct meta *m = *state;
+
+    assert_applies(m, raise_level(KEPT_SIZES_LEVEL));
+
+    const struct uuid first = delete_measured(m, 1, 0, 5), second = delete_measured(m, 1, 0, 5);
+    const struct uuid emptied = delete_measured(m, 1, 5, 5),
+                      restored = delete_measured(m, 1, 0, 100);
+
+    assert_applies(m, restore(restored, "r", 1));
+    finish_restore(m, "r");
+    (void)delete_measured(m, KEPT_PARTITIONS_MAX - 2, 0, 5);
+    assert_null(kept(m, emptied));
+    assert_null(kept(m, restored));
+    assert_non_null(kept(m, first));
+    (void)delete_measured(m, 1, 0, 5);
+    assert_null(kept(m, first));
+    assert_non_null(kept(m, second));
+}
+
+static void unknown_topics_are_bounded_and_push_out_only_each_other(void **state)
+{
+    struct meta *m = *state;
+
+    assert_applies(m, raise_level(KEPT_SIZES_LEVEL));
+
+    const struct uuid full = delete_measured(m, 1, 0, 5), unknown = delete_unknown(m, 1);
+
+    for (int k = 0; k < KEPT_UNKNOWN_PARTITIONS_MAX / KEPT_PARTITIONS_MAX; k++) {
+        assert_non_null(kept(m, unknown));
+        (void)delete_unknown(m, KEPT_PARTITIONS_MAX);
+    }
+    assert_null(kept(m, unknown));
+    assert_non_null(kept(m, full));
+    assert_int_equal(image_kept(m->image)->unknown.partition_count, KEPT_UNKNOWN_PARTITIONS_MAX);
+}
+
+static void a_topic_is_empty_only_if_each_leader_says_so(void **state)
+{
+    struct meta *m = *state;
+
+    assert_applies(m, raise_level(KEPT_SIZES_LEVEL));
+
+    const struct uuid id = delete_unknown(m, 2);
+
+    measure(m, id, 1, 0, 1, 0, 0);
+    measure(m, id, 2, 1, 2, 0, 0);  /* a follower */
+    measure(m, id, 1, 1, 2, 0, -1); /* not an offset */
+    measure(m, id, 1, 2, 3, 0, 0);  /* not a partition */
+    measure(m, (struct uuid){{9}}, 1, 1, 2, 0, 0);
+    meta_reload(m);
+    assert_int_equal(kept(m, id)->contents, KEPT_CONTENTS_UNKNOWN);
+    assert_int_equal(image_kept(m->image)->awaited_count, 1);
+    measure(m, id, 1, 1, 2, 0, 0);
+    assert_int_equal(kept(m, id)->contents, KEPT_NEVER_WRITTEN);
+    measure(m, id, 1, 1, 2, 0, 7); /* the first report was of an outdated copy */
+    measure(m, id, 1, 1, 2, 0, 0);
+    assert_int_equal(kept(m, id)->contents, KEPT_HAS_RECORDS);
+    assert_int_equal(image_kept(m->image)->awaited_count, 0);
+}
+
+/* Returns how many replicas the deleted topic's state names as being added or removed. */
+static size_t delete_during_move(struct meta *m)
+{
+    assert_applies(m, create_on_all("moving", 1));
+
+    const struct uuid id = id_of(m, "moving");
+    struct partition_image p = *partition_of(m, "moving", 0);
+    struct image *before = image_ref(m->image); /* `p` points into it */
+
+    p.adding = &p.replicas[1];
+    p.removing = &p.replicas[2];
+    p.adding_count = p.removing_count = 1;
+    image_put_partition(edit(m), &id, 0, &p);
+    image_unref(before);
+    (void)delete_kept(m, "moving");
+    meta_reload(m);
+
+    MetaKeptState *was = kept_state_unpack(kept(m, id));
+    size_t count = was->partitions[0]->n_adding + was->partitions[0]->n_removing;
+
+    meta_kept_state__free_unpacked(was, NULL);
+    return count;
+}
+
+static void a_reassignment_is_kept_from_its_level_on(void **state)
+{
+    struct meta *m = *state;
+
+    assert_int_equal(delete_during_move(m), 0);
+    assert_applies(m, raise_level(KEPT_SIZES_LEVEL));
+    assert_int_equal(delete_during_move(m), 2);
 }
 
 /* ---- purging (KP4) ---- */
@@ -579,6 +737,11 @@ int main(void)
         TEST(too_many_partitions_displace_the_topic_that_expires_first),
         TEST(a_topic_is_forgotten_with_its_purge_count_when_its_time_is_over),
         TEST(without_a_time_nothing_is_kept),
+        TEST(empty_topics_push_out_no_records),
+        TEST(emptied_and_restored_topics_go_before_those_with_records),
+        TEST(unknown_topics_are_bounded_and_push_out_only_each_other),
+        TEST(a_topic_is_empty_only_if_each_leader_says_so),
+        TEST(a_reassignment_is_kept_from_its_level_on),
         TEST(a_purge_voids_the_deleted_records_before_it),
         TEST(a_purged_topic_cannot_be_restored),
         TEST(a_purge_reaches_every_earlier_id),
