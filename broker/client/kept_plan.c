@@ -10,7 +10,12 @@ static int64_t add_within_range(int64_t sum, int64_t more)
     return sum + MIN(MAX(more, INT64_C(0)), INT64_MAX - sum);
 }
 
-static bool has_id(struct int32_array ids, int32_t id)
+int64_t kept_count_add(int64_t a, int64_t b)
+{
+    return a < 0 || b < 0 ? -1 : add_within_range(a, b);
+}
+
+bool kept_ids_have(struct int32_array ids, int32_t id)
 {
     for (int32_t k = 0; k < ids.n; k++)
         if (ids.v[k] == id)
@@ -159,34 +164,65 @@ struct planning {
 
 static void add_replica(const struct planning *x, struct int32_array *replicas, int32_t node)
 {
-    if (replicas->n < x->factor && has_id(x->survey->results[0].brokers, node) &&
-        !has_id(*replicas, node))
+    if (replicas->n < x->factor && kept_ids_have(x->survey->results[0].brokers, node) &&
+        !kept_ids_have(*replicas, node))
         replicas->v[replicas->n++] = node;
 }
 
-/* If the former replicas are all there, their order keeps the preferred leader. */
+/* If all replicas are former ones, their former order keeps the preferred leader. */
 static void keep_order(struct int32_array *replicas, struct int32_array was)
 {
-    bool is_same = was.n == replicas->n && was.n > 0;
+    int32_t placed = 0;
 
-    for (int32_t k = 0; is_same && k < replicas->n; k++)
-        is_same = has_id(was, replicas->v[k]);
-    if (is_same)
-        memcpy(replicas->v, was.v, (size_t)was.n * sizeof *was.v);
+    for (int32_t k = 0; k < replicas->n; k++) {
+        if (!kept_ids_have(was, replicas->v[k]))
+            return;
+    }
+    for (int32_t w = 0; w < was.n; w++) {
+        for (int32_t k = placed; k < replicas->n; k++) {
+            if (replicas->v[k] != was.v[w])
+                continue;
+            replicas->v[k] = replicas->v[placed];
+            replicas->v[placed++] = was.v[w];
+            break;
+        }
+    }
 }
 
-/* A complete replica whose broker is down stays a replica, so that the election can wait for it. */
-static void choose_replicas(const struct planning *x, struct int32_array *replicas)
+static bool was_adding(const struct planning *x, int32_t node)
+{
+    return x->was != NULL && kept_ids_have(x->was->adding, node);
+}
+
+/* A reassignment leaves more candidates than places. The replicas from before it come first,
+ * because a mix of old and new ones could share a rack.
+ *
+ * If only a broker that is down has all records, it takes the first place, so that the election
+ * can wait for it. */
+static void choose_replicas(const struct planning *x, enum kept_lack lack,
+                            struct int32_array *replicas)
 {
     const struct kept_survey *s = x->survey;
     struct int32_array none = {NULL, 0}, brokers = s->results[0].brokers;
     struct int32_array complete = x->was != NULL ? x->was->complete : none;
     struct int32_array former = x->was != NULL ? x->was->replicas : none;
 
+    for (int32_t k = 0; lack == KEPT_LACKS_BROKER && replicas->n == 0 && k < complete.n; k++) {
+        if (!kept_survey_has(s, complete.v[k]))
+            add_replica(x, replicas, complete.v[k]);
+    }
     if (x->best != NULL)
         add_replica(x, replicas, x->best->node);
+    for (int32_t k = 0; k < complete.n; k++) {
+        if (!was_adding(x, complete.v[k]))
+            add_replica(x, replicas, complete.v[k]);
+    }
     for (int32_t k = 0; k < complete.n; k++)
         add_replica(x, replicas, complete.v[k]);
+    for (int32_t k = 0; k < x->holding_count; k++) {
+        if (!was_adding(x, x->holdings[k].node))
+            add_replica(x, replicas, x->holdings[k].node);
+    }
     for (int32_t k = 0; k < x->holding_count; k++)
         add_replica(x, replicas, x->holdings[k].node);
     for (int32_t k = 0; k < former.n; k++)
@@ -201,15 +237,15 @@ static void choose_replicas(const struct planning *x, struct int32_array *replic
 static bool awaits_broker(const struct planning *x, struct int32_array nodes)
 {
     for (int32_t k = 0; k < nodes.n; k++) {
-        if (has_id(x->survey->results[0].brokers, nodes.v[k]) &&
+        if (kept_ids_have(x->survey->results[0].brokers, nodes.v[k]) &&
             !kept_survey_has(x->survey, nodes.v[k]))
             return true;
     }
     return false;
 }
 
-static bool is_longer(const struct peer_kept_result_peer_kept_entry *a,
-                      const struct peer_kept_result_peer_kept_entry *b)
+bool kept_entry_is_longer(const struct peer_kept_result_peer_kept_entry *a,
+                          const struct peer_kept_result_peer_kept_entry *b)
 {
     return a->last_epoch != b->last_epoch ? a->last_epoch > b->last_epoch
                                           : a->end_offset > b->end_offset;
@@ -219,10 +255,12 @@ static enum kept_lack lack_of_replica(const struct planning *x, int64_t start_of
 {
     bool is_complete = x->was == NULL;
 
+    if (x->was != NULL && x->was->end_offset == 0 && x->was->tiered_end_offset == 0)
+        return KEPT_LACKS_NOTHING; /* it never had a record */
     /* KP3: after a power failure, another complete replica may have more. */
     for (const struct kept_holding *h = x->holdings;
          !is_complete && h < x->holdings + x->holding_count; h++)
-        is_complete = h->entry->end_offset >= 0 && has_id(x->was->complete, h->node) &&
+        is_complete = h->entry->end_offset >= 0 && kept_ids_have(x->was->complete, h->node) &&
                       !(h->entry->is_doubtful && awaits_broker(x, x->was->complete));
     if (!is_complete && awaits_broker(x, x->was->replicas))
         return KEPT_LACKS_BROKER;
@@ -238,12 +276,71 @@ static enum kept_lack lack_of_replica(const struct planning *x, int64_t start_of
     return x->was != NULL && x->was->lacks_markers ? KEPT_LACKS_MARKERS : KEPT_LACKS_NOTHING;
 }
 
+static bool is_open(const struct kept_partition_plan *p)
+{
+    return p->lack == KEPT_LACKS_BROKER || p->lack == KEPT_LACKS_END;
+}
+
+static int64_t deleted_start(const struct peer_kept_result_peer_kept_topic *t,
+                             const struct peer_kept_result_peer_kept_partition *was)
+{
+    return MAX(t->is_tiered ? was->tiered_start_offset : was->start_offset, INT64_C(0));
+}
+
+/* If the leader has not reported, the partition may have ended later. */
+static int64_t deleted_end(const struct peer_kept_result_peer_kept_topic *t,
+                           const struct peer_kept_result_peer_kept_partition *was)
+{
+    return MAX(MAX(was->end_offset, was->tiered_end_offset), deleted_start(t, was));
+}
+
+int64_t kept_topic_offset_count(const struct peer_kept_result_peer_kept_topic *t)
+{
+    int64_t count = 0;
+
+    for (int32_t p = 0; p < t->partitions.n; p++) {
+        const struct peer_kept_result_peer_kept_partition *was = &t->partitions.v[p];
+
+        count = kept_count_add(
+            count, was->end_offset < 0 ? -1 : deleted_end(t, was) - deleted_start(t, was));
+    }
+    return count;
+}
+
+/* KP8: compares what comes back with what the deleted topic had. The start offsets of local logs
+ * are not compared, because each replica's retention has its own timer. */
+static void count_missing(const struct peer_kept_result_peer_kept_topic *t, int32_t partition,
+                          struct kept_partition_plan *out)
+{
+    const struct peer_kept_result_peer_kept_partition *was = &t->partitions.v[partition];
+    const int64_t start = deleted_start(t, was), end = deleted_end(t, was);
+    const int64_t oldest = t->is_tiered ? MAX(MIN(out->start_offset, end) - start, INT64_C(0)) : 0;
+    const int64_t newest = MAX(end - MAX(out->end_offset, start), INT64_C(0));
+    bool may_lack_newest =
+        is_open(out) || out->lack == KEPT_LACKS_ALL || out->lack == KEPT_LACKS_NEWEST;
+
+    out->missing_count =
+        may_lack_newest && was->end_offset < 0 ? -1 : add_within_range(oldest, newest);
+    if (is_open(out))
+        return;
+    if (newest > 0 && !may_lack_newest)
+        out->lack = KEPT_LACKS_NEWEST;
+    else if (newest == 0 && may_lack_newest && was->end_offset >= 0)
+        out->lack = oldest > 0 ? KEPT_LACKS_BUCKET : KEPT_LACKS_NOTHING;
+}
+
+static bool is_better(const struct planning *x, const struct kept_holding *h)
+{
+    return x->best == NULL || kept_entry_is_longer(h->entry, x->best->entry) ||
+           (!kept_entry_is_longer(x->best->entry, h->entry) && was_adding(x, x->best->node));
+}
+
 /* KP4: a replica that was behind may still have deleted records, so the highest start counts. */
 static void plan_replica(struct planning *x, struct peer_kept_call_peer_kept_placement *place,
                          struct kept_partition_plan *out)
 {
     for (const struct kept_holding *h = x->holdings; h < x->holdings + x->holding_count; h++) {
-        if (x->best == NULL || is_longer(h->entry, x->best->entry))
+        if (is_better(x, h))
             x->best = h;
         place->start_offset = MAX(place->start_offset, h->entry->start_offset);
         place->last_epoch = MAX(place->last_epoch, h->entry->last_epoch);
@@ -251,25 +348,48 @@ static void plan_replica(struct planning *x, struct peer_kept_call_peer_kept_pla
     out->lack = lack_of_replica(x, place->start_offset);
     out->start_offset = place->start_offset;
     out->end_offset = MAX(x->best != NULL ? x->best->entry->end_offset : 0, out->start_offset);
-    place->end_offset =
-        out->lack == KEPT_LACKS_BROKER || out->lack == KEPT_LACKS_END ? -1 : out->end_offset;
-    if (x->was == NULL || !x->source->deleted->is_tiered)
+    place->end_offset = is_open(out) ? -1 : out->end_offset;
+    if (x->was == NULL) {
+        out->missing_count = out->lack == KEPT_LACKS_NOTHING ? 0 : -1;
         return;
-    out->start_offset = x->source->deleted->has_folder
-                            ? MAX(x->was->tiered_start_offset, INT64_C(0))
-                            : MAX(out->start_offset, x->was->tiered_start_offset);
-    out->end_offset = MAX(MAX(out->end_offset, out->start_offset),
-                          x->source->deleted->has_folder ? x->was->tiered_end_offset : 0);
+    }
+    if (x->source->deleted->is_tiered) {
+        out->start_offset = x->source->deleted->has_folder
+                                ? MAX(x->was->tiered_start_offset, INT64_C(0))
+                                : MAX(out->start_offset, x->was->tiered_start_offset);
+        out->end_offset = MAX(MAX(out->end_offset, out->start_offset),
+                              x->source->deleted->has_folder ? x->was->tiered_end_offset : 0);
+    }
+    count_missing(x->source->deleted, x->partition, out);
+    if (is_open(out) && out->missing_count > 0)
+        out->missing_count = -1;
+}
+
+/* Returns -1 if it is not known. */
+static int64_t live_start_of(const struct planning *x)
+{
+    return x->live != NULL && x->partition < x->live->partition_count
+               ? x->live->start_offsets[x->partition]
+               : -1;
 }
 
 /* An entry may have records that a shortened retention has not taken yet. */
 static int64_t taken_end(const struct planning *x, const struct peer_kept_result_peer_kept_entry *e)
 {
-    int64_t live_start = x->live != NULL && x->partition < x->live->partition_count
-                             ? x->live->start_offsets[x->partition]
-                             : -1;
+    return live_start_of(x) >= 0 ? MIN(e->end_offset, live_start_of(x)) : e->end_offset;
+}
 
-    return live_start >= 0 ? MIN(e->end_offset, live_start) : e->end_offset;
+/* KP8: only the entries record a deletion of records. So if they end below the source's start
+ * offset, ordinary retention may have taken the rest, or an entry may be lost. */
+static bool may_lack_records(const struct planning *x, int64_t end_offset)
+{
+    const struct peer_kept_result_peer_kept_topic *t = x->source->deleted;
+    const struct peer_kept_result_peer_kept_partition *was =
+        t != NULL ? &t->partitions.v[x->partition] : NULL;
+
+    if (was != NULL)
+        return end_offset < deleted_start(t, was);
+    return end_offset < live_start_of(x);
 }
 
 /* The latest deletion is undone first. */
@@ -291,7 +411,10 @@ static void plan_range(struct planning *x, struct peer_kept_call_peer_kept_place
             *out = (struct kept_partition_plan){.start_offset = start, .end_offset = end};
         }
     }
-    out->lack = lowest < out->start_offset ? KEPT_LACKS_OLDER : KEPT_LACKS_NOTHING;
+    out->missing_count = may_lack_records(x, out->end_offset) ? -1 : 0;
+    out->lack = lowest < out->start_offset ? KEPT_LACKS_OLDER
+                : out->missing_count != 0  ? KEPT_LACKS_RECORDS
+                                           : KEPT_LACKS_NOTHING;
     place->start_offset = out->start_offset;
     place->end_offset = out->end_offset;
 }
@@ -309,16 +432,32 @@ static int32_t partition_count_of(const struct planning *x, int32_t partitions_m
     return MAX(MAX(found, partitions_min), x->live != NULL ? x->live->partition_count : 0);
 }
 
+/* A new topic has one replication factor, and a partition that was being reassigned counts with
+ * its target. Below level 21 the target is not known, so the shortest list of replicas counts. */
+static int32_t factor_of_deleted(const struct peer_kept_result_peer_kept_topic *t)
+{
+    int32_t lowest = INT32_MAX, highest_target = 0;
+
+    for (int32_t p = 0; p < t->partitions.n; p++) {
+        const struct peer_kept_result_peer_kept_partition *was = &t->partitions.v[p];
+        int32_t target = was->replicas.n - MAX(was->removing.n, 0);
+
+        lowest = MIN(lowest, target);
+        if (was->adding.n > 0 || was->removing.n > 0)
+            highest_target = MAX(highest_target, target);
+    }
+    return highest_target > 0 ? highest_target : lowest;
+}
+
 static int32_t factor_of(const struct planning *x)
 {
     const struct peer_kept_result *first = &x->survey->results[0];
     const struct peer_kept_result_peer_kept_topic *t = x->source->deleted;
-    int32_t factor = x->live != NULL ? x->live->replication_factor
-                     : t != NULL     ? INT32_MAX
-                                     : first->default_replication_factor;
+    int32_t factor = t != NULL ? factor_of_deleted(t) : first->default_replication_factor;
 
-    for (int32_t p = 0; t != NULL && p < t->partitions.n; p++) /* a move had added replicas */
-        factor = MIN(factor, t->partitions.v[p].replicas.n);
+    if (t == NULL && x->live != NULL) /* Metadata also lists the replicas that are being removed */
+        factor =
+            first->replication_factor > 0 ? first->replication_factor : x->live->replication_factor;
     return MAX(MIN(factor, first->brokers.n), 1);
 }
 
@@ -326,6 +465,7 @@ static void add_to_plan(const struct planning *x, struct kept_partition_plan *p,
                         struct kept_plan *out)
 {
     out->offset_count = add_within_range(out->offset_count, p->end_offset - p->start_offset);
+    out->missing_count = kept_count_add(out->missing_count, p->missing_count);
     if (x->best == NULL)
         return;
 
@@ -379,8 +519,35 @@ bool kept_plan_make(struct arena *a, const struct kept_survey *survey,
         if (place->replicas.v == NULL)
             return false;
         (out->call.is_range ? plan_range : plan_replica)(&x, place, &out->partitions[x.partition]);
-        choose_replicas(&x, &place->replicas);
+        choose_replicas(&x, out->partitions[x.partition].lack, &place->replicas);
         add_to_plan(&x, &out->partitions[x.partition], out);
     }
     return true;
+}
+
+bool kept_plan_is_open(const struct kept_plan *plan)
+{
+    for (int32_t p = 0; p < plan->call.partitions.n; p++) {
+        if (is_open(&plan->partitions[p]))
+            return true;
+    }
+    return false;
+}
+
+void kept_plan_settle(struct kept_plan *plan, const struct kept_source *source,
+                      const int64_t *start_offsets, const int64_t *end_offsets)
+{
+    plan->offset_count = plan->missing_count = 0;
+    for (int32_t p = 0; p < plan->call.partitions.n; p++) {
+        struct kept_partition_plan *x = &plan->partitions[p];
+
+        if (is_open(x) && start_offsets[p] >= 0 && end_offsets[p] >= start_offsets[p]) {
+            x->start_offset = start_offsets[p];
+            x->end_offset = end_offsets[p];
+            if (source->kind == KEPT_DELETED_TOPIC)
+                count_missing(source->deleted, p, x);
+        }
+        plan->offset_count = add_within_range(plan->offset_count, x->end_offset - x->start_offset);
+        plan->missing_count = kept_count_add(plan->missing_count, x->missing_count);
+    }
 }

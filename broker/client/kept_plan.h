@@ -45,16 +45,18 @@ enum kept_lack {
     KEPT_LACKS_NOTHING,
     KEPT_LACKS_ALL,     /* no broker has an entry */
     KEPT_LACKS_BROKER,  /* a broker that may have more has not responded */
-    KEPT_LACKS_NEWEST,  /* only a replica that was out of sync has one */
+    KEPT_LACKS_NEWEST,  /* the entries that are left end before the deleted log did */
     KEPT_LACKS_BUCKET,  /* its older records were in a folder that is gone */
     KEPT_LACKS_END,     /* the entry's log was damaged, so its end is not known */
     KEPT_LACKS_MARKERS, /* a committed transaction may come back as aborted */
     KEPT_LACKS_OLDER,   /* an earlier deletion has an entry of its own */
+    KEPT_LACKS_RECORDS, /* no broker keeps the records just below the source's start offset */
 };
 
 struct kept_partition_plan {
     int64_t start_offset, end_offset; /* of what comes back */
     int64_t size_bytes;               /* of the entry */
+    int64_t missing_count;            /* KP8: the deleted offsets that do not; -1: not known */
     enum kept_lack lack;
 };
 
@@ -62,6 +64,7 @@ struct kept_plan {
     struct peer_kept_call call; /* complete but for `name` and `validate_only` */
     struct kept_partition_plan *partitions;
     int64_t offset_count, size_bytes;
+    int64_t missing_count;          /* -1: not known */
     int64_t deleted_ms, expires_ms; /* Unix times; -1: never */
 };
 
@@ -73,6 +76,19 @@ MUST_USE bool kept_plan_sources(struct arena *a, const struct kept_survey *surve
 MUST_USE bool kept_plan_make(struct arena *a, const struct kept_survey *survey,
                              const struct kept_source *source, const struct kept_live *live,
                              int32_t partitions_min, struct kept_plan *out);
+/* The offsets that the topic had at its deletion, or -1 until all its leaders have reported. */
+int64_t kept_topic_offset_count(const struct peer_kept_result_peer_kept_topic *t);
+/* Whether more may come back than the plan says, once a broker has returned or has read its log. */
+bool kept_plan_is_open(const struct kept_plan *plan);
+/* Completes an open plan with the offsets that the restored partitions have. */
+void kept_plan_settle(struct kept_plan *plan, const struct kept_source *source,
+                      const int64_t *start_offsets, const int64_t *end_offsets);
+bool kept_ids_have(struct int32_array ids, int32_t id);
 bool kept_survey_has(const struct kept_survey *survey, int32_t node);
+/* As the election of a restored partition compares two logs. */
+bool kept_entry_is_longer(const struct peer_kept_result_peer_kept_entry *a,
+                          const struct peer_kept_result_peer_kept_entry *b);
+/* Adds two counts without an overflow. If one of them is -1, so is the sum. */
+int64_t kept_count_add(int64_t a, int64_t b);
 
 #endif

@@ -14,14 +14,17 @@ static const char *const KINDS[] = {
 
 static const char *const LACKS[] = {
     [KEPT_LACKS_NOTHING] = NULL,
-    [KEPT_LACKS_ALL] = "no broker has a replica; a full disk may have needed its space",
+    [KEPT_LACKS_ALL] = "no broker has a replica; a full disk may have needed its space, or its "
+                       "disks have left the cluster",
     [KEPT_LACKS_BROKER] = "a broker that is down may have more, so it may stay offline until then",
-    [KEPT_LACKS_NEWEST] = "only a replica that was out of sync is left, without the newest records",
+    [KEPT_LACKS_NEWEST] = "the replicas that are left lack the newest records",
     [KEPT_LACKS_BUCKET] = "the records below START were in a folder of the bucket that is gone or "
                           "has another topic now",
     [KEPT_LACKS_END] = "the replica is damaged, so its end is not known",
     [KEPT_LACKS_MARKERS] = "a transaction that had just been committed may come back as aborted",
     [KEPT_LACKS_OLDER] = "the records of an earlier deletion need another restore",
+    [KEPT_LACKS_RECORDS] = "no broker keeps the deleted records from END on; they have expired, "
+                           "were purged or restored, or their copies are lost",
 };
 
 /* ---- what can be restored ---- */
@@ -94,15 +97,18 @@ bool restorables_find(struct cli *cli, struct str topic, struct restorables *out
 
 static json_t *row_of(const struct restorable *r)
 {
+    int64_t deleted_count =
+        r->source.kind == KEPT_DELETED_TOPIC ? kept_topic_offset_count(r->source.deleted) : -1;
     char id[UUID_TEXT_SIZE];
 
     uuid_format(&r->source.id, id);
-    return json_pack("{so ss ss si so so so so}", "topic", json_of_text(r->source.topic),
-                     "topic_id", id, "kind", KINDS[r->source.kind], "partition_count",
-                     r->plan.call.partitions.n, "offsets", json_of_count(r->plan.offset_count),
-                     "size_bytes", json_of_count(r->plan.call.is_range ? -1 : r->plan.size_bytes),
-                     "deleted_time_ms", json_of_count(r->plan.deleted_ms), "expires_time_ms",
-                     json_of_count(r->plan.expires_ms));
+    return json_pack(
+        "{so ss ss si so so so so so so}", "topic", json_of_text(r->source.topic), "topic_id", id,
+        "kind", KINDS[r->source.kind], "partition_count", r->plan.call.partitions.n, "offsets",
+        json_of_count(r->plan.offset_count), "deleted_offsets", json_of_count(deleted_count),
+        "missing_offsets", json_of_count(r->plan.missing_count), "size_bytes",
+        json_of_count(r->plan.call.is_range ? -1 : r->plan.size_bytes), "deleted_time_ms",
+        json_of_count(r->plan.deleted_ms), "expires_time_ms", json_of_count(r->plan.expires_ms));
 }
 
 #define COLUMNS                                                                                    \
@@ -144,20 +150,46 @@ static const char *why_nothing_is_kept(const struct kept_survey *survey)
 
 /* ---- choosing ---- */
 
-/* Of one topic, the deleted topic comes before its deleted records, and those before its strays. */
+/* KP8: whether it is a deleted topic that had records or may have, and has none left. */
+static bool is_lost(const struct restorable *r)
+{
+    return r->source.kind == KEPT_DELETED_TOPIC && !r->source.deleted->was_restored &&
+           r->plan.offset_count == 0 && r->plan.missing_count != 0;
+}
+
+/* Of one topic, the deleted topic comes before its deleted records, and those before its strays.
+ * If the latest deletion is lost, it still counts, so that no older topic is restored in its place.
+ */
 static const struct restorable *choose(const struct restorables *all)
 {
     const struct restorable *chosen = NULL, *newest = &all->v[0];
+    int64_t latest_ms = -1;
 
     for (const struct restorable *r = all->v; r < all->v + all->count; r++) {
         newest = r->plan.deleted_ms > newest->plan.deleted_ms ? r : newest;
-        if (r->plan.offset_count == 0)
+        if (r->plan.offset_count > 0 || is_lost(r))
+            latest_ms = MAX(latest_ms, r->plan.deleted_ms);
+    }
+    for (const struct restorable *r = all->v; r < all->v + all->count; r++) {
+        if (r->plan.offset_count == 0 && !(is_lost(r) && r->plan.deleted_ms == latest_ms))
             continue;
         if (chosen != NULL && !uuid_eq(&chosen->source.id, &r->source.id))
             return NULL;
-        chosen = chosen != NULL ? chosen : r;
+        if (chosen == NULL || (is_lost(chosen) && !kept_plan_is_open(&chosen->plan)))
+            chosen = r;
     }
     return chosen != NULL ? chosen : newest;
+}
+
+/* If a deleted topic is lost but its earlier deleted records are not, the restore brings back only
+ * those, so the topic's own records count as missing. */
+static void count_lost_topic(const struct restorables *all, struct restorable *chosen)
+{
+    for (const struct restorable *r = all->v; r < all->v + all->count; r++) {
+        if (chosen->source.kind == KEPT_DELETED_RECORDS && is_lost(r) &&
+            uuid_eq(&r->source.id, &chosen->source.id))
+            chosen->lost_count = r->plan.missing_count;
+    }
 }
 
 static int fail_without_records(struct cli *cli, const struct restorables *all, struct str topic)
@@ -194,6 +226,11 @@ static json_t *config_rows(struct cli *cli, const struct peer_kept_result *r, bo
     return rows;
 }
 
+struct bucket_loss {
+    bool lacks_objects;
+    int64_t offset_count; /* of the plan's offsets, those that no broker has either */
+};
+
 /* What the folder of a deleted topic lacks. If the bucket cannot be checked, this only warns, since
  * the records on the disks still come back. */
 static struct peer_tier_result check_bucket(struct admin *a, const struct restorable *r,
@@ -217,10 +254,13 @@ static struct peer_tier_result check_bucket(struct admin *a, const struct restor
     return (struct peer_tier_result){.error_code = ERR_NONE};
 }
 
-/* Returns NULL if the bucket lacks none of the partition's offsets. */
+/* Returns NULL if the bucket lacks none of the partition's offsets. `*lost_count` gets the number
+ * of those that no broker has either. */
 static const char *bucket_lack(struct admin *a, const struct restorable *r,
-                               const struct peer_tier_result *bucket, int32_t partition)
+                               const struct peer_tier_result *bucket, int32_t partition,
+                               int64_t *lost_count)
 {
+    const struct peer_kept_call_peer_kept_placement *local = &r->plan.call.partitions.v[partition];
     struct str list = STR_EMPTY;
 
     for (int32_t k = 0; k < bucket->lacks.n; k++) {
@@ -233,6 +273,11 @@ static const char *bucket_lack(struct admin *a, const struct restorable *r,
         int64_t first = MAX(l->offset, r->plan.partitions[partition].start_offset);
 
         end = l->end_offset < 0 ? end : MIN(end, l->end_offset);
+
+        int64_t in_log = MIN(end, local->end_offset) - MAX(first, local->start_offset);
+
+        if (first < end)
+            *lost_count = kept_count_add(*lost_count, end - first - MAX(in_log, INT64_C(0)));
         if (first < end)
             list = admin_printf(a, "%.*s%s%lld to %lld", STR_ARG(list),
                                 list.len > 0 ? ", " : "the bucket lacks the offsets ",
@@ -242,21 +287,24 @@ static const char *bucket_lack(struct admin *a, const struct restorable *r,
 }
 
 static json_t *partition_rows(struct admin *a, const struct restorable *r,
-                              const struct peer_tier_result *bucket, bool *bucket_lacks)
+                              const struct peer_tier_result *bucket, struct bucket_loss *loss)
 {
     json_t *rows = json_array();
 
     for (int32_t p = 0; p < r->plan.call.partitions.n; p++) {
         const struct kept_partition_plan *x = &r->plan.partitions[p];
-        const char *lack = LACKS[x->lack], *objects = bucket_lack(a, r, bucket, p);
+        int64_t lost_count = 0;
+        const char *lack = LACKS[x->lack], *objects = bucket_lack(a, r, bucket, p, &lost_count);
 
-        *bucket_lacks = *bucket_lacks || objects != NULL;
+        loss->lacks_objects = loss->lacks_objects || objects != NULL;
+        loss->offset_count = kept_count_add(loss->offset_count, lost_count);
         if (objects != NULL)
             lack = lack == NULL ? objects : admin_printf(a, "%s; %s", objects, lack).ptr;
         if (r->source.kind == KEPT_STRAYS && x->lack == KEPT_LACKS_ALL)
             lack = "no broker has a stray of it";
-        rows_add(rows, "{si so so so ss?}", "partition", p, "start_offset",
+        rows_add(rows, "{si so so so so ss?}", "partition", p, "start_offset",
                  json_of_count(x->start_offset), "end_offset", json_of_count(x->end_offset),
+                 "missing_offsets", json_of_count(kept_count_add(x->missing_count, lost_count)),
                  "replicas", json_of_ids(r->plan.call.partitions.v[p].replicas), "lacking", lack);
     }
     return rows;
@@ -292,14 +340,55 @@ static void say_rest(struct cli *cli, const struct restorable *r,
                      "more partitions, give --partitions.");
 }
 
-/* Returns whether the bucket lacks records. */
-static bool print_plan(struct cli *cli, const struct restorable *r, struct str name,
-                       const struct peer_kept_result *checked)
+/* ---- what is missing (KP8) ---- */
+
+static int64_t returning_count(const struct restorable *r, const struct bucket_loss *loss)
+{
+    return MAX(r->plan.offset_count - loss->offset_count, INT64_C(0));
+}
+
+/* Returns -1 if it is not known. */
+static int64_t missing_count(const struct restorable *r, const struct bucket_loss *loss)
+{
+    return kept_count_add(kept_count_add(r->plan.missing_count, r->lost_count), loss->offset_count);
+}
+
+static void put_missing(json_t *result, int64_t count)
+{
+    json_object_set_new(result, "missing_offsets", json_of_count(count));
+    json_object_set_new(result, "complete", json_boolean(count == 0));
+}
+
+static const char *what_is_missing(struct admin *a, int64_t count)
+{
+    return count < 0 ? "some of the deleted records may be missing"
+                     : admin_printf(a, "%lld of the deleted offsets %s missing", (long long)count,
+                                    count == 1 ? "is" : "are")
+                           .ptr;
+}
+
+static int fail_without_copies(struct admin *a, const struct restorable *r, int64_t missing)
+{
+    if (missing > 0)
+        return admin_fail(
+            a, EXIT_FINDING,
+            "topic %.*s had %lld offset%s, but no copy of them is left, so no topic "
+            "was created. If a disk or a broker with a copy returns, run the command again",
+            STR_ARG(r->source.topic), (long long)missing, words_plural(missing));
+    return admin_fail(
+        a, EXIT_FINDING,
+        "topic %.*s may have had records, but no copy of them is left, so no topic "
+        "was created. If a disk or a broker with a copy returns, run the command again",
+        STR_ARG(r->source.topic));
+}
+
+static struct bucket_loss print_plan(struct cli *cli, const struct restorable *r, struct str name,
+                                     const struct peer_kept_result *checked)
 {
     struct peer_tier_result bucket = check_bucket(cli->admin, r, name);
-    bool bucket_lacks = false;
+    struct bucket_loss loss = {false, 0};
     json_t *plan = cli->result = row_of(r);
-    json_t *partitions = partition_rows(cli->admin, r, &bucket, &bucket_lacks);
+    json_t *partitions = partition_rows(cli->admin, r, &bucket, &loss);
 
     json_object_set_new(plan, "new_topic", json_of_text(name));
     cli_print_fields(cli, plan, COLUMNS " AS=new_topic");
@@ -309,12 +398,18 @@ static bool print_plan(struct cli *cli, const struct restorable *r, struct str n
     json_object_set_new(plan, "share_group_count", json_integer(checked->share_group_count));
     json_object_set_new(plan, "partitions", partitions);
     json_object_set_new(plan, "restored", json_false());
+    put_missing(plan, missing_count(r, &loss));
     cli_say(cli, "%s", "");
     cli_print_table(cli, partitions,
                     "partition START=start_offset END=end_offset replicas lacking");
     cli_say(cli, "%s", "");
+    if (r->lost_count != 0)
+        cli_say(cli, "No copy is left of the records that the topic had when it was deleted. Only "
+                     "those that were deleted from it earlier come back.");
+    if (missing_count(r, &loss) != 0)
+        cli_say(cli, "In this plan, %s.", what_is_missing(cli->admin, missing_count(r, &loss)));
     say_rest(cli, r, checked);
-    return bucket_lacks;
+    return loss;
 }
 
 /* ---- restoring ---- */
@@ -333,8 +428,41 @@ static int32_t first_behind(struct admin *a, const struct restorable *r,
     return -1;
 }
 
-static int await_records(struct cli *cli, const struct restorable *r, struct str name,
-                         bool bucket_lacks)
+/* KP8: the broker that an open plan has waited for may have returned without its entries. */
+static void settle(struct admin *a, struct restorable *r, struct partition_list *list)
+{
+    const int64_t *starts = partitions_list_offsets(a, list, TIMESTAMP_EARLIEST, 0);
+    const int64_t *ends = partitions_list_offsets(a, list, TIMESTAMP_LATEST, 0);
+
+    if (starts != NULL && ends != NULL)
+        kept_plan_settle(&r->plan, &r->source, starts, ends);
+}
+
+static int report_result(struct cli *cli, const struct restorable *r, struct str name,
+                         const struct bucket_loss *loss)
+{
+    struct admin *a = cli->admin;
+    const int64_t count = returning_count(r, loss), missing = missing_count(r, loss);
+
+    json_object_set_new(cli->result, "offsets", json_integer(r->plan.offset_count));
+    put_missing(cli->result, missing);
+    if (loss->lacks_objects)
+        return admin_fail(a, EXIT_FINDING,
+                          "topic %.*s was restored, but the bucket lacks the offsets that the plan "
+                          "names. `fluxmq tier status` says how consumers can go on",
+                          STR_ARG(name));
+    if (count == 0 && missing != 0)
+        return admin_fail(a, EXIT_FINDING,
+                          "topic %.*s was created, but no record has come back, and %s",
+                          STR_ARG(name), what_is_missing(a, missing));
+    cli_say(cli, "Restored %lld offset%s as topic %.*s%s%s.", (long long)count, words_plural(count),
+            STR_ARG(name), missing != 0 ? ", but " : "",
+            missing != 0 ? what_is_missing(a, missing) : "");
+    return EXIT_OK;
+}
+
+static int await_records(struct cli *cli, struct restorable *r, struct str name,
+                         const struct bucket_loss *loss)
 {
     struct admin *a = cli->admin;
     struct admin_retry retry = admin_retry_begin(a);
@@ -346,6 +474,8 @@ static int await_records(struct cli *cli, const struct restorable *r, struct str
         (void)partitions_add(a, &list, name, p);
     while ((behind = first_behind(a, r, &list, &end_offset)) >= 0 && admin_retry(&retry))
         ;
+    if (behind >= 0)
+        put_missing(cli->result, -1);
     if (behind >= 0 && end_offset == OFFSET_NONE)
         return admin_fail(
             a, EXIT_FINDING,
@@ -359,14 +489,9 @@ static int await_records(struct cli *cli, const struct restorable *r, struct str
             "%lld, and not %lld. If `fluxmq status` shows it in sync, the rest is lost",
             STR_ARG(name), behind, (long long)end_offset,
             (long long)r->plan.partitions[behind].end_offset);
-    if (bucket_lacks)
-        return admin_fail(a, EXIT_FINDING,
-                          "topic %.*s was restored, but the bucket lacks the offsets that the plan "
-                          "names. `fluxmq tier status` says how consumers can go on",
-                          STR_ARG(name));
-    cli_say(cli, "Restored %lld offset%s as topic %.*s.", (long long)r->plan.offset_count,
-            words_plural(r->plan.offset_count), STR_ARG(name));
-    return EXIT_OK;
+    if (kept_plan_is_open(&r->plan))
+        settle(a, r, &list);
+    return report_result(cli, r, name, loss);
 }
 
 static int fail_to_restore(struct admin *a, struct str topic, struct str name)
@@ -387,9 +512,29 @@ static int fail_to_restore(struct admin *a, struct str topic, struct str name)
                       admin_was_resent(a) ? ". The first try may have created the topic" : "");
 }
 
-static int restore(struct cli *cli, const struct restorable *r, struct str name, bool is_tiered)
+/* A full disk may have taken entries while the user was reading the plan. */
+static bool plan_still_holds(struct cli *cli, const struct restorable *r)
+{
+    struct restorables now;
+
+    if (!restorables_find(cli, r->source.topic, &now))
+        return false;
+    for (const struct restorable *x = now.v; x < now.v + now.count; x++) {
+        if (x->source.kind == r->source.kind && uuid_eq(&x->source.id, &r->source.id) &&
+            x->plan.offset_count >= r->plan.offset_count)
+            return true;
+    }
+    admin_fail(cli->admin, EXIT_FINDING,
+               "the brokers now keep less than the plan says, so no topic was created; run the "
+               "command again");
+    return false;
+}
+
+static int restore(struct cli *cli, const struct restorables *all, struct restorable chosen,
+                   struct str name)
 {
     struct admin *a = cli->admin;
+    struct restorable *r = &chosen;
     struct peer_kept_call call = r->plan.call;
     struct peer_kept_result result;
 
@@ -398,17 +543,23 @@ static int restore(struct cli *cli, const struct restorable *r, struct str name,
     if (!kept_calls_ask(a, TO_ANY_NODE, &call, &result))
         return fail_to_restore(a, call.topic, name);
 
-    bool bucket_lacks = print_plan(cli, r, name, &result);
+    count_lost_topic(all, r);
 
-    if (r->is_live && call.is_range && is_tiered)
+    const struct bucket_loss loss = print_plan(cli, r, name, &result);
+
+    if (returning_count(r, &loss) == 0 && missing_count(r, &loss) != 0 &&
+        !kept_plan_is_open(&r->plan))
+        return fail_without_copies(a, r, missing_count(r, &loss));
+    if (r->is_live && call.is_range && all->survey.results[0].is_tiered)
         cli_say(cli, "For older records from the bucket, run the command again with another name.");
-    if (!cli_confirm(cli, "restore these records"))
+    if (!cli_confirm(cli, "restore these records") ||
+        (!cli_has(cli, "--yes") && !plan_still_holds(cli, r)))
         return a->failure;
     call.validate_only = false;
     if (!kept_calls_ask(a, TO_ANY_NODE, &call, &result))
         return fail_to_restore(a, call.topic, name);
     json_object_set_new(cli->result, "restored", json_true());
-    return await_records(cli, r, name, bucket_lacks);
+    return await_records(cli, r, name, &loss);
 }
 
 static int restore_from_bucket(struct cli *cli, struct str topic, struct str name)
@@ -437,7 +588,7 @@ int topic_run_restore(struct cli *cli)
     if (absent.len > 0)
         admin_warn(a, "warning: these brokers have not said what they keep: %s", absent.ptr);
     if (chosen != NULL)
-        return restore(cli, chosen, name, all.survey.results[0].is_tiered);
+        return restore(cli, &all, *chosen, name);
     if (topic.len > 0 && all.count == 0 && !cli_has(cli, "--topic-id") &&
         all.survey.results[0].is_tiered)
         return restore_from_bucket(cli, topic, name);

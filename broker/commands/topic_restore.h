@@ -37,7 +37,8 @@ MUST_USE bool topic_await_bucket(struct cli *cli, struct str topic);
 struct restorable {
     struct kept_source source;
     struct kept_plan plan;
-    bool is_live; /* the source's topic exists */
+    bool is_live;       /* the source's topic exists */
+    int64_t lost_count; /* of deleted records: the offsets of their lost topic; -1: not known */
 };
 
 struct restorables {

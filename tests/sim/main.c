@@ -306,7 +306,8 @@ static const char *const expected_of_undos[] = {
     "undo: restore sent twice",
     "undo: purge between a plan and its restore",
 };
-static const char *const checked_of_undos[] = {"KP1", "KP2", "KP3", "KP4", "outcome", "offset"};
+static const char *const checked_of_undos[] = {"KP1", "KP2",     "KP3",   "KP4",
+                                               "KP7", "outcome", "offset"};
 
 struct total {
     char what[72];

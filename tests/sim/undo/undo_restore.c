@@ -89,6 +89,36 @@ static void check_lacks(const struct restoring *x)
     }
 }
 
+/* KP7 and KP8: neither the leader's report nor the plan leaves out an acknowledged record silently.
+ */
+static void check_counts(const struct restoring *x)
+{
+    const struct undo_topic *t = x->topic;
+
+    if (x->source->kind != KEPT_DELETED_TOPIC || t->was_pending || t->may_be_purged ||
+        undo_history_may_lose(&x->owner->history, t))
+        return;
+    for (int32_t p = 0; p < t->partition_count; p++) {
+        const struct peer_kept_result_peer_kept_partition *was =
+            &x->source->deleted->partitions.v[p];
+        const struct kept_partition_plan *plan = &x->plan.partitions[p];
+        int64_t acknowledged_end = t->partitions[p].end_offset;
+
+        if (was->end_offset < 0)
+            continue;
+        sim_checked(x->run->sim, "KP7");
+        if (was->end_offset < acknowledged_end)
+            sim_violation(x->run->sim, "KP7",
+                          "%s-%d had offsets up to %" PRId64 ", but %" PRId64 " is reported",
+                          t->name, p, acknowledged_end, was->end_offset);
+        if (plan->missing_count == 0 && MAX(plan->end_offset, was->start_offset) < acknowledged_end)
+            sim_violation(x->run->sim, "KP8",
+                          "the plan of %s-%d ends at %" PRId64 " instead of %" PRId64
+                          ", and misses nothing",
+                          t->name, p, plan->end_offset, acknowledged_end);
+    }
+}
+
 /* Returns false if there is nothing to restore. */
 static bool make_plan(struct restoring *x)
 {
@@ -115,6 +145,7 @@ static bool make_plan(struct restoring *x)
                   x->plan.partitions[p].start_offset, x->plan.partitions[p].end_offset,
                   (int)x->plan.partitions[p].lack);
     check_lacks(x);
+    check_counts(x);
     return x->source->kind != KEPT_DELETED_RECORDS || x->plan.offset_count > 0;
 }
 
