@@ -4,6 +4,7 @@
 #include "broker/client/configs.h"
 #include "broker/client/quorum.h"
 #include "broker/client/router.h"
+#include "broker/commands/kept_loss.h"
 #include "broker/commands/node_disks.h"
 #include "broker/commands/node_log_level.h"
 #include "broker/commands/salvage_loss.h"
@@ -293,11 +294,15 @@ static bool run_decommission(struct decommission *d)
                 d->plan.moves == 0 ? "has no replicas, and " : "",
                 leaving_node(d, i)->voter ? "leave the metadata quorum and " : "");
     salvage_loss_of_nodes(cli, d->ids);
+    kept_loss_of_nodes(cli, d->ids);
     if (!cli_confirm(cli, d->ids.n > 1 ? "decommission these nodes" : "decommission this node"))
         return false;
     interrupt_catch();
     terminal_ignore_closed_pipes();
-    return empty_nodes(d) && remove_nodes(d);
+    if (!empty_nodes(d))
+        return false;
+    kept_loss_of_nodes(cli, d->ids); /* the moves may have taken hours */
+    return remove_nodes(d);
 }
 
 static bool run_drain(struct decommission *d)

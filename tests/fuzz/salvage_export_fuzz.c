@@ -4,7 +4,7 @@
  * The bytes after a 0 are also read as PeerKeptResults, from which restores are planned. */
 #include <stdlib.h>
 
-#include "broker/client/kept_plan.h"
+#include "broker/client/kept_drops.h"
 #include "broker/client/salvage_merge.h"
 #include "broker/status/salvage.h"
 #include "protocol/records/crc32c.h"
@@ -114,7 +114,10 @@ static void plan_restores(const uint8_t *data, size_t size)
     for (int32_t k = 0; k < 2 * count; k++) {
         if (!kept_plan_make(&a, &survey, &sources[k / 2], k % 2 == 0 ? NULL : &live, 0, &plan))
             break;
-        CHECK(plan.offset_count >= 0 && plan.size_bytes >= 0);
+        CHECK(plan.offset_count >= 0 && plan.size_bytes >= 0 && plan.missing_count >= -1);
+        CHECK(
+            kept_drops_count(&survey, &sources[k / 2], (struct int32_array){&results[0].node_id, 1})
+                .offset_count >= -1);
         for (int32_t p = 0; p < plan.call.partitions.n; p++)
             CHECK(plan.partitions[p].start_offset <= plan.partitions[p].end_offset);
     }
