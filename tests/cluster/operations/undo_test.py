@@ -8,15 +8,17 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.disks.moves_test import CORDON, configure, creation_error
 from tests.cluster.faults.small_disk_test import STORAGE_ERROR, take_all_space, volume
 from tests.cluster.links.commands_test import login
 from tests.cluster.links.go_back_test import begin, end, values
 from tests.cluster.operations.tool import Tool, numbered
+from tests.support.harness.broker import free_ports
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn
-from tests.support.harness.wire.acls import SecuredBroker
+from tests.support.harness.wire.acls import SecuredBroker, security_properties
 
 KEY = "log.deleted.retention.ms"
 QUICK_RETENTION = {"log.retention.check.interval.ms": 100, "log.initial.task.delay.ms": 0}
@@ -77,6 +79,25 @@ def stop(c, node):
 
 def await_well(t):
     patiently(lambda: t.run("status").returncode == 0, pause=0.1, what="all is well")
+
+
+def topic_names(c):
+    return {topic.name for topic in c.metadata(by=1).topics}
+
+
+def await_reports(t):
+    patiently(lambda: all(r["deleted_offsets"] is not None for r in t.json("topic", "restore") if r["kind"] == "topic"),
+              pause=0.1, what="the leaders report what the deleted topics had")
+
+
+def lose_entries(c, node):
+    """The node returns without what it has kept, as it would with a new disk."""
+    stop(c, node)
+    for pattern in ("*-stray", "*-salvage"):
+        for directory in Path(c.nodes[node].log_dirs[0]).glob(pattern):
+            shutil.rmtree(directory)
+    c.start([node])
+    c.wait_members()
 
 
 def test_a_deleted_topic_comes_back_whole(site):
@@ -392,6 +413,195 @@ def test_expiry_and_the_key(single):
     t.refuses(1, f"set {KEY}", "topic", "restore", "never", "--yes")
 
 
+def test_only_topics_with_records_push_out_a_topic_with_records(single):
+    """Each round's configs exceed the 16 MiB of metadata that the cluster keeps."""
+    c, t = single
+    bulky = {f"{side}.replication.throttled.replicas": ",".join(["0:1"] * 7500) for side in ("leader", "follower")}
+    batch = wire.encode_batch([(None, b"x", ())])
+
+    def delete_round(prefix, has_records):
+        names = [f"{prefix}-{n}" for n in range(300)]
+        with c.nodes[1].connect() as conn:
+            for first in range(0, len(names), 10):
+                wire.create_topics(conn, [wire.Topic(name, configs=bulky) for name in names[first:first + 10]])
+            c.wait_serving(names)
+            for name in names if has_records else []:
+                wire.produce(conn, name, 0, batch)
+            wire.delete_topics(conn, names)
+        await_reports(t)
+        assert len(kept(t)) < len(names)
+
+    def erased():
+        return [e["message"] for e in t.json("events", "--kind", "deleted_topic_erased")["events"]]
+
+    c.create("orders", replication_factor=1)
+    t.out("produce", "orders", given=numbered(1, 5))
+    delete_topic(c, "orders")
+    delete_round("empty", False)
+    assert ("orders", "topic", 5) in kept(t) and not erased()
+    delete_round("full", True)
+    assert all(name.startswith("full") for name, _, _ in kept(t))
+    patiently(lambda: len(erased()) == 301 - len(kept(t)), what="an event for each erased topic")
+    assert any("topic orders " in text for text in erased())
+    assert all("its records are erased" in text for text in erased())
+
+
+def test_a_restore_says_what_is_missing(site):
+    c, t = site
+    c.create("empty", replicas=[[2]])
+    for topic in ("half", "trimmed", "both"):
+        c.create(topic, replicas=[[1], [2]])
+        t.out("produce", topic, "-p", "0", given=numbered(1, 5))
+        t.out("produce", topic, "-p", "1", given=numbered(1, 7))
+    t.out("topic", "delete-records", "trimmed", "--to-end", "--yes")
+    t.out("topic", "delete-records", "both", "-p", "0", "--to-end", "--yes")
+    for node, value in ((1, b"older\n"), (2, b"newer\n")):
+        c.create("lost", replicas=[[node]])
+        t.out("produce", "lost", given=value)
+        delete_topic(c, "lost")
+    for topic in ("half", "empty", "both"):
+        delete_topic(c, topic)
+    await_reports(t)
+    lose_entries(c, 2)
+
+    plan = t.json("topic", "restore", "half", "--dry-run")
+    assert (plan["complete"], plan["deleted_offsets"], plan["missing_offsets"]) == (False, 12, 7)
+    assert [p["missing_offsets"] for p in plan["partitions"]] == [0, 7]
+    assert b"Restored 5 offsets as topic half, but 7 of the deleted offsets are missing." in t.out(
+        "topic", "restore", "half", "--yes")
+
+    c.wait_serving(["trimmed"])
+    plan = t.json("topic", "restore", "trimmed", "--as", "back", "--yes")
+    assert not plan["complete"] and [p["lacking"] is None for p in plan["partitions"]] == [True, False]
+
+    plan = t.json("topic", "restore", "both", "--yes")
+    assert (plan["kind"], plan["offsets"], plan["missing_offsets"]) == ("records", 5, 7)
+
+    t.refuses(1, "choose one with --topic-id", "topic", "restore", "lost", "--yes")
+    (newer,) = (r["topic_id"] for r in t.json("topic", "restore") if r["topic"] == "lost" and not r["offsets"])
+    t.refuses(1, "had 1 offset, but no copy", "topic", "restore", "lost", "--topic-id", newer, "--yes")
+    assert "lost" not in topic_names(c)
+    assert t.json("topic", "restore", "empty", "--yes")["complete"]
+
+
+def test_a_topic_whose_leader_never_reports_does_not_count_as_empty(site):
+    c, t = site
+    c.create("t", replicas=[[2]])
+    t.out("produce", "t", given=numbered(1, 5))
+    stop(c, 2)
+    delete_topic(c, "t")
+    log = Path(c.nodes[2].log_dirs[0], "t-0")
+    aside = log.rename(log.parent.parent / "aside")
+    c.start([2])
+    c.wait_members()
+    t.refuses(1, "may have had records, but no copy", "topic", "restore", "t", "--yes")
+    stop(c, 2)
+    aside.rename(log)
+    c.start([2])
+    await_reports(t)
+    assert t.json("topic", "restore", "t", "--yes")["complete"] and len(held(t, "t")) == 5
+
+
+def test_a_decommission_names_the_last_copies(site):
+    c, t = site
+    layouts = {"last": [[3], [1]], "copied": [[3, 2]], "empty": [[3]], "trimmed": [[3]], "trimmed-twice": [[3, 2]]}
+    for topic, replicas in layouts.items():
+        c.create(topic, replicas=replicas)
+        if topic != "empty":
+            t.out("produce", topic, "-p", "0", given=numbered(1, 5))
+    for topic in ("trimmed", "trimmed-twice"):
+        t.out("topic", "delete-records", topic, "--before-offset", "3", "--yes")
+    for topic in ("last", "copied", "empty"):
+        delete_topic(c, topic)
+    await_reports(t)
+
+    def dropped(*nodes):
+        plan = t.json("node", "decommission", *nodes, "--dry-run")
+        return [(r["topic"], r["kind"], r["offsets"]) for r in plan["kept_deletions"]], plan["kept_deletions_unknown"]
+
+    patiently(lambda: dropped("3") == ([("last", "topic", 5), ("trimmed", "records", 3)], []), what="the last copies")
+    assert dropped("2") == ([], [])
+    t.out("topic", "delete", "trimmed", "--purge", "--yes")
+    stop(c, 3)
+    assert dropped("3") == ([("last", "topic", 5)], [3])
+    said = t.out("node", "decommission", "3", "--yes").decode()
+    assert len(re.findall(r"^last ", said, re.M)) == 1 and "Node 3 did not say which deleted records" in said
+    t.refuses(1, "had 5 offsets, but no copy", "topic", "restore", "last", "--yes")
+
+
+def test_a_cordoned_broker_gives_its_last_copy_back(site):
+    c, t = site
+    c.create("t", replicas=[[2]])
+    t.out("produce", "t", given=numbered(1, 5))
+    delete_topic(c, "t")
+    assert configure(c.nodes[2], CORDON, "*", "2") == 0
+    assignment = [{"PartitionIndex": 0, "BrokerIds": [2]}]
+    patiently(lambda: creation_error(c.nodes[2], Assignments=assignment), what="the cordon")
+    t.out("topic", "restore", "t", "--yes")
+    assert len(held(t, "t")) == 5
+
+
+def test_a_decommission_counts_the_deletions_that_the_user_may_not_describe(fluxmq):
+    with Cluster(1, {**security_properties(["guest"]), "allow.everyone.if.no.acl.found": "true"}, fluxmq=fluxmq) as c:
+        c.add(2)
+        ports = dict(zip(c.nodes, free_ports(2), strict=True))
+        for i, node in c.nodes.items():
+            clients = f"PLAINTEXT://{node.bootstrap},USERS://{node.host}:{ports[i]}"
+            node.properties.update({"listeners": f"{clients},CONTROLLER://{node.host}:{node.controller_port}",
+                                    "advertised.listeners": clients})
+        c.start()
+        admin = Tool(fluxmq, c.nodes[1].bootstrap)
+        guest = Tool(fluxmq, f"{c.nodes[1].host}:{ports[1]}", *login("guest"))
+        admin.out("acl", "create", "--allow-principal", "other", "--operation", "All", "--topic", "classified", "--yes")
+        c.create("classified", replicas=[[2]])
+        admin.out("produce", "classified", given=b"secret\n")
+        delete_topic(c, "classified")
+        await_kept(admin, ("classified", "topic", 1))
+        said = guest.out("node", "decommission", "2", "--dry-run")
+        assert b"1 entry of topics that you may not describe" in said and b"classified" not in said
+        plan = guest.json("node", "decommission", "2", "--dry-run")
+        assert (plan["kept_deletions"], plan["kept_deletions_unknown"]) == ([], [2])
+
+
+@pytest.mark.parametrize(("before", "target"), [([1, 2], [3, 4]), ([1, 2, 3], [4, 2]), ([2], [2, 4])])
+def test_a_topic_that_is_deleted_during_a_move_gets_the_factor_of_its_target(site, before, target):
+    """Node 4 is down, so the move cannot end."""
+    c, t = site
+    c.add(4)
+    c.start([4])
+    c.wait_members()
+    stop(c, 4)
+    c.create("t", replicas=[before], configs={"min.insync.replicas": "1"})
+    t.out("produce", "t", given=numbered(1, 9))
+    with c.nodes[1].connect() as conn:
+        wire.alter_reassignments(conn, {("t", 0): target})
+    patiently(lambda: set(c.partitions(["t"], by=1)["t", 0].isr) == {*before, *target} - {4}, what="the ISR")
+    t.out("topic", "delete-records", "t", "--before-offset", "2", "--yes")
+    records = held(t, "t")
+    patiently(lambda: kept(t), what="the deleted records")
+    assert len(t.json("topic", "restore", "t", "--as", "back", "--dry-run")["partitions"][0]["replicas"]) == len(target)
+    delete_topic(c, "t")
+    t.out("topic", "restore", "t", "--yes")
+    replicas = c.partitions(["t"], by=1)["t", 0].replicas
+    assert len(replicas) == len(target) and held(t, "t") == records
+    assert len(before) != len(target) or list(replicas) == before
+
+
+def test_a_partial_copy_does_not_displace_the_only_complete_replica(site):
+    c, t = site
+    c.create("t", replicas=[[2]])
+    t.out("produce", "t", given=numbered(1, 9))
+    stop(c, 2)
+    with c.nodes[1].connect() as conn:
+        wire.alter_reassignments(conn, {("t", 0): [3]})
+    patiently(lambda: Path(c.nodes[3].log_dirs[0], "t-0").exists(), what="the new replica")
+    delete_topic(c, "t")
+    assert t.run("topic", "restore", "t", "--yes").returncode == 1 and "t" not in topic_names(c)
+    c.start([2])
+    await_kept(t, ("t", "topic", 9))
+    assert t.json("topic", "restore", "t", "--yes")["partitions"][0]["replicas"] == [2]
+
+
 @pytest.mark.root
 def test_kept_topics_give_way(fluxmq):
     with volume("tmpfs") as small, Cluster(1, fluxmq=fluxmq) as c:
@@ -407,7 +617,9 @@ def test_kept_topics_give_way(fluxmq):
             errors = {wire.produce(conn, "filler", 0, batch, check=False).error for _ in range(120)}
         assert STORAGE_ERROR not in errors, "the records fit only without the deleted topic"
         assert c.nodes[2].metric("fluxmq_salvage_evicted_total") == 0
-        assert b"a full disk may have needed its space" in t.out("topic", "restore", "old", "--dry-run")
+        done = t.run("topic", "restore", "old", "--yes")
+        assert b"a full disk may have needed its space" in done.stdout and done.returncode == 1
+        assert "old" not in topic_names(c)
 
 
 @pytest.mark.root
@@ -486,3 +698,19 @@ def test_ten_thousand_deletions_stay_bounded(single, tmp_path):
                 t.out("metadata", "backup", str(tmp_path / f"{turn}"))
                 sizes.append((tmp_path / f"{turn}").stat().st_size)
     assert len(kept(t)) == 2000 and sizes[1] < sizes[0] * 1.05
+
+
+@pytest.mark.slow
+def test_an_event_names_the_records_that_exceed_the_limit_of_a_node(single):
+    c, t = single
+    batch = wire.encode_batch([(None, b"x", ())])
+    for topic, count in (("oldest", 1), ("wide", 10_000)):
+        c.create(topic, count, 1)
+        c.wait_serving([topic])
+        with c.nodes[1].connect() as conn:
+            for partition in range(count):
+                wire.produce(conn, topic, partition, batch)
+        t.out("topic", "delete-records", topic, "--to-end", "--yes")
+    patiently(lambda: any("oldest-0" in e["message"] and "too many entries" in e["message"]
+                          for e in t.json("events", "--kind", "salvage_changed")["events"]), what="the event")
+    assert kept(t) == [("wide", "records", 10_000)]

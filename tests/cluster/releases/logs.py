@@ -101,6 +101,25 @@ class Deleted(State):
         assert self.values(self.name + "-back") == [b"first"]
 
 
+class Measured(State):
+    """The metadata has the offsets that the leaders of a deleted topic have reported."""
+
+    level = 21
+
+    def read(self):
+        return [row["deleted_offsets"] for row in self.d.json("topic", "restore") if row["topic"] == self.name]
+
+    def write(self):
+        self.cluster.create(self.name, 2)
+        self.d.produce(self.name, b"first")
+        self.d.ask(lambda conn: no_errors(wire.delete_topics(conn, [self.name])))
+        patiently(lambda: self.read() == [1], pause=0.1, what="the leaders' reports")
+
+    def use(self):
+        assert self.d.json("topic", "restore", self.name, "--yes")["complete"]
+        assert self.values(self.name) == [b"first"]
+
+
 class Compacted(State):
     """Below level 8, the log is not cleaned until the level is raised. So only the last values are compared."""
 

@@ -1,6 +1,8 @@
 """`fluxmq topic restore` and `--purge` for tiered topics (docs/operate/undo.md)."""
 
+import shutil
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from tests.cluster.tier.commands import await_uploads, out, refuses, result, status
 from tests.support.harness.wait import patiently
@@ -37,14 +39,34 @@ def test_the_plan_names_missing_objects(tiered, bucket):
     assert done.returncode == 1 and "the bucket lacks the offsets 0 to " in str(done.stdout), done
 
 
+def test_without_a_disk_only_the_bucket_comes_back(tiered, bucket):
+    c = tiered
+    ends = {topic: fill_with_tail(c, topic) for topic in ("t", "lost")}
+    objects = [key for key in bucket.keys(r"\.data$") if status(c, "lost")["partitions"][0]["folder"] in key]
+    out(c, "topic", "delete", "t", "lost", "--yes")
+    patiently(lambda: all(r["deleted_offsets"] for r in result(c, "topic", "restore")), what="the leader's report")
+    assert c.stop(1) == 0
+    for directory in Path(c.nodes[1].log_dirs[0]).glob("*-stray"):
+        shutil.rmtree(directory)
+    for key in objects:
+        del bucket.objects[key]
+    c.start()
+    plan = result(c, "topic", "restore", "t", "--yes")
+    assert plan["offsets"] >= ends["t"][0] and plan["offsets"] + plan["missing_offsets"] == ends["t"][1]
+    assert not plan["complete"]
+    refuses(c, f"had {ends['lost'][1]} offsets, but no copy", "topic", "restore", "lost", "--yes")
+
+
 def test_without_its_folder_the_tail_comes_back(tiered, bucket):
     c = tiered
     fill_with_tail(c, "t")
     out(c, "config", "set", "--cluster", "remote.log.delete.delay.ms=0", "--yes")
     out(c, "topic", "delete", "t", "--yes")
     patiently(lambda: not bucket.keys(r"\.data$"), what="the folder is emptied")
-    (partition,) = result(c, "topic", "restore", "t", "--yes")["partitions"]
+    plan = result(c, "topic", "restore", "t", "--yes")
+    (partition,) = plan["partitions"]
     assert partition["start_offset"] > 0 and "bucket" in partition["lacking"]
+    assert not plan["complete"] and plan["missing_offsets"] == partition["start_offset"]
     c.check_readable("t", start=partition["start_offset"])
 
 
