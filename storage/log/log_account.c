@@ -49,18 +49,20 @@ bool log_account_has_last_copies(const struct log_dir *d)
 
 static uint64_t disposable_bytes(const struct log_dir *d)
 {
-    uint64_t preallocated = 0, evictable = 0;
+    uint64_t preallocated = 0, evictable = 0, ballast = 0;
 
     for (const struct log_dir *x = d->budget->first_dir; x != NULL; x = x->next_in_budget) {
         if (atomic_load(&x->offline) == NULL) {
             preallocated += atomic_load(&x->unused_preallocated_bytes);
             evictable += atomic_load(&x->evictable_bytes);
+            ballast += atomic_load(&x->quota.file_bytes); /* B8 */
         }
     }
     /* Both figures of the preallocation are upper bounds. The budget's falls at once at a release.
      */
     return MIN(preallocated, (uint64_t)atomic_load(&d->budget->preallocated_bytes)) +
-           (atomic_load(&d->shared->may_evict) ? evictable : 0) + sum_entries(d, is_disposable);
+           (atomic_load(&d->shared->may_evict) ? evictable : 0) + ballast +
+           sum_entries(d, is_disposable);
 }
 
 /* The bytes first restore the reserve. Returns how many are left then, and at most `most`. */

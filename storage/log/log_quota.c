@@ -26,6 +26,7 @@ static void remove_named(struct log_dir *d, const char *name)
 
 static void release(struct log_dir *d) REQUIRES(d->quota.lock)
 {
+    atomic_store(&d->quota.file_bytes, 0);
     if (atomic_exchange(&d->quota.has_file, false))
         remove_named(d, FILE_RESERVE);
     d->quota.checked_bytes = 0;
@@ -96,6 +97,7 @@ static bool fits(struct log_dir *d, uint64_t file_bytes, uint64_t spare_bytes)
             release(d);
             return e != ERR_NO_SPACE; /* after another error, the next tick tries again */
         }
+        atomic_store(&d->quota.file_bytes, file_bytes);
     }
     if (!log_dir_path(d, FILE_RESERVE_PROBE, path))
         return true;

@@ -25,7 +25,8 @@ struct log_dir;
 struct log_quota {
     struct mutex lock;
     _Atomic bool is_used_up, is_checked, has_file;
-    _Atomic bool write_failed; /* for lack of space, since the last tick */
+    _Atomic bool write_failed;   /* for lack of space, since the last tick */
+    _Atomic uint64_t file_bytes; /* what deleting the file would free */
 
     /* ---- under `lock` ---- */
     uint64_t checked_bytes; /* the need that was found to fit */
