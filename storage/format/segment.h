@@ -50,10 +50,12 @@ struct segment {
     bool dirty;               /* written since the last sync; the file stays open */
     bool index_dirty;         /* entries were stored since the last sync of the index files */
     bool sealed;              /* no longer active: indexes are complete */
+    bool is_untrimmed;        /* it was rolled, and its preallocation is not released yet (U7) */
     bool index_checked;       /* the files hold what is said of them here; log_check_indexes() */
     int64_t limit_wanted;     /* where a read ended that must be loaded; 0: none */
     uint8_t idle_ticks;       /* seconds since it was read or written */
     bool is_gone;             /* deleted or replaced: whoever holds this one looks again */
+    uint32_t spare_bytes;     /* while is_untrimmed, the size of its preallocation */
     uint64_t last_used;       /* see log_descriptors_note_use() */
     uint64_t handed_end;      /* readers were given bytes of it as far as that (S2) */
     struct loans *loans;      /* which of those are still in responses; NULL if handed_end is 0 */

@@ -83,6 +83,7 @@ enum log_work {
     LOG_WORK_DISCARD_CUT = 64, /* what recovery had cut, of a replica that is in sync */
     LOG_WORK_SNAPSHOT = 128,   /* log.deferred_snapshot */
     LOG_WORK_RESUME_POINT = 256,
+    LOG_WORK_TRIM_ROLLED = 512,
 };
 
 /* Why a log waits for a syncer; the greater one counts. */
@@ -197,6 +198,7 @@ struct log {
     bool upkeep_working;
     bool room_closed; /* a structural change is under way: appends wait */
     bool roll_wanted;
+    bool has_untrimmed;   /* a segment may have is_untrimmed */
     bool allocating;      /* the active segment is being extended: appends wait (U4) */
     bool recovering;      /* log_recover() runs */
     bool truncating;      /* the recovery point stays where the truncation put it */
@@ -510,6 +512,9 @@ void log_write_deferred_snapshot(struct log *l);    /* under `upkeep` and `struc
 void log_make_room_or_refuse(struct log *l);        /* under `structure` */
 bool log_make_room(struct log *l, bool may_refuse); /* under `structure` */
 void log_give_back(struct log *l); /* releases the preallocation; under `structure` */
+/* Releases the preallocation of the rolled segments (U7). With `only_written`, it leaves out those
+ * that have much to write back. Under `structure`, which upkeep releases meanwhile. */
+void log_trim_rolled(struct log *l, bool only_written);
 /* log_rewrite.c */
 /* Writes the bytes in [from, end) to the same place again. After a failed sync, the kernel may take
  * their pages for clean, and a later sync would succeed without writing them. */

@@ -69,6 +69,8 @@ static void do_upkeep(struct log *l, unsigned work)
         return;
     if (work & LOG_WORK_DELETE_BELOW)
         (void)log_delete_below_start(l);
+    if (work & LOG_WORK_TRIM_ROLLED)
+        log_trim_rolled(l, true);
     if (work & LOG_WORK_DISCARD_CUT)
         log_discard_cut(l);
     if (work & LOG_WORK_RESUME_POINT)
@@ -101,7 +103,8 @@ static void run_upkeep(struct job *j)
 /* U3. Work that syncs also stays off the threads that serve the appends of other logs. */
 static void pass_to_upkeep(struct log *l, unsigned work)
 {
-    const unsigned syncing = LOG_WORK_DELETE_BELOW | LOG_WORK_SNAPSHOT | LOG_WORK_RESUME_POINT;
+    const unsigned syncing =
+        LOG_WORK_DELETE_BELOW | LOG_WORK_SNAPSHOT | LOG_WORK_RESUME_POINT | LOG_WORK_TRIM_ROLLED;
 
     work &= syncing | LOG_WORK_DISCARD_CUT | LOG_WORK_REST;
     if (work == 0)

@@ -285,6 +285,8 @@ void log_keep_marked(struct log *l)
     struct errmsg why = {""};
 
     if (take_mark(&x)) {
+        log_trim_rolled(l, false); /* the links would keep the preallocation too */
+
         bool paused = log_pause_upkeep(l);
         bool exists =
             salvage_catalog_claim_lowest(l->dir->shared->salvage, rank_for_extension, &x, &x.entry);

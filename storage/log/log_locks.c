@@ -10,6 +10,7 @@ NO_LOCK_CHECK void log_lock_files(struct log *l)
     mutex_lock(&l->naming);
     mutex_lock(&l->structure);
     log_write_deferred_snapshot(l); /* after a truncation it would be of another history (S5) */
+    log_trim_rolled(l, false);
 }
 
 NO_LOCK_CHECK void log_unlock_files(struct log *l)

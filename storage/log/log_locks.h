@@ -17,6 +17,9 @@
  *  U6  While the disk does not respond, a step is not allocated and a background sync is put off.
  *      On ext4, both would wait for the journal with a lock of the inode, and so block appends that
  *      the page cache can take.
+ *  U7  A roll truncates no file, because the kernel may first wait for the file's dirty pages.
+ * Upkeep releases the rolled segment's preallocation, which counts in the budget until then. A lack
+ * of space and log_lock_files() release it at once.
  *
  * Thread: pool threads.
  */

@@ -6,6 +6,7 @@
 #include "storage/format/gaps_state.h"
 #include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_locks.h"
 #include "storage/log/log_resume_point.h"
 
 /* ---- files ---- */
@@ -314,29 +315,107 @@ static enum err ready(struct file *f, const struct space_claim *claim, uint64_t 
     return e;
 }
 
-/* Tells the budget how much of the active segment is preallocated beyond the `want` bytes that a
- * waiting append takes. Under `structure`. */
+/* Tells the budget how much the log has preallocated beyond the `want` bytes that a waiting append
+ * takes. Under `structure`. */
 static void count_preallocation(struct log *l, uint64_t want)
 {
     mutex_lock(&l->lock);
     const struct segment *s = log_active(l);
     uint64_t left = s != NULL && s->file != NULL ? file_ready_end(s->file) - s->size_bytes : 0;
 
+    left -= MIN(left, want);
+    for (int i = 0; l->has_untrimmed && i < l->segment_count; i++)
+        left += l->segments[i]->is_untrimmed ? l->segments[i]->spare_bytes : 0;
     mutex_unlock(&l->lock);
-    log_space_lower_preallocation(l, left - MIN(left, want));
+    log_space_lower_preallocation(l, left);
 }
 
-/* `f` is NULL when the segment was at rest. The room may be there again after a power failure:
- * recovery takes zeros at the end of a segment for what they are. */
-static void trim_sealed(struct log *l, struct segment *s, struct file *f)
+/* ---- the preallocation of rolled segments (U7) ---- */
+
+/* The oldest segment to trim, or NULL. Before XFS truncates a file, it writes all its dirty pages
+ * at once, so a trim is best left until write-back has taken them piece by piece (WB1). */
+static struct segment *next_to_trim(struct log *l, bool only_written) REQUIRES(l->lock)
 {
-    struct errmsg why = {""};
-    enum err e = log_store_indexes(l, s, &why);
+    bool has_any = false;
 
-    log_failed(l, e, &why);
-    if ((e == ERR_NONE || e == ERR_NO_SPACE || e == ERR_NO_DESCRIPTORS) && f != NULL)
-        log_failed(l, file_trim(f, &why), &why);
+    for (int i = 0; l->has_untrimmed && i < l->segment_count; i++) {
+        struct segment *s = l->segments[i];
+
+        if (s->is_untrimmed && (!only_written || log_write_back_is_small(l, s)))
+            return s;
+        has_any = has_any || s->is_untrimmed;
+    }
+    l->has_untrimmed = has_any;
+    return NULL;
 }
+
+/* A crash can leave the preallocation in place. Recovery accepts zeros after the last record (S7).
+ */
+static enum err trim(struct log *l, struct segment *s, struct errmsg *why)
+{
+    enum err e = ERR_NONE;
+
+    mutex_lock(&l->lock);
+    struct file *f = s->file != NULL ? file_ref(s->file) : NULL;
+    uint64_t size = s->size_bytes;
+
+    mutex_unlock(&l->lock);
+    if (f == NULL) { /* it was synced, and closed for lack of descriptors */
+        struct segment_view v;
+
+        e = log_view_segment(l, s, &v, why);
+        if (e != ERR_NONE)
+            return e;
+        f = file_ref(v.file);
+        segment_view_drop(&v);
+    }
+
+    int slot = log_dir_io_begin(l->dir);
+
+    /* A file that was opened again counts the zeros in its size. */
+    e = file_size(f) > size ? file_truncate(f, size, why) : file_trim(f, why);
+    log_dir_io_end(l->dir, slot);
+    file_unref(f);
+    return e;
+}
+
+void log_trim_rolled(struct log *l, bool only_written)
+{
+    /* The bound ends the loop although a busy log rolls further segments meanwhile. */
+    for (int left = l->segment_count; left > 0 && log_offline_reason(l) == NULL; left--) {
+        struct errmsg why = {""};
+
+        mutex_lock(&l->lock);
+        struct segment *s = next_to_trim(l, only_written);
+
+        mutex_unlock(&l->lock);
+        if (s == NULL)
+            return;
+
+        bool paused = log_pause_upkeep(l); /* U2: the segment stays, and stays rolled */
+        enum err e = trim(l, s, &why);
+
+        log_resume_upkeep(l, paused);
+        log_failed(l, e, &why);
+        if (e == ERR_AGAIN || e == ERR_NO_DESCRIPTORS)
+            return; /* the next tick asks again */
+        mutex_lock(&l->lock);
+        s->is_untrimmed = false;
+        mutex_unlock(&l->lock);
+        count_preallocation(l, 0);
+    }
+}
+
+static void leave_untrimmed(struct log *l, struct segment *s) REQUIRES(l->lock)
+{
+    if (s->file == NULL) /* the log was idle, and has released its preallocation */
+        return;
+    s->spare_bytes = (uint32_t)(file_ready_end(s->file) - s->size_bytes);
+    s->is_untrimmed = l->has_untrimmed = true;
+    log_want(l, LOG_WORK_TRIM_ROLLED);
+}
+
+/* ---- rolling ---- */
 
 /* A new segment's file that is not needed. The log may go on in the one before it: beside a file
  * that stayed, or came back, a start would find that the two overlap, and take the log for corrupt.
@@ -451,7 +530,7 @@ static void snapshot_at_roll(struct log *l, int64_t base, uint8_t *bytes, size_t
 enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
 {
     struct segment *old, *fresh;
-    struct file *file, *old_file = NULL;
+    struct file *file;
     uint8_t *snapshot = NULL;
     size_t snapshot_size = 0;
     int64_t base = log_end_offset(l), stray; /* room_closed: it does not move */
@@ -482,7 +561,7 @@ enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
     if (old != NULL) {
         segment_seal(old);
         (void)segment_ref(old);
-        old_file = old->file != NULL ? file_ref(old->file) : NULL;
+        leave_untrimmed(l, old);
         log_forget_producers(l, -1); /* the snapshot's file serves */
     }
     log_push_segment(l, fresh);
@@ -499,11 +578,11 @@ enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
     /* Appends go on; what follows is behind them. */
     snapshot_at_roll(l, base, snapshot, snapshot_size, stray);
     if (old != NULL) {
-        trim_sealed(l, old, old_file);
+        struct errmsg what = {""};
+
+        log_failed(l, log_store_indexes(l, old, &what), &what);
         segment_unref(old);
     }
-    if (old_file != NULL)
-        file_unref(old_file);
     count_preallocation(l, 0);
     return ERR_NONE;
 }
@@ -730,6 +809,7 @@ void log_give_back(struct log *l)
     struct errmsg why = {""};
     struct file *f = NULL;
 
+    log_trim_rolled(l, false);
     log_lock_between_writes(l);
     struct segment *s = log_active(l);
 
@@ -859,6 +939,8 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
     }
     if (space_is_short)
         log_want(l, LOG_WORK_GIVE_BACK);
+    if (log_offline_reason(l) == NULL && next_to_trim(l, true) != NULL)
+        log_want(l, LOG_WORK_TRIM_ROLLED);
     if (l->dirty_since_ns == 1)
         l->dirty_since_ns = now;
 

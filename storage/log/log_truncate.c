@@ -529,7 +529,7 @@ static void set_cut_end(struct log *l, int64_t offset)
     l->settled_start = MIN(l->settled_start, offset);
     l->kept_start = MIN(l->kept_start, offset);
     if (last != NULL)
-        last->sealed = false; /* it takes appends again */
+        last->sealed = last->is_untrimmed = false; /* it takes appends again */
     if (l->stray_snapshot > offset)
         l->stray_snapshot = -1; /* the reload below removes it */
     mutex_unlock(&l->lock);

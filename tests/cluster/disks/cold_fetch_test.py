@@ -83,8 +83,6 @@ def test_status_names_a_follower_that_cannot_catch_up(disk_cluster, fs):
     c.create("busy", replicas=[[1]] * 2, configs=SEGMENTS | {"segment.bytes": str(32 << 20)})
     for partition in range(2):
         write(c, "busy", LARGE, partition, 800)
-    # On XFS a roll waits for the segment's dirty pages. The producer would pause, and the follower would gain ground.
-    c.ask(lambda conn: wire.set_topic_configs(conn, "busy", {"segment.bytes": str(1 << 30)}))
     disk, is_over = c.disks[1][0], threading.Event()
     disk.evict()
     disk.set(**SCALED)

@@ -7,6 +7,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include <cmocka.h>
 
@@ -17,6 +18,7 @@
 #define BATCH_BYTES 100000
 
 static struct cleaner_fixture *holding; /* NULL: syncs are not held */
+static bool holds_trims;                /* they then count as syncs */
 static int held_syncs, blocking_syncs;
 static int64_t next_start; /* the next held sync moves the log start offset there, unless it is 0 */
 static struct file_ops file_ops;
@@ -71,6 +73,12 @@ static enum err sync_file(struct file *f, struct errmsg *why)
     return real_file_ops->sync(f, why);
 }
 
+static enum err trim_file(struct file *f, struct errmsg *why)
+{
+    hold_sync();
+    return real_file_ops->trim(f, why);
+}
+
 static enum err sync_directory(struct env *env, const char *path, struct errmsg *why)
 {
     hold_sync();
@@ -86,6 +94,7 @@ static enum err open_file(struct env *env, const char *path, unsigned flags, str
         real_file_ops = (*out)->ops;
         file_ops = *real_file_ops;
         file_ops.sync = sync_file;
+        file_ops.trim = holds_trims ? trim_file : file_ops.trim;
         (*out)->ops = &file_ops;
     }
     return e;
@@ -109,6 +118,7 @@ static void begin(struct cleaner_fixture *c)
 static void end(struct cleaner_fixture *c, int syncs_least, int64_t offset)
 {
     holding = NULL;
+    holds_trims = false;
     c->f.t.pool_at_once = true;
     (void)test_env_run(&c->f.t);
     assert_int_equal(blocking_syncs, 0);
@@ -215,6 +225,78 @@ static void a_deferred_snapshot_does_not_outlive_a_truncation(void **state)
     end(c, 0, 2);
 }
 
+static uint64_t allocated_bytes(struct log_fixture *f, const char *name)
+{
+    char path[1024];
+    struct stat status;
+
+    assert_int_equal(stat(log_fixture_path(f, path, name), &status), 0);
+    return (uint64_t)status.st_blocks * 512;
+}
+
+#define THIRD_SEGMENT "00000000000000000002.log"
+
+/* Leaves the third segment with one small record, and its trim to a job that has not run. */
+static void roll_with_preallocation(struct cleaner_fixture *c)
+{
+    struct log_room_waiter w = {.ready = on_room};
+
+    begin(c);
+    c->f.t.pool_at_once = holds_trims = true;
+    holding = NULL;
+    assert_int_equal(log_fixture_append(&c->f, .records = 1), ERR_NONE);
+    (void)test_env_run(&c->f.t);
+    c->f.t.pool_at_once = false;
+    file_ops.trim = trim_file; /* for the files that are open */
+    holding = c;
+    c->f.log->roll_wanted = true;
+    log_wait_for_room(c->f.log, 1, &w);
+    assert_true(test_env_run_job(&c->f.t, JOB_SHORT));
+    assert_int_equal(log_segment_count(c->f.log), 4);
+    assert_int_equal(blocking_syncs, 0);
+    assert_true(allocated_bytes(&c->f, THIRD_SEGMENT) >= STEP_BYTES_MIN);
+}
+
+/* U7 */
+static void appends_pass_the_trim_of_a_rolled_segment(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    roll_with_preallocation(c);
+    assert_true(c->f.log->preallocated_bytes > STEP_BYTES_MIN); /* of both segments */
+    assert_true(test_env_run_job(&c->f.t, JOB_LONG));
+    assert_true(allocated_bytes(&c->f, THIRD_SEGMENT) < STEP_BYTES_MIN);
+    end(c, 1, 3);
+}
+
+/* B3: no append is refused while a rolled segment still holds preallocation. */
+static void a_lack_of_space_trims_a_rolled_segment_at_once(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    roll_with_preallocation(c);
+    holding = NULL;
+    (void)log_tick(c->f.log, true, false, 30000, false);
+    assert_true(test_env_run_job(&c->f.t, JOB_SHORT));
+    assert_true(allocated_bytes(&c->f, THIRD_SEGMENT) < STEP_BYTES_MIN);
+    assert_int_equal(c->f.log->preallocated_bytes, 0);
+    end(c, 0, 3);
+}
+
+static void a_late_trim_spares_a_segment_that_is_active_again(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    roll_with_preallocation(c);
+    holding = NULL;
+    append(&c->f);
+    assert_int_equal(log_truncate(c->f.log, 3), ERR_NONE);
+    append(&c->f);
+    append(&c->f);
+    held_syncs = 1; /* end() expects two records for each */
+    end(c, 1, 3);
+}
+
 static struct log_fixture *extended;
 static struct log_room_waiter held_append = {.ready = on_room};
 /* A failed assertion inside a file's call would leave the log locked, so they only take notes. */
@@ -294,6 +376,9 @@ int main(void)
         TEST(a_deletion_during_a_sync_does_not_void_the_earlier_one),
         TEST(appends_pass_the_sync_of_aborted_transactions),
         TEST(a_deferred_snapshot_does_not_outlive_a_truncation),
+        TEST(appends_pass_the_trim_of_a_rolled_segment),
+        TEST(a_lack_of_space_trims_a_rolled_segment_at_once),
+        TEST(a_late_trim_spares_a_segment_that_is_active_again),
         TEST(an_append_waits_for_an_allocation_but_not_for_its_pages),
     };
 
