@@ -64,12 +64,14 @@
 #include "broker/security/audit.h"
 #include "broker/security/quota_buckets.h"
 #include "broker/tls/tls_listeners.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/commit_history.h"
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/image/tier_delta.h"
 #include "replication/replica_job.h"
 #include "storage/dir/log_dir_health.h"
+#include "storage/dir/log_late.h"
 
 #define REPLICA_TICK_NS    1000000000u
 #define REPLICA_SLICE_NS   1000000u /* others on the meta thread have their turn */
@@ -77,6 +79,8 @@
 #define WORKERS_MAX        1024
 #define OVERRIDES          "max.connections.per.ip.overrides"
 #define LOOKUP_RETRY_NS    60000000000u
+#define START_PATIENCE_MS  5000 /* for a stalled log directory */
+#define START_WATCH_NS     100000000u
 #define RAFT_BALLAST_BYTES (16ll * 1024 * 1024)
 
 struct node_private {
@@ -99,8 +103,9 @@ struct node_private {
     /* start, on the meta thread */
     struct message raft_ready, logs_ready, listening, stop;
     bool raft_is_ready, logs_are_ready, stopping;
-    bool has_initial_users; /* and this is the first start, or its variables name them */
-    bool reports_configs;   /* the stored ones have been reported, so changes are */
+    struct loop_timer start_watch; /* runs until the node joins, if it has several directories */
+    bool has_initial_users;        /* and this is the first start, or its variables name them */
+    bool reports_configs;          /* the stored ones have been reported, so changes are */
     atomic_bool stop_is_asked;
     bool logs_are_closing; /* nobody may ask them any more */
     /* max.connections.per.ip.overrides as last looked up */
@@ -161,15 +166,39 @@ static void join(struct node *n)
     membership_join(p->membership);
 }
 
+/* Below the level, the cluster would take the replicas of a late directory for lost. */
+static bool waits_for_late_dir(struct node *n)
+{
+    for (int index; (index = log_manager_find_arrived(n->logs)) >= 0;)
+        log_manager_admit(n->logs, index, NULL, NULL);
+
+    struct image *i = image_slot_acquire(&n->images);
+    bool has_level = image_feature(i, "fluxmq.version") >= LATE_DIRECTORY_LEVEL;
+
+    image_unref(i);
+    return log_manager_late_path(n->logs) != NULL &&
+           (!has_level || !log_manager_has_open_dir(n->logs));
+}
+
 static void join_when_loaded(struct node *n)
 {
     struct node_private *p = n->private;
 
-    if (!p->raft_is_ready || !p->logs_are_ready)
+    if (!p->raft_is_ready || !p->logs_are_ready || waits_for_late_dir(n))
         return;
+    loop_timer_stop(&p->start_watch);
     name_wait_begin(&p->name_wait);
     if (atomic_load(&n->awaits_name) && !p->name_wait.has_joined)
         acceptor_turn_away(p->acceptor);
+}
+
+static void on_start_watch(struct loop_timer *t)
+{
+    struct node *n = CONTAINER_OF(t, struct node_private, start_watch)->node;
+
+    loop_timer_set(t, env_now_ns(n->env) + START_WATCH_NS);
+    log_manager_watch_start(n->logs);
+    join_when_loaded(n);
 }
 
 static void report_metadata(struct node *n)
@@ -631,6 +660,9 @@ static void on_meta_start(struct loop *loop, void *ctx)
     membership_attach(p->membership, loop);
     p->healer = healer_new(n);
     loop_timer_init(&p->tick, loop, on_tick);
+    loop_timer_init(&p->start_watch, loop, on_start_watch);
+    if (n->config->log_dir_count > 1)
+        loop_timer_set(&p->start_watch, env_now_ns(n->env) + START_WATCH_NS);
 }
 
 static int64_t high_watermark(void *ctx, struct log *l)
@@ -658,6 +690,7 @@ static enum err open_logs(struct node *n, struct errmsg *why)
         .retention_check_ms = c->retention_check_ms,
         .checkpoint_interval_ms = c->checkpoint_interval_ms,
         .sync_behind_ms = 30000,
+        .start_patience_ms = START_PATIENCE_MS,
         .write_back_unit_bytes = n->private->options.write_back_unit_bytes,
         .incarnation = *membership_incarnation(n->private->membership),
         .open_logs_max = n->private->options.descriptors / 4,
@@ -668,6 +701,8 @@ static enum err open_logs(struct node *n, struct errmsg *why)
 
     config_topic_settings(c, NULL, STR_NULL, &defaults);
     o.default_config = defaults.log;
+    /* A log that waits for a late directory does not have its topic's retention yet. */
+    o.default_config.retention_ms = o.default_config.retention_bytes = -1;
     return log_manager_new(&o, c->adopt_log_dirs, &n->logs, why);
 }
 

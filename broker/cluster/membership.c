@@ -13,12 +13,14 @@
 #include "broker/config/config_controller.h"
 #include "broker/context/features.h"
 #include "broker/context/node_context.h"
+#include "broker/replicas/dir_mover.h"
 #include "broker/replicas/dir_rules.h"
 #include "broker/replicas/transitions.h"
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
 #include "raft-meta/image/tier_table.h"
+#include "storage/dir/log_late.h"
 
 #define LEAVE_NS      5000000000ull
 #define LEADERLESS_NS 1000000000u /* nobody can carry out a shutdown */
@@ -35,6 +37,13 @@ struct leaving {
     struct message followed;
 };
 
+/* The late directory that is being admitted and then added to the registration. */
+struct arrival {
+    enum { ARRIVAL_NONE, ARRIVAL_BUSY, ARRIVAL_UNTOLD } state;
+    int index;
+    struct message admitted;
+};
+
 struct membership {
     struct node *node;
     struct membership_options options;
@@ -43,6 +52,7 @@ struct membership {
     enum { STEP_REGISTERING, STEP_UNFENCING, STEP_ADOPTING, STEP_REPORTING, STEP_MEMBER } step;
     _Atomic bool serving;
     struct leaving leaving;
+    struct arrival arrival;
     bool ended; /* the node stops: what comes in late begins nothing */
     struct loop_timer retry;
     uint64_t reports_until_ns;    /* 0 unless joining waits for them */
@@ -157,28 +167,39 @@ static void fill_ids(struct own_proposal *o, const struct lives *l, ProtobufCBin
     }
 }
 
-/* The directories, and which lives each vouches for [H2]. One that is offline is not named, as with
- * Kafka: what lies there counts as lost until a start finds it whole. */
+/* Which lives the directory vouches for [H2], or NULL if it is offline or late. */
+static MetaDirectoryLife *life_of(struct membership *m, struct own_proposal *o, int index)
+{
+    MetaDirectoryLife *l = own_array(o, 1, sizeof *l);
+    struct uuid *id = own_array(o, 1, sizeof *id);
+    struct log_dir_view v;
+
+    log_manager_dir_view(m->node->logs, index, &v);
+    if (v.offline_reason != NULL)
+        return NULL;
+    *id = v.directory_id;
+    meta_directory_life__init(l);
+    l->directory = binary_of(id);
+    fill_ids(o, v.whole, &l->whole, &l->n_whole);
+    fill_ids(o, v.synced, &l->synced, &l->n_synced);
+    return l;
+}
+
+/* A directory that is offline is not named, as with Kafka: what lies there counts as lost until a
+ * start finds it whole. */
 static void fill_directories(struct membership *m, struct own_proposal *o, MetaRegisterBroker *r)
 {
     int count = log_manager_dir_count(m->node->logs);
 
     r->directories = own_array(o, (size_t)count, sizeof *r->directories);
     r->lives = own_array(o, (size_t)count, sizeof *r->lives);
+    r->has_late_directories = log_manager_late_path(m->node->logs) != NULL;
     for (int i = 0; i < count; i++) {
-        MetaDirectoryLife *l = own_array(o, 1, sizeof *l);
-        struct uuid *id = own_array(o, 1, sizeof *id);
-        struct log_dir_view v;
+        MetaDirectoryLife *l = life_of(m, o, i);
 
-        log_manager_dir_view(m->node->logs, i, &v);
-        if (v.offline_reason != NULL)
+        if (l == NULL)
             continue;
-        *id = v.directory_id;
-        r->directories[r->n_directories++] = binary_of(id);
-        meta_directory_life__init(l);
-        l->directory = binary_of(id);
-        fill_ids(o, v.whole, &l->whole, &l->n_whole);
-        fill_ids(o, v.synced, &l->synced, &l->n_synced);
+        r->directories[r->n_directories++] = l->directory;
         r->lives[r->n_lives++] = l;
     }
 }
@@ -450,6 +471,8 @@ static void step(struct membership *m)
         if (waits_for_log_reports(m))
             return;
         m->step = STEP_MEMBER;
+        if (log_manager_late_path(m->node->logs) != NULL)
+            replica_reports_tick(&m->reports); /* LD4: some replicas lead only after this report */
         m->options.on_joined(m->options.ctx);
         return;
     case STEP_MEMBER:
@@ -482,10 +505,78 @@ static void on_adopt_failed(struct adopt_join *a, enum err e, const char *why)
     failed(CONTAINER_OF(a, struct membership, adopt), e, why);
 }
 
+/* ---- late directories ---- */
+
+static void on_directory_added(struct proposal *p)
+{
+    struct own_proposal *o = CONTAINER_OF(p, struct own_proposal, proposal);
+    struct membership *m = o->owner;
+    enum err e = p->err != ERR_NONE ? p->err : (enum err)p->outcome->error;
+
+    own_free(o);
+    if (m->ended)
+        return;
+    m->arrival.state = e == ERR_NONE ? ARRIVAL_NONE : ARRIVAL_UNTOLD;
+    if (e != ERR_NONE) {
+        log_warn(m->node->logger, "node",
+                 "the controller has not registered the log directory %s: %s; retrying",
+                 m->node->config->log_dirs[m->arrival.index], err_name(e));
+        return;
+    }
+    log_manager_on_dir_registered(m->node->logs, m->arrival.index);
+    replica_reports_on_topics_changed(&m->reports);
+    m->kept_reports.is_due = true; /* its kept entries were left out so far */
+    dir_mover_resume(m->node->dir_mover);
+}
+
+/* The replicas that recovery found broken are reported first, as before the node is unfenced. */
+static void add_directory(struct membership *m)
+{
+    struct own_proposal *o = own_new(m->node, m, NODE_LANE_REPLICAS, on_directory_added);
+    MetaAddDirectory *c = own_array(o, 1, sizeof *c);
+
+    replica_reports_all_offline(&m->reports);
+    meta_add_directory__init(c);
+    c->node = m->node->config->node_id;
+    c->broker_epoch = node_broker_epoch(m->node);
+    c->life = life_of(m, o, m->arrival.index);
+    c->is_last = log_manager_late_path(m->node->logs) == NULL;
+    o->proposal.command->body_case = META_COMMAND__BODY_ADD_DIRECTORY;
+    o->proposal.command->add_directory = c;
+    m->arrival.state = ARRIVAL_BUSY;
+    raft_node_propose(m->node->raft, &o->proposal);
+}
+
+static void on_admitted(struct message *msg)
+{
+    struct membership *m = CONTAINER_OF(msg, struct membership, arrival.admitted);
+
+    if (!m->ended)
+        add_directory(m);
+}
+
+static void follow_late_directories(struct membership *m)
+{
+    struct arrival *a = &m->arrival;
+
+    if (m->leaving.begun || m->node->config->log_dir_count == 1)
+        return;
+    log_manager_watch_start(m->node->logs);
+    if (a->state == ARRIVAL_UNTOLD)
+        add_directory(m);
+    if (a->state != ARRIVAL_NONE || (a->index = log_manager_find_arrived(m->node->logs)) < 0)
+        return;
+    a->state = ARRIVAL_BUSY;
+    a->admitted.run = on_admitted;
+    transitions_admit(m->node->transitions, a->index);
+    transitions_after(m->node->transitions, m->node->meta_loop, &a->admitted);
+}
+
 /* ---- while it is a member ---- */
 
 void membership_tick(struct membership *m)
 {
+    follow_late_directories(m);
     replica_reports_tick(&m->reports);
     removal_offsets_tick(m->removal_offsets);
     kept_reports_tick(&m->kept_reports);

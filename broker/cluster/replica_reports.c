@@ -405,7 +405,8 @@ static bool tell_home(struct replica_reports *m, struct own_proposal *o,
     replica_unref(r);
     if (uuid_eq(now, home) || place.is_switching)
         return true;
-    if (empty && p->replica_count == 1 && !uuid_is_zero(home) && !broker_has_directory(me, home)) {
+    if (empty && p->replica_count == 1 && !uuid_is_zero(home) &&
+        !late_directory_is_unplaced(home) && !broker_has_directory(me, home)) {
         m->home_is_kept = true;
         return true;
     }

@@ -15,6 +15,7 @@
 #include "protocol/base/space_account.h"
 #include "storage/format/checkpoint.h"
 #include "protocol/wire/own_tags.h"
+#include "protocol/base/late_directory.h"
 
 #define POLL_MS          300
 #define NAMED_TOPICS_MAX 3
@@ -29,6 +30,7 @@ struct placed {
 struct disk {
     struct space_account account;
     bool has_account;      /* otherwise the broker has told only its total and its free space */
+    bool is_late;          /* the broker has started without it, and waits for its disk */
     int64_t planned_bytes; /* what the plan moves here */
 };
 
@@ -91,17 +93,18 @@ static struct disk read_space(struct admin *a,
                               const struct describe_log_dirs_response_describe_log_dirs_result *dir)
 {
     struct peer_log_dir_state s;
+    bool has_state = own_tag_get(a->arena, dir->unknown_tags, OWN_TAG_LOG_DIR_STATE,
+                                 &peer_log_dir_state_desc, &s);
 
-    if (own_tag_get(a->arena, dir->unknown_tags, OWN_TAG_LOG_DIR_STATE, &peer_log_dir_state_desc,
-                    &s) &&
-        is_valid(&s))
+    if (has_state && is_valid(&s))
         return (struct disk){.account = {.capacity_bytes = s.capacity_bytes,
                                          .last_copy_bytes = s.last_copy_bytes,
                                          .disposable_bytes = s.disposable_bytes,
                                          .free_bytes = s.free_bytes},
                              .has_account = true};
     return (struct disk){
-        .account = {.capacity_bytes = dir->total_bytes, .free_bytes = dir->usable_bytes}};
+        .account = {.capacity_bytes = dir->total_bytes, .free_bytes = dir->usable_bytes},
+        .is_late = has_state && str_eq_lit(s.reason, LATE_DIRECTORY_REASON)};
 }
 
 static bool describe(struct admin *a, int32_t node, struct disks *d)
@@ -147,9 +150,10 @@ static bool describe_operand(struct cli *cli, struct disks *d)
 
 static const char *state_of(const struct disks *d, int32_t dir)
 {
-    return d->dirs[dir].error_code != 0 ? "failed"
-           : d->dirs[dir].is_cordoned   ? "cordoned"
-                                        : "online";
+    return d->space[dir].is_late          ? "stalled"
+           : d->dirs[dir].error_code != 0 ? "failed"
+           : d->dirs[dir].is_cordoned     ? "cordoned"
+                                          : "online";
 }
 
 int node_disks(struct cli *cli)

@@ -7,12 +7,15 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <netdb.h>
+#include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
 #define POLL_MS           10
+#define LOOK_UP_WAIT_S    1
 #define LOCKS_WAIT_MS     5000
 #define LISTENERS_WAIT_MS 2000
 #define METRICS_WAIT_MS   500 /* short, because another node may have this port for good */
@@ -32,6 +35,42 @@ static bool is_locked(int fd)
     struct flock how = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 
     return fcntl(fd, F_OFD_GETLK, &how) == 0 && how.l_type != F_UNLCK;
+}
+
+static void *look_up_lock(void *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+
+    if (fd >= 0)
+        (void)close(fd);
+    free(path);
+    return NULL;
+}
+
+uint64_t find_silent_dirs(const struct config *c)
+{
+    pthread_t threads[CONFIG_DIRS_MAX];
+    uint64_t asked = 0, silent = 0;
+    struct timespec until = {0};
+
+    for (int i = 0; c->log_dir_count > 1 && i < c->log_dir_count; i++) {
+        char *path = xmalloc(PATH_MAX);
+
+        (void)snprintf(path, PATH_MAX, "%s/.lock", c->log_dirs[i]);
+        if (pthread_create(&threads[i], NULL, look_up_lock, path) == 0)
+            asked |= UINT64_C(1) << i;
+        else
+            free(path);
+    }
+    (void)clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_sec += LOOK_UP_WAIT_S;
+    for (int i = 0; i < c->log_dir_count; i++) {
+        if ((asked >> i & 1) == 0 || pthread_timedjoin_np(threads[i], NULL, &until) == 0)
+            continue;
+        (void)pthread_detach(threads[i]);
+        silent |= UINT64_C(1) << i;
+    }
+    return silent;
 }
 
 /* False: the directory has never been used, so there is no previous process. */
@@ -90,13 +129,14 @@ static void wait_for_port(const char *host, int port, int *budget_ms, struct log
     freeaddrinfo(found);
 }
 
-void wait_for_predecessor(const struct config *c, struct logger *logger)
+void wait_for_predecessor(const struct config *c, uint64_t silent_dirs, struct logger *logger)
 {
     int budget_ms = LOCKS_WAIT_MS;
     bool ran_before = wait_for_lock(c->metadata_log_dir, &budget_ms, logger);
 
     for (int i = 0; i < c->log_dir_count; i++)
-        ran_before = wait_for_lock(c->log_dirs[i], &budget_ms, logger) || ran_before;
+        if ((silent_dirs >> i & 1) == 0)
+            ran_before = wait_for_lock(c->log_dirs[i], &budget_ms, logger) || ran_before;
     if (!ran_before || budget_ms <= 0)
         return;
     /* The kernel closes the files of a process one by one, so a port may outlast the locks. */

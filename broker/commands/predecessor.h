@@ -12,6 +12,9 @@
 /* Blocks until the directories' locks and the ports are free, or until the bounds in
  * docs/reference/data-directories.md are reached. It takes nothing and reports no error: the start
  * that follows refuses what is still held. */
-void wait_for_predecessor(const struct config *c, struct logger *logger);
+void wait_for_predecessor(const struct config *c, uint64_t silent_dirs, struct logger *logger);
+/* Returns a bit for each of several log directories whose disk does not respond within a second.
+ * The checks before the node starts leave those out, so that they do not hold the start. */
+uint64_t find_silent_dirs(const struct config *c);
 
 #endif

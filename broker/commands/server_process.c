@@ -34,6 +34,7 @@
 #include "broker/os/process_metrics.h"
 #include "broker/security_setup.h"
 #include "broker/tls/tls_context.h"
+#include "storage/dir/log_late.h"
 
 #define MAP_COUNT_DEFAULT 65530 /* of vm.max_map_count */
 #define DESCRIPTORS_WANTED                                                                         \
@@ -257,12 +258,13 @@ static enum err start_metrics(struct process *p, struct errmsg *why)
     return ERR_NONE;
 }
 
-static void warn_of_other_owners(struct process *p)
+static void warn_of_other_owners(struct process *p, uint64_t silent_dirs)
 {
     struct errmsg warning;
 
     for (size_t i = 0; i < (size_t)p->config->log_dir_count; i++) {
-        if (cli_is_root_in_directory_of_another(p->config->log_dirs[i], &warning))
+        if ((silent_dirs >> i & 1) == 0 &&
+            cli_is_root_in_directory_of_another(p->config->log_dirs[i], &warning))
             log_warn(&p->logger, "main", "%s", warning.text);
     }
 }
@@ -312,8 +314,11 @@ static int run(struct process *p, const struct config_arguments *a)
     o.stream_detach = env_uv_stream_detach;
     if (str_eq_nocase(config_value(p->config, NULL, "io.uring.enable"), "true"))
         o.stream_batch_new = env_uv_ring_new;
-    warn_of_other_owners(p);
-    wait_for_predecessor(p->config, &p->logger);
+
+    uint64_t silent_dirs = find_silent_dirs(p->config);
+
+    warn_of_other_owners(p, silent_dirs);
+    wait_for_predecessor(p->config, silent_dirs, &p->logger);
 
     /* Starting OpenSSL costs memory, so a node without TLS checks only a file that was named. */
     enum err e = getenv("OPENSSL_CONF") != NULL ? tls_context_check_library(&why) : ERR_NONE;
@@ -352,6 +357,9 @@ static int run(struct process *p, const struct config_arguments *a)
     if (p->http != NULL)
         http_server_stop(p->http); /* a scrape reads what the stop takes apart */
     http_registry_stop(p->registry);
+
+    bool has_late_dir = log_manager_late_path(p->node->logs) != NULL;
+
     node_stop(p->node);
     while (sem_wait(&p->stopped) != 0)
         ;
@@ -359,6 +367,8 @@ static int run(struct process *p, const struct config_arguments *a)
     server_store_deinit(&p->store);
     http_registry_free(p->registry);
     audit_free(p->security.audit);
+    if (has_late_dir)
+        _exit(EXIT_OK); /* the pool may still wait for that disk, and for it a stop is a crash */
     env_uv_free(p->env);
     return EXIT_OK;
 }

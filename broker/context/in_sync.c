@@ -2,6 +2,8 @@
 
 #include <inttypes.h>
 
+#include "storage/dir/log_late.h"
+
 static bool lists(const int32_t *ids, int16_t count, int32_t id)
 {
     for (int16_t k = 0; k < count; k++)
@@ -46,6 +48,8 @@ bool in_sync_by_image(const struct image *i, int32_t node_id, const struct uuid 
 
     if (me == NULL || me->fenced || me->in_controlled_shutdown)
         errmsg_set(why, "node %d is fenced or stopping", node_id);
+    else if (me->has_late_directories)
+        errmsg_set(why, "node %d waits for the disk of a log directory", node_id);
     else if (waits_for_vote(i, node_id, directory))
         errmsg_set(why, "node %d is a voter, but cannot vote yet", node_id);
     else if (behind > 0) /* The response has no authentication, so it names no topic. */
@@ -74,6 +78,15 @@ bool in_sync_is_stale(struct node *n, struct errmsg *why)
     return quorum_view_is_stale(&quorum, now_ns);
 }
 
+bool in_sync_waits_for_disk(struct node *n, struct errmsg *why)
+{
+    const char *path = log_manager_late_path(n->logs);
+
+    if (path != NULL)
+        errmsg_set(why, "node %d waits for the disk of %s", n->config->node_id, path);
+    return path != NULL;
+}
+
 bool in_sync_now(struct node *n, struct errmsg *why)
 {
     struct quorum_view quorum;
@@ -83,6 +96,8 @@ bool in_sync_now(struct node *n, struct errmsg *why)
                    n->config->node_id);
         return false;
     }
+    if (in_sync_waits_for_disk(n, why))
+        return false;
     if (!node_is_ready(n)) {
         errmsg_set(why, "node %d has not joined its cluster yet", n->config->node_id);
         return false;

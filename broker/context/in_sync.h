@@ -20,6 +20,8 @@ bool in_sync_by_image(const struct image *i, int32_t node_id, const struct uuid 
 bool in_sync_now(struct node *n, struct errmsg *why);
 /* Whether the metadata of a ready node is stale. `why` then gives its age. Any thread. */
 bool in_sync_is_stale(struct node *n, struct errmsg *why);
+/* Whether the node has a late log directory, which `why` then names. */
+bool in_sync_waits_for_disk(struct node *n, struct errmsg *why);
 /* Whether one of the node's partitions cannot take writes until the node joins. */
 bool in_sync_is_needed(const struct image *i, int32_t id);
 

@@ -61,13 +61,14 @@ static void answer_in_sync(struct http_server *s, struct evhttp_request *r)
     answer_text(r, HTTP_SERVUNAVAIL, line);
 }
 
-/* A node without a quorum stays ready, because it still serves reads. A second line says so. */
+/* A node without a quorum stays ready, because it still serves reads. So does one with a late log
+ * directory. A second line says so. */
 static void answer_ready(struct http_server *s, struct evhttp_request *r)
 {
     struct errmsg why;
     char text[sizeof why.text + 32] = "ready\n";
 
-    if (in_sync_is_stale(s->node, &why))
+    if (in_sync_is_stale(s->node, &why) || in_sync_waits_for_disk(s->node, &why))
         (void)snprintf(text, sizeof text, "ready\nwarning: %s\n", why.text);
     answer_text(r, HTTP_OK, text);
 }

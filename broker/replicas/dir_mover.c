@@ -723,6 +723,11 @@ void dir_mover_start(struct dir_mover *m)
 {
     loop_timer_init(&m->timer, m->home->meta_loop, on_timer);
     m->is_started = true;
+    dir_mover_resume(m);
+}
+
+void dir_mover_resume(struct dir_mover *m)
+{
     log_manager_take_futures(m->home->logs, resume, m);
 }
 

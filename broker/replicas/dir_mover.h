@@ -17,6 +17,8 @@
 struct dir_mover *dir_mover_new(struct node *n, uint64_t seed, void (*on_news)(struct node *n));
 /* Resumes the moves that the last stop has interrupted. */
 void dir_mover_start(struct dir_mover *m);
+/* They wait for the late directories, so call this when one has been admitted. */
+void dir_mover_resume(struct dir_mover *m);
 /* Once a second. */
 void dir_mover_tick(struct dir_mover *m, const struct image *i);
 /* Cancels the moves that the latest image forbids. */

@@ -27,5 +27,9 @@ bool dir_rules_may_remake(const struct node *n, const struct image *i,
 bool dir_rules_is_assigned(const struct node *n, const struct image *i, const struct log *l);
 /* DM3, at the start. This one renames directories. */
 void dir_rules_settle_copies(struct node *n);
+/* LD2: whether this node must neither create nor serve its replica yet, because the log may be in a
+ * late directory. With `is_new`, the replica was assigned while this process ran. */
+bool dir_rules_awaits_late_dir(const struct node *n, const struct partition_image *p,
+                               const struct log_identity *id, bool is_new);
 
 #endif

@@ -82,6 +82,20 @@ bool log_orders_is_open(struct log_orders *o, struct str topic, int32_t partitio
     return o->open.count > 0 && hmap_find_text(&o->open, name_of(name, topic, partition)) != NULL;
 }
 
+bool log_orders_concerns(struct log_orders *o, const struct log_identity *id)
+{
+    char name[NAME_SIZE];
+
+    if (!log_orders_is_open(o, str_from(id->topic), id->partition))
+        return false;
+
+    const struct order *x =
+        CONTAINER_OF(hmap_find_text(&o->open, name_of(name, str_from(id->topic), id->partition)),
+                     struct order, by_name);
+
+    return uuid_eq(&x->result.id.topic_id, &id->topic_id);
+}
+
 /* ---- on the directory's threads ---- */
 
 static bool is_being_added(struct node *n, const struct log_identity *id)

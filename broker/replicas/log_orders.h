@@ -45,6 +45,8 @@ struct log_order_origin {
 };
 
 bool log_orders_is_open(struct log_orders *o, struct str topic, int32_t partition);
+/* The same, if the order also has this topic id. */
+bool log_orders_concerns(struct log_orders *o, const struct log_identity *id);
 void log_orders_create(struct log_orders *o, struct log_order_origin origin, const struct image *i,
                        const struct log_identity *id, const struct log_config *config);
 void log_orders_delete(struct log_orders *o, struct log_order_origin origin, struct log *l);

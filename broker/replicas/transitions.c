@@ -29,6 +29,8 @@
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/image/link_table.h"
 #include "raft-meta/image/tier_table.h"
+#include "storage/dir/log_dir_health.h"
+#include "storage/dir/log_late.h"
 #include "storage/dir/log_placement.h"
 #include "storage/log/log_account.h"
 #include "storage/log/log_cleaning.h"
@@ -56,6 +58,8 @@ struct transition {
     struct log_reopening how;
     struct log_identity remakes; /* if it has a topic, in `names`, it only remakes this log */
     int remake_index;
+    bool admits; /* it begins with the admission of a late directory */
+    int admitted_index;
     struct topic_settings_cache *settings;
     const _Atomic bool *ended; /* the node stops: do no more of it */
 };
@@ -272,7 +276,7 @@ static bool is_on_failed_disk(const struct node *n, const struct partition_image
 
         if (!v.is_offline && uuid_eq(&v.id, home))
             return false;
-        failed = failed || v.is_offline;
+        failed = failed || log_manager_dir_health(n->logs, i).is_offline;
     }
     return failed;
 }
@@ -368,7 +372,8 @@ static bool awaits_restore(struct node *n, const struct transition *x, const str
 
     if (is_being_kept)
         atomic_store(&n->transitions->incomplete, true);
-    return is_being_kept || log_orders_restore(orders, origin_of(x), id, &from);
+    return is_being_kept || log_orders_restore(orders, origin_of(x), id, &from) ||
+           log_manager_late_path(n->logs) != NULL; /* that directory may have the records */
 }
 
 static void follow_partition(struct node *n, const struct transition *x,
@@ -384,7 +389,8 @@ static void follow_partition(struct node *n, const struct transition *x,
 
         (void)snprintf(topic, sizeof topic, "%.*s", STR_ARG(t->name));
         if (log_orders_is_open(n->transitions->log_orders, t->name, partition) ||
-            is_on_failed_disk(n, p, is_new, &id) || awaits_restore(n, x, t, &id))
+            dir_rules_awaits_late_dir(n, p, &id, is_new) || is_on_failed_disk(n, p, is_new, &id) ||
+            awaits_restore(n, x, t, &id))
             return;
         if (partition_awaits_recovery(p))
             log_manager_take_back(n->logs, &id);
@@ -834,8 +840,43 @@ static void remake_log(struct transitions *t, const struct transition *x)
     log_orders_remake(t->log_orders, origin_of(x), id, x->remake_index);
 }
 
+struct admission {
+    struct transitions *transitions;
+    const struct image *image;
+};
+
+static bool is_in_use(void *ctx, const struct log_identity *id)
+{
+    struct transitions *t = ((struct admission *)ctx)->transitions;
+    struct replica *r = replica_manager_find(t->owner->replicas, &id->topic_id, id->partition);
+    bool has_replica = r != NULL;
+
+    replica_unref(r);
+    return has_replica || log_orders_concerns(t->log_orders, id);
+}
+
+static enum log_claim claim_late_log(void *ctx, const struct log_identity *id,
+                                     struct uuid *right_id)
+{
+    const struct admission *a = ctx;
+
+    return transitions_claim(a->image, a->transitions->owner->config->node_id, id, right_id);
+}
+
+/* As at a start, the outdated copies and the strays go before any replica is made. */
+static void admit_dir(struct transitions *t, const struct transition *x)
+{
+    struct admission a = {t, x->after};
+
+    log_manager_admit(t->owner->logs, x->admitted_index, is_in_use, &a);
+    dir_rules_settle_copies(t->owner);
+    log_manager_set_aside_strays_in(t->owner->logs, x->admitted_index, claim_late_log, &a);
+}
+
 static void run_transition(struct transitions *t, struct transition *x)
 {
+    if (x->admits)
+        admit_dir(t, x);
     if (x->truncates) {
         truncate_some(t, x);
     } else if (x->reviews) { /* an older image would not know the latest deletions */
@@ -994,6 +1035,21 @@ void transitions_remake(struct transitions *t, const struct log_identity *id, in
     x->remake_index = index;
     mutex_lock(&t->lock);
     enqueue(t, x);
+    mutex_unlock(&t->lock);
+}
+
+void transitions_admit(struct transitions *t, int index)
+{
+    struct transition *x = xcalloc(1, sizeof *x), *review = xcalloc(1, sizeof *review);
+
+    x->after = image_slot_acquire(&t->owner->images);
+    x->everything = x->admits = true;
+    x->admitted_index = index;
+    review->after = image_ref(x->after);
+    review->reviews = true;
+    mutex_lock(&t->lock);
+    enqueue(t, x);
+    enqueue(t, review);
     mutex_unlock(&t->lock);
 }
 

@@ -33,6 +33,8 @@ void transitions_retry(struct transitions *t, uint64_t now_ns);
 void transitions_reopen(struct transitions *t, struct log *l, const struct log_reopening *how);
 /* Gives the partition an empty log in this directory, if DM5 allows it. On the meta thread. */
 void transitions_remake(struct transitions *t, const struct log_identity *id, int index);
+/* Puts a late directory in use that has arrived, and makes its replicas. On the meta thread. */
+void transitions_admit(struct transitions *t, int index);
 /* Posts `m` once everything pushed before has been carried out, except for the logs that a
  * stalled directory has yet to create or delete. */
 void transitions_after(struct transitions *t, struct loop *loop, struct message *m);

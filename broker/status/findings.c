@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/late_directory.h"
+
 /* A voter that had everything less than this before the leader's last word keeps up. */
 #define VOTER_LAG_MS 5000
 
@@ -127,6 +129,11 @@ static const struct status_trouble *find_trouble(const struct cluster_status *s,
     return of_directory;
 }
 
+static bool is_late_directory(const struct status_trouble *x)
+{
+    return x != NULL && str_eq_lit(x->text, LATE_DIRECTORY_REASON);
+}
+
 static bool serves(const struct cluster_status *s, int32_t node)
 {
     const struct status_node *n = find_node(s, node);
@@ -185,7 +192,7 @@ static void add_replica_state(struct text *t, const struct cluster_status *s,
             replica);
     } else if (status_is_away(n)) {
         status_add_node_state(t, n);
-    } else if (x != NULL && x->is_full) {
+    } else if (x != NULL && (x->is_full || is_late_directory(x))) {
         text_add(t, "node %d, %.*s: %.*s", replica, STR_ARG(x->directory), STR_ARG(x->text));
     } else if (x != NULL && str_is_null(x->topic)) {
         text_add(t, "the log directory of node %d, %.*s, has failed: %.*s", replica,
@@ -299,6 +306,8 @@ static void add_remedy(struct text *t, const struct cluster_status *s,
     for (int32_t i = 0; i < candidates->n; i++) {
         const struct status_trouble *x = find_trouble(s, candidates->v[i], p);
 
+        if (is_late_directory(x))
+            return; /* the partition comes back by itself */
         any_without_remedy |= !gives_own_remedy(x);
         any_directory |= directory_is_gone(s, p, candidates->v[i]) ||
                          (x != NULL && str_is_null(x->topic) && !x->is_full);

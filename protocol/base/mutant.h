@@ -207,6 +207,7 @@
     X(651, "n=3,w=1,f=1,s=1000,e=20000", "a damaged tail is truncated without a salvage entry")    \
     X(652, "n=1,w=1,f=4,s=15000", "recovery takes a torn write for damage")                        \
     X(653, "n=3,w=1,f=200004,s=3000,q=4001", "a group goes back although all logs are whole")      \
+    X(642, "n=3,w=5,f=7,s=5000,e=40000", "the replicas of a late directory are created again")     \
     X(490, "n=1,w=20015,f=7,s=8000,e=40000", "a move between directories omits its last pass")     \
     X(491, "n=1,w=5,f=7,s=5000,e=40000", "a moved replica stays assigned to its source")           \
     X(492, "n=3,w=5,f=7,s=5000,e=40000", "the copy of a failed directory wins at a start")         \

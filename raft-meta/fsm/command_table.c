@@ -19,6 +19,8 @@ static void need(int16_t *level, int16_t needed)
 
 static int16_t register_broker_level(const MetaCommand *c)
 {
+    if (c->register_broker->has_late_directories)
+        return LATE_DIRECTORY_LEVEL;
     if (c->register_broker->is_cordoned)
         return DIRECTORY_MOVES_LEVEL;
     return c->register_broker->controller_only ? DEDICATED_CONTROLLER_LEVEL : 0;
@@ -284,6 +286,8 @@ static const struct command_kind kinds[] = {
     ROW(FORM_CLUSTER, "FormCluster", FIRST_LEVEL, COMMAND_CONTROL, NULL),
     ROW(REGISTER_BROKER, "RegisterBroker", FIRST_LEVEL, COMMAND_CONTROL | COMMAND_CHANGES_BROKERS,
         register_broker_level),
+    ROW(ADD_DIRECTORY, "AddDirectory", LATE_DIRECTORY_LEVEL,
+        COMMAND_CONTROL | COMMAND_CHANGES_BROKERS, NULL),
     ROW(UNFENCE_BROKER, "UnfenceBroker", FIRST_LEVEL, COMMAND_CONTROL | COMMAND_CHANGES_BROKERS,
         unfence_broker_level),
     ROW(FENCE_BROKER, "FenceBroker", FIRST_LEVEL, COMMAND_CONTROL | COMMAND_CHANGES_BROKERS, NULL),

@@ -196,6 +196,8 @@
 
 /* A full directory is demoted (raft-meta/fsm/demotion.h). */
 #define FULL_DIRECTORY_LEVEL 21
+/* A broker registers without a stalled log directory (protocol/base/late_directory.h). */
+#define LATE_DIRECTORY_LEVEL 21
 /* A demotion never leaves one electable replica while another is caught up. */
 #define SECOND_REPLICA_LEVEL 21
 /* Healing replaces a replica by its time out of sync, and a broker that returns is on probation

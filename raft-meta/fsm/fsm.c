@@ -29,6 +29,8 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
         return fsm_form_cluster(s, c->form_cluster);
     case META_COMMAND__BODY_REGISTER_BROKER:
         return fsm_register_broker(s, c->register_broker);
+    case META_COMMAND__BODY_ADD_DIRECTORY:
+        return fsm_add_directory(s, c->add_directory);
     case META_COMMAND__BODY_UNFENCE_BROKER:
         return fsm_unfence_broker(s, c->unfence_broker);
     case META_COMMAND__BODY_FENCE_BROKER:

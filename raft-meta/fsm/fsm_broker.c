@@ -77,7 +77,8 @@ struct registration {
     struct uuid *directories;
     uint8_t *tails; /* enum tail, of each directory */
     int32_t directory_count;
-    bool directory_is_gone; /* one that the incarnation before had */
+    bool directory_is_gone;            /* one that the incarnation before had */
+    const struct broker_image *broker; /* as it is registered now */
 };
 
 static bool among(const struct uuid *list, int32_t count, const struct uuid *id)
@@ -100,30 +101,68 @@ static bool names(const ProtobufCBinaryData *ids, size_t count, const struct uui
     return false;
 }
 
+static enum tail tail_since(const MetaDirectoryLife *l, const struct uuid *incarnation)
+{
+    if (names(l->whole, l->n_whole, incarnation))
+        return TAIL_KEPT;
+    return names(l->synced, l->n_synced, incarnation) ? TAIL_SYNCED : TAIL_LOST;
+}
+
 /* The directory vouches for lives; which of them counts, only the cluster knows: the one that was
- * registered last. One that no life is told of has lost everything. */
+ * registered last, or that last had the directory (LD3). One that no life is told of has lost
+ * everything. */
 static enum tail tail_of(const MetaRegisterBroker *c, const struct uuid *directory,
                          const struct broker_image *old)
 {
-    for (size_t i = 0; old != NULL && i < c->n_lives; i++) {
-        const MetaDirectoryLife *l = c->lives[i];
+    const struct late_directory *late = old != NULL ? broker_late_directory(old, directory) : NULL;
 
-        if (!names(&l->directory, 1, directory))
-            continue;
-        if (names(l->whole, l->n_whole, &old->incarnation))
-            return TAIL_KEPT;
-        return names(l->synced, l->n_synced, &old->incarnation) ? TAIL_SYNCED : TAIL_LOST;
-    }
+    for (size_t i = 0; old != NULL && i < c->n_lives; i++)
+        if (names(&c->lives[i]->directory, 1, directory))
+            return tail_since(c->lives[i], late != NULL ? &late->incarnation : &old->incarnation);
     return TAIL_LOST;
 }
 
-static bool lacks_directory(const struct registration *r, const struct broker_image *old)
+/* Lists the directories that the broker had or awaited, and does not name now. */
+static int32_t find_absent(const struct registration *r, const struct broker_image *old,
+                           struct late_directory out[LATE_DIRECTORIES_MAX])
 {
-    for (int32_t i = 0; old != NULL && i < old->directory_count; i++) {
-        if (!among(r->directories, r->directory_count, &old->directories[i]))
-            return true;
+    int32_t count = 0;
+
+    for (int32_t i = 0; old != NULL && i < old->late_count + old->directory_count; i++) {
+        struct late_directory d =
+            i < old->late_count
+                ? old->late[i]
+                : (struct late_directory){old->directories[i - old->late_count], old->incarnation};
+
+        if (count < LATE_DIRECTORIES_MAX && !among(r->directories, r->directory_count, &d.id))
+            out[count++] = d;
     }
-    return false;
+    return count;
+}
+
+static bool has_kept(const struct partition_image *p, enum tail tail)
+{
+    return tail == TAIL_KEPT || (tail == TAIL_SYNCED && p->durable);
+}
+
+/* Returns the topic as it is afterwards. */
+static const struct topic_image *set_directory(struct fsm_step *s, const struct topic_image *t,
+                                               int32_t partition, int32_t node,
+                                               struct uuid directory)
+{
+    struct partition_image n = *topic_partition(t, partition);
+    struct uuid directories[REPLICAS_MAX], id = t->id;
+
+    for (int16_t k = 0; k < n.replica_count; k++)
+        directories[k] = n.replicas[k] == node ? directory : n.directories[k];
+    n.directories = directories;
+    partition_store(s, &id, partition, &n);
+    return image_topic_by_id(s->after, &id);
+}
+
+static bool is_unknown(const struct uuid *directory)
+{
+    return uuid_is_zero(directory) || late_directory_is_unplaced(directory);
 }
 
 /* Where a replica's directory is not known: the worst of all, those that are gone included. */
@@ -136,7 +175,9 @@ static enum tail replica_tail(const struct registration *r, const struct uuid *d
             return (enum tail)r->tails[i];
         worst = MIN(worst, (enum tail)r->tails[i]);
     }
-    return uuid_is_zero(directory) ? worst : TAIL_LOST;
+    if (broker_late_directory(r->broker, directory) != NULL && !MUTANT(640))
+        return TAIL_KEPT; /* LD2: fsm_add_directory() judges it */
+    return is_unknown(directory) ? worst : TAIL_LOST;
 }
 
 /* The incarnation before is gone. A replica whose page cache may have gone with it, or whose
@@ -149,14 +190,18 @@ static void visit_supersede(struct fsm_step *s, const struct topic_image *t, int
     const struct partition_image *p = topic_partition(t, partition);
     struct replica_change change = REPLICA_CHANGE_NONE;
     const struct uuid *directory = replica_directory(p, r->c->node);
-    enum tail tail;
+    const struct uuid unknown =
+        r->c->has_late_directories ? late_directory_unplaced() : (struct uuid){{0}};
 
     CHECK(directory != NULL);
-    tail = replica_tail(r, directory);
-    if (tail == TAIL_KEPT || (tail == TAIL_SYNCED && p->durable))
+    if (has_kept(p, replica_tail(r, directory)))
         change.remove = r->c->node;
     else
         change.lost = r->c->node;
+    if (is_unknown(directory) && !uuid_eq(directory, &unknown)) { /* LD4 */
+        t = set_directory(s, t, partition, r->c->node, unknown);
+        p = topic_partition(t, partition);
+    }
 
     struct uuid id = t->id;
     struct partition_image n;
@@ -347,8 +392,16 @@ static MetaOutcome *register_broker(struct fsm_step *s, const MetaRegisterBroker
     same = old != NULL && uuid_eq(&old->incarnation, &b.incarnation);
     for (int32_t i = 0; i < r->directory_count; i++)
         r->tails[i] = (uint8_t)tail_of(c, &r->directories[i], old);
+
+    struct late_directory absent[LATE_DIRECTORIES_MAX];
+    int32_t absent_count = find_absent(r, old, absent);
+
+    b.has_late_directories = c->has_late_directories;
+    b.late = absent;
+    b.late_count = c->has_late_directories ? absent_count : 0;
+    r->broker = &b;
     r->directory_is_gone = image_feature(s->after, "fluxmq.version") >= MISSING_DIRECTORY_LEVEL &&
-                           lacks_directory(r, old);
+                           absent_count > b.late_count;
     b.directories = r->directories;
     b.directory_count = r->directory_count;
     store_registration(s, c, old, same, &b);
@@ -372,6 +425,87 @@ MetaOutcome *fsm_register_broker(struct fsm_step *s, const MetaRegisterBroker *c
         return o;
     r.directory_count = (int32_t)c->n_directories;
     return register_broker(s, c, &r);
+}
+
+/* ---- a late directory ---- */
+
+struct arrival {
+    int32_t node;
+    struct uuid directory; /* zero if it has failed */
+    enum tail tail;
+    bool is_last;
+    const struct broker_image *gone; /* its late directories will not arrive any more */
+};
+
+/* LD3. A replica whose directory is not known gets the worst verdict of all, as at a registration.
+ */
+static void visit_arrival(struct fsm_step *s, const struct topic_image *t, int32_t partition,
+                          void *ctx)
+{
+    const struct arrival *a = ctx;
+    const struct partition_image *p = topic_partition(t, partition);
+    const struct uuid *directory = replica_directory(p, a->node);
+    struct replica_change change = REPLICA_CHANGE_NONE;
+    bool is_unplaced = late_directory_is_unplaced(directory);
+    bool is_gone =
+        is_unplaced ? a->gone->late_count > 0 : broker_late_directory(a->gone, directory) != NULL;
+
+    if (uuid_is_zero(directory) || !(is_unplaced || is_gone || uuid_eq(directory, &a->directory)))
+        return;
+    if ((is_gone || !has_kept(p, a->tail)) && !MUTANT(641))
+        change.lost = a->node;
+    if (is_unplaced && a->is_last)
+        t = set_directory(s, t, partition, a->node, (struct uuid){{0}});
+    (void)partition_apply(s, t, partition, &change);
+}
+
+static bool is_registered_directory(const struct image *i, const struct uuid *id)
+{
+    for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
+         b = image_broker_next(i, b->id))
+        if (broker_has_directory(b, id))
+            return true;
+    return false;
+}
+
+MetaOutcome *fsm_add_directory(struct fsm_step *s, const MetaAddDirectory *c)
+{
+    MetaOutcome *o = check_broker_epoch(s, c->node, c->broker_epoch);
+    struct late_directory late[LATE_DIRECTORIES_MAX];
+    struct uuid directories[DIRECTORIES_MAX];
+    struct broker_image b, gone = {.late = late};
+    struct arrival a = {.node = c->node, .tail = TAIL_KEPT, .is_last = c->is_last, .gone = &gone};
+    int32_t late_count = 0;
+
+    if (o != NULL)
+        return o;
+    b = *image_broker(s->after, c->node);
+    if (c->life != NULL &&
+        (!proto_uuid(&c->life->directory, &a.directory) || is_unknown(&a.directory)))
+        return outcome_new(ERR_INVALID_REGISTRATION, "A directory id is not valid");
+    if (!b.has_late_directories || broker_has_directory(&b, &a.directory))
+        return outcome_new(ERR_NONE, NULL); /* a repetition */
+    if (b.directory_count >= DIRECTORIES_MAX || is_registered_directory(s->after, &a.directory))
+        return outcome_new(ERR_INVALID_REGISTRATION,
+                           "Another broker has this directory, or this one has too many");
+    memcpy(directories, b.directories, (size_t)b.directory_count * sizeof *directories);
+    b.directories = directories;
+    if (c->life != NULL) {
+        const struct late_directory *known = broker_late_directory(&b, &a.directory);
+
+        a.tail = known != NULL ? tail_since(c->life, &known->incarnation) : TAIL_LOST;
+        directories[b.directory_count++] = a.directory;
+    }
+    for (int32_t i = 0; i < b.late_count; i++)
+        if (!uuid_eq(&b.late[i].id, &a.directory))
+            late[late_count++] = b.late[i];
+    gone.late_count = c->is_last ? late_count : 0;
+    b.late = late;
+    b.late_count = late_count - gone.late_count;
+    b.has_late_directories = !c->is_last;
+    put_broker(s, &b);
+    for_each_replica_of(s, c->node, visit_arrival, &a);
+    return outcome_new(ERR_NONE, NULL);
 }
 
 /* ---- fencing and leaving ---- */

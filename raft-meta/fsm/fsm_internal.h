@@ -151,6 +151,7 @@ void settle_coordinators(struct fsm_step *s);
 /* ---- the commands ---- */
 
 MetaOutcome *fsm_register_broker(struct fsm_step *s, const MetaRegisterBroker *c);
+MetaOutcome *fsm_add_directory(struct fsm_step *s, const MetaAddDirectory *c);
 MetaOutcome *fsm_unfence_broker(struct fsm_step *s, const MetaUnfenceBroker *c);
 MetaOutcome *fsm_fence_broker(struct fsm_step *s, const MetaFenceBroker *c);
 MetaOutcome *fsm_controlled_shutdown(struct fsm_step *s, const MetaControlledShutdown *c);

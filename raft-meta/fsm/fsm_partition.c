@@ -313,6 +313,12 @@ MetaOutcome *fsm_assign_directories(struct fsm_step *s, const MetaAssignDirector
         }
         if (uuid_eq(&n.directories[at], &directory))
             continue;
+        /* LD2: a copy in another directory must not escape the verdict on the late one. */
+        if (broker_late_directory(image_broker(s->after, c->node), &n.directories[at]) != NULL ||
+            (late_directory_is_unplaced(&n.directories[at]) && uuid_is_zero(&directory))) {
+            item_set(o->items[i], ERR_KAFKA_STORAGE_ERROR, NULL);
+            continue;
+        }
         memcpy(directories, n.directories, (size_t)n.replica_count * sizeof *directories);
         directories[at] = directory;
         n.directories = directories;

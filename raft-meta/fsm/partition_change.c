@@ -608,7 +608,8 @@ struct uuid replica_home(const struct image *i, int32_t node)
 {
     const struct broker_image *b = image_broker(i, node);
 
-    return b != NULL && b->directory_count == 1 ? b->directories[0] : (struct uuid){0};
+    return b != NULL && b->directory_count == 1 && !b->has_late_directories ? b->directories[0]
+                                                                            : (struct uuid){0};
 }
 
 int32_t partition_factor(const struct partition_image *p)

@@ -171,6 +171,8 @@ static void put_broker(struct encoder *e, const struct broker_image *b)
     m.features = feature_list;
     m.controller_only = b->controller_only;
     m.is_cordoned = b->is_cordoned;
+    m.has_late_directories = b->has_late_directories;
+    m.late_directories = view(b->late, (size_t)b->late_count * sizeof *b->late);
     m.fenced = b->fenced;
     m.in_controlled_shutdown = b->in_controlled_shutdown;
     m.state_ms = b->state_ms;
@@ -629,6 +631,7 @@ static bool take_broker(struct snapshot_records *d, const MetaSnapshotBroker *m)
                              .rack = m->has_rack ? str_from(m->rack) : STR_NULL,
                              .controller_only = m->controller_only,
                              .is_cordoned = m->is_cordoned,
+                             .has_late_directories = m->has_late_directories,
                              .fenced = m->fenced,
                              .in_controlled_shutdown = m->in_controlled_shutdown,
                              .state_ms = m->state_ms,
@@ -637,7 +640,9 @@ static bool take_broker(struct snapshot_records *d, const MetaSnapshotBroker *m)
     bool ok = false;
 
     if (m->n_endpoints > BROKER_LIST_MAX || m->n_features > BROKER_LIST_MAX ||
-        m->n_directories > 4 * BROKER_LIST_MAX || m->n_health > DIRECTORY_VITALS_MAX)
+        m->n_directories > 4 * BROKER_LIST_MAX || m->n_health > DIRECTORY_VITALS_MAX ||
+        m->late_directories.len % sizeof *b.late != 0 ||
+        m->late_directories.len / sizeof *b.late > LATE_DIRECTORIES_MAX)
         return bad(d, "a broker's lists are invalid");
     if (m->id < 0 || image_broker(d->image, m->id) != NULL ||
         !proto_uuid(&m->incarnation, &b.incarnation) ||
@@ -649,6 +654,8 @@ static bool take_broker(struct snapshot_records *d, const MetaSnapshotBroker *m)
     b.endpoint_count = (int32_t)m->n_endpoints;
     b.feature_count = (int32_t)m->n_features;
     b.directory_count = (int32_t)m->n_directories;
+    b.late = (struct late_directory *)m->late_directories.data;
+    b.late_count = (int32_t)(m->late_directories.len / sizeof *b.late);
     for (size_t k = 0; k < m->n_endpoints; k++)
         b.endpoints[k] = (struct endpoint_image){.listener = str_from(m->endpoints[k]->listener),
                                                  .host = str_from(m->endpoints[k]->host),

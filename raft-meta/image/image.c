@@ -147,6 +147,7 @@ static size_t broker_memory(const struct broker_image *b)
     size_t size = carved_str(b->rack) + carved_str(b->fence_cause) +
                   carved((size_t)b->endpoint_count * sizeof *b->endpoints) +
                   carved((size_t)b->directory_count * sizeof *b->directories) +
+                  carved((size_t)b->late_count * sizeof *b->late) +
                   carved((size_t)b->health_count * sizeof *b->health) +
                   carved((size_t)b->feature_count * sizeof *b->features);
 
@@ -163,6 +164,7 @@ static int64_t broker_usage(const struct broker_image *b)
         return 0;
 
     int64_t bytes = BROKER_BYTES + MAX(b->rack.len, 0) + 24 * (int64_t)b->directory_count +
+                    40 * (int64_t)b->late_count +
                     (64 + DIRECTORY_PATH_SIZE) * (int64_t)b->health_count;
 
     for (int32_t i = 0; i < b->endpoint_count; i++)
@@ -206,6 +208,7 @@ void image_put_broker(struct image *i, const struct broker_image *b)
     }
     n->pub.directories =
         carve_copy(&c, b->directories, (size_t)b->directory_count, sizeof *b->directories);
+    n->pub.late = carve_copy(&c, b->late, (size_t)b->late_count, sizeof *b->late);
     n->pub.features = carve_copy(&c, b->features, (size_t)b->feature_count, sizeof *b->features);
     for (int32_t k = 0; k < b->feature_count; k++)
         n->pub.features[k].name = carve_str(&c, b->features[k].name);

@@ -17,6 +17,7 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/env.h"
+#include "protocol/base/late_directory.h"
 #include "raft-meta/image/cluster_time.h"
 #include "raft-meta/image/directory_health.h"
 #include "raft-meta/image/group_table.h"
@@ -51,8 +52,13 @@ struct broker_image {
     struct str rack; /* null: none */
     struct endpoint_image *endpoints;
     int32_t endpoint_count;
-    struct uuid *directories; /* its log dirs' ids, in order of log.dirs */
+    struct uuid *directories; /* its log dirs' ids, in order of log.dirs; late ones come last */
     int32_t directory_count;
+    /* While it has late directories, `late` has those that it had registered before and not yet
+     * again. The node may not know their ids, so a failed or removed one is among them. */
+    bool has_late_directories;
+    struct late_directory *late;
+    int32_t late_count;
     /* A dedicated controller. It registers for its session and its feature levels, but it has no
      * endpoints, is in no replica list and coordinates no groups. */
     bool controller_only;
@@ -76,6 +82,15 @@ static inline bool broker_has_directory(const struct broker_image *b, const stru
         if (uuid_eq(&b->directories[d], id))
             return true;
     return false;
+}
+
+static inline const struct late_directory *broker_late_directory(const struct broker_image *b,
+                                                                 const struct uuid *id)
+{
+    for (int32_t d = 0; d < b->late_count; d++)
+        if (uuid_eq(&b->late[d].id, id))
+            return &b->late[d];
+    return NULL;
 }
 
 const struct broker_image *image_broker(const struct image *i, int32_t id);

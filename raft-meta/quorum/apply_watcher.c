@@ -40,6 +40,7 @@ static bool is_of_a_node(const MetaCommand *c)
 {
     switch (c->body_case) {
     case META_COMMAND__BODY_REGISTER_BROKER:
+    case META_COMMAND__BODY_ADD_DIRECTORY:
     case META_COMMAND__BODY_UNFENCE_BROKER:
     case META_COMMAND__BODY_FENCE_BROKER:
     case META_COMMAND__BODY_SET_DIRECTORY_HEALTH:

@@ -114,7 +114,7 @@ static struct removal *take_due(struct log_manager *m, struct dir_clock *c)
     list_for_each_safe (n, &c->removals) {
         struct removal *r = list_entry(n, struct removal, node);
 
-        if (!m->closing && r->due_ns <= now) {
+        if (!m->closing && !atomic_load(&c->dir->is_late) && r->due_ns <= now) {
             list_remove(n);
             due = r;
             break;
@@ -235,7 +235,9 @@ bool log_dir_remove_one(struct log_dir *d)
 
     for (struct dir_clock *c = m->clocks; c < m->clocks + m->dir_count; c++) {
         mutex_lock(&m->lock);
-        struct list_node *n = c->dir->budget == d->budget ? list_pop_front(&c->removals) : NULL;
+        struct list_node *n = c->dir->budget == d->budget && !atomic_load(&c->dir->is_late)
+                                  ? list_pop_front(&c->removals)
+                                  : NULL;
 
         mutex_unlock(&m->lock);
         if (n != NULL) {

@@ -4,9 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "storage/dir/log_dir_tier.h"
 #include "storage/dir/log_dir_kept.h"
+#include "storage/dir/log_late.h"
 #include "storage/dir/log_manager.h"
 #include "storage/dir/log_order.h"
 #include "storage/dir/start_watch.h"
@@ -49,7 +51,7 @@ static void deinit_dir(struct log_dir *d)
         file_unref(d->lock_file);
     published_free(d->published);
     free(d->before.v);
-    free((char *)(uintptr_t)d->offline);
+    free((char *)(uintptr_t)log_dir_failure(d));
     free(d->path);
     log_dir_forget_names(d, UINT64_MAX);
     hmap_deinit(&d->names_left);
@@ -79,6 +81,7 @@ void log_manager_unref(struct log_manager *m)
             free(r->path);
             free(r);
         }
+        free(m->clocks[i].start.start_offsets);
     }
     free(m->clocks);
     for (struct list_node *n; (n = list_pop_front(&m->unnamed)) != NULL;)
@@ -106,12 +109,14 @@ int log_directory_index(const struct log_dir *d)
 
 void log_dir_set_offline(struct log_dir *d, const char *why)
 {
-    const char *none = NULL;
+    const char *was = NULL;
     char *copy = xstrdup(why);
 
-    if (!atomic_compare_exchange_strong(&d->offline, &none, copy)) {
-        free(copy);
-        return;
+    while (!atomic_compare_exchange_strong(&d->offline, &was, copy)) {
+        if (was != NULL && was != log_dir_late_reason) {
+            free(copy);
+            return;
+        }
     }
     log_error(d->logger, "storage", "log directory %s is offline: %s", d->path, why);
 
@@ -205,9 +210,34 @@ void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *p
     hmap_init(&d->names_left, m->by_id.seed);
 }
 
-/* All are looked at before the first one is changed: Kafka's may be refused. *good: how many serve.
- */
-static enum err open_dirs(struct log_manager *m, struct start_watch *watch, bool adopt, int *good,
+/* If metadata.log.dir is new, only another directory may know that the node has voted (D6). */
+static void set_patience(struct log_manager *m, const struct log_manager_options *o)
+{
+    if (o->start_patience_ms <= 0 || m->dir_count == 1 ||
+        !log_manager_has_run_before(m, o->metadata_dir))
+        return;
+    for (int i = 0; i < m->dir_count; i++)
+        if (!log_dir_holds_metadata(&m->dirs[i], o->metadata_dir))
+            m->clocks[i].start.patience_ns = ns_of_ms(o->start_patience_ms);
+}
+
+static enum err take_step(struct log_dir *d, struct start_watch *watch, enum start_step step,
+                          struct errmsg *why)
+{
+    /* A directory with a patience is named when it becomes late. */
+    bool is_watched = d->manager->clocks[d->index].start.patience_ns == 0;
+
+    start_watch_set(watch, d->index, is_watched ? d->path : NULL);
+
+    enum err e = log_dir_start_step(d, step, why);
+
+    start_watch_set(watch, d->index, NULL);
+    return e;
+}
+
+/* All are looked at before the first one is changed: Kafka's may be refused. *good: how many serve,
+ * or are late. */
+static enum err open_dirs(struct log_manager *m, struct start_watch *watch, int *good,
                           struct errmsg *why)
 {
     enum err e = ERR_NONE;
@@ -215,29 +245,44 @@ static enum err open_dirs(struct log_manager *m, struct start_watch *watch, bool
     for (int i = 0; i < m->dir_count; i++) {
         struct log_dir *d = &m->dirs[i];
 
-        start_watch_set(watch, i, d->path);
-        e = log_dir_open(d, adopt, why);
-        start_watch_set(watch, i, NULL);
+        e = take_step(d, watch, START_OPEN, why);
         if (e == ERR_CONFIG)
             return e;
         if (e != ERR_NONE)
             log_dir_set_offline(d, why->text); /* D5: the others serve */
+        if (atomic_load(&d->is_late))
+            continue;
         m->started_clean = m->started_clean && d->clean;
+        mutex_lock(&m->lock);
+        if (e == ERR_NONE && m->cluster_id[0] == '\0')
+            (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", d->meta.cluster_id);
+        mutex_unlock(&m->lock);
     }
     for (int i = 0; i < m->dir_count; i++) {
         struct log_dir *d = &m->dirs[i];
 
-        if (atomic_load(&d->offline) != NULL)
+        if (log_dir_failure(d) != NULL)
             continue;
-        start_watch_set(watch, i, d->path);
-        e = log_dir_format(d, why);
-        start_watch_set(watch, i, NULL);
+        e = take_step(d, watch, START_FORMAT, why);
         if (e != ERR_NONE)
             log_dir_set_offline(d, why->text);
         else
             (*good)++;
     }
     return e;
+}
+
+static void open_budgets(struct log_manager *m, struct start_watch *watch)
+{
+    struct errmsg ignored;
+
+    if (m->metadata_apart != NULL)
+        log_space_prepare(m->metadata_apart);
+    for (int i = 0; i < m->dir_count; i++)
+        (void)!take_step(&m->dirs[i], watch, START_SPACE, &ignored);
+    for (int i = 0; i < m->dir_count; i++)
+        if (!atomic_load(&m->dirs[i].is_late))
+            log_space_join(&m->dirs[i], m->dir_count, m->metadata);
 }
 
 static struct log **all_logs(void *ctx, size_t *count)
@@ -309,14 +354,24 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
         log_dir_init(&m->dirs[i], m, i, o->dirs[i]);
         m->clocks[i].dir = &m->dirs[i];
         list_init(&m->clocks[i].removals);
+        m->clocks[i].start.adopts = adopt;
     }
 
     struct start_watch *watch = start_watch_new(m);
-    enum err e = open_dirs(m, watch, adopt, &good, why), metadata = ERR_NONE;
+
+    start_watch_set(watch, m->dir_count, o->metadata_dir);
+    if (!adopt)
+        set_patience(m, o);
+    start_watch_set(watch, m->dir_count, NULL);
+
+    enum err e = open_dirs(m, watch, &good, why), metadata = ERR_NONE;
 
     start_watch_set(watch, m->dir_count, o->metadata_dir);
     if (e != ERR_CONFIG)
         metadata = log_manager_open_metadata_dir(m, o->metadata_dir, why);
+    start_watch_set(watch, m->dir_count, NULL);
+    if (e != ERR_CONFIG && metadata == ERR_NONE && good > 0)
+        open_budgets(m, watch);
     start_watch_free(watch);
     if (metadata != ERR_NONE) {
         log_manager_unref(m);
@@ -330,7 +385,6 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
         log_manager_unref(m);
         return e;
     }
-    log_space_open(m->dirs, m->dir_count, m->metadata);
     *out = m;
     return ERR_NONE;
 }
@@ -546,7 +600,8 @@ static void give_up_witness(struct log *l)
 static void take_out_of_table(struct log_manager *m, struct log *l)
 {
     mutex_lock(&m->lock);
-    log_manager_unlist(m, l);
+    if (!atomic_load(&l->dir->is_late)) /* LD1 */
+        log_manager_unlist(m, l);
     atomic_fetch_sub(&l->dir->log_count, 1);
     mutex_unlock(&m->lock);
     log_lock_between_writes(l);
@@ -865,6 +920,16 @@ void log_manager_set_aside_strays(struct log_manager *m,
                                                           struct uuid *right_id),
                                   void *ctx)
 {
+    log_manager_set_aside_strays_in(m, -1, claim, ctx);
+}
+
+/* An index of -1 stands for all directories. */
+void log_manager_set_aside_strays_in(struct log_manager *m, int index,
+                                     enum log_claim (*claim)(void *ctx,
+                                                             const struct log_identity *id,
+                                                             struct uuid *right_id),
+                                     void *ctx)
+{
     struct log *before = NULL; /* a reference */
     size_t count;
     struct log **all = log_manager_all(m, &count);
@@ -872,7 +937,8 @@ void log_manager_set_aside_strays(struct log_manager *m,
     for (size_t i = 0; i < count; i++) {
         struct log *l = all[i];
         struct uuid right_id;
-        enum log_claim c = claim(ctx, &l->id, &right_id);
+        enum log_claim c =
+            index < 0 || l->dir->index == index ? claim(ctx, &l->id, &right_id) : LOG_OURS;
 
         if (c == LOG_STRAY || (c == LOG_WRONG_ID && log_end_offset(l) == 0)) {
             log_manager_set_aside(m, l);
@@ -908,13 +974,13 @@ void log_manager_dir_view(const struct log_manager *m, int i, struct log_dir_vie
 
     *out = (struct log_dir_view){
         .path = d->path,
-        .directory_id = d->meta.directory_id,
+        .directory_id = log_dir_id(d),
         .offline_reason = atomic_load(&d->offline),
         .below_reserve = atomic_load(&d->below_reserve),
         .whole = &d->whole,
         .synced = &d->synced,
     };
-    if (disk_space(m->env, d->path, &out->space, &ignored) != ERR_NONE)
+    if (atomic_load(&d->is_late) || disk_space(m->env, d->path, &out->space, &ignored) != ERR_NONE)
         out->space = (struct disk_space){0, 0};
     out->space.free_bytes =
         MIN(out->space.free_bytes + log_account_kept_bytes(d), out->space.total_bytes); /* KP5 */
@@ -928,7 +994,7 @@ static double count_offline_dirs(void *ctx)
     int n = 0;
 
     for (int i = 0; i < m->dir_count; i++)
-        n += atomic_load(&m->dirs[i].offline) != NULL;
+        n += atomic_load(&m->dirs[i].offline) != NULL; /* a late one too, for the alert */
     return n;
 }
 

@@ -56,6 +56,9 @@ struct log_manager_options {
     const _Atomic uint64_t *quorum_reserve_bytes;
     /* The size of the quorum's reserve file. The cleaner may borrow as much of that space (B4). */
     uint64_t quorum_ballast_bytes;
+    /* A directory that stalls for this long at the start becomes late (log_late.h); 0: none does.
+     */
+    int64_t start_patience_ms;
     struct uuid incarnation;          /* of this process */
     struct log_config default_config; /* until log_configure(); it never compacts a log */
     /* The high watermark, for retention and for the checkpoint; pool thread. */

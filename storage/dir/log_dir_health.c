@@ -17,7 +17,7 @@ struct log_dir_health log_manager_dir_health(const struct log_manager *m, int i)
     const struct log_dir *d = &m->dirs[i];
 
     return (struct log_dir_health){.path = d->path,
-                                   .is_offline = atomic_load(&d->offline) != NULL,
+                                   .is_offline = log_dir_failure(d) != NULL,
                                    .is_full = atomic_load(&d->below_reserve)};
 }
 
@@ -63,7 +63,7 @@ const char *log_manager_measure(const struct log_manager *m, int i, struct direc
     const struct log_dir *d = measured_dir(m, i);
     size_t length = strlen(d->path);
 
-    *out = (struct directory_vitals){.id = d->meta.directory_id, .sync_age_ms = INT32_MAX};
+    *out = (struct directory_vitals){.id = log_dir_id(d), .sync_age_ms = INT32_MAX};
     if (length < sizeof out->path)
         memcpy(out->path, d->path, length);
     else

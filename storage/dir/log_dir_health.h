@@ -10,7 +10,7 @@
 
 struct log_dir_health {
     const char *path;
-    bool is_offline, is_full;
+    bool is_offline, is_full; /* a late directory is neither */
 };
 
 struct log_dir_health log_manager_dir_health(const struct log_manager *m, int i);

@@ -112,17 +112,23 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
     }
 }
 
-static enum err check_meta(const struct log_manager *m, const struct log_dir *d, struct errmsg *why)
+enum err log_dir_check_meta(const struct log_dir *d, struct errmsg *why)
 {
+    struct log_manager *m = d->manager;
+    char cluster_id[sizeof m->cluster_id];
+
+    mutex_lock(&m->lock); /* a late directory is opened while the node learns the id */
+    memcpy(cluster_id, m->cluster_id, sizeof cluster_id);
+    mutex_unlock(&m->lock);
     if (d->meta.node_id >= 0 && d->meta.node_id != m->options.node_id) {
         errmsg_set(why, "%s/" FILE_META ": node.id: found %d, expected %d (this node)", d->path,
                    d->meta.node_id, m->options.node_id);
         return ERR_CONFIG;
     }
-    if (d->meta.cluster_id[0] != '\0' && m->cluster_id[0] != '\0' &&
-        strcmp(d->meta.cluster_id, m->cluster_id) != 0) {
+    if (d->meta.cluster_id[0] != '\0' && cluster_id[0] != '\0' &&
+        strcmp(d->meta.cluster_id, cluster_id) != 0) {
         errmsg_set(why, "%s/" FILE_META ": cluster.id: found %s, expected %s", d->path,
-                   d->meta.cluster_id, m->cluster_id);
+                   d->meta.cluster_id, cluster_id);
         return ERR_CONFIG;
     }
     return ERR_NONE;
@@ -177,19 +183,21 @@ static void sync_parents(struct log_dir *d)
     }
 }
 
-/* The i-th log directory, if it is not `d` and this node holds its lock; else NULL. */
+/* The i-th log directory, if it is not `d` and this node holds its lock, and it is not late;
+ * else NULL. */
 static const struct log_dir *other_held(const struct log_dir *d, int i)
 {
     const struct log_dir *other = &d->manager->dirs[i];
 
-    return other != d && other->lock_file != NULL ? other : NULL;
+    return other != d && !atomic_load(&other->is_late) && other->lock_file != NULL ? other : NULL;
 }
 
 /* The lock is taken: either by this node under another path, or by another process (D1). */
 static enum err explain_lock(const struct log_dir *d, struct errmsg *why)
 {
     struct dir_entry mine, theirs;
-    bool known = log_dir_find_entry(d, FILE_LOCK, &mine) && mine.inode != 0;
+    bool known =
+        log_dir_find_entry(d, FILE_LOCK, &mine) && mine.inode != 0 && !atomic_load(&d->is_late);
 
     for (int i = 0; known && i < d->manager->dir_count; i++) {
         const struct log_dir *other = other_held(d, i);
@@ -211,7 +219,7 @@ static enum err explain_lock(const struct log_dir *d, struct errmsg *why)
 }
 
 /* The cluster knows where a replica is by the directory id, so two directories cannot share one. */
-static enum err refuse_copy(const struct log_dir *d, struct errmsg *why)
+enum err log_dir_refuse_copy(const struct log_dir *d, struct errmsg *why)
 {
     for (int i = 0; d->index >= 0 && i < d->manager->dir_count; i++) {
         const struct log_dir *other = other_held(d, i);
@@ -248,9 +256,9 @@ static enum err take_dir(struct log_dir *d, struct errmsg *why)
     if (e == ERR_NONE)
         e = read_meta(d, why);
     if (e == ERR_NONE && d->has_meta)
-        e = check_meta(d->manager, d, why);
-    if (e == ERR_NONE && d->has_meta)
-        e = refuse_copy(d, why);
+        e = log_dir_check_meta(d, why);
+    if (e == ERR_NONE && d->has_meta && !atomic_load(&d->is_late)) /* else when it is admitted */
+        e = log_dir_refuse_copy(d, why);
     if (e == ERR_NONE && !d->has_meta)
         sync_parents(d);
     return e;
@@ -370,7 +378,8 @@ static bool is_filled_by_hand(const struct survey *s)
     struct dir_entry e;
 
     for (int i = 0; !s->ours && !s->broker_files && i < m->dir_count; i++) {
-        if (&m->dirs[i] != s->dir && log_dir_find_entry(&m->dirs[i], FILE_FORMAT, &e))
+        if (&m->dirs[i] != s->dir && !atomic_load(&m->dirs[i].is_late) &&
+            log_dir_find_entry(&m->dirs[i], FILE_FORMAT, &e))
             return true;
     }
     return false;
@@ -426,8 +435,8 @@ enum err log_dir_open(struct log_dir *d, bool adopt, struct errmsg *why)
     d->marker = s.clean ? read_marker(d) : MARKER_NONE;
     if (d->adopted || d->marker == MARKER_KAFKA)
         e = refuse_open_transactions(d, why);
-    if (e == ERR_NONE && m->cluster_id[0] == '\0')
-        (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", d->meta.cluster_id);
+    if (e == ERR_NONE && m->dir_count > 1)
+        log_dir_read_start_offsets(d);
     return e;
 }
 
@@ -487,9 +496,40 @@ static enum err take_metadata_dir(struct log_manager *m, const char *path, struc
 
     if (e == ERR_NONE)
         e = identify(d, why);
+    mutex_lock(&m->lock);
     if (e == ERR_NONE && m->cluster_id[0] == '\0')
         (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", d->meta.cluster_id);
+    mutex_unlock(&m->lock);
     return e;
+}
+
+static enum dir_interest interest_in_earlier_run(const char *name)
+{
+    return strcmp(name, RAFT_FOLDER) == 0 || strcmp(name, RAFT_FOLDER ".events") == 0 ? DIR_NAME
+                                                                                      : DIR_SKIP;
+}
+
+static void note_earlier_run(void *ctx, const struct dir_entry *e)
+{
+    if (interest_in_earlier_run(e->name) == DIR_NAME)
+        *(bool *)ctx = true;
+}
+
+bool log_manager_has_run_before(const struct log_manager *m, const char *metadata_path)
+{
+    bool has_run = false;
+    struct dir_scan scan = {
+        .on_entry = note_earlier_run, .ctx = &has_run, .interest = interest_in_earlier_run};
+    struct errmsg ignored;
+
+    return dir_scan(m->env, metadata_path != NULL ? metadata_path : m->dirs[0].path, &scan,
+                    &ignored) == ERR_NONE &&
+           has_run;
+}
+
+bool log_dir_holds_metadata(const struct log_dir *d, const char *metadata_path)
+{
+    return metadata_path != NULL ? same_path(metadata_path, d->path) : d->index == 0;
 }
 
 /* A metadata log that is only out of reach must not be reported as lost. metadata.log.dir defaults
@@ -563,7 +603,9 @@ enum err log_manager_set_cluster_id(struct log_manager *m, const char *cluster_i
 {
     enum err e = ERR_NONE;
 
+    mutex_lock(&m->lock);
     (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", cluster_id);
+    mutex_unlock(&m->lock);
     for (int i = 0; i < m->dir_count && e == ERR_NONE; i++)
         e = note_cluster_id(&m->dirs[i], why);
     return e == ERR_NONE ? note_cluster_id(m->metadata, why) : e;
@@ -576,13 +618,13 @@ bool log_manager_had_raft_files(const struct log_manager *m)
     bool had = m->metadata->meta.raft_files;
 
     for (int i = 0; i < m->dir_count; i++)
-        had = had || m->dirs[i].meta.raft_files;
+        had = had || (!atomic_load(&m->dirs[i].is_late) && m->dirs[i].meta.raft_files);
     return had;
 }
 
 static enum err note_raft_files(struct log_dir *d, struct errmsg *why)
 {
-    if (d->meta.raft_files || atomic_load(&d->offline) != NULL)
+    if (atomic_load(&d->offline) != NULL || d->meta.raft_files)
         return ERR_NONE;
     d->meta.raft_files = true;
     return write_meta(d, why);

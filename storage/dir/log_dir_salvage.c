@@ -465,7 +465,9 @@ void log_manager_salvage_review(struct log_manager *m, bool includes_kept,
 
     while (salvage_catalog_list_some(c, e.id, includes_kept ? NULL : is_not_kept, NULL, &e, 1) >
            0) {
-        enum salvage_review r = review(ctx, &e.manifest);
+        enum salvage_review r = atomic_load(&m->dirs[e.dir_index].is_late)
+                                    ? SALVAGE_UNCHANGED
+                                    : review(ctx, &e.manifest);
 
         records_count += r == SALVAGE_UNCHANGED && e.manifest.cause == SALVAGE_KEPT_RECORDS;
         if (r == SALVAGE_TOPIC_DELETED)

@@ -49,8 +49,10 @@ static uint64_t greatest(const struct log_manager *m,
 {
     uint64_t now_ns = env_now_ns(m->env), most = 0;
 
+    /* A late directory serves nothing, so its stall must not get the node fenced. */
     for (int i = 0; i < m->dir_count; i++)
-        most = MAX(most, of_dir(&m->dirs[i], now_ns));
+        if (!atomic_load(&m->dirs[i].is_late))
+            most = MAX(most, of_dir(&m->dirs[i], now_ns));
     return most;
 }
 

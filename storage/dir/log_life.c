@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "storage/dir/log_late.h"
 #include "storage/dir/log_manager.h"
 #include "protocol/base/line_budget.h"
 #include "protocol/base/mutant.h"
@@ -353,22 +354,6 @@ static void retire_stamps(struct log_dir *d)
         log_warn(d->logger, "storage", "%s", why.text);
 }
 
-/* The logs of the directory, to the front; the other references go. */
-static struct log **own_logs(struct log_dir *d, size_t *count)
-{
-    size_t all, own = 0;
-    struct log **v = log_manager_all(d->manager, &all);
-
-    for (size_t i = 0; i < all; i++) {
-        if (v[i]->dir == d)
-            v[own++] = v[i];
-        else
-            log_unref(v[i]);
-    }
-    *count = own;
-    return v;
-}
-
 static void tell_verdict(const struct log_dir *d, size_t log_count)
 {
     /* A directory without partitions has nothing to lose; check_missing() reports what it had. */
@@ -401,20 +386,18 @@ static void forget_high_watermarks(struct log_dir *d, struct log **logs, size_t 
     (void)discard(d, FILE_REPLICATION);
 }
 
-void log_dir_begin_life(struct log_dir *d)
+void log_dir_begin_life(struct log_dir *d, struct log **logs, size_t count)
 {
     const struct uuid *own = &d->manager->options.incarnation;
     struct errmsg why = {""};
     struct witness w;
 
     log_doubt_forget(d);
-    if (atomic_load(&d->offline) != NULL) {
+    if (log_dir_failure(d) != NULL) {
         d->whole.count = d->synced.count = 0;
         return;
     }
 
-    size_t count;
-    struct log **logs = own_logs(d, &count);
     struct published_entry *entries = xcalloc(count + 1, sizeof *entries);
 
     take_witness(d, &w);
@@ -443,9 +426,6 @@ void log_dir_begin_life(struct log_dir *d)
     witness_logs(d, logs, entries, count);
     if (d->before.had_stamps)
         retire_stamps(d);
-    for (size_t i = 0; i < count; i++)
-        log_unref(logs[i]);
-    free(logs);
     free(entries);
     free(w.v);
 }
@@ -506,27 +486,44 @@ void log_dir_sync_once_more(struct log_dir *d, struct file *lock_file)
     }
 }
 
-static void registered_job(struct job *j)
-{
-    struct log_manager *m = CONTAINER_OF(j, struct log_manager, registered_job);
+/* A stop does not wait for this job, so it has its own reference to the lock's file. */
+struct registered_job {
+    struct job job;
+    struct log_dir *dir;
+    struct file *lock_file;
+};
 
-    for (int i = 0; i < m->dir_count && !m->closing; i++) {
-        if (atomic_load(&m->dirs[i].offline) != NULL)
-            continue;
-        log_dir_forget_earlier_lives(&m->dirs[i]);
-        log_dir_sync_once_more(&m->dirs[i], m->dirs[i].registered_file);
+static void run_registered(struct job *j)
+{
+    struct registered_job *r = CONTAINER_OF(j, struct registered_job, job);
+    struct log_manager *m = r->dir->manager;
+
+    if (!m->closing && atomic_load(&r->dir->offline) == NULL) {
+        log_dir_forget_earlier_lives(r->dir);
+        log_dir_sync_once_more(r->dir, r->lock_file);
     }
-    for (int i = 0; i < m->dir_count; i++)
-        if (m->dirs[i].registered_file != NULL)
-            file_unref(m->dirs[i].registered_file);
+    file_unref(r->lock_file);
+    free(r);
     log_manager_unref(m);
+}
+
+void log_manager_on_dir_registered(struct log_manager *m, int index)
+{
+    struct log_dir *d = &m->dirs[index];
+
+    if (atomic_load(&d->offline) != NULL)
+        return;
+
+    struct registered_job *r = xmalloc(sizeof *r);
+
+    *r = (struct registered_job){
+        .job.work = run_registered, .dir = d, .lock_file = file_ref(d->lock_file)};
+    log_manager_ref(m);
+    log_dir_submit(d, JOB_LONG, &r->job);
 }
 
 void log_manager_on_registered(struct log_manager *m)
 {
-    for (struct log_dir *d = m->dirs; d < m->dirs + m->dir_count; d++)
-        d->registered_file = d->lock_file != NULL ? file_ref(d->lock_file) : NULL;
-    m->registered_job.work = registered_job;
-    log_manager_ref(m);
-    env_pool_submit(m->env, JOB_LONG, &m->registered_job);
+    for (int i = 0; i < m->dir_count; i++)
+        log_manager_on_dir_registered(m, i);
 }

@@ -58,10 +58,39 @@ struct clock_job {
     bool is_busy; /* under log_manager.lock */
 };
 
+/* What log_manager_new() does with each log directory, in this order. */
+enum start_step { START_OPEN, START_FORMAT, START_SPACE };
+
+/* The opening of one log directory; see log_late.h. */
+struct dir_start {
+    uint64_t patience_ns; /* 0: the start always waits for this directory */
+    bool adopts;
+    struct job job; /* of a step, which owns the next three while it runs */
+    enum start_step step;
+    enum err result;
+    struct errmsg why;
+    atomic_int resume_votes;
+    /* Its log-start-offset-checkpoint, for partitions that were moved from here by hand. */
+    uint8_t *start_offsets;
+    size_t start_offsets_size;
+    struct log **logs; /* opened, and not yet in the table (LD1); each is a reference */
+    size_t log_count, log_capacity;
+
+    /* ---- under log_manager.lock ---- */
+    struct opening *opening; /* if log_manager_open_all() waits for this directory */
+    bool is_step_running, has_ended, is_abandoned;
+
+    /* ---- of log_manager_watch_start() ---- */
+    uint64_t progress_ns;
+    int seen_log_count;
+    _Atomic uint64_t warned_ns;
+};
+
 /* The periodic work of one log directory. It runs on the directory's threads, and waits for no
  * other directory (D8). */
 struct dir_clock {
     struct log_dir *dir;
+    struct dir_start start;
     struct clock_job tick, maintain, removal, starts;
     struct list removals; /* struct removal; under log_manager.lock, as is the next */
     bool starts_wanted;
@@ -95,14 +124,13 @@ struct log_manager {
     struct log **sorted; /* the same logs by name, without references; NULL after a change */
     uint64_t table_changes;
     struct list unnamed; /* struct unnamed */
-    struct list futures; /* struct future; nothing is added after the start */
+    struct list futures; /* struct future; only the opening of a directory adds one */
     _Atomic bool closing;
 
     struct loop *loop; /* the clock; NULL until started */
     struct loop_timer timer, pace_timer;
     _Atomic uint64_t stop_warning_ns; /* when the next one may be logged; 0: no stop has begun */
     struct message start_message, stop_message;
-    struct job registered_job;
     struct clock_job salvage_job;
 
     _Atomic uint64_t evicted_bytes;
@@ -119,6 +147,37 @@ MUST_USE enum err log_dir_open(struct log_dir *d, bool adopt, struct errmsg *why
 MUST_USE enum err log_dir_format(struct log_dir *d, struct errmsg *why);
 MUST_USE enum err log_manager_open_metadata_dir(struct log_manager *m, const char *path,
                                                 struct errmsg *why);
+
+/* Whether the directory belongs to this node and its cluster, and is no copy of an open one. */
+MUST_USE enum err log_dir_check_meta(const struct log_dir *d, struct errmsg *why);
+MUST_USE enum err log_dir_refuse_copy(const struct log_dir *d, struct errmsg *why);
+/* Both may be called before any directory is opened. The first looks only at metadata.log.dir. */
+bool log_manager_has_run_before(const struct log_manager *m, const char *metadata_path);
+bool log_dir_holds_metadata(const struct log_dir *d, const char *metadata_path);
+
+/* ---- log_late.c ---- */
+
+/* If the directory has a patience, the step runs on its threads. If it is late, then or from an
+ * earlier step, the result is ERR_NONE. */
+MUST_USE enum err log_dir_start_step(struct log_dir *d, enum start_step step, struct errmsg *why);
+/* A directory that became late in a step goes on at the second call. One comes from the end of that
+ * step, and one from log_manager_open_all(), because a start that is refused changes nothing. */
+void log_dir_resume_start(struct log_dir *d);
+void log_dir_add_opened(struct log_dir *d, struct log *l); /* takes over the reference */
+/* Returns true if the directory is not late. The table has its logs then. */
+bool log_dir_end_opening(struct log_dir *d);
+/* The stop does not wait for a late directory, whose lock is released when its opening has ended.
+ */
+void log_dir_close_late(struct log_dir *d);
+
+/* ---- log_open.c ---- */
+
+/* Reads dir_start.start_offsets. [pool] */
+void log_dir_read_start_offsets(struct log_dir *d);
+/* log_manager_open_all() no longer waits for this directory. */
+void opening_end_dir(struct opening *o, const struct log_dir *d);
+/* Opens the logs of a directory that became late in a step. */
+void log_dir_open_logs_late(struct log_dir *d);
 
 /* ---- log_folder.c ---- */
 
@@ -148,7 +207,7 @@ void log_dir_keep_life(struct log_dir *d);
 /* A folder is gone, and with it what was synced: the directory vouches for no life before. */
 void log_dir_miss_folder(struct log_dir *d, const char *name);
 /* Every log is recovered: the verdict, and a life of its own begins. */
-void log_dir_begin_life(struct log_dir *d);
+void log_dir_begin_life(struct log_dir *d, struct log **logs, size_t count);
 /* An error was met: storage-life and disk-life go, before anybody hears of it. [pool] */
 void log_dir_end_life(struct log_dir *d);
 /* From now on the directory answers only for this incarnation: either the cluster has registered

@@ -6,6 +6,7 @@
 #include "protocol/base/descriptors.h"
 #include "protocol/base/mutant.h"
 #include "storage/dir/log_copy.h"
+#include "storage/dir/log_late.h"
 #include "storage/dir/log_manager.h"
 #include "storage/log/log_doubt.h"
 #include "storage/log/log_locks.h"
@@ -420,6 +421,8 @@ void log_manager_take_futures(struct log_manager *m,
                               bool (*fn)(void *ctx, const struct log_identity *id, int target),
                               void *ctx)
 {
+    if (log_manager_late_path(m) != NULL) /* that directory may hold a source, or add a copy */
+        return;
     list_for_each_safe (n, &m->futures) {
         struct future *f = list_entry(n, struct future, node);
         char path[LOG_PATH_MAX];

@@ -6,7 +6,9 @@
 #include "protocol/base/dir_scan.h"
 #include "protocol/base/elapsed.h"
 #include "storage/dir/clean_state.h"
+#include "storage/dir/log_late.h"
 #include "storage/dir/log_manager.h"
+#include "storage/dir/log_order.h"
 #include "storage/dir/start_watch.h"
 #include "protocol/base/export_topic_id.h"
 #include "storage/format/share_topic_id.h"
@@ -169,14 +171,12 @@ struct opening {
     struct start_watch *watch;
     atomic_int jobs_left;
     uint64_t began_ns;
-    _Atomic uint64_t reported_ns;
-    atomic_bool has_leftovers; /* a survey has found the directory of a deleted partition */
 };
 
 /* A partition directory that is recovered unless it agrees with the clean state. */
 struct pending {
     char *name;
-    bool is_open;              /* it was found unchanged, and the log manager has `at_stop` */
+    bool is_open;              /* it was found unchanged, and `at_stop` is its log */
     int64_t changed_ms;        /* 0 if the listing has not examined it */
     struct clean_reader clean; /* at its entry, or without one */
     struct checked *checked;   /* or NULL; no other thread uses it */
@@ -184,9 +184,11 @@ struct pending {
 };
 
 struct dir_opening {
-    struct opening *opening;
+    struct opening *opening; /* it may be gone, unless log_dir_end_opening() has returned true */
     struct log_dir *dir;
-    struct job job; /* the survey; then freed by the last worker */
+    _Atomic uint64_t reported_ns;
+    bool has_leftovers; /* the survey has found the directory of a deleted partition */
+    struct job job;     /* the survey; then freed by the last worker */
     struct checks checks;
     struct checks moved; /* the start offsets in the other log directories; see read_moved() */
     struct pending *folders;
@@ -237,18 +239,12 @@ static void remove_deleted(void *ctx, const struct dir_entry *e)
         log_manager_remove_later(d->manager, path, 0);
 }
 
-/* What an earlier life deleted; each directory has looked by now whom it misses. */
-static void remove_leftovers(struct log_manager *m)
+static void remove_leftovers_in(struct log_dir *d)
 {
     struct errmsg why;
 
-    for (int i = 0; i < m->dir_count; i++) {
-        struct log_dir *d = &m->dirs[i];
-
-        if (atomic_load(&d->offline) == NULL &&
-            dir_list(m->env, d->path, remove_deleted, d, &why) != ERR_NONE)
-            log_warn(m->logger, "storage", "%s", why.text);
-    }
+    if (dir_list(d->env, d->path, remove_deleted, d, &why) != ERR_NONE)
+        log_warn(d->logger, "storage", "%s", why.text);
 }
 
 static void job_ended(struct opening *o)
@@ -258,14 +254,23 @@ static void job_ended(struct opening *o)
 
     struct log_manager *m = o->manager;
 
-    if (atomic_load(&o->has_leftovers))
-        remove_leftovers(m);
+    /* A late directory may still need the start offsets of the others. */
+    for (int i = 0; i < m->dir_count && log_manager_late_path(m) == NULL; i++) {
+        free(m->clocks[i].start.start_offsets);
+        m->clocks[i].start.start_offsets = NULL;
+    }
     log_info(m->logger, "storage", "%d partitions open after %llu ms", (int)m->by_id.count,
              (unsigned long long)((env_now_ns(m->env) - o->began_ns) / 1000000u));
     start_watch_free(o->watch);
     loop_post(o->loop, o->done);
     free(o);
     log_manager_unref(m);
+}
+
+void opening_end_dir(struct opening *o, const struct log_dir *d)
+{
+    start_watch_set(o->watch, d->index, NULL);
+    job_ended(o);
 }
 
 static enum err remove_marker(struct log_dir *d, struct errmsg *why)
@@ -284,7 +289,7 @@ static void remove_kafkas_marker(struct log_dir *d)
 {
     struct errmsg why = {""};
 
-    if (d->marker == MARKER_KAFKA && atomic_load(&d->offline) == NULL &&
+    if (d->marker == MARKER_KAFKA && log_dir_failure(d) == NULL &&
         remove_marker(d, &why) != ERR_NONE)
         log_dir_set_offline(d, why.text);
 }
@@ -310,22 +315,28 @@ static void dir_ended(struct dir_opening *d)
     checks_deinit(&d->checks);
     checks_deinit(&d->moved);
     remove_kafkas_marker(d->dir);
-    log_dir_begin_life(d->dir);
 
-    struct opening *o = d->opening;
+    struct log_manager *m = d->dir->manager;
+    struct dir_start *s = &m->clocks[d->dir->index].start;
 
-    start_watch_set(o->watch, d->dir->index, NULL);
+    if (s->log_count > 1)
+        log_order_sort(s->logs, s->log_count, m->by_id.seed);
+    log_dir_begin_life(d->dir, s->logs, s->log_count);
+    /* Only now, because the verdict looks in them for the partitions that it misses. */
+    if (d->has_leftovers && log_dir_failure(d->dir) == NULL)
+        remove_leftovers_in(d->dir);
+    if (log_dir_end_opening(d->dir))
+        opening_end_dir(d->opening, d->dir);
     free(d);
-    job_ended(o);
+    log_manager_unref(m);
 }
 
 static void say_progress(struct dir_opening *d)
 {
-    struct opening *o = d->opening;
-    uint64_t now = env_now_ns(d->dir->env), last = atomic_load(&o->reported_ns);
+    uint64_t now = env_now_ns(d->dir->env), last = atomic_load(&d->reported_ns);
 
     if (elapsed_ns(now, last) < PROGRESS_NS ||
-        !atomic_compare_exchange_strong(&o->reported_ns, &last, now))
+        !atomic_compare_exchange_strong(&d->reported_ns, &last, now))
         return;
     log_info(d->dir->logger, "storage", "%s: %d of %zu partitions recovered", d->dir->path,
              atomic_load(&d->recovered), d->folder_count);
@@ -537,7 +548,7 @@ static void recover_folder(struct dir_opening *d, const struct pending *p)
     l->synced_at_start = log_durable_end_offset(l);
     if (recovery_point <= 0 && start <= 0 && log_offline_reason(l) == NULL)
         renew_identity(l);
-    log_manager_insert(m, l);
+    log_dir_add_opened(d->dir, l);
     if (!log_descriptors_keep_recovered(l))
         log_close_files(l); /* whose tail is unsynced: a descriptor that nothing else would free */
 }
@@ -657,10 +668,28 @@ static void read_moved(struct dir_opening *d)
     for (size_t i = 0; i < d->folder_count && !unknown; i++)
         unknown = check_find(&d->checks, d->folders[i].name) == NULL;
     for (int i = 0; unknown && i < m->dir_count; i++) {
-        d->moved.dir = &m->dirs[i];
-        if (d->moved.dir != d->dir && atomic_load(&d->moved.dir->offline) == NULL)
-            read_checkpoint(&d->moved, CHECK_START, FILE_START_OFFSETS);
+        const struct dir_start *other = &m->clocks[i].start;
+        struct errmsg ignored; /* that directory reports it */
+
+        d->moved.kind = CHECK_START;
+        if (i != d->dir->index && atomic_load(&m->dirs[i].offline) == NULL &&
+            other->start_offsets != NULL)
+            (void)!checkpoint_parse(other->start_offsets, other->start_offsets_size, check_line,
+                                    &d->moved, &ignored);
     }
+}
+
+/* Each directory reads its own, so that no recovery waits for the disk of another. */
+void log_dir_read_start_offsets(struct log_dir *d)
+{
+    struct dir_start *s = &d->manager->clocks[d->index].start;
+    char path[LOG_PATH_MAX];
+    struct errmsg ignored;
+
+    (void)log_dir_path(d, FILE_START_OFFSETS, path);
+    if (file_slurp(d->env, path, CHECKPOINT_BYTES_MAX, &s->start_offsets, &s->start_offsets_size,
+                   &ignored) != ERR_NONE)
+        s->start_offsets = NULL;
 }
 
 /* The clean state has its entries in the order of folder names, as the listing has. Tells of those
@@ -742,7 +771,7 @@ static void take_if_unchanged(struct dir_opening *d, struct pending *p)
     }
     if (p->checked != NULL)
         p->checked->is_unchanged = true;
-    log_manager_insert(d->dir->manager, p->at_stop);
+    log_dir_add_opened(d->dir, p->at_stop);
     p->is_open = true;
 }
 
@@ -794,7 +823,7 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
     char topic[LOG_TOPIC_SIZE];
 
     if (stem_of_aside(e->name, "-delete") > 0)
-        atomic_store(&d->opening->has_leftovers, true);
+        d->has_leftovers = true;
     if (e->is_dir && salvage_is_entry_name(e->name))
         (void)log_dir_find_salvage(d->dir, e->name);
     /* Whatever has a partition's name counts as that partition, even if it is no directory. */
@@ -961,6 +990,23 @@ static void run_survey(struct job *j)
     }
 }
 
+static void open_logs(struct log_dir *dir, struct opening *o)
+{
+    struct dir_opening *d = xcalloc(1, sizeof *d);
+
+    d->opening = o;
+    d->dir = dir;
+    d->job.work = run_survey;
+    atomic_store(&d->reported_ns, env_now_ns(dir->env));
+    log_manager_ref(dir->manager);
+    log_dir_submit(dir, JOB_LONG, &d->job);
+}
+
+void log_dir_open_logs_late(struct log_dir *d)
+{
+    open_logs(d, NULL);
+}
+
 void log_manager_open_all(struct log_manager *m, struct loop *loop, struct message *done)
 {
     struct opening *o = xcalloc(1, sizeof *o);
@@ -970,21 +1016,21 @@ void log_manager_open_all(struct log_manager *m, struct loop *loop, struct messa
     o->done = done;
     o->watch = start_watch_new(m);
     o->began_ns = env_now_ns(m->env);
-    atomic_store(&o->reported_ns, o->began_ns);
     atomic_store(&o->jobs_left, 1); /* this function's own */
     log_manager_ref(m);
     for (int i = 0; i < m->dir_count; i++) {
-        if (atomic_load(&m->dirs[i].offline) != NULL)
-            continue;
+        struct log_dir *d = &m->dirs[i];
 
-        struct dir_opening *d = xcalloc(1, sizeof *d);
-
-        d->opening = o;
-        d->dir = &m->dirs[i];
-        d->job.work = run_survey;
-        start_watch_set(o->watch, i, d->dir->path);
-        atomic_fetch_add(&o->jobs_left, 1);
-        log_dir_submit(d->dir, JOB_LONG, &d->job);
+        if (atomic_load(&d->is_late)) {
+            log_dir_resume_start(d);
+        } else if (atomic_load(&d->offline) == NULL) {
+            start_watch_set(o->watch, i, d->path);
+            atomic_fetch_add(&o->jobs_left, 1);
+            mutex_lock(&m->lock);
+            m->clocks[i].start.opening = o;
+            mutex_unlock(&m->lock);
+            open_logs(d, o);
+        }
     }
     job_ended(o);
 }

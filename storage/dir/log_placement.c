@@ -42,7 +42,7 @@ struct placement_view log_placement_view(struct log_manager *m, int index)
     struct log_dir *d = &m->dirs[index];
 
     return (struct placement_view){.dir = d,
-                                   .id = d->meta.directory_id,
+                                   .id = log_dir_id(d),
                                    .is_offline = atomic_load(&d->offline) != NULL,
                                    .is_cordoned = atomic_load(&m->clocks[index].is_cordoned),
                                    .log_count = atomic_load(&d->log_count),
@@ -106,8 +106,8 @@ static struct log *claim_unnamed(struct log_manager *m, const struct log_identit
     list_for_each_safe (n, &m->unnamed) {
         struct unnamed *u = list_entry(n, struct unnamed, node);
 
-        if (found != NULL || !u->held_records || u->id.partition != id->partition ||
-            strcmp(u->id.topic, id->topic) != 0)
+        if (found != NULL || atomic_load(&u->dir->is_late) || !u->held_records ||
+            u->id.partition != id->partition || strcmp(u->id.topic, id->topic) != 0)
             continue;
         list_remove(n);
         found = u;

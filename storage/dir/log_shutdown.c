@@ -114,6 +114,9 @@ static void stop_dirs(struct log_manager *m, struct log **all, size_t count)
         passes[i] = log_dir_stall_ns(&m->dirs[i]) >= ns_of_ms(STOPS_LAST_AFTER_MS) ? 2 : 0;
     for (int pass = 0; pass < 4; pass++) {
         for (int i = 0; i < m->dir_count; i++) {
+            if (atomic_load(&m->dirs[i].is_late))
+                continue;
+
             int slot = log_dir_io_begin(&m->dirs[i]);
 
             if (pass == passes[i]) /* another directory may need the space that this frees */
@@ -136,7 +139,7 @@ void log_manager_warn_if_stop_waits(struct log_manager *m)
         const struct log_dir *d = i < m->dir_count ? &m->dirs[i] : m->metadata_apart;
         uint64_t stall_ns = d != NULL ? log_dir_stall_ns(d) : 0;
 
-        if (d == NULL || stall_ns < ns_of_ms(WARN_AFTER_MS))
+        if (d == NULL || atomic_load(&d->is_late) || stall_ns < ns_of_ms(WARN_AFTER_MS))
             continue;
         log_warn(
             m->logger, "storage",
@@ -204,6 +207,10 @@ void log_manager_close(struct log_manager *m)
     free(all);
     /* The next process may have the directories now, whoever still holds a log. */
     for (int i = 0; i < m->dir_count; i++) {
+        if (atomic_load(&m->dirs[i].is_late)) {
+            log_dir_close_late(&m->dirs[i]);
+            continue;
+        }
         if (m->dirs[i].lock_file != NULL)
             file_unref(m->dirs[i].lock_file);
         m->dirs[i].lock_file = NULL;

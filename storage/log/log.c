@@ -205,7 +205,7 @@ const char *log_offline_reason(const struct log *l)
 {
     const char *own = atomic_load(&l->offline);
 
-    return own != NULL ? own : atomic_load(&l->dir->offline);
+    return own != NULL ? own : log_dir_failure(l->dir);
 }
 
 void log_want(struct log *l, unsigned work)

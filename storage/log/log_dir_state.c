@@ -4,7 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/base/late_directory.h"
 #include "storage/log/log_internal.h"
+
+const char log_dir_late_reason[] = LATE_DIRECTORY_REASON;
 
 bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_MAX])
 {

@@ -324,8 +324,6 @@ struct log_dir {
     char *path;
     struct meta_properties meta;
     struct file *lock_file;
-    /* The same file for the job of log_manager_on_registered(), which a stop does not wait for. */
-    struct file *registered_file;
     bool clean;         /* it had a marker at start */
     enum marker marker; /* who had left that, adopted or not */
     bool adopted;       /* it was Kafka's until this start */
@@ -336,8 +334,10 @@ struct log_dir {
     bool has_raft_folder;
     int64_t clean_state_ms; /* when FILE_CLEAN_STATE was written; 0: there is none */
     uint64_t format_device; /* of FILE_FORMAT, if the directory is ours */
+    uint64_t device;        /* of its file system, for the budget; 0 if it is not known */
 
-    _Atomic(const char *) offline;
+    _Atomic(const char *) offline; /* why it is out of use; see also log_dir_failure() */
+    _Atomic bool is_late;          /* storage/dir/log_late.h; it has not been admitted yet */
     _Atomic bool below_reserve;
     _Atomic bool crowded;         /* since the last tick a file could not be opened */
     _Atomic unsigned space_epoch; /* from 1; moves once a second while there is room */
@@ -347,12 +347,13 @@ struct log_dir {
      * log_dir_sync_names(). */
     _Atomic uint64_t names_changed, names_synced;
     /* Directories on one file system all use the `own_budget` of the first of them. */
-    struct space_budget *budget, own_budget;
+    _Atomic(struct space_budget *) budget;
+    struct space_budget own_budget;
     struct log_quota quota;
     /* Its parts of the disposable bytes, as the clock has last counted them (log_account.h). */
     _Atomic uint64_t unused_preallocated_bytes, evictable_bytes;
     _Atomic bool client_waits; /* since the last tick, a client's write was refused for space */
-    struct log_dir *next_in_budget; /* in the order of log.dirs; NULL for the last one */
+    _Atomic(struct log_dir *) next_in_budget; /* NULL for the last one */
 
     /* For log_health.c: when each running disk operation began, and when a sync last ended. */
     _Atomic uint64_t io_began_ns[IO_SLOTS], io_progress_ns;
@@ -634,6 +635,20 @@ MUST_USE enum err log_reload_producers(struct log *l, struct errmsg *why);
 
 /* ---- log_dir_state.c ---- */
 
+/* What log_dir.offline points to while the directory is late. */
+extern const char log_dir_late_reason[];
+/* Why the directory has failed, or NULL. A late directory is offline, but its recovery goes on. */
+static inline const char *log_dir_failure(const struct log_dir *d)
+{
+    const char *reason = atomic_load(&d->offline);
+
+    return reason != log_dir_late_reason ? reason : NULL;
+}
+/* A late directory may still be reading its id, which is zero until then. */
+static inline struct uuid log_dir_id(const struct log_dir *d)
+{
+    return atomic_load(&d->is_late) ? (struct uuid){{0}} : d->meta.directory_id;
+}
 bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_MAX]);
 /* The log directory of the same node that has this index in log.dirs. */
 static inline struct log_dir *log_dir_sibling(struct log_dir *d, int index)

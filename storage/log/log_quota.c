@@ -20,7 +20,7 @@ static void remove_named(struct log_dir *d, const char *name)
 {
     char path[LOG_PATH_MAX];
 
-    if (atomic_load(&d->offline) == NULL && log_dir_path(d, name, path)) /* D1 */
+    if (log_dir_failure(d) == NULL && log_dir_path(d, name, path)) /* D1 */
         (void)reserve_file_remove(d->env, path);
 }
 

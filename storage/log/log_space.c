@@ -29,28 +29,28 @@ static uint64_t device_of(const struct log_dir *d)
     return identity.device;
 }
 
-void log_space_open(struct log_dir *dirs, int dir_count, const struct log_dir *metadata)
+void log_space_prepare(struct log_dir *d)
 {
-    uint64_t *devices = xcalloc((size_t)dir_count, sizeof *devices);
-    uint64_t metadata_device = device_of(metadata);
+    if (d->index >= 0)
+        log_quota_open(d);
+    d->device = device_of(d);
+}
 
+void log_space_join(struct log_dir *d, int dir_count, const struct log_dir *metadata)
+{
     for (int i = 0; i < dir_count; i++) {
-        int first = 0;
+        struct log_dir *other = log_dir_sibling(d, i);
 
-        log_quota_open(&dirs[i]);
-        devices[i] = device_of(&dirs[i]);
-        while (devices[first] != devices[i])
-            first++;
-        dirs[i].budget = &dirs[first].own_budget;
-        dirs[i].budget->holds_metadata = devices[i] == metadata_device;
-
-        struct log_dir **link = &dirs[i].budget->first_dir;
-
-        while (*link != NULL)
-            link = &(*link)->next_in_budget;
-        *link = &dirs[i];
+        if (other->own_budget.first_dir != NULL && other->device == d->device)
+            d->budget = &other->own_budget;
     }
-    free(devices);
+    d->budget->holds_metadata = d->device == metadata->device;
+
+    _Atomic(struct log_dir *) *link = &d->budget->first_dir;
+
+    while (*link != NULL)
+        link = &atomic_load(link)->next_in_budget;
+    *link = d;
 }
 
 /* ---- the reserve ---- */

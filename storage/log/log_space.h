@@ -37,8 +37,8 @@ struct log;
 struct log_dir;
 
 struct space_budget {
-    struct log_dir *first_dir;           /* the others follow through log_dir.next_in_budget */
-    bool holds_metadata;                 /* metadata.log.dir is on this file system */
+    _Atomic(struct log_dir *) first_dir; /* the others follow through log_dir.next_in_budget */
+    _Atomic bool holds_metadata;         /* metadata.log.dir is on this file system */
     _Atomic uint64_t claimed_bytes;      /* granted, and perhaps not yet allocated */
     _Atomic uint64_t preallocated_bytes; /* the sum of log.preallocated_bytes */
     _Atomic int preallocating_logs;      /* logs that have a part in that sum */
@@ -72,9 +72,10 @@ static inline uint64_t log_space_preallocation_max(uint64_t usable_bytes)
     return MIN(usable_bytes / 8, UINT64_C(1) << 30);
 }
 
-/* Gives directories on the same file system the same budget. Called once, before any log is open.
- */
-void log_space_open(struct log_dir *dirs, int dir_count, const struct log_dir *metadata);
+/* Before the directory's logs are opened. The first finds its file system, and waits for its disk.
+ * The second gives it the budget of that file system, and runs for one directory at a time. */
+void log_space_prepare(struct log_dir *d);
+void log_space_join(struct log_dir *d, int dir_count, const struct log_dir *metadata);
 
 /* Claims the space to extend a file of the log from `allocated_end` to at least `needed_end`, and
  * to at most `wanted_end`. Returns ERR_NO_SPACE if `needed_end` would break B1. After a success the

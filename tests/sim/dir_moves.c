@@ -4,6 +4,7 @@
 
 #include "broker/replicas/dir_rules.h"
 #include "broker/replicas/repair_rules.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "storage/dir/log_placement.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/outage.h"
@@ -107,6 +108,84 @@ void dir_moves_fail_directory(struct run *r)
         sim_checked(r->sim, "DM3");
     outage_await_recovery(r, sim_now(r->sim));
     faults_disturb(r->faults, false);
+}
+
+/* ---- a start with a stalled directory ---- */
+
+static void check_not_in_first(void *ctx, struct log *l)
+{
+    struct census *c = ctx;
+    const struct log_identity *id = log_identity(l);
+    const struct partition_image *p = repair_rules_partition(c->node, c->image, id);
+    int32_t me = c->node->config->node_id;
+
+    if (p != NULL && broker_late_directory(image_broker(c->image, me), replica_directory(p, me)))
+        sim_violation(c->run->sim, "LD2", "node %d has a second %s-%d beside its late directory",
+                      me, id->topic, id->partition);
+}
+
+/* Returns false if the node has not gone on without the directory. */
+static bool check_late(struct run *r, int node)
+{
+    struct census c = take_census(r, node);
+
+    c.image = machine_image(run_machine(r, node));
+
+    const struct broker_image *b = image_broker(c.image, node);
+    bool is_late = b->late_count > 0;
+
+    log_manager_each(c.node->logs, check_not_in_first, &c);
+    for (const struct topic_image *t = image_topic_next(c.image, STR_NULL); t != NULL;
+         t = image_topic_next(c.image, t->name)) {
+        for (int32_t k = 0; k < t->partition_count; k++) {
+            const struct partition_image *p = topic_partition(t, k);
+
+            if (p->leader == node && broker_late_directory(b, replica_directory(p, node)))
+                sim_violation(r->sim, "LD2", "node %d leads %.*s-%d without its log", node,
+                              STR_ARG(t->name), k);
+        }
+    }
+    image_unref(c.image);
+    return is_late;
+}
+
+static bool has_late_directory_level(struct run *r, int node)
+{
+    (void)take_census(r, node); /* waits until the node shows its image */
+
+    struct image *i = machine_image(run_machine(r, node));
+    bool has_level = image_feature(i, "fluxmq.version") >= LATE_DIRECTORY_LEVEL;
+
+    image_unref(i);
+    return has_level;
+}
+
+void dir_moves_stall_start(struct run *r)
+{
+    int node = 1 + (int)sim_below(r->sim, DICE_FAULTS, (uint64_t)r->node_count);
+    struct machine *m = run_machine(r, node);
+    struct disk_fault_options stall = {.kind = DISK_FAULT_STALL,
+                                       .pattern = machine_second_directory(m)};
+
+    outage_await_recovery(r, sim_now(r->sim));
+    if (!has_late_directory_level(r, node))
+        return;
+    faults_disturb(r->faults, true);
+    for (uint64_t starts = 1 + sim_below(r->sim, DICE_FAULTS, 2); starts > 0; starts--) {
+        faults_take_down(r->faults, node);
+        machine_set_disk_fault(m, &stall);
+        faults_bring_back(r->faults, node);
+        fiber_sleep(r->sim, sim_below(r->sim, DICE_FAULTS, SIM_S(3)));
+        if (!check_late(r, node))
+            sim_violation(r->sim, "LD1", "node %d has registered its stalled directory", node);
+        sim_checked(r->sim, "LD2");
+        /* The next stop comes while the directory is being opened or admitted. */
+        machine_set_disk_fault(m, &(struct disk_fault_options){.kind = DISK_FAULT_NONE});
+        fiber_sleep(r->sim, sim_below(r->sim, DICE_FAULTS, SIM_MS(1500)));
+    }
+    outage_await_recovery(r, sim_now(r->sim));
+    faults_disturb(r->faults, false);
+    sim_count(r->sim, "a start went on without a directory");
 }
 
 /* ---- moves ---- */

@@ -845,8 +845,10 @@ static void start_work(struct run *r, struct client *c)
         drills_run(r);
     if (has_sick_disks)
         sick_disks_run(r);
-    if (has_failed_dir)
+    if (has_failed_dir) {
+        dir_moves_stall_start(r);
         dir_moves_fail_directory(r);
+    }
     for (int i = 0; dir_moves_are_planned(&r->plan) && i < 2; i++)
         start_named(r, "operator who moves replicas between disks", CLIENT_NEWEST,
                     dir_moves_operator);

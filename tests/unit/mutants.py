@@ -71,6 +71,8 @@ MUTANTS = {
     470: ("a stale replica outlives a purge", "fsm_kept", "a_replica_that_missed_a_purge_is_void"),
     471: ("a purge misses a topic's earlier ids", "fsm_kept", "a_purge_reaches_every_earlier_id"),
     472: ("a restore elects a log that lacks planned records", "fsm_kept", "a_shorter_log_waits_for_a_fenced_broker"),
+    640: ("the replicas of a late directory count as lost", "fsm_late", "a_replica_waits_in_the_elr_across_restarts"),
+    641: ("a late directory is not judged", "fsm_late", "a_lost_page_cache_counts_at_the_arrival"),
     480: ("a patch needs no proof", "batch_patch", "erased_batches_need_a_later_batch_of_the_same_history"),
     481: ("a leader remembers a repaired replica's end", "fsm", "a_repaired_replica_returns_in_a_new_leader_epoch"),
     560: ("a deposed leader retires markers", "fsm_txn", "a_deposed_leader_retires_no_marker"),

@@ -283,7 +283,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A log directory of {{ $labels.instance }} is offline."
-          description: Its disk has failed. See docs/reference/data-directories.md.
+          description: Its disk has failed, or has stalled since the start. See docs/reference/data-directories.md.
 
       - alert: FluxmqDiskSlow
         expr: >-

@@ -54,15 +54,16 @@ def test_the_healthy_directory_goes_on(disk_cluster, keep_ms):
 
 @pytest.mark.parametrize("is_cached", [True, pytest.param(False, marks=pytest.mark.slow)])
 def test_a_start_names_the_directory_that_it_waits_for(disk_cluster, is_cached):
+    """It cannot go on without the directory that holds the metadata."""
     c = disk_cluster(1, log_dirs=2)
     c.start()
     c.stop(1)
-    node, disk = c.nodes[1], c.disks[1][1]
+    node, disk = c.nodes[1], c.disks[1][0]
     if not is_cached:
         disk.evict("*")
     with disk.stalled():
         c.launch([1])
-        patiently(lambda: f"the start has to wait for the disk of {node.log_dirs[1]}" in node.log_since_start(),
+        patiently(lambda: f"the start has to wait for the disk of {node.log_dirs[0]}" in node.log_since_start(),
                   pause=0.2, what="the warning")
     c.create("t", replicas=[[1]])
     write(c, "t")
