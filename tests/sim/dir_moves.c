@@ -170,6 +170,9 @@ void dir_moves_stall_start(struct run *r)
     outage_await_recovery(r, sim_now(r->sim));
     if (!has_late_directory_level(r, node))
         return;
+    /* Without this pause, the node has not yet reported the directories of its replicas (LD4). */
+    if (sim_below(r->sim, DICE_FAULTS, 4) != 0)
+        fiber_sleep(r->sim, SIM_S(2));
     faults_disturb(r->faults, true);
     for (uint64_t starts = 1 + sim_below(r->sim, DICE_FAULTS, 2); starts > 0; starts--) {
         faults_take_down(r->faults, node);
