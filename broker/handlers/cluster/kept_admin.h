@@ -6,7 +6,7 @@
  *      cluster also gets the number of the other entries, because a decommission may drop them.
  * KA2  A restore needs Read on the old name, and the right to create the new one. The ACLs of a
  *      deleted topic may be gone, so allow.everyone.if.no.acl.found does not give that Read. If the
- *      image knows nothing of the topic's id, it also needs Alter on the cluster, as in SA2.
+ *      image knows nothing of the topic's id, it also needs Alter on the cluster, as in SD2.
  * KA3  A purge needs Delete on the name. For a topic that exists, each leader must be asked.
  * KA4  Each call first passes a barrier, so that it sees every deletion that has been acknowledged.
  *      A list also waits until the node has made the entries of the deleted topics.

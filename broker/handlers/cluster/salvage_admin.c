@@ -164,7 +164,7 @@ static void drop_entry(struct request *r)
 
 /* ---- on the worker ---- */
 
-/* SA2. Returns false after it has sent a refusal. */
+/* SD2. Returns false after it has sent a refusal. */
 static bool authorize_entry(struct request *r, enum acl_operation operation)
 {
     struct salvage_call *call = r->handler_state;

@@ -1,12 +1,12 @@
 /* broker/handlers/cluster/salvage_admin.h -- lists, reads and drops this node's salvage entries,
  * for `fluxmq salvage` and `fluxmq status` (protocol/schema/peer/salvage.msg).
  *
- * SA1  A list has only the entries whose topics the principal may describe.
- * SA2  Reading needs Read on the topic, and dropping needs Delete. If the entry's topic id is not
+ * SD1  A list has only the entries whose topics the principal may describe.
+ * SD2  Reading needs Read on the topic, and dropping needs Delete. If the entry's topic id is not
  *      that of today's topic with its name, the ACLs that protected it may be gone. Both then also
  *      need Alter on the cluster as an explicit right, whose holder could create any ACL anyway.
- * SA3  Each page that is read and each drop is in the audit log.
- * SA4  A call holds one page, keeps no state, and needs no quorum.
+ * SD3  Each page that is read and each drop is in the audit log.
+ * SD4  A call holds one page, keeps no state, and needs no quorum.
  *
  * Thread: the request's worker, and then the pool. A node that stops closes its logs only after its
  * last request has ended.
