@@ -173,7 +173,8 @@ def compacted(c, cluster):
     with share.Consumer(cluster, q.name, q.name) as other:
         must(other.acknowledge(other.take(3)[::2]) == {0}, "C29: an acknowledgement failed")
     cluster.ask(lambda conn: wire.set_topic_configs(conn, q.name, keyed.EAGER_TOPIC))
-    patiently(lambda: len(cluster.ask(lambda conn: keyed.read_log(conn, q.name))) == 2, pause=0.1, what="compaction")
+    patiently(lambda: len(cluster.ask(lambda conn: keyed.read_log(conn, q.name), [cluster.leader(q.name)])) == 2,
+              pause=0.1, what="compaction on the leader")
     q.open()
     while offsets.describe(cluster, q.name) != {(q.name, 0): (3, 0)}:
         must(not q.poll(), "C29: a finished record came again")
