@@ -410,9 +410,8 @@ static bool may_leave_gap(struct log *l, const struct record_batch *b) REQUIRES(
 }
 
 /* Asks for what the pool should do ahead of need. */
-static void look_ahead(struct log *l) REQUIRES(l->lock)
+static void look_ahead(struct log *l, const struct segment *s) REQUIRES(l->lock)
 {
-    struct segment *s = log_active(l);
     uint64_t left = file_ready_end(s->file) - s->size_bytes;
 
     if (left < l->step_bytes / 2 && (int64_t)file_ready_end(s->file) < l->config->segment_bytes)
@@ -424,14 +423,21 @@ static void look_ahead(struct log *l) REQUIRES(l->lock)
 
 static bool may_write(struct log *l) REQUIRES(l->lock)
 {
-    if (l->closed || l->stopping || log_offline_reason(l) != NULL)
+    if (l->closed || l->stopping || atomic_load(&l->offline) != NULL)
         return false;
-    if (!atomic_load(&l->dir->below_reserve) &&
-        (l->no_space_epoch == 0 || l->no_space_epoch != atomic_load(&l->dir->space_epoch)))
-        return true;
-    if (!log_account_is_copy(l))
+
+    const struct log_dir *d = l->dir;
+
+    return atomic_load(&d->offline) == NULL && !atomic_load(&d->below_reserve) &&
+           (l->no_space_epoch == 0 || l->no_space_epoch != atomic_load(&d->space_epoch));
+}
+
+/* A log that is open and online refuses an append only for lack of space. */
+static __attribute__((noinline)) enum err refuse_append(struct log *l) REQUIRES(l->lock)
+{
+    if (!l->closed && !l->stopping && log_offline_reason(l) == NULL && !log_account_is_copy(l))
         log_account_note_client(l->dir);
-    return false;
+    return ERR_KAFKA_STORAGE_ERROR;
 }
 
 void log_lock_between_writes(struct log *l) NO_LOCK_CHECK
@@ -535,9 +541,9 @@ bool log_has_batch(struct log *l, const struct record_batch *b)
 }
 
 /* The bytes are in place: everything that follows from them, and then the new end (S4). */
-static void publish(struct log *l, const struct record_batch *b) REQUIRES(l->lock)
+static void publish(struct log *l, struct segment *s, const struct record_batch *b)
+    REQUIRES(l->lock)
 {
-    struct segment *s = log_active(l);
     struct completed_transaction ended;
 
     if (b->partition_leader_epoch > leader_epochs_latest(&l->epochs))
@@ -556,7 +562,7 @@ static void publish(struct log *l, const struct record_batch *b) REQUIRES(l->loc
         l->dirty_since_ns = 1; /* the next tick puts in the time: no clock is read here */
     atomic_store_explicit(&l->end_offset, record_batch_last_offset(b) + 1, memory_order_release);
     log_touch(l);
-    look_ahead(l);
+    look_ahead(l, s);
 }
 
 /* It releases `lock` while it writes (U5). */
@@ -589,7 +595,7 @@ static enum err write_batch(struct log *l, const struct record_batch *b, const u
                                 : now_unix_ms;
         segment_on_written(s, b, l->config->index_interval_bytes, now_unix_ms);
         log_write_back_appended(l, (uint64_t)b->size_bytes, origin == APPEND_REPLICA);
-        publish(l, b);
+        publish(l, s, b);
     }
     if (e == ERR_NONE)
         return ERR_NONE;
@@ -612,7 +618,7 @@ static enum err append_locked(struct log *l, struct record_batch *batch, uint8_t
     if (MUTANT(21) && l->no_space_epoch != 0 && log_active(l) != NULL)
         log_active(l)->size_bytes += (uint64_t)batch->size_bytes / 2;
     if (!may_write(l))
-        return ERR_KAFKA_STORAGE_ERROR;
+        return refuse_append(l);
     /* A follower takes what its leader took, perhaps when segments were larger: it gets a segment
      * of its own. */
     if (origin == APPEND_CLIENT && batch->size_bytes > l->config->segment_bytes)
