@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.faults.disk_test import build_faultio
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -137,8 +138,8 @@ def test_a_failure_that_only_the_killed_process_saw_is_repaired(disk_cluster, fs
 
 
 @pytest.mark.parametrize("fs", ["xfs"], indirect=True)
-def test_a_failure_that_another_program_took_is_repaired(disk_cluster, fs):
-    """After the restart, the first log directory delays the syncfs of the second, which writes its checkpoints."""
+def test_a_failure_that_another_program_took_is_repaired(disk_cluster, fs, tmp_path):
+    """After the restart, the second log directory writes its checkpoints while its syncfs is held."""
     def checkpointed_ns():
         return checkpoint.exists() and checkpoint.stat().st_mtime_ns
 
@@ -161,13 +162,16 @@ def test_a_failure_that_another_program_took_is_repaired(disk_cluster, fs):
     assert not is_on_the_disk(segment)
 
     node.properties["log.flush.interval.ms"] = "1"
+    rule = tmp_path / "fault"
+    node.environment = {**node.environment, "FAULTIO": str(rule), "LD_PRELOAD": build_faultio(tmp_path)}
     cluster.launch([1])
     patiently(lambda: "partitions open" in node.log_since_start(), pause=0.1, what="the end of the recovery")
-    with cluster.disks[1][0].stalled():
-        cluster.launch([2, 3])
-        for _ in range(4):  # The recovered log is synced meanwhile.
-            before = checkpointed_ns()
-            patiently(lambda before=before: checkpointed_ns() != before, pause=0.1, what="a checkpoint")
+    rule.write_text(f"hang 0 {disk.path}/data/.lock\n")
+    cluster.launch([2, 3])
+    for _ in range(4):  # The recovered log is synced meanwhile.
+        before = checkpointed_ns()
+        patiently(lambda before=before: checkpointed_ns() != before, pause=0.1, what="a checkpoint")
+    rule.unlink()
     patiently(lambda: "Input/output error" in node.log_since_start(), pause=0.1, what="the failure of the directory")
     cluster.kill(1)
     cluster.start([1])
