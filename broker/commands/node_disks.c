@@ -110,6 +110,9 @@ static struct disk read_space(struct admin *a,
 static bool describe(struct admin *a, int32_t node, struct disks *d)
 {
     struct describe_log_dirs_request q = {.topics.n = -1};
+
+    CHECK(own_tag_add(a->arena, &q.unknown_tags, OWN_TAG_LOG_DIR_STATE, "", 0));
+
     const struct describe_log_dirs_response *r =
         admin_ask(a, TO_NODE(node), API_DESCRIBE_LOG_DIRS, &q);
     size_t count = 1;

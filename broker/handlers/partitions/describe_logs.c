@@ -227,6 +227,8 @@ static bool survey(struct log_survey *s)
 {
     struct request *r = s->request;
     struct log_manager *logs = r->home->logs;
+    const struct describe_log_dirs_request *in = r->body;
+    bool wants_account = own_tag_find(in->unknown_tags, OWN_TAG_LOG_DIR_STATE) != NULL;
 
     s->dir_count = log_manager_dir_count(logs);
     s->dirs = arena_array(&r->arena, (size_t)s->dir_count, sizeof *s->dirs);
@@ -234,7 +236,7 @@ static bool survey(struct log_survey *s)
         return false;
     for (int32_t i = 0; i < s->dir_count; i++) {
         log_manager_dir_view(logs, i, &s->dirs[i].view);
-        if (s->dirs[i].view.offline_reason == NULL)
+        if (s->dirs[i].view.offline_reason == NULL && wants_account)
             s->dirs[i].account = log_placement_space(logs, i).account;
         arena_hold(&r->arena, &s->dirs[i], release_logs);
     }
@@ -294,6 +296,7 @@ static bool fill_topics(struct request *r, const struct dir_survey *d,
     return true;
 }
 
+/* Where all is well, only a client that has asked for the account gets the tag. */
 static bool tell_dir_state(struct request *r, const struct image *i, struct dir_survey *d,
                            struct describe_log_dirs_response_describe_log_dirs_result *out)
 {
