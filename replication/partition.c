@@ -174,6 +174,14 @@ bool partition_under_min_isr(const struct partition *p)
     return p->role == PARTITION_LEADER && p->isr_count < p->effective_min_isr;
 }
 
+bool partition_follower_serves_consumers(const struct partition *p)
+{
+    for (int i = 0; i < p->member_count; i++)
+        if (p->members[i].id == p->node_id && p->members[i].is_stuck && !p->members[i].in_isr)
+            return false;
+    return p->role == PARTITION_FOLLOWER;
+}
+
 static struct member *find_member(const struct partition *p, int32_t id)
 {
     for (int i = 0; i < p->member_count; i++)

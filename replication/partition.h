@@ -155,6 +155,9 @@ int32_t partition_leader_epoch(const struct partition *p);
 bool partition_has_led_since(const struct partition *p, int32_t leader_epoch);
 int64_t partition_high_watermark(const struct partition *p);
 bool partition_under_min_isr(const struct partition *p);
+/* Whether consumers may read from this follower (KIP-392). If its disk is full or stalled and it
+ * has left the ISR, they would wait there for minutes, so they must go back to the leader. */
+bool partition_follower_serves_consumers(const struct partition *p);
 int partition_isr_count(const struct partition *p);
 int partition_replica_count(const struct partition *p);
 /* Leader: fewer are in sync than have been assigned, whoever is on the way in aside. */

@@ -519,11 +519,14 @@ void replica_take_state(struct replica *r, const struct partition_state *s, stru
     struct log_view view = replica_log_view(r);
     bool led = partition_role(r->partition) == PARTITION_LEADER;
     int isr_before = partition_isr_count(r->partition);
+    bool served = partition_follower_serves_consumers(r->partition);
 
     if (s->recovering && s->reports_log)
         add_epochs_of_report(r->log, s, &view);
     partition_on_state(r->partition, s, &view, replica_now_ns(r), effects);
     count_isr_change(r, isr_before, led);
+    if (served && !partition_follower_serves_consumers(r->partition))
+        replica_count_move(r); /* no idle consumer may keep the response that it had (R18) */
     if (partition_role(r->partition) == PARTITION_LEADER) {
         r->leader_cleaned_offset = 0;
         log_set_cleaning_target(r->log, 0);
@@ -691,7 +694,7 @@ static enum err check_reader(struct replica *r, const struct replica_read *q) RE
         return e;
     if (q->replica_id == -2)
         return ERR_NONE;
-    return q->from_any && partition_role(r->partition) == PARTITION_FOLLOWER ? ERR_NONE : e;
+    return q->from_any && partition_follower_serves_consumers(r->partition) ? ERR_NONE : e;
 }
 
 /* ---- produce ---- */

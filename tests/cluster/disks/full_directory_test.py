@@ -17,6 +17,8 @@ from tests.support.harness.wire import kafka as wire
 
 pytestmark = pytest.mark.namespaces("mount")
 
+NOT_LEADER_OR_FOLLOWER = 6
+
 
 @pytest.fixture
 def small(fluxmq):
@@ -43,6 +45,11 @@ def is_demoted(c, node):
     return gauge(c.nodes[node], "demoted", c.nodes[node].log_dirs[0]) == 1
 
 
+def fetch_error(c, node):
+    with c.nodes[node].connect() as conn:
+        return wire.fetch(conn, [("t", [(0, 1)])])[0].error
+
+
 def test_a_full_directory_gives_way_and_returns(small):
     c, path = small, small.nodes[1].log_dirs[0]
     c.create("t", replicas=[[1, 2, 3], [2, 1, 3]], configs={"min.insync.replicas": "2"})
@@ -55,6 +62,8 @@ def test_a_full_directory_gives_way_and_returns(small):
     for topic, partition in (("t", 0), ("t", 1), ("pair", 0)):
         write(c, topic, partition)
     assert layout(c, "pair") == (2, [2])
+    patiently(lambda: fetch_error(c, 1) == NOT_LEADER_OR_FOLLOWER, what="consumers that are sent back to the leader")
+    assert fetch_error(c, 3) == 0
     status_says(c.nodes[2], 1, f"node 1 has a full disk under {path}")
     assert any(f"full disk under {path}" in text for text in events(c, "disk_demoted"))
     patiently(lambda: is_demoted(c, 1) and gauge(c.nodes[1], "slow", path) == 0, what="a demoted disk that is not slow")
