@@ -5,6 +5,7 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/recovery.h"
+#include "raft-meta/image/kept_table.h"
 
 #define MANY_BROKERS_SHARE 5 /* several, and more than a fifth */
 
@@ -198,12 +199,16 @@ bool healing_is_mass_failure(const struct image *i, const struct healing_absence
     return is_mass_outage(i, &o, timeout_ms, why);
 }
 
+/* A topic that `fluxmq topic restore` has brought back says nothing about the other topics. */
 static bool awaits_recovery(const struct image *i)
 {
+    bool skips_restored = image_feature(i, "fluxmq.version") >= PROBATION_LEVEL;
+
     for (const struct topic_image *t = image_topic_next(i, STR_NULL);
          t != NULL && image_lost_partition_count(i) > 0; t = image_topic_next(i, t->name))
         for (int32_t index = 0; index < t->partition_count; index++)
-            if (partition_awaits_recovery(topic_partition(t, index)))
+            if (partition_awaits_recovery(topic_partition(t, index)) &&
+                !(skips_restored && kept_pending_origin(i, t, index) != NULL))
                 return true;
     return false;
 }
@@ -215,7 +220,8 @@ bool healing_must_wait(const struct image *i, int64_t timeout_ms, struct errmsg 
         return true;
     }
     if (awaits_recovery(i)) {
-        errmsg_set(why, "a restore is in progress, and a partition has had no leader since");
+        errmsg_set(why,
+                   "a restore is in progress, and a partition still waits for its first leader");
         return true;
     }
 

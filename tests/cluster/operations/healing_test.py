@@ -146,3 +146,20 @@ def test_a_target_that_copies_nothing_is_given_up(fluxmq):
         c.add(6)
         c.start([6])
         patiently(lambda: replicas(site) == [[1, 2, 3, 6]], c.patience, what="a replica on the new broker")
+
+
+def test_a_restored_topic_that_waits_for_a_broker_does_not_stop_healing(fluxmq):
+    with Cluster(fluxmq=fluxmq, properties={"cluster.healing.interval.ms": 200}) as c:
+        c.start()
+        s = Site(fluxmq, c)
+        c.create("old", replicas=[[2, 3]], configs={"min.insync.replicas": "1"})
+        c.kill(3)
+        c.ask(lambda conn: wire.produce(conn, "old", 0, wire.encode_batch([(None, b"x", ())])), [2])
+        c.ask(lambda conn: wire.delete_topics(conn, ["old"]))
+        c.start([3])
+        c.stop(2)
+        patiently(lambda: s.run("topic", "restore", "old", "--yes", "--timeout", "3s") and c.partitions(["old"]),
+                  c.patience, what="the restored topic")
+        configure(s, "cluster.healing", "on")
+        assert await_report(s, "a round", lambda r: r["mode"] == "on")["waits"] is None
+        assert c.leader("old") == -1
