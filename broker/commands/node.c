@@ -475,7 +475,8 @@ static const struct cli_flag move_replicas_flags[] = {
     {"--topic", "NAME", .help = "move the replicas of this topic"},
     {"--partition", "N", "move only this partition of the topic", .aliases = "-p",
      .max = INT32_MAX},
-    {"--to", "DIR", .help = "the target; by default, the other directories with the most space"},
+    {"--to", "DIR",
+     .help = "the target; with --from, by default the other directories with the most space"},
     {"--cancel", NULL, .help = "cancel the running moves instead"},
     {0},
 };
