@@ -207,7 +207,8 @@ void balance_init(struct balance *b, const struct layout *l)
     }
     b->runway = RUNWAY_LONGEST;
     for (int32_t n = 0; n < l->node_count; n++)
-        b->runway = headroom_runway(&b->headroom[n], b->runway);
+        if (l->nodes[n].up)
+            b->runway = headroom_runway(&b->headroom[n], b->runway);
     tally_set_limits(&b->replicas, l, l->floor_bytes > 0 ? l->floor_bytes : LAYOUT_FLOOR_BYTES);
     tally_set_limits(&b->leaders, l, l->floor_rate > 0 ? l->floor_rate : LAYOUT_FLOOR_RATE);
 }

@@ -198,7 +198,8 @@ static bool offer_relief(const struct evening *e, struct offer *o)
 
     o->least = (double)e->tally->heavy_min;
     o->most = (double)headroom_for_relief(&e->b->headroom[o->to], from) - space_swing(e, o) / 2;
-    o->ideal = (double)headroom_shortfall_bytes(from, e->narrows);
+    o->ideal = (double)headroom_shortfall_bytes(from, e->narrows ? NEED_TO_TAKE_GROWTH
+                                                                 : NEED_TO_KEEP_LAST_COPIES);
     return o->ideal > 0;
 }
 

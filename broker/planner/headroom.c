@@ -36,35 +36,38 @@ static int64_t write_rate(const struct headroom *h)
 
 /* ---- when all moves have ended ---- */
 
-static struct space_account final_account(const struct headroom *h)
+static struct space_account final_account(const struct headroom *h, enum headroom_need need)
 {
     const struct layout_node *n = h->node;
+    int64_t room = need == NEED_TO_KEEP_LAST_COPIES ? space_for_copies(&n->space)
+                                                    : space_for_clients(&n->space);
 
     return (struct space_account){.capacity_bytes = n->space.capacity_bytes,
-                                  .free_bytes = space_for_clients(&n->space) + n->spare_bytes +
-                                                h->leaving_bytes - h->arriving_bytes};
+                                  .free_bytes =
+                                      room + n->spare_bytes + h->leaving_bytes - h->arriving_bytes};
 }
 
 double headroom_share(const struct headroom *h)
 {
-    struct space_account a = final_account(h);
+    struct space_account a = final_account(h, NEED_TO_KEEP_LAST_COPIES);
 
     if (!space_is_known(&a))
         return 1;
     return a.free_bytes < 0 ? 0 : MIN((double)a.free_bytes / (double)a.capacity_bytes, 1.0);
 }
 
-int64_t headroom_shortfall_bytes(const struct headroom *h, bool is_strict)
+int64_t headroom_shortfall_bytes(const struct headroom *h, enum headroom_need need)
 {
-    struct space_account a = final_account(h);
-    int64_t growth = expected_bytes(h, is_strict ? h->growth_rate : write_rate(h));
+    struct space_account a = final_account(h, need);
+    int64_t growth =
+        expected_bytes(h, need == NEED_TO_TAKE_GROWTH ? h->growth_rate : write_rate(h));
 
     return space_is_known(&a) ? MAX(-space_before_relief(&a, growth), (int64_t)0) : 0;
 }
 
 struct runway headroom_runway(const struct headroom *h, struct runway limit)
 {
-    double room = (double)MAX(final_account(h).free_bytes, (int64_t)0);
+    double room = (double)MAX(final_account(h, NEED_TO_TAKE_WRITES).free_bytes, (int64_t)0);
 
     if (!space_is_known(&h->node->space))
         return limit;

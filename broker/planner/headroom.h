@@ -39,15 +39,20 @@ struct runway {
 #define RUNWAY_LONGEST   ((struct runway){.seconds = 86400, .growth = 4})
 #define RUNWAY_OF_REPAIR ((struct runway){.growth = 1.0 / 3}) /* HR4 */
 
-/* These three describe the disks when all moves have ended. Last copies count as free in them,
- * because clients can write there. */
+/* What a disk is relieved for. Each need is more pressing than the one before it. */
+enum headroom_need {
+    NEED_TO_KEEP_LAST_COPIES,
+    NEED_TO_TAKE_WRITES, /* last copies count as free, because clients can write there */
+    NEED_TO_TAKE_GROWTH, /* also, the writes to logs that retention keeps small do not count */
+};
 
-/* The share that is free. It is 1 if the space is unknown. */
+/* These three describe the disks when all moves have ended. */
+
+/* The share that is free or disposable. It is 1 if the space is unknown. */
 double headroom_share(const struct headroom *h);
-/* How many more bytes must leave so that the disks are not about to fill, or 0. With `is_strict`,
- * the writes to logs that retention or compaction keeps small do not count. */
-int64_t headroom_shortfall_bytes(const struct headroom *h, bool is_strict);
-/* The shorter of `limit` and the node's runway, by each estimate. */
+/* How many more bytes must leave for that need, or 0. */
+int64_t headroom_shortfall_bytes(const struct headroom *h, enum headroom_need need);
+/* The shorter of `limit` and the node's runway until it is full, by each estimate. */
 struct runway headroom_runway(const struct headroom *h, struct runway limit);
 
 /* The others return the size of the largest replica that the node can take without evicting a last

@@ -495,8 +495,9 @@ static void open_for_healing(struct planning *g, int32_t partition)
     g->b.open_leader[partition] = behind == 0;
     for (int32_t s = first; s < end; s++) {
         const struct layout_node *n = node_of(g, s);
-        bool is_stuck = behind == 1 && !is_in_sync(p, n) &&
-                        headroom_shortfall_bytes(&g->b.headroom[g->b.slots[s].node], false) > 0;
+        bool is_stuck =
+            behind == 1 && !is_in_sync(p, n) &&
+            headroom_shortfall_bytes(&g->b.headroom[g->b.slots[s].node], NEED_TO_TAKE_WRITES) > 0;
 
         g->b.slots[s].open = n->up && !n->maintenance && (behind == 0 || is_stuck);
     }
@@ -586,7 +587,8 @@ void plan_heal(struct plan *out, const struct layout *l)
         replace_replicas(&g, g.order[i].partition);
     evening_relieve(&g.b);
     for (int32_t n = 0; n < l->node_count; n++)
-        if (headroom_shortfall_bytes(&g.b.headroom[n], false) > 0)
+        if (g.b.replicas.of_node[n] > 0 &&
+            headroom_shortfall_bytes(&g.b.headroom[n], NEED_TO_TAKE_WRITES) > 0)
             find(&g, PLAN_DISK_FILLS, l->nodes[n].id, NULL);
     if (is_complete(&g)) {
         spare_sources(&g);

@@ -644,6 +644,23 @@ static void only_a_partition_below_its_min_isr_may_take_a_disk_past_relief(void 
     assert_int_equal(heal(f), 1);
 }
 
+static void relief_protects_last_copies_and_only_a_filling_replica_is_reported(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 3, 0);
+    for (int p = 0; p < 40; p++)
+        (void)add(f, IDS(p % 2), 10 * GIB);
+    f->nodes[0].space.last_copy_bytes = 750 * GIB;
+    f->nodes[1].cordoned = true;
+    f->foreign[2] = 990 * GIB;
+    assert_int_equal(heal(f), 0);
+    assert_int_equal(f->plan.findings[PLAN_DISK_FILLS].count, 0);
+    f->foreign[2] = 0;
+    assert_true(heal(f) >= 5);
+    assert_int_equal(f->plan.steps[4].reason, MOVE_FOR_FULL_DISK);
+}
+
 static void a_node_on_probation_gets_no_sole_copy(void **state)
 {
     struct fixture *f = *state;
@@ -831,6 +848,7 @@ int main(void)
         TEST(space_outranks_the_racks),
         TEST(a_decommission_does_not_fill_the_rack_mate),
         TEST(only_a_partition_below_its_min_isr_may_take_a_disk_past_relief),
+        TEST(relief_protects_last_copies_and_only_a_filling_replica_is_reported),
         TEST(a_node_on_probation_gets_no_sole_copy),
         TEST(the_fewest_copies_are_replaced_first_and_the_rest_is_explained),
         TEST(a_running_move_takes_the_space_of_its_target),
