@@ -15,12 +15,12 @@
 struct directory_vitals {
     struct uuid id;
     char path[DIRECTORY_PATH_SIZE]; /* for reports; only the end of a longer path */
+    /* What this process has asked of the file system so far. A sync counts as some bytes. */
+    int64_t work_bytes;
     int32_t stall_ms;    /* for how long an operation has waited while no sync has completed */
     int32_t sync_ms;     /* of the last probe, or of the running one if that is longer */
     int32_t sync_age_ms; /* since the last completed probe began; INT32_MAX: none, or it failed */
-    /* What this process has asked of the file system so far. A sync counts as some bytes. */
-    int64_t work_bytes;
-    bool is_full; /* a log directory refuses appends, for its reserve or its quota */
+    bool is_full;        /* a log directory refuses appends, for its reserve or its quota */
     /* It is full, and a leader in it has records above the high watermark. */
     bool has_uncommitted;
 };
