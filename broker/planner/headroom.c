@@ -7,19 +7,14 @@
 #define RELIEF_LEAD_SHARE  0.05
 #define EVENING_LEAD_SHARE (-0.01)
 
-#define MARGIN_PERCENT   5
-#define MARGIN_BYTES_MAX ((int64_t)1 << 30)
+/* Even a copy that is urgent leaves space for the expected writes, up to this part of the disk. */
+#define URGENT_GROWTH_PERCENT 5
 
 _Static_assert(SPACE_AMPLE_PERCENT > SPACE_LOW_PERCENT + SPACE_GROWTH_PERCENT, "HR2");
 
 static int64_t bytes_of(const struct headroom *h, double share)
 {
     return (int64_t)((double)h->node->space.capacity_bytes * share);
-}
-
-static int64_t margin_bytes(const struct space_account *a)
-{
-    return MIN(space_percent(a, MARGIN_PERCENT), MARGIN_BYTES_MAX);
 }
 
 /* The writes of the horizon. */
@@ -106,7 +101,7 @@ int64_t headroom_safely(const struct headroom *h, const struct layout_partition 
     const struct space_account *a = &h->node->space;
     int64_t growth = expected_bytes(h, write_rate(h) + p->write_rate);
 
-    return leaving_free(h, margin_bytes(a) + MIN(growth, space_percent(a, MARGIN_PERCENT)));
+    return leaving_free(h, space_margin(a) + MIN(growth, space_percent(a, URGENT_GROWTH_PERCENT)));
 }
 
 int64_t headroom_for_runway(const struct headroom *h, const struct layout_partition *p,
@@ -148,8 +143,7 @@ int64_t headroom_for_evening(const struct headroom *h, const struct headroom *fr
 
 int64_t headroom_of_disk(const struct space_account *disk, bool is_under_min_isr, bool is_running)
 {
-    int64_t bytes = is_under_min_isr ? space_for_copies(disk) - margin_bytes(disk)
-                                     : space_before_relief(disk, 0);
+    int64_t bytes = is_under_min_isr ? space_before_margin(disk) : space_before_relief(disk, 0);
 
-    return bytes + (is_running ? margin_bytes(disk) / 2 : 0);
+    return bytes + (is_running ? space_margin(disk) / 2 : 0);
 }

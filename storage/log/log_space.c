@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/space_account.h"
 #include "storage/log/log_internal.h"
 
 #define BLOCK_BYTES               UINT64_C(4096)
@@ -14,8 +15,6 @@
 #define LOW_SPACE_PART             4
 #define COMPACTED_SEGMENT_PART_MIN 64 /* B5 */
 #define TIERED_SEGMENTS_PART       8  /* what the active segments of all logs may take (TS14) */
-#define MARGIN_PART                16
-#define MARGIN_BYTES_MAX           (UINT64_C(1) << 30)
 
 /* ---- file systems ---- */
 
@@ -168,8 +167,8 @@ uint64_t log_space_margin_shortfall_bytes(const struct log_dir *d, uint64_t coun
         return 0;
 
     uint64_t has = space.free_bytes + atomic_load(&d->budget->preallocated_bytes);
-    uint64_t needs =
-        space.reserve_bytes + count * MIN(space.total_bytes / MARGIN_PART, MARGIN_BYTES_MAX);
+    struct space_account whole = {.capacity_bytes = (int64_t)space.total_bytes};
+    uint64_t needs = space.reserve_bytes + count * (uint64_t)space_margin(&whole);
 
     return needs - MIN(needs, has);
 }
