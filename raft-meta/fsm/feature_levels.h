@@ -203,6 +203,8 @@
 /* Healing replaces a replica by its time out of sync, and a broker that returns is on probation
  * (raft-meta/fsm/healing.h). */
 #define PROBATION_LEVEL 21
+/* Healing goes on while a restored topic waits for a broker. */
+#define HEALING_BESIDE_RESTORE_LEVEL 21
 /* Empty topics push no kept topic out, and a kept topic has its size and its replication factor. */
 #define KEPT_SIZES_LEVEL 21
 /* A group stays where the replicas that left the ISR last confirm the new leader's log (Q48). */

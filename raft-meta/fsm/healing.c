@@ -202,7 +202,7 @@ bool healing_is_mass_failure(const struct image *i, const struct healing_absence
 /* A topic that `fluxmq topic restore` has brought back says nothing about the other topics. */
 static bool awaits_recovery(const struct image *i)
 {
-    bool skips_restored = image_feature(i, "fluxmq.version") >= PROBATION_LEVEL;
+    bool skips_restored = image_feature(i, "fluxmq.version") >= HEALING_BESIDE_RESTORE_LEVEL;
 
     for (const struct topic_image *t = image_topic_next(i, STR_NULL);
          t != NULL && image_lost_partition_count(i) > 0; t = image_topic_next(i, t->name))

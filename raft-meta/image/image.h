@@ -147,7 +147,9 @@ struct last_known_end {
     int64_t broker_epoch;
     int64_t last_epoch; /* of the last record; -1: there is none, or it is deleted and forgotten */
     int64_t end_offset;
-    int64_t reached; /* published up to here, or further, before this life; -1: it was not there */
+    /* Published up to here, or further, before this life; -1: it was not there. ENDS_NOT_AWAITED:
+     * its log is whole, but it was in neither the ISR nor the ELR. */
+    int64_t reached;
 };
 
 /* An election at which the log may have lost its end (raft-meta/fsm/fsm_log_loss.h). */
