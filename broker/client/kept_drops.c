@@ -38,7 +38,8 @@ static bool has_complete_copy_that_stays(const struct copies *c, struct int32_ar
 static bool has_silent_replica_that_leaves(const struct copies *c, struct int32_array replicas)
 {
     for (int32_t k = 0; k < replicas.n; k++) {
-        if (kept_ids_have(c->leaving, replicas.v[k]) && !kept_survey_has(c->survey, replicas.v[k]))
+        if (kept_ids_have(c->leaving, replicas.v[k]) &&
+            !kept_survey_has_all_of(c->survey, replicas.v[k]))
             return true;
     }
     return false;

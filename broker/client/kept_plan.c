@@ -23,11 +23,11 @@ bool kept_ids_have(struct int32_array ids, int32_t id)
     return false;
 }
 
-bool kept_survey_has(const struct kept_survey *survey, int32_t node)
+bool kept_survey_has_all_of(const struct kept_survey *survey, int32_t node)
 {
     for (int32_t k = 0; k < survey->count; k++)
         if (survey->results[k].node_id == node)
-            return true;
+            return !survey->results[k].has_late_directory;
     return false;
 }
 
@@ -197,8 +197,8 @@ static bool was_adding(const struct planning *x, int32_t node)
 /* A reassignment leaves more candidates than places. The replicas from before it come first,
  * because a mix of old and new ones could share a rack.
  *
- * If only a broker that is down has all records, it takes the first place, so that the election
- * can wait for it. */
+ * If only a broker that is down or stalled has all records, it takes the first place, so that the
+ * election can wait for it. */
 static void choose_replicas(const struct planning *x, enum kept_lack lack,
                             struct int32_array *replicas)
 {
@@ -208,7 +208,7 @@ static void choose_replicas(const struct planning *x, enum kept_lack lack,
     struct int32_array former = x->was != NULL ? x->was->replicas : none;
 
     for (int32_t k = 0; lack == KEPT_LACKS_BROKER && replicas->n == 0 && k < complete.n; k++) {
-        if (!kept_survey_has(s, complete.v[k]))
+        if (!kept_survey_has_all_of(s, complete.v[k]))
             add_replica(x, replicas, complete.v[k]);
     }
     if (x->best != NULL)
@@ -238,7 +238,7 @@ static bool awaits_broker(const struct planning *x, struct int32_array nodes)
 {
     for (int32_t k = 0; k < nodes.n; k++) {
         if (kept_ids_have(x->survey->results[0].brokers, nodes.v[k]) &&
-            !kept_survey_has(x->survey, nodes.v[k]))
+            !kept_survey_has_all_of(x->survey, nodes.v[k]))
             return true;
     }
     return false;
@@ -346,6 +346,9 @@ static void plan_replica(struct planning *x, struct peer_kept_call_peer_kept_pla
         place->last_epoch = MAX(place->last_epoch, h->entry->last_epoch);
     }
     out->lack = lack_of_replica(x, place->start_offset);
+    /* An awaited broker's entry has its start too, but a crash during the restore could lose it. */
+    if (out->lack == KEPT_LACKS_BROKER && !x->source->deleted->is_tiered)
+        place->start_offset = MAX(place->start_offset, x->was->start_offset);
     out->start_offset = place->start_offset;
     out->end_offset = MAX(x->best != NULL ? x->best->entry->end_offset : 0, out->start_offset);
     place->end_offset = is_open(out) ? -1 : out->end_offset;

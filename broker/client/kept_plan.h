@@ -44,7 +44,7 @@ struct kept_live {
 enum kept_lack {
     KEPT_LACKS_NOTHING,
     KEPT_LACKS_ALL,     /* no broker has an entry */
-    KEPT_LACKS_BROKER,  /* a broker that may have more has not responded */
+    KEPT_LACKS_BROKER,  /* a broker that may have more has not listed all it keeps */
     KEPT_LACKS_NEWEST,  /* the entries that are left end before the deleted log did */
     KEPT_LACKS_BUCKET,  /* its older records were in a folder that is gone */
     KEPT_LACKS_END,     /* the entry's log was damaged, so its end is not known */
@@ -84,7 +84,8 @@ bool kept_plan_is_open(const struct kept_plan *plan);
 void kept_plan_settle(struct kept_plan *plan, const struct kept_source *source,
                       const int64_t *start_offsets, const int64_t *end_offsets);
 bool kept_ids_have(struct int32_array ids, int32_t id);
-bool kept_survey_has(const struct kept_survey *survey, int32_t node);
+/* Whether the broker has listed all that it keeps. It cannot while it waits for a stalled disk. */
+bool kept_survey_has_all_of(const struct kept_survey *survey, int32_t node);
 /* As the election of a restored partition compares two logs. */
 bool kept_entry_is_longer(const struct peer_kept_result_peer_kept_entry *a,
                           const struct peer_kept_result_peer_kept_entry *b);

@@ -66,6 +66,8 @@ static const char *why_unknown(struct admin *a, const struct kept_survey *survey
 {
     for (const struct peer_kept_result *r = survey->results; r < survey->results + survey->count;
          r++) {
+        if (r->node_id == node && r->has_late_directory)
+            return "waits for a stalled disk, which may have the last copies of deleted records";
         if (r->node_id == node && r->hidden_entries > 0)
             return admin_printf(a,
                                 "keeps deleted records in %d entr%s of topics that you may not "

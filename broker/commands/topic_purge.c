@@ -223,8 +223,9 @@ static bool await_disks(struct cli *cli, struct str topic, const struct uuid *id
         return false;
     }
     if (absent.len > 0)
-        admin_warn(a, "warning: these brokers erase their copies when they are back: %s",
-                   absent.ptr);
+        admin_warn(
+            a, "warning: these brokers erase their copies when they or their disks are back: %s",
+            absent.ptr);
     if (count_entries(&s, id, false) > 0)
         admin_warn(a,
                    "warning: salvage entries of topic %.*s may have the records too; see `fluxmq "

@@ -16,7 +16,9 @@ static const char *const LACKS[] = {
     [KEPT_LACKS_NOTHING] = NULL,
     [KEPT_LACKS_ALL] = "no broker has a replica; a full disk may have needed its space, or its "
                        "disks have left the cluster",
-    [KEPT_LACKS_BROKER] = "a broker that is down may have more, so it may stay offline until then",
+    [KEPT_LACKS_BROKER] =
+        "a broker that is down or has a stalled disk may have more, so it may stay "
+        "offline until then",
     [KEPT_LACKS_NEWEST] = "the replicas that are left lack the newest records",
     [KEPT_LACKS_BUCKET] = "the records below START were in a folder of the bucket that is gone or "
                           "has another topic now",
@@ -132,7 +134,7 @@ struct str restorables_absent(struct admin *a, const struct kept_survey *survey)
     struct str list = STR_EMPTY;
 
     for (int32_t k = 0; k < brokers.n; k++) {
-        if (!kept_survey_has(survey, brokers.v[k]))
+        if (!kept_survey_has_all_of(survey, brokers.v[k]))
             list =
                 admin_printf(a, "%.*s%s%d", STR_ARG(list), list.len > 0 ? ", " : "", brokers.v[k]);
     }
@@ -586,7 +588,7 @@ int topic_run_restore(struct cli *cli)
     const struct restorable *chosen = topic.len > 0 && all.count > 0 ? choose(&all) : NULL;
 
     if (absent.len > 0)
-        admin_warn(a, "warning: these brokers have not said what they keep: %s", absent.ptr);
+        admin_warn(a, "warning: these brokers have not listed all that they keep: %s", absent.ptr);
     if (chosen != NULL)
         return restore(cli, &all, *chosen, name);
     if (topic.len > 0 && all.count == 0 && !cli_has(cli, "--topic-id") &&

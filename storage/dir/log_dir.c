@@ -699,6 +699,11 @@ void log_recover_while_running(struct log *l, const struct salvage_manifest *kno
                                struct errmsg *why)
 {
     recover_known(l, known, NULL, why);
+    /* KP4: only the entry's manifest knew of a start inside a segment, and that file is gone. */
+    mutex_lock(&l->lock);
+    if (l->segment_count > 0)
+        l->kept_start = MIN(l->kept_start, l->segments[0]->base_offset);
+    mutex_unlock(&l->lock);
     log_add_witness(l);
 }
 

@@ -19,6 +19,7 @@
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm_kept.h"
 #include "raft-meta/image/tier_table.h"
+#include "storage/dir/log_late.h"
 
 #define QUORUM_MS    15000
 #define PAGE_ENTRIES 256
@@ -310,6 +311,8 @@ static void list(struct kept_call *c)
     if (c->out.default_replication_factor == 0)
         c->out.default_replication_factor =
             image_default_replication_factor(c->image, image_voter_count(c->image));
+    /* A directory may be admitted at any time, so this is read before the entries. */
+    c->out.has_late_directory = log_manager_late_path(c->request->home->logs) != NULL;
     if (list_brokers(c) && list_topics(c) && list_entries(c)) {
         kept_call_send(c);
         return;

@@ -73,6 +73,7 @@ data PeerKeptResult 0 flexible 0+
         Key        string  0+
         Value      string  0+
         IsDropped  bool    0+                    # the old topic had it, and the new one does not
-    # Release 0.4.0 sends neither.
+    # Release 0.4.0 sends none of these.
     ReplicationFactor  int32  0+  tag 0          # list: of the topic that has the name now, after its reassignments
     HiddenEntries      int32  0+  tag 1          # list: entries with records that KA1 leaves out
+    HasLateDirectory   bool   0+  tag 2          # list: a stalled log directory may hold more entries

@@ -1,5 +1,6 @@
 """A node starts while one of its log directories is stalled. It serves the other one, and then both."""
 
+import json
 import shutil
 import subprocess
 import time
@@ -9,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.operations.tool import Tool
+from tests.cluster.operations.undo_test import await_reports
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -154,3 +157,20 @@ def test_a_replica_is_neither_made_again_nor_lost(disk_cluster):
     c.wait_in_sync()
     assert c.ask(lambda conn: wire.produce(conn, "sick", 0, BATCH)).base_offset == 1
     assert node.metric(UNCLEAN_ELECTIONS) == 0
+
+
+def test_a_restore_does_not_call_the_records_of_a_late_directory_lost(disk_cluster, fluxmq):
+    c, node, disk = filled(disk_cluster)
+    t = Tool(fluxmq, node.bootstrap)
+    c.ask(lambda conn: wire.delete_topics(conn, ["sick"]))
+    await_reports(t)
+    c.stop(1)
+    with disk.stalled():
+        c.start()
+        done = t.run("topic", "restore", "sick", "--dry-run", "--json")
+        assert b"have not listed all that they keep: 1" in done.stderr
+        (partition,) = json.loads(done.stdout)["partitions"]
+        assert "has a stalled disk" in partition["lacking"] and partition["missing_offsets"] is None
+    await_arrival(node)
+    assert t.json("topic", "restore", "sick", "--yes")["complete"]
+    assert write(c, "sick") == 1

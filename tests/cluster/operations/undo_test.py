@@ -183,9 +183,31 @@ def test_the_only_complete_replica_is_awaited(site):
     done = Tool(t.binary, c.nodes[1].bootstrap)
     done.options[3] = "2s"
     done = done.run("topic", "restore", "t", "--yes")
-    assert b"a broker that is down may have more" in done.stdout and done.returncode == 1
+    assert b"a broker that is down or has a stalled disk may have more" in done.stdout and done.returncode == 1
     c.start([2])
     patiently(lambda: [r[2] for r in held(t, "t")] == ["only on 2"], what="the record")
+
+
+def test_deleted_records_stay_deleted_if_the_awaited_broker_crashes(site):
+    """The plan cannot know the start offset, so only the entry on node 2 has it."""
+    c, t = site
+    c.create("t", replicas=[[2, 3]], configs={"min.insync.replicas": "1"})
+    stop(c, 3)
+    t.out("produce", "t", given=b"deleted\nkept\n")
+    t.out("topic", "delete-records", "t", "--before-offset", "1", "--yes")
+    stop(c, 2)
+    c.start([3])
+    delete_topic(c, "t")
+    hasty = Tool(t.binary, c.nodes[1].bootstrap)
+    hasty.options[3] = "2s"
+    assert b"may have more" in hasty.run("topic", "restore", "t", "--yes").stdout
+    stop(c, 3)
+    c.launch([2])
+    patiently(lambda: "t-0 was restored from" in c.nodes[2].log_since_start(), pause=0.002, what="the restore")
+    c.kill(2)
+    c.start([2, 3])
+    patiently(lambda: held(t, "t"), what="the records")
+    assert [r[2] for r in held(t, "t")] == ["kept"]
 
 
 def test_a_replica_that_lost_power_does_not_count_as_complete(site):
@@ -204,7 +226,7 @@ def test_a_replica_that_lost_power_does_not_count_as_complete(site):
     stop(c, 3)
     c.start([3])
     (partition,) = t.json("topic", "restore", "t", "--dry-run")["partitions"]
-    assert "a broker that is down may have more" in str(partition["lacking"])
+    assert "a broker that is down or has a stalled disk may have more" in str(partition["lacking"])
     c.start([2])
     await_kept(t, ("t", "topic", 1))
     assert t.json("topic", "restore", "t", "--yes")["partitions"][0]["lacking"] is None
@@ -319,7 +341,7 @@ def test_a_purged_record_never_returns(site):
     stop(c, 3)
     t.out("topic", "purge", "trimmed", "--yes")
     t.out("topic", "purge", "later", "--yes")
-    assert b"when they are back: 3" in t.run("topic", "delete", "deleted", "--purge", "--yes").stderr
+    assert b"when they or their disks are back: 3" in t.run("topic", "delete", "deleted", "--purge", "--yes").stderr
     assert not kept(t) and entry_count(c.nodes[1]) == 0
     t.out("topic", "delete-records", "trimmed", "--before-offset", "2", "--yes")
     c.start([3])
