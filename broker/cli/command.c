@@ -8,6 +8,7 @@
 #include "broker/cli/terminal.h"
 #include "broker/cli/times.h"
 #include "broker/client/router.h"
+#include "broker/client/spread.h"
 #include "broker/os/clock.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
@@ -263,6 +264,8 @@ static int parse_and_run(struct cli *cli)
 
     int code = cli->options.action->run(cli);
 
+    if (code == EXIT_OK && cli->admin->has_sent_change && !cli->admin->only_reads)
+        spread_await(cli->admin);
     if (code != EXIT_USAGE) /* then the command has named the mistake */
         note_pasted_text(cli);
     return code;

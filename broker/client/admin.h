@@ -34,6 +34,7 @@ struct admin {
     /* Whether a node with a stale view was asked, and the age of that view or -1. */
     bool is_stale;
     int64_t view_age_ms;
+    bool has_sent_change; /* that other brokers act on (spread.h) */
 
     int failure;        /* the exit code of the last failure */
     int16_t error_code; /* of the last failure, if a node refused a request; otherwise 0 */

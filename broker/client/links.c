@@ -3,6 +3,7 @@
 #include "broker/client/link_findings.h"
 #include "broker/client/router.h"
 #include "broker/text/words.h"
+#include "broker/text/words.h"
 #include "protocol/wire/own_tags.h"
 
 /* A node that hangs may take this long, or a quarter of the timeout if that is more. The time for a
@@ -213,6 +214,7 @@ bool links_ask(struct admin *a, const struct peer_link_call *call, struct peer_l
     struct admin_route to = TO_ANY_NODE;
     bool is_done = false, is_repeated = false;
 
+    a->has_sent_change |= !words_have("mirrors inspect", call->action);
     for (int32_t turn = 0; m != NULL; turn++) {
         is_done = ask_node(a, to, call, out);
         is_repeated |= turn > 0 || admin_was_resent(a);

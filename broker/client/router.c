@@ -31,6 +31,7 @@ struct node {
     struct node_address address;
     struct connection *connection; /* NULL: not connected */
     bool was_silent;               /* at the last attempt to connect */
+    bool has_refused_login;        /* then */
     bool has_failed, was_reported;
     int64_t failed_ms;
     bool is_stale; /* when the client connected */
@@ -147,6 +148,7 @@ static void take_opening(const struct admin *a, struct node *n, const struct con
 {
     n->connection = o->client;
     n->was_silent = is_silent(o);
+    n->has_refused_login = o->client == NULL && o->failure == CLIENT_LOGIN_REFUSED;
     n->has_failed = o->client == NULL;
     if (n->has_failed)
         n->failed_ms = clock_now_ms();
@@ -568,6 +570,27 @@ static enum outcome check_quorum(struct admin *a, struct node *n, struct admin_r
     return OUTCOME_RETRY;
 }
 
+static bool changes_all_brokers(int16_t api_key)
+{
+    switch (api_key) {
+    case API_CREATE_TOPICS:
+    case API_DELETE_TOPICS:
+    case API_CREATE_PARTITIONS:
+    case API_CREATE_ACLS:
+    case API_DELETE_ACLS:
+    case API_INCREMENTAL_ALTER_CONFIGS:
+    case API_ALTER_CLIENT_QUOTAS:
+    case API_ALTER_USER_SCRAM_CREDENTIALS:
+    case API_ELECT_LEADERS:
+    case API_ALTER_PARTITION_REASSIGNMENTS:
+    case API_UPDATE_FEATURES:
+    case API_UNREGISTER_BROKER:
+        return true;
+    default:
+        return false;
+    }
+}
+
 void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const void *request)
 {
     void *response = NULL;
@@ -578,6 +601,7 @@ void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const v
 
     struct admin_retry retry = admin_retry_begin(a);
 
+    a->has_sent_change |= changes_all_brokers(api_key);
     do {
         struct router *c = a->router;
         struct node *n = NULL;
@@ -667,6 +691,13 @@ bool admin_choose_node(struct admin *a, admin_rank_fn *rank, void *ctx, int enou
 bool admin_was_resent(const struct admin *a)
 {
     return a->router != NULL && a->router->was_resent;
+}
+
+bool admin_is_refused_by(const struct admin *a, int32_t node)
+{
+    const struct node *n = a->router != NULL ? find_node(a->router, node) : NULL;
+
+    return n != NULL && n->has_refused_login;
 }
 
 bool admin_supports(const struct admin *a, int16_t api_key)

@@ -54,6 +54,8 @@ bool admin_was_resent(const struct admin *a);
  * has not tried, both are false. */
 bool admin_reaches(const struct admin *a, int32_t node);
 bool admin_cannot_reach(const struct admin *a, int32_t node);
+/* Whether that attempt has failed because the node refused the password or the token. */
+bool admin_is_refused_by(const struct admin *a, int32_t node);
 /* After a failed request to the node, warns that `what` is unknown. It does so once for a node. */
 void admin_warn_unknown(struct admin *a, int32_t node, const char *what);
 /* Whether the cluster has this API. Call it after a request has succeeded. */

@@ -78,6 +78,8 @@ enum own_tag {
     OWN_TAG_PURGE = 28121, /* DeleteTopics, without a value: nothing of the topics is kept */
     OWN_TAG_PIECE = 28130, /* OffsetForLeaderEpoch: broker/handlers/partitions/log_piece.c */
     OWN_TAG_LOAD = 28150,  /* DescribeCluster: broker/handlers/cluster/load_admin.h */
+    /* DescribeCluster: broker/handlers/cluster/catch_up.h */
+    OWN_TAG_CATCH_UP = 28170,
 };
 #define OWN_TAG_NODE_BYTES 28
 

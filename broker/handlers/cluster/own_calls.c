@@ -2,6 +2,7 @@
 
 #include "broker/config/config.h"
 #include "broker/handlers/cluster/backup.h"
+#include "broker/handlers/cluster/catch_up.h"
 #include "broker/handlers/cluster/events_admin.h"
 #include "broker/handlers/cluster/kept_admin.h"
 #include "broker/handlers/cluster/link_admin.h"
@@ -58,6 +59,7 @@ static const struct own_call CALLS[] = {
     {OWN_TAG_PLAN, by_action, plan_admin_and_send, NULL},
     {OWN_TAG_RISKY_KEYS, by_action, plan_admin_send_risky_keys, NULL},
     {OWN_TAG_KEPT, by_action, kept_admin_and_send, NULL},
+    {OWN_TAG_CATCH_UP, by_action, catch_up_and_send, NULL},
 };
 
 void own_calls_serve_and_send(struct request *r)
