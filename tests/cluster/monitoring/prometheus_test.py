@@ -158,6 +158,9 @@ def lost_store(cluster, query):
     cluster.create_tiered("tiered")
     cluster.fill("tiered")
     cluster.wait_offloaded("tiered")
+    # Until its first check of the bucket has ended, a leader would rightly raise TierUnchecked as well.
+    status = [cluster.nodes[1].binary, "tier", "status", "-b", cluster.bootstrap]
+    patiently(lambda: subprocess.call(status) == 0, PATIENCE, pause=0.5, what="the first check")
     cluster.store.deny()
     cluster.fill("tiered")
     expect(query, "the store refuses uploads", ["TierFails"])
