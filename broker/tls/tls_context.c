@@ -332,13 +332,29 @@ enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
     return tls_context_new_with_key_of(s, NULL, out, why);
 }
 
+/* OpenSSL 3.5 puts the post-quantum X25519MLKEM768 first by itself. Two of its other defaults
+ * differ from those of 3.0, and are set back. */
+static SSL_CTX *new_ssl_context(const SSL_METHOD *method)
+{
+    SSL_CTX *ssl = SSL_CTX_new(method);
+
+    CHECK(ssl != NULL);
+#if OPENSSL_VERSION_PREREQ(3, 5)
+    (void)SSL_CTX_set1_groups_list(ssl, "DEFAULT:?ffdhe4096:?ffdhe6144:?ffdhe8192");
+    (void)SSL_CTX_config(ssl, "system_default"); /* OpenSSL's own file may name other groups */
+    ERR_clear_error();
+    SSL_CTX_set_options(ssl, SSL_OP_NO_RX_CERTIFICATE_COMPRESSION |
+                                 SSL_OP_NO_TX_CERTIFICATE_COMPRESSION);
+#endif
+    return ssl;
+}
+
 static struct tls_context *allocate_context(void)
 {
     struct tls_context *c = xcalloc(1, sizeof *c);
 
     c->references = 1;
-    c->ssl = SSL_CTX_new(TLS_method());
-    CHECK(c->ssl != NULL);
+    c->ssl = new_ssl_context(TLS_method());
     SSL_CTX_set_security_level(c->ssl, SECURITY_LEVEL);
     /* Frames carry their length, so an end without close_notify cannot shorten one unnoticed. */
     SSL_CTX_set_options(c->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET |
@@ -390,8 +406,7 @@ struct tls_context *tls_context_new_client_of(const struct tls_context *listener
 
     c->references = 1;
     c->verifies_host = listener->verifies_host;
-    c->ssl = SSL_CTX_new(TLS_client_method());
-    CHECK(c->ssl != NULL);
+    c->ssl = new_ssl_context(TLS_client_method());
     SSL_CTX_set_security_level(c->ssl, SECURITY_LEVEL);
     SSL_CTX_set_options(c->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
 
