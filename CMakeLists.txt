@@ -5,6 +5,7 @@ project(fluxmq VERSION 0.4.0 LANGUAGES C CXX)
 # release binary; IDEs and packagers need nothing but CMake.
 option(FLUXMQ_FUZZ "build tests/fuzz with libFuzzer (clang)" OFF)
 option(FLUXMQ_STATIC "link everything but libc statically" OFF)
+option(FLUXMQ_SYSTEM_OPENSSL "link the system's OpenSSL, even if ./dev has fetched 3.5" OFF)
 option(FLUXMQ_HARDEN "build with stack protection, fortified calls, PIE and full RELRO" OFF)
 option(FLUXMQ_MUTANTS "plant the bugs of docs/internals/testing.md, for the simulator to find" OFF)
 option(FLUXMQ_MIMALLOC "the simulators allocate by mimalloc, which is faster" OFF)
@@ -27,7 +28,7 @@ include(broker/packaging/cache_folder.cmake)
 find_program(CCACHE ccache)
 if(CCACHE AND NOT DEFINED CMAKE_C_COMPILER_LAUNCHER)
     set(CMAKE_C_COMPILER_LAUNCHER env CCACHE_DIR=${FLUXMQ_CACHE}/ccache CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}
-        CCACHE_DEPEND=1 ${CCACHE})
+        CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
     set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_C_COMPILER_LAUNCHER})
 endif()
 if(FLUXMQ_SANITIZE)
@@ -57,79 +58,9 @@ if(FLUXMQ_MUTANTS)
     add_compile_definitions(FLUXMQ_MUTANTS)
 endif()
 
-# ---- libraries, all from Debian ----
-
-find_package(PkgConfig REQUIRED)
-find_package(Threads REQUIRED)
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 find_program(PROTOC_C protoc-c REQUIRED)
-
-function(debian_library target)
-    pkg_check_modules(${target} REQUIRED ${ARGN})
-    add_library(dep_${target} INTERFACE)
-    target_include_directories(dep_${target} SYSTEM INTERFACE ${${target}_INCLUDE_DIRS})
-    if(FLUXMQ_STATIC)
-        set(found)
-        foreach(lib ${${target}_STATIC_LIBRARIES})
-            find_library(static_${target}_${lib} NAMES lib${lib}.a lib${lib}_a.a)
-            if(static_${target}_${lib} AND NOT lib MATCHES "^(pthread|dl|rt|m|c)$")
-                list(APPEND found ${static_${target}_${lib}})
-            elseif(NOT lib MATCHES "^(pthread|dl|rt|m|c)$")
-                list(APPEND found ${lib})
-            endif()
-        endforeach()
-        target_link_libraries(dep_${target} INTERFACE ${found})
-    else()
-        target_link_libraries(dep_${target} INTERFACE ${${target}_LINK_LIBRARIES})
-    endif()
-endfunction()
-
-debian_library(uv libuv)
-# raft-meta/libraft/raft_io_guard.h works around faults of this version and reads its private state.
-pkg_check_modules(found_raft QUIET raft)
-if(NOT found_raft_VERSION STREQUAL 0.15.0)
-    if(NOT found_raft_FOUND)
-        set(found_raft_VERSION none)
-    endif()
-    unset(found_raft_FOUND CACHE)
-    message(FATAL_ERROR "fluxmq needs libraft 0.15.0 exactly but found ${found_raft_VERSION}, "
-        "so run `./dev build`, which fetches that version.")
-endif()
-debian_library(raft raft)
-debian_library(zstd libzstd)
-debian_library(lz4 liblz4)
-# raft-meta/libraft/raft_descriptors.c wraps calls of libraft, which needs its static library in every build.
-find_library(static_raft NAMES libraft.a HINTS ${raft_LIBRARY_DIRS} REQUIRED)
-if(NOT FLUXMQ_STATIC)
-    # GNU ld needs lz4 after libraft, and CMake keeps that order only for the dependencies of a target.
-    add_library(raft_archive STATIC IMPORTED)
-    set_target_properties(raft_archive PROPERTIES IMPORTED_LOCATION ${static_raft}
-        INTERFACE_LINK_LIBRARIES "dep_uv;dep_lz4")
-    set_property(TARGET dep_raft PROPERTY INTERFACE_LINK_LIBRARIES raft_archive)
-endif()
-foreach(call uv_fs_open uv_fs_scandir eventfd
-        # for raft-meta/libraft/raft_aio.c
-        io_setup io_destroy io_submit io_getevents
-        # for raft-meta/libraft/raft_no_space.c
-        posix_fallocate write uv_fs_write uv_fs_rename uv_fs_ftruncate uv_fs_fsync uv_fs_fdatasync)
-    target_link_options(dep_raft INTERFACE -Wl,--wrap=${call},--undefined=__wrap_${call})
-endforeach()
-debian_library(snappy snappy)
-debian_library(zlib zlib)
-debian_library(protobufc libprotobuf-c)
-debian_library(crypto libcrypto)
-debian_library(re2 re2)
-debian_library(pcre2 libpcre2-8)
-debian_library(event libevent_openssl libevent)
-debian_library(ssl libssl)
-debian_library(cjose cjose)
-debian_library(jansson jansson)
-debian_library(uring liburing)
-debian_library(expat expat)
-if(FLUXMQ_STATIC)
-    target_link_libraries(dep_snappy INTERFACE -l:libstdc++.a m)
-    add_link_options(-static-libstdc++ -static-libgcc)
-endif()
+include(broker/packaging/libraries.cmake)
 
 # ---- generated: message structs and tables, protobuf-c ----
 
@@ -239,12 +170,26 @@ add_custom_target(commit_header
     COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DOUT=${GENERATED}/commit.h
         -P ${CMAKE_SOURCE_DIR}/broker/packaging/commit.cmake
     BYPRODUCTS ${GENERATED}/commit.h)
+get_property(bundled_files GLOBAL PROPERTY BUNDLED_FILES)
+get_property(bundled_versions GLOBAL PROPERTY BUNDLED_VERSIONS)
+file(GLOB package_states /var/lib/dpkg/status)
+add_custom_command(
+    OUTPUT ${GENERATED}/libraries.h ${GENERATED}/fluxmq.cdx.json
+    COMMAND ${Python3_EXECUTABLE} -B -m broker.packaging.components build ${GENERATED} ${PROJECT_VERSION}
+        ${bundled_versions}
+    WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
+    DEPENDS ${bundled_files} ${package_states} broker/packaging/components.py broker/packaging/libraries.py
+    COMMENT "libraries.h"
+    VERBATIM)
+add_custom_target(libraries_header DEPENDS ${GENERATED}/libraries.h)
+add_dependencies(commit_header libraries_header)
 add_dependencies(fluxmq commit_header)
 if(FLUXMQ_STATIC)
     include(broker/packaging/old_glibc.cmake)
 endif()
 if(FLUXMQ_STATIC AND CMAKE_BUILD_TYPE STREQUAL Release)
     include(broker/packaging/hot_functions.cmake)
+    include(broker/packaging/quick_build.cmake)
 endif()
 include(broker/packaging/packaging.cmake)
 
@@ -256,8 +201,17 @@ add_subdirectory(bench)
 # ---- tests ----
 
 option(FLUXMQ_TESTS "build unit, wire and fuzz-corpus tests" ON)
-if(FLUXMQ_TESTS)
+pkg_check_modules(found_cmocka QUIET cmocka)
+# A release can be built without cmocka.
+if(FLUXMQ_TESTS AND (found_cmocka_FOUND OR NOT CMAKE_BUILD_TYPE STREQUAL Release))
     enable_testing()
+    get_directory_property(product_targets BUILDSYSTEM_TARGETS)
+    add_custom_target(unit_tests)
+    add_custom_target(checks DEPENDS unit_tests conformance fluxmq) # for `./dev check`
+    find_program(GOLD ld.gold)
+    if(CMAKE_BUILD_TYPE STREQUAL Release AND GOLD AND NOT CMAKE_CROSSCOMPILING)
+        add_link_options(-fuse-ld=gold LINKER:--strip-debug) # GNU ld needs several times as long for each test.
+    endif()
     debian_library(cmocka cmocka)
     file(GLOB SUPPORT CONFIGURE_DEPENDS tests/support/c/*.c)
     list(FILTER SUPPORT EXCLUDE REGEX "(faultio|planted)\\.c$")
@@ -269,7 +223,9 @@ if(FLUXMQ_TESTS)
         get_filename_component(name ${source} NAME_WE)
         add_executable(${name} ${source} $<$<BOOL:${FLUXMQ_MUTANTS}>:tests/support/c/planted.c>)
         target_link_libraries(${name} PRIVATE fluxmq_test_support)
-        if(FLUXMQ_SANITIZE OR CMAKE_CROSSCOMPILING) # optimizing a test's own code takes longer than running it
+        add_dependencies(unit_tests ${name})
+        # Optimizing a test's own code takes longer than running it.
+        if(FLUXMQ_SANITIZE OR CMAKE_BUILD_TYPE STREQUAL Release)
             target_compile_options(${name} PRIVATE -O0)
         endif()
         string(REGEX MATCH "tests/(unit|integration)/" kind ${source})
@@ -299,6 +255,7 @@ if(FLUXMQ_TESTS)
             add_executable(${name} ${source} $<TARGET_OBJECTS:fuzz_replay>)
             add_test(NAME fuzz.${corpus} COMMAND ${name} ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/${corpus})
             set_tests_properties(fuzz.${corpus} PROPERTIES TIMEOUT 120)
+            add_dependencies(checks ${name})
         endif()
         target_link_libraries(${name} PRIVATE fluxmq_test_support)
     endforeach()
@@ -369,4 +326,9 @@ if(FLUXMQ_TESTS)
     add_test(NAME tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tests/tidy.py ${CMAKE_BINARY_DIR})
     # The longest tests start first, so that no core is idle at the end.
     set_tests_properties(sim.regressions sim.raft tidy PROPERTIES COST 100)
+    if(CMAKE_BUILD_TYPE STREQUAL Release) # It builds a test only on request.
+        get_directory_property(test_targets BUILDSYSTEM_TARGETS)
+        list(REMOVE_ITEM test_targets ${product_targets})
+        set_target_properties(${test_targets} conformance PROPERTIES EXCLUDE_FROM_ALL ON)
+    endif()
 endif()

@@ -16,10 +16,16 @@
 #include "broker/client/settings.h"
 
 /* What only main() knows. */
+/* A library that is part of the binary. The version is that of its package, if it has one. */
+struct cli_library {
+    const char *name, *version;
+};
+
 struct cli_program {
     int argc;
     char **argv; /* with the program's name */
     const char *commit;
+    const struct cli_library *libraries; /* the last one has no name */
 };
 
 struct cli {

@@ -65,7 +65,7 @@ static void print_overview(FILE *out)
     print_commands(out, false);
     (void)fputs(
         "  fluxmq COMMAND --help   print the options of one command\n"
-        "  fluxmq --version        print the version and the commit\n"
+        "  fluxmq --version        print the version and the commit; --verbose adds the libraries\n"
         "\n"
         "To start a node without any configuration and send it a record:\n"
         "\n"
@@ -113,6 +113,15 @@ static void refuse(const char *name)
         fputs(" (see `fluxmq --help`)\n", stderr);
 }
 
+static void print_version(const struct cli_program *program)
+{
+    (void)printf("fluxmq %s (commit %s)\n", FLUXMQ_VERSION, program->commit);
+    if (program->argc < 3 || strcmp(program->argv[2], "--verbose") != 0)
+        return;
+    for (const struct cli_library *l = program->libraries; l->name != NULL; l++)
+        (void)printf("%-12s %s\n", l->name, l->version);
+}
+
 int commands_main(const struct cli_program *program)
 {
     if (program->argc < 2) {
@@ -135,7 +144,7 @@ int commands_main(const struct cli_program *program)
         return EXIT_OK;
     }
     if (strcmp(first, "--version") == 0 || strcmp(first, "version") == 0) {
-        (void)printf("fluxmq %s (commit %s)\n", FLUXMQ_VERSION, program->commit);
+        print_version(program);
         return EXIT_OK;
     }
     refuse(name);

@@ -241,6 +241,24 @@ static void bound_queued_bytes(struct config *c)
 }
 
 /* Nodes that share a machine share the default port. Only a port that was asked for must open. */
+static double read_one(UNUSED void *ctx)
+{
+    return 1;
+}
+
+static void add_library_metrics(const struct process *p)
+{
+    for (const struct cli_library *l = p->program->libraries; l->name != NULL; l++) {
+        char labels[METRIC_LABEL_MAX];
+
+        (void)snprintf(labels, sizeof labels, "library=\"%s\",version=\"%s\"", l->name, l->version);
+        metrics_add_callback(p->node->metrics, METRIC_GAUGE, "fluxmq_library_info", labels,
+                             "Always 1; the labels name a library in this node's binary, and its "
+                             "version",
+                             read_one, NULL);
+    }
+}
+
 static enum err start_metrics(struct process *p, struct errmsg *why)
 {
     const struct config *c = p->config;
@@ -336,6 +354,8 @@ static int run(struct process *p, const struct config_arguments *a)
         e = server_store_open(&p->store, p->config, a, p->env, &o.store, &why);
     if (e == ERR_NONE)
         e = node_start(&o, &p->node, &why);
+    if (e == ERR_NONE)
+        add_library_metrics(p);
     if (e == ERR_NONE && p->config->metrics_port >= 0)
         e = start_metrics(p, &why);
     if (e == ERR_NONE && p->config->registry.is_on)

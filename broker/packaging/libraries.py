@@ -2,13 +2,17 @@
 """libraries.py BINARY LINK_MAP -- lists the libraries in a binary, with their packages and versions.
 
 The linker's map names the static libraries that contributed code. The versions are those of this machine's Debian
-packages, or of those that cross_libraries.sh has unpacked, so run this where the binary was built.
+packages, or of those that the build has unpacked, so run this where the binary was built.
 """
 
 import re
+import shutil
 import subprocess
 import sys
+from dataclasses import dataclass
 from pathlib import Path
+
+OS_RELEASE = Path("/etc/os-release")
 
 
 def output(*command: str) -> str:
@@ -28,23 +32,50 @@ def cached_setting(build: Path, name: str) -> str:
     return str(re.findall(rf"(?m)^{name}:\w+=(.*)$", (build / "CMakeCache.txt").read_text())[0])
 
 
-def owners(files: list[Path]) -> dict[Path, str]:
-    """Maps each file that a Debian package has installed to that package."""
-    # /lib is a link to /usr/lib, and dpkg may know a file by either path.
-    paths = {name: file for file in files for name in (str(file.resolve()), str(file.resolve()).removeprefix("/usr"))}
-    search = subprocess.run(["dpkg-query", "--search", *paths], capture_output=True, text=True, check=False)
-    found = re.findall(r"(?m)^([^\s,]+): (/.*)$", search.stdout)
-    return {paths[name]: package for package, name in found}
+@dataclass(frozen=True)
+class Package:
+    name: str
+    version: str
+    source: str  # the name that Debian's advisories use
+    system: str  # as in debian-12
 
 
-def package_and_version(file: Path, package: str | None) -> list[str]:
-    if package:
-        return output("dpkg-query", "--show", "--showformat=${Package} ${Version}", package).split()
+def system_of(os_release: Path) -> str:
+    fields = dict(re.findall(r'(?m)^(\w+)="?([^"\n]*)', os_release.read_text()))
+    return f"{fields.get('ID', 'linux')}-{fields.get('VERSION_ID', 'unstable')}"
+
+
+def unpacked_package(file: Path) -> Package | None:
+    """cross_libraries.sh and fetch_openssl.sh list what they unpack in a file owners.txt."""
     for root in file.parents:
         if (root / "owners.txt").exists():
-            unpacked = rf"(?m)^(\S+ \S+) /{re.escape(str(file.relative_to(root)))}$"
-            if found := re.search(unpacked, (root / "owners.txt").read_text()):
-                return found[1].split()
+            line = rf"(?m)^(\S+) (\S+) (\S+) /{re.escape(str(file.relative_to(root)))}$"
+            if found := re.search(line, (root / "owners.txt").read_text()):
+                return Package(found[1], found[2], found[3],
+                               system_of(root / "os-release" if (root / "os-release").exists() else OS_RELEASE))
+    return None
+
+
+def owners(files: list[Path]) -> dict[Path, Package]:
+    """Maps each file that comes from a Debian package to that package."""
+    packages = {file: package for file in files if (package := unpacked_package(file.resolve()))}
+    # /lib is a link to /usr/lib, and dpkg may know a file by either path.
+    paths = {name: file for file in files if file not in packages
+             for name in (str(file.resolve()), str(file.resolve()).removeprefix("/usr"))}
+    if not paths or not shutil.which("dpkg-query"):
+        return packages
+    search = subprocess.run(["dpkg-query", "--search", *paths], capture_output=True, text=True, check=False)
+    for owner, name in re.findall(r"(?m)^([^\s,]+): (/.*)$", search.stdout):
+        fields = output("dpkg-query", "--show", "--showformat=${Package} ${Version} ${source:Package}\n", owner).split()
+        for file in files:
+            if file.resolve() == paths[name].resolve():
+                packages[file] = Package(fields[0], fields[1], fields[2], system_of(OS_RELEASE))
+    return packages
+
+
+def package_and_version(file: Path, package: Package | None) -> list[str]:
+    if package:
+        return [package.name, package.version]
     # fetch_libraft.sh leaves its copy outside of any package.
     description = file.parent / "pkgconfig" / f"{file.stem.removeprefix('lib')}.pc"
     if not description.exists():
@@ -57,13 +88,13 @@ def jsoncons_row(build: Path) -> list[str]:
     folder = Path(cached_setting(build, "JSONCONS_INCLUDE"))
     header = folder / "jsoncons/config/version.hpp"
     numbers = re.findall(r"(?m)^#define JSONCONS_VERSION_(?:MAJOR|MINOR|PATCH) (\d+)", header.read_text())
-    return ["jsoncons", "header", owners([header]).get(header, "-"), ".".join(numbers)]
+    package = owners([header]).get(header)
+    return ["jsoncons", "header", *(package_and_version(header, package) if package else ["-", ".".join(numbers)])]
 
 
 def listing(binary: Path, link_map: Path) -> str:
     build = link_map.parent
-    # xxHash is compiled from its header, so the linker never sees it.
-    xxhash = Path(cached_setting(build, "zstd_INCLUDEDIR"), "xxhash.h")
+    xxhash = Path(cached_setting(build, "XXHASH_HEADER"))  # The linker never sees it.
     linked = {"static": static_libraries(link_map), "header": [xxhash]}
     if not linked["static"]:
         sys.exit(f"libraries.py: {link_map} names no static library; link the binary with GNU ld")

@@ -41,6 +41,7 @@ for package in "$@"; do
         xz-utils) program xz tar ;;
         pkg-config | python3 | git | curl | kcat | openssl) program "$package" ;;
         ca-certificates) ;; # The downloads have checksums.
+        libcmocka-dev) ;; # Only the tests need it.
         libuv1-dev) library libuv 1.44 ;;
         libssl-dev) library libssl 3.0 ;;
         libevent-dev) library libevent_openssl 2.1 ;;

@@ -2,20 +2,25 @@
 
 CPack makes the tarball, the .deb and the RPM, as packaging.cmake describes. The wheel holds the tarball's binary,
 and the package in python/.
+
+The libraries are part of the binary, so a new build of the same version must count as an upgrade. Its revision is
+therefore the time of the build, or SOURCE_DATE_EPOCH.
 """
 
 import base64
 import hashlib
+import os
 import re
 import shutil
 import subprocess
 import sys
 import tarfile
 import tempfile
+import time
 import zipfile
 from pathlib import Path
 
-from broker.packaging import libraries
+from broker.packaging import components, libraries
 
 WHEEL_DESCRIPTION = """\
 Metadata-Version: 2.1
@@ -37,7 +42,7 @@ def needed_glibc(binary: Path) -> tuple[int, int]:
 
 
 def wheel_files(tarball: Path, name: str) -> dict[str, bytes]:
-    """Takes the binary and the notices from the tarball."""
+    """Takes the binary, its list of components and the notices from the tarball."""
     files = {}
     with tarfile.open(tarball) as archive:
         for member in archive:
@@ -46,13 +51,16 @@ def wheel_files(tarball: Path, name: str) -> dict[str, bytes]:
             if member.isfile() and (content := archive.extractfile(member)):
                 if path == "bin/fluxmq":
                     files[f"{name}.data/scripts/fluxmq"] = content.read()
+                elif path == "share/fluxmq/fluxmq.cdx.json":
+                    files[f"{name}.dist-info/sboms/fluxmq.cdx.json"] = content.read()  # PEP 770
                 elif notice:
                     files[f"{name}.dist-info/licenses/{notice[1] or notice[2]}"] = content.read()
     return files
 
 
-def write_wheel(tarball: Path, glibc: tuple[int, int]) -> None:
+def write_wheel(tarball: Path, glibc: tuple[int, int], revision: str) -> None:
     _, version, _, machine = tarball.name.removesuffix(".tar.gz").split("-")
+    version += f"+{revision}"  # A requirement such as ==1.0.0 still matches.
     name, tag = f"fluxmq-{version}", f"py3-none-manylinux_{glibc[0]}_{glibc[1]}_{machine}"
     files = wheel_files(tarball, name)
     for source in [*sorted(PYTHON.glob("fluxmq/*.py")), PYTHON / "fluxmq/py.typed"]:
@@ -77,15 +85,19 @@ def pack(build: Path, folder: Path) -> list[Path]:
     binary = build / "fluxmq"
     glibc = needed_glibc(binary)
     shutil.rmtree(folder, ignore_errors=True)
-    depends = f"CPACK_DEBIAN_PACKAGE_DEPENDS=passwd, libc6 (>= {glibc[0]}.{glibc[1]})"
+    revision = time.strftime("%Y%m%d%H%M%S", time.gmtime(int(os.environ.get("SOURCE_DATE_EPOCH") or time.time())))
+    bundled = components.upstream_versions(build / "generated/fluxmq.cdx.json")
+    settings = [f"CPACK_DEBIAN_PACKAGE_DEPENDS=passwd, libc6 (>= {glibc[0]}.{glibc[1]})",
+                f"CPACK_DEBIAN_PACKAGE_RELEASE={revision}", f"CPACK_RPM_PACKAGE_RELEASE={revision}",
+                "CPACK_RPM_PACKAGE_PROVIDES=" + ", ".join(f"bundled({n}) = {v}" for n, v in bundled.items())]
     with tempfile.TemporaryDirectory() as scratch:  # rpmbuild refuses a path with a space, which the clone's may have.
-        done = subprocess.run(["cpack", "-B", f"{scratch}/out", "-D", depends], cwd=build, capture_output=True,
-                              text=True, umask=0o022, check=False)
+        done = subprocess.run(["cpack", "-B", f"{scratch}/out", *(word for s in settings for word in ("-D", s))],
+                              cwd=build, capture_output=True, text=True, umask=0o022, check=False)
         if done.returncode:
             sys.exit(f"packages.py: cpack failed:\n{done.stdout}{done.stderr}")
         shutil.copytree(f"{scratch}/out", folder, ignore=shutil.ignore_patterns("_CPack_Packages"))
     (tarball,) = folder.glob("*.tar.gz")
-    write_wheel(tarball, glibc)
+    write_wheel(tarball, glibc, revision)
     listing = libraries.listing(binary, build / "fluxmq.map")
     tarball.with_name(tarball.name.replace(".tar.gz", ".libraries.txt")).write_text(listing)
     files = sorted(folder.iterdir())

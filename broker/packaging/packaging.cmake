@@ -19,6 +19,7 @@ install(FILES ${PACKAGING}/completion.zsh RENAME _fluxmq
 install(FILES ${PACKAGING}/sysusers.conf RENAME fluxmq.conf DESTINATION lib/sysusers.d)
 # As a sample, so that installing again overwrites no configuration.
 install(FILES ${PACKAGING}/server.properties DESTINATION ${CMAKE_INSTALL_DATADIR}/fluxmq)
+install(FILES ${GENERATED}/fluxmq.cdx.json DESTINATION ${CMAKE_INSTALL_DATADIR}/fluxmq)
 install(DIRECTORY ${PACKAGING}/monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/fluxmq)
 # Only the users' pages, which link only to each other. The others link into the source tree.
 install(FILES CHANGELOG.md SECURITY.md LICENSE THIRD-PARTY.md TYPE DOC)
@@ -49,6 +50,8 @@ if(FLUXMQ_STATIC)
         set(notice /usr/share/doc/${package}/copyright)
         if(package STREQUAL libraft-dev AND EXISTS ${raft_PREFIX}/copyright)
             set(notice ${raft_PREFIX}/copyright)
+        elseif(package STREQUAL libssl-dev AND OWN_OPENSSL)
+            set(notice ${OWN_OPENSSL}/copyright)
         elseif(package STREQUAL libjsoncons-dev AND EXISTS ${JSONCONS_INCLUDE}/../copyright)
             set(notice ${JSONCONS_INCLUDE}/../copyright)
         endif()

@@ -11,6 +11,7 @@ find_path(JSONCONS_INCLUDE jsoncons/config/version.hpp HINTS ${FLUXMQ_CACHE}/jso
 if(NOT JSONCONS_INCLUDE)
     message(FATAL_ERROR "fluxmq needs jsoncons 1.3.2 exactly, so run `./dev build`, which fetches that version.")
 endif()
+bundle_library(${JSONCONS_INCLUDE}/jsoncons/config/version.hpp 1.3.2)
 target_include_directories(fluxmq_node SYSTEM PRIVATE ${JSONCONS_INCLUDE})
 
 # Its templates are slow to compile, so the validator has sanitizers only in the preset `fuzz`.

@@ -34,6 +34,8 @@ def test_the_image_needs_no_other_file(tmp_path):
     image = dict(re.findall(r"(?m)^([A-Z]+) (.*)$", (go.OPERATOR / "Containerfile").read_text()))
     subprocess.run(go.command("./rootfs.sh", root), check=True)
     assert list(root.glob("usr/share/doc/fluxmq-operator/licenses/k8s.io/client-go@*/LICENSE"))
+    listed = json.loads((root / "usr/share/fluxmq-operator/fluxmq-operator.cdx.json").read_text())["components"]
+    assert {"stdlib", "k8s.io/client-go"} <= {component["name"] for component in listed}
     for argument, code, text in (("--help", 0, "-lease-name"), ("start", 2, "unexpected argument"),
                                  ("--namespace=", 2, "one namespace"), ("--namespace=a,b", 2, "one namespace"),
                                  ("--log-level=loud", 2, "log-level"), ("--log-level=info", 1, "/missing")):

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# rootfs.sh BINARY DIR [LICENSES] -- makes the image's root file system in DIR, which must not exist.
+# rootfs.sh BINARY DIR [STAGE] -- makes the image's root file system in DIR, which must not exist.
 #
 # It holds the binary, the shared libraries that the binary needs, the public certificate authorities and one user.
-# LICENSES is a folder with the notices of the libraries that are linked statically. Run it as root on Debian.
+# STAGE is the prefix of `cmake --install`, which has the notices and the list of the libraries that are linked
+# statically. Run it as root on Debian.
 set -euo pipefail
 
 if [ $# -lt 2 ] || [ $# -gt 3 ]; then
-    echo "usage: rootfs.sh BINARY DIR [LICENSES]" >&2
+    echo "usage: rootfs.sh BINARY DIR [STAGE]" >&2
     exit 2
 fi
 binary=$1 root=$2
@@ -45,4 +46,9 @@ for package in libc6 libgcc-s1 libgssapi-krb5-2 libcom-err2 libkeyutils1 ca-cert
     install -D -m 0644 "/usr/share/doc/$package/copyright" "$notices/licenses/$package"
 done
 install -m 0644 -t "$notices/licenses" /usr/share/common-licenses/{LGPL-2.1,MPL-2.0}
-[ $# -lt 3 ] || cp "$3"/* "$notices/licenses"
+[ $# -ge 3 ] || exit 0
+cp "$3"/share/doc/fluxmq/licenses/* "$notices/licenses"
+install -D -m 0644 -t "$root/usr/share/fluxmq" "$3/share/fluxmq/fluxmq.cdx.json"
+# shellcheck disable=SC2086 # These paths have no spaces.
+PYTHONPATH=$source_root python3 -B -m broker.packaging.components add "$root/usr/share/fluxmq/fluxmq.cdx.json" \
+    $libraries /usr/share/doc/ca-certificates/copyright

@@ -24,7 +24,7 @@ def dev(fluxmq, tmp_path, monkeypatch):
     (tmp_path / "a clone/build/release/fluxmq").symlink_to(Path(fluxmq).resolve())
     monkeypatch.chdir(tmp_path / "a clone")
     monkeypatch.delenv("FLUXMQ_RUN_DIR", raising=False)
-    Path("dev").write_text((ROOT / "dev").read_text().replace("    build release\n", ""))
+    Path("dev").write_text((ROOT / "dev").read_text().replace("    build release fluxmq\n", ""))
     yield run
     run("down")
 

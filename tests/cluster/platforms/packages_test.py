@@ -112,7 +112,8 @@ def test_what_the_packages_declare(tmp_path, processor):
         f"Architecture: {processor}", "Depends: passwd, libc6 (>= 2.28)"]
     assert output("rpm", "-qp", "--queryformat=%{ARCH}", rpm) == machine
     assert max(map(int, re.findall(r"GLIBC_2\.(\d+)", output("rpm", "-qp", "--requires", rpm)))) == 28
-    assert re.search(r"(?m)^libssl\.a +static +libssl-dev +3", listing.read_text())
+    assert re.search(r"(?m)^libssl\.a +static +libssl-dev +3\.5\.", listing.read_text())
+    assert re.search(r"(?m)^bundled\(openssl\) = 3\.5\.\d+$", output("rpm", "-qp", "--provides", rpm))
     output("dpkg-deb", "--extract", deb, tmp_path / "deb")
     output("tar", "-xf", tarball, "--strip-components=1", "--one-top-level=tarball", cwd=tmp_path)
     output("sh", "-c", 'rpm2archive -n - <"$0" | tar -x --one-top-level=rpm', rpm, cwd=tmp_path)
@@ -121,6 +122,23 @@ def test_what_the_packages_declare(tmp_path, processor):
     assert len(binaries) == 4 and len({binary.read_bytes() for binary in binaries}) == 1
     assert elf_name in output("readelf", "--file-header", binaries[0])
     assert list(tmp_path.glob("wheel/*.dist-info/licenses/libraft-dev"))
+    components = list(tmp_path.rglob("fluxmq.cdx.json"))
+    assert len(components) == 4 and len({file.read_bytes() for file in components}) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.root
+@pytest.mark.namespaces("mount")
+@pytest.mark.packages("python3-venv")
+def test_a_rebuild_is_an_upgrade(tmp_path):
+    root = overlay_of_this_machine(tmp_path)
+    for name in ("old", "new"):
+        shutil.copytree(packages_for(platform.machine()), root / name)
+    for name in ("old", "new"):
+        said = output("chroot", root, "sh", "-ec", f"apt-get install -y --no-install-recommends /{name}/*.deb; "
+                      f"rpm -U --nodeps /{name}/*.rpm; {sys.executable} -m venv /opt/venv; "
+                      f"/opt/venv/bin/pip install --upgrade --no-index -f /old -f /{name} fluxmq")
+    assert "1 upgraded, 0 newly installed" in said and "Successfully uninstalled fluxmq" in said
 
 
 @pytest.mark.root

@@ -16,7 +16,8 @@ umask 022
 mkdir -p "$root"/{usr/sbin,opt/{kafka,bitnami/kafka}/bin,opt/bitnami/scripts/kafka,etc/kafka/{docker,secrets}}
 ln -s usr/bin "$root/bin"
 # BusyBox has an nc too, but that one lacks -z and Unix sockets.
-for program in /bin/bash /bin/busybox /usr/bin/jq /bin/nc.openbsd; do
+programs=(/bin/bash /bin/busybox /usr/bin/jq /bin/nc.openbsd)
+for program in "${programs[@]}"; do
     install "$program" "$root/usr/bin/$(basename "$program" .openbsd)"
     ldd "$program" | grep -o '/[^ ]*' | while read -r library; do install -D "$library" "$root$library"; done
 done
@@ -56,3 +57,8 @@ for package in bash libtinfo6 busybox jq libonig5 netcat-openbsd libbsd0 libmd0;
     install -m 0644 "/usr/share/doc/$package/copyright" "$licenses/$package"
 done
 install -m 0644 -t "$licenses" /usr/share/common-licenses/GPL-{2,3}
+
+components=$root/usr/share/fluxmq/fluxmq.cdx.json
+[ -f "$components" ] || exit 0
+mapfile -t libraries < <(ldd "${programs[@]}" | grep -o '/[^ ]* (' | tr -d ' (')
+PYTHONPATH=$here/../../../.. python3 -B -m broker.packaging.components add "$components" "${programs[@]}" "${libraries[@]}"
