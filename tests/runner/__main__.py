@@ -5,7 +5,7 @@ import os
 import sys
 from pathlib import Path
 
-from tests.runner import command_line
+from tests.runner import command_line, quick
 from tests.support.harness import provision
 
 
@@ -24,7 +24,8 @@ def main(words):
 
     request.names = [full for name in request.names for full in selection.expand(name)]
     try:
-        files = selection.files_named(request.names, sorted(glob.glob("tests/**/*_test.py", recursive=True)))
+        files = selection.files_named(quick.NAMES if request.quick else request.names,
+                                      sorted(glob.glob("tests/**/*_test.py", recursive=True)))
     except pytest.UsageError as error:
         command_line.parser.exit(2, f"dev: {error}\n")
     code = pytest.main(files, [plugin.Runner(request)])

@@ -11,7 +11,10 @@ import os
 parser = argparse.ArgumentParser("./dev test", "%(prog)s [NAME]... [OPTION]...", __doc__, add_help=False,
                                  allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter)
 parser.add_argument("-h", "--help", action="store_true", help="show this text")
-parser.add_argument("--long", action="store_true", help="also run the slow tests, which a release needs")
+extent = parser.add_mutually_exclusive_group()
+extent.add_argument("--quick", action="store_true", help="run only the unit tests and a few tests of each feature")
+extent.add_argument("--rest", action="store_true", help="run the tests that --quick leaves out")
+extent.add_argument("--long", action="store_true", help="also run the slow tests, which a release needs")
 parser.add_argument("--list", action="store_true", help="list the tests and their marks, and run nothing")
 parser.add_argument("--parallel", type=int, metavar="N", default=min(16, 2 * len(os.sched_getaffinity(0))),
                     help="run N tests at a time (default: %(default)s)")
@@ -31,4 +34,6 @@ def parse(words):
             parser.error(f"{path} does not exist")
     request.names = list(itertools.takewhile(lambda word: not word.startswith("-"), rest))
     request.test_words = rest[len(request.names):]
+    if request.names and (request.quick or request.rest):
+        parser.error("--quick and --rest choose the tests themselves, so they take no NAME")
     return request

@@ -13,7 +13,7 @@ from functools import partial
 import pytest
 
 from tests.cluster.monitoring import servers
-from tests.runner import namespaces, options, schedule
+from tests.runner import namespaces, options, quick, schedule
 from tests.runner.job import FAILED, PASSED, SKIPPED, Job, Result
 from tests.runner.report import Report
 from tests.runner.selection import has_mark, name_of, select
@@ -60,7 +60,10 @@ class Runner:
 
     def pytest_collection_modifyitems(self, session, items):
         if not session.testsfailed:
-            items[:] = select(items, self.request.names, self.request.long)
+            items[:] = select(items, quick.NAMES if self.request.quick else self.request.names, self.request.long)
+            if self.request.rest:
+                done = set(select(items, quick.NAMES, long=False))
+                items[:] = [item for item in items if item not in done]
             self.given = options.given_options(dict.fromkeys(item.module for item in items), self.request.test_words)
 
     @pytest.hookimpl(tryfirst=True)
@@ -88,7 +91,7 @@ class Runner:
         self.provide(items)
         builds = {} if self.request.no_build else self.build_jobs(items, logs)
         jobs = [*builds.values(), *(self.test_job(item, builds, logs) for item in items)]
-        report = Report(jobs, each_test=bool(self.request.names))
+        report = Report(jobs, each_test=bool(self.request.names) or self.request.quick)
         print(f"Running {len(items)} tests and {len(builds)} builds. Their output goes to {os.path.relpath(logs)}.")
         try:
             schedule.run_all(jobs, self.request.parallel, report.on_end)
@@ -101,7 +104,10 @@ class Runner:
         presets = {build[0] for item in items for build in builds_of(item)}
         for preset in presets:
             provision.install("--preset", preset)
-        if "release" in presets:
+        if self.request.quick:
+            provision.install(*quick.PACKAGES)
+            toolchains.python_packages(toolchains.Cache())
+        elif "release" in presets:
             provision.install_clients()
             os.environ["PATH"] = go.search_path()  # Debian 12's Go is too old for the Go clients.
         provision.install(*arguments_of(items, "packages"))
@@ -109,7 +115,7 @@ class Runner:
             provision.venv("tests", path)
         if any(has_mark(item, "kafka") for item in items):
             self.kafka = self.kafka or provision.kafka_jars()
-        if not self.request.names and "release" in presets:
+        if not self.request.names and not self.request.quick and "release" in presets:
             print("Installing the clients that are missing.")
             toolchains.install_all()
             servers.install()  # now, because two runs of apt at once would fail

@@ -128,3 +128,10 @@ def test_every_shortcut_names_tests_that_exist():
              "verify-mutate --list"]
     words = [word for call in calls for word in translate(call.split()[0], call.split()[1:])]
     assert subprocess.call(["./dev", "test", "--list", *words, *translate("kill9", ["3"])]) == 0
+
+
+def test_the_two_parts_of_ci_are_the_gate():
+    quick, rest, gate = (subprocess.check_output(["./dev", "test", "--list", *words], text=True).strip().splitlines()
+                         for words in (["--quick"], ["--rest"], []))
+    assert sorted(quick + rest) == sorted(gate)
+    assert not [line for line in quick if {"kafka", "root", "old_release", "requirements"} & set(line.split()[1:])]

@@ -109,6 +109,7 @@ def run_groups(clients, jobs, migrations=0, steps=groups.STEPS):
 
 
 @pytest.mark.heavy
+@sizes(quick={"clients": ",".join(toolchains.QUICK_CLIENTS)}, short={})
 def test_records_and_transactions(options, tmp_path):
     with started_clients(options, tmp_path, records_per_codec=450) as clients:
         run_records(clients, options.jobs)
@@ -116,7 +117,8 @@ def test_records_and_transactions(options, tmp_path):
 
 
 @pytest.mark.heavy
-@pytest.mark.options(clients=",".join(name for name in GROUPS if name != "java-4.1.1"))
+@sizes(quick={"clients": ",".join(toolchains.QUICK_CLIENTS)},
+       short={"clients": ",".join(name for name in GROUPS if name not in ("java-4.1.1", *toolchains.QUICK_CLIENTS))})
 def test_groups(options, tmp_path):
     with started_clients(options, tmp_path, feed_pause=0.5) as clients:
         run_groups(clients, options.jobs, steps=groups.SHORT_STEPS)

@@ -136,7 +136,10 @@ def all_ways(setup, work, name, argv, whole):
 
 
 @pytest.mark.heavy
-@sizes(short={"clients": ",".join(name for name in toolchains.CLIENTS if name != "java-4.1.1")}, long={"whole": True})
+@sizes(quick={"clients": ",".join(toolchains.QUICK_CLIENTS)},
+       short={"clients": ",".join(name for name in toolchains.CLIENTS
+                                  if name not in ("java-4.1.1", *toolchains.QUICK_CLIENTS))},
+       long={"whole": True})
 def test_every_client_in_every_way(options, tmp_path):
     ready, temporary = scenarios.prepare(options.clients), str(tmp_path)
     with (oauth_provider.Provider(temporary, "RS256") as provider, brokers.Broker(fluxmq=options.fluxmq) as broker,

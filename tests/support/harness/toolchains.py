@@ -183,6 +183,7 @@ CLIENTS = {
     "aiokafka": python("aiokafka_client.py"),
     "kafkajs": kafkajs,
 }
+QUICK_CLIENTS = ("librdkafka", "confluent-kafka", "aiokafka")  # These need no JDK, Go or Node.js.
 
 
 def install(names, clients=CLIENTS):
