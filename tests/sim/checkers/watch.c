@@ -657,6 +657,8 @@ static bool is_gone_with_disk(const struct image *image, const struct partition_
 
     if (p->replica_count > 1 || p->leader >= 0 || b == NULL || uuid_is_zero(&p->directories[0]))
         return false;
+    if (b->has_late_directories) /* LD2: it may still arrive, so the partition is awaited */
+        return false;
     for (int32_t i = 0; i < b->directory_count; i++)
         if (uuid_eq(&b->directories[i], &p->directories[0]))
             return false;
