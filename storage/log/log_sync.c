@@ -197,20 +197,33 @@ static enum err sync_names(struct log *l, struct sync_set *set, struct errmsg *w
 }
 
 /* Recovery leaves three unsynced files for each segment above the recovery point. With slow syncs,
- * these can keep a follower out of the ISR for minutes (R5), so one syncfs covers them if it has
- * little to write (WB1). If it fails, the sync of each file tells whether this log is affected. */
+ * these can keep a follower out of the ISR for minutes (R5), so one syncfs covers them. */
+static bool may_sync_together(const struct log *l, const struct sync_set *set)
+{
+    return set->follows_recovery && set->count > FILES_SYNCED_EACH_MAX &&
+           !atomic_load(&l->dir->shared->spans_file_systems);
+}
+
+/* WB1: the syncfs must have little to write, although the follower has begun to catch up. */
+static enum err write_back_set(struct log *l, const struct sync_set *set, struct errmsg *why)
+{
+    enum err e = ERR_NONE;
+
+    for (const struct sync_file *f = set->files; e == ERR_NONE && f < set->files + set->count;
+         f++) {
+        if (f->segment != NULL)
+            e = log_write_back_segment(l, f->segment, f->file, f->size, why);
+    }
+    return e;
+}
+
+/* If the syncfs fails, the sync of each file tells whether this log is affected. */
 static bool sync_together(struct log *l, const struct sync_set *set)
 {
     struct errmsg ignored;
 
-    if (!set->follows_recovery || set->count <= FILES_SYNCED_EACH_MAX ||
-        atomic_load(&l->dir->shared->spans_file_systems) ||
-        log_write_back_backlog(l->dir) > TOGETHER_BACKLOG_BYTES_MAX)
+    if (log_write_back_backlog(l->dir) > TOGETHER_BACKLOG_BYTES_MAX)
         return false;
-    for (int i = 0; i < set->count; i++) {
-        if (set->files[i].segment != NULL)
-            return false;
-    }
 
     int slot = log_dir_io_begin(l->dir);
     enum err e = file_sync_all(set->files[0].file, &ignored);
@@ -238,8 +251,9 @@ static bool skips_file(struct log *l, struct sync_set *set, const struct sync_fi
 
 static enum err sync_set(struct log *l, struct sync_set *set, struct errmsg *why)
 {
-    bool is_synced = sync_together(l, set);
-    enum err e = ERR_NONE;
+    bool is_together = may_sync_together(l, set);
+    enum err e = is_together ? write_back_set(l, set, why) : ERR_NONE;
+    bool is_synced = is_together && e == ERR_NONE && sync_together(l, set);
 
     for (int i = 0; i < set->count && (e == ERR_NONE || MUTANT(20)); i++) {
         const struct sync_file *f = &set->files[i];

@@ -63,7 +63,7 @@ static void write_segments(struct log_fixture *f)
     }
 }
 
-static void recover_and_sync(struct log_fixture *f, enum err joint, enum err earlier)
+static void recover(struct log_fixture *f, enum err joint, enum err earlier)
 {
     single_syncs = joint_syncs = 0;
     joint_result = joint;
@@ -74,6 +74,11 @@ static void recover_and_sync(struct log_fixture *f, enum err joint, enum err ear
     log_fixture_crash(f);
     f->t.disk.open = open_file;
     log_fixture_open(f);
+}
+
+static void recover_and_sync(struct log_fixture *f, enum err joint, enum err earlier)
+{
+    recover(f, joint, earlier);
     log_sync(f->log);
     assert_int_equal(joint_syncs, 1);
 }
@@ -90,6 +95,23 @@ static void only_the_first_sync_covers_all_files_at_once(void **state)
     log_sync(f.log);
     assert_int_equal(joint_syncs, 1);
     assert_true(single_syncs >= SEGMENTS);
+    log_fixture_deinit(&f);
+}
+
+/* A follower that catches up has more than a piece to write when its first sync begins. */
+static void new_records_do_not_prevent_the_syncfs(void **state)
+{
+    struct log_fixture f;
+
+    (void)state;
+    recover(&f, ERR_NONE, ERR_NONE);
+    for (int i = 0; i < 10; i++)
+        assert_int_equal(log_fixture_append(&f, .records = 1), ERR_NONE);
+    f.log->dir->write_back.unit_bytes = 64;
+    log_sync(f.log);
+    assert_int_equal(joint_syncs, 1);
+    assert_int_equal(single_syncs, 0);
+    assert_int_equal(log_durable_end_offset(f.log), SEGMENTS + 10);
     log_fixture_deinit(&f);
 }
 
@@ -120,6 +142,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_first_sync_covers_all_files_at_once),
+        cmocka_unit_test(new_records_do_not_prevent_the_syncfs),
         cmocka_unit_test(after_a_failed_syncfs_each_file_is_synced),
         cmocka_unit_test(an_error_that_syncfs_missed_takes_the_log_offline),
     };
