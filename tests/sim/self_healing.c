@@ -3,6 +3,7 @@
 #include "broker/healing/round.h"
 #include "raft-meta/fsm/healing.h"
 #include "raft-meta/fsm/maintenance.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/healing_rules.h"
 #include "tests/sim/checkers/watch.h"
 #include "tests/sim/faults.h"
@@ -79,14 +80,29 @@ static int count_unhealed(const struct run *r, int node)
     return count;
 }
 
+/* If each batch rolls a segment, the producers can use all of a disk's syncs, and no target could
+ * catch up. So if a move still lags at the bound, they pause, and its lag must then keep falling.
+ */
 static void await_healed(struct run *r, int node)
 {
+    const uint64_t pause_ns = r->producer_pause_ns;
     uint64_t deadline_ns = sim_now(r->sim) + BOUND_NS;
+    int64_t lag = INT64_MAX;
 
-    for (; count_unhealed(r, node) > 0; fiber_sleep(r->sim, POLL_NS))
-        if (sim_now(r->sim) > deadline_ns)
+    for (; count_unhealed(r, node) > 0; fiber_sleep(r->sim, POLL_NS)) {
+        if (sim_now(r->sim) <= deadline_ns)
+            continue;
+
+        const int64_t before = lag;
+
+        lag = watch_lag_of_moves(r->watch);
+        if (!excused(r->sim, EXCUSE_LONG_MOVE, lag < before && (lag > 0 || before < INT64_MAX)))
             sim_violation(r->sim, "A5", "%d partitions still move, or have a replica on node %d",
                           count_unhealed(r, node), node);
+        r->producer_pause_ns = SIM_MS(200);
+        deadline_ns += SIM_S(5);
+    }
+    r->producer_pause_ns = pause_ns;
     sim_checked(r->sim, "A5");
 }
 

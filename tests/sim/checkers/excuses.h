@@ -35,6 +35,7 @@
     X(UNDER_FAULTS, SKIPS, "H48e, A1, KP1, TS8: a fault is active or recent")                      \
     X(SLOW_READ, SKIPS, "H48g: a Fetch may give up on a slow disk")                                \
     X(SLOW_DISKS, PASSES, "A2, A3: met only with the bound for slow disks")                        \
+    X(LONG_MOVE, PASSES, "A5: a move ended only after the producers had paused")                   \
     X(SLOW_ELECTION, PASSES, "A6: the fence waited for the quorum's election")                     \
     X(VOTERS_CHANGE, SKIPS, "A1: the run changes the voters")                                      \
     X(LEVEL_TOO_LOW, PASSES, "P9, SR4: refused before the upgrade")                                \

@@ -757,6 +757,37 @@ static bool image_is_whole(struct watch *w, int node, const struct image *image)
     return true;
 }
 
+static int64_t lag_of_move(const struct watch *w, const struct watched *key,
+                           const struct partition_image *p)
+{
+    struct replica_view leader, target;
+    int64_t lag = 0;
+
+    for (int k = 0; p->leader >= 0 && k < p->adding_count; k++) {
+        if (look(w, p->leader, key, &leader) && look(w, p->adding[k], key, &target))
+            lag += leader.log_end_offset - target.log_end_offset;
+    }
+    return lag;
+}
+
+int64_t watch_lag_of_moves(struct watch *w)
+{
+    int64_t lag = 0;
+
+    take_views_if(w, machine_shows_metadata);
+
+    const struct image *i = newest_image(w);
+
+    for (const struct topic_image *t = i != NULL ? image_topic_next(i, STR_NULL) : NULL; t != NULL;
+         t = image_topic_next(i, t->name)) {
+        for (int32_t k = 0; k < t->partition_count; k++)
+            lag += lag_of_move(w, &(struct watched){.topic_id = t->id, .partition = k},
+                               topic_partition(t, k));
+    }
+    drop_views(w);
+    return lag;
+}
+
 bool watch_is_whole(struct watch *w)
 {
     bool whole = true;

@@ -43,6 +43,8 @@ void watch_directory_goes(struct watch *w, int node);
 bool watch_serves_without(struct watch *w, int topic, int32_t partition, int node);
 /* Nobody writes any more: each replica has the whole log, and knows that all of it is committed. */
 bool watch_is_level(struct watch *w);
+/* The offsets that the targets of all running moves have yet to copy. */
+int64_t watch_lag_of_moves(struct watch *w);
 /* What is not so, for a message; "" when it is whole. */
 const char *watch_complaint(const struct watch *w);
 /* After the last read, with all nodes up and in sync. */
