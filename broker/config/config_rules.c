@@ -276,24 +276,30 @@ enum err config_check_broker(const struct config *c, const struct image *image, 
     return check_cleaner_threads(c, image, cluster_wide, entries, count, why);
 }
 
-/* One of the broker's bounds of a group's value. */
-static enum err check_bound(const struct config *c, const struct image *i,
-                            const struct config_entry *e, const struct config_key *k, bool lower,
-                            struct errmsg *why)
+/* The broker's bounds of a group's value. */
+static enum err check_bounds(const struct config *c, const struct image *i,
+                             const struct config_entry *e, const struct config_key *k,
+                             struct errmsg *why)
 {
-    const struct config_key *bound = config_group_bound(k, lower);
+    const struct config_key *lower = config_group_bound(k, true),
+                            *upper = config_group_bound(k, false);
     int64_t v = 0;
 
-    if (bound == NULL)
+    if (lower == NULL && upper == NULL)
         return ERR_NONE;
     CHECK(config_parse_integer(CONFIG_TYPE_LONG, config_trim(e->value), &v));
 
-    int64_t limit = config_controller_number(c, i, bound->name);
+    long long least = lower != NULL ? config_controller_number(c, i, lower->name) : INT64_MIN;
+    long long most = upper != NULL ? config_controller_number(c, i, upper->name) : INT64_MAX;
 
-    if (lower ? v >= limit : v <= limit)
+    if (v >= least && v <= most)
         return ERR_NONE;
-    errmsg_set(why, "%.*s must be %s than or equal to %s", STR_ARG(e->key),
-               lower ? "greater" : "less", bound->name);
+    if (lower != NULL && upper != NULL)
+        errmsg_set(why, "%.*s must be in the range %lld to %lld inclusive.", STR_ARG(e->key), least,
+                   most);
+    else
+        errmsg_set(why, "%.*s must be %s than or equal to %lld", STR_ARG(e->key),
+                   lower != NULL ? "greater" : "less", lower != NULL ? least : most);
     return ERR_INVALID_CONFIG;
 }
 
@@ -350,7 +356,8 @@ enum err config_check_streams_group(const struct config *c, const struct image *
     if (find_entry(entries, count, key) != NULL &&
         changes_group_key(i, group, entries, count, key) &&
         group_number(c, i, entries, count, key) > config_controller_number(c, i, bound)) {
-        errmsg_set(why, "%s must be less than or equal to %s", key, bound);
+        errmsg_set(why, "%s must be less than or equal to %lld", key,
+                   (long long)config_controller_number(c, i, bound));
         return ERR_INVALID_CONFIG;
     }
     return check_changed_timers(c, i, group, entries, count, "streams.session.timeout.ms",
@@ -386,8 +393,7 @@ enum err config_check_group(const struct config *c, const struct image *i,
     for (int32_t n = 0; n < count && err == ERR_NONE; n++) {
         const struct config_key *k = config_resource_key_find(CONFIG_GROUP, entries[n].key);
 
-        for (int lower = 1; lower >= 0 && err == ERR_NONE; lower--)
-            err = check_bound(c, i, &entries[n], k, lower != 0, why);
+        err = check_bounds(c, i, &entries[n], k, why);
     }
     if (err == ERR_NONE &&
         group_number(c, i, entries, count, "consumer.session.timeout.ms") <=

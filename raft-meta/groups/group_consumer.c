@@ -1078,7 +1078,8 @@ int32_t consumer_epoch(const struct group_consumer *g)
 
 int32_t consumer_target_epoch(const struct group_consumer *g)
 {
-    return g->target_epoch;
+    /* As in Kafka 4.4, an empty group is not shown to wait for an assignment. */
+    return consumer_member_count(g) > 0 ? g->target_epoch : g->epoch;
 }
 
 /* What most of those ask for who ask. */

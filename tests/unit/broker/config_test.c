@@ -1404,14 +1404,11 @@ static void changes_get_kafkas_verdict(void **state)
          "These security configs can be dynamically updated only per-listener using the listener "
          "prefix: [ssl.keystore.location]"},
         {CONFIG_GROUP, "g", "consumer.session.timeout.ms", "5", ERR_INVALID_CONFIG,
-         "consumer.session.timeout.ms must be greater than or equal to "
-         "group.consumer.min.session.timeout.ms"},
+         "consumer.session.timeout.ms must be in the range 45000 to 60000 inclusive."},
         {CONFIG_GROUP, "g", "consumer.heartbeat.interval.ms", "50000", ERR_INVALID_CONFIG,
-         "consumer.heartbeat.interval.ms must be less than or equal to "
-         "group.consumer.max.heartbeat.interval.ms"},
+         "consumer.heartbeat.interval.ms must be in the range 5000 to 15000 inclusive."},
         {CONFIG_GROUP, "g", "share.delivery.count.limit", "11", ERR_INVALID_CONFIG,
-         "share.delivery.count.limit must be less than or equal to "
-         "group.share.max.delivery.count.limit"},
+         "share.delivery.count.limit must be in the range 2 to 10 inclusive."},
         {CONFIG_GROUP, "g", "errors.deadletterqueue.topic.name", " __x", ERR_INVALID_CONFIG,
          "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'"},
         {CONFIG_GROUP, "g", "nope", "5", ERR_INVALID_CONFIG, "Unknown group config name: nope"},
