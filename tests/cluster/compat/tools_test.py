@@ -9,8 +9,7 @@ explains nothing is a failure too, so the list cannot rot.
 --cluster runs another script, CLUSTER_CASES, on three nodes, with files of its own: where replicas
 are, who leads, what is left when a node dies.
 
-API version ranges and features are compared with kafka-4.4.0-apis.txt instead: fluxmq follows 4.4,
-the tools are of 4.3.1, the last version for which they are published.
+API version ranges and features are compared with kafka-4.4.0-apis.txt instead.
 
     ./dev test compat/tools
     ./dev test compat/tools --kafka-broker LIBDIR            # the control: no difference is allowed
@@ -646,7 +645,7 @@ def write_golden(path, cases, results):
     if os.path.exists(path):
         results = {**read_golden(path), **results}
     with open(path, "w") as f:
-        f.write("# What the stock tools print against Apache Kafka 4.3.1, normalised.\n"
+        f.write("# What the stock tools print against Apache Kafka 4.4.0, normalised.\n"
                 "# Written by tools_test.py --record; \"! \" marks standard error.\n")
         for c in cases:
             if c.compare and c.name in results:

@@ -245,7 +245,7 @@ def run_matrix(choice):
 
 
 def write_golden(lines):
-    out = ["# What Apache Kafka 4.3.1 responds, as acl_matrix_test.py --record records it.",
+    out = ["# What Apache Kafka 4.4.0 responds, as acl_matrix_test.py --record records it.",
            "# request | the user's rights | versions | name=error code"]
     for (row, label), by_version in lines.items():
         for line, run in itertools.groupby(by_version, by_version.get):

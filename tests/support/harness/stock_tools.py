@@ -14,7 +14,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 # The class, and the option that names the cluster.
 TOOLS = {
     "topics": ("org.apache.kafka.tools.TopicCommand", "--bootstrap-server"),
-    "configs": ("kafka.admin.ConfigCommand", "--bootstrap-server"),
+    "configs": ("org.apache.kafka.tools.ConfigCommand", "--bootstrap-server"),
     "get-offsets": ("org.apache.kafka.tools.GetOffsetShell", "--bootstrap-server"),
     "delete-records": ("org.apache.kafka.tools.DeleteRecordsCommand", "--bootstrap-server"),
     "log-dirs": ("org.apache.kafka.tools.LogDirsCommand", "--bootstrap-server"),
