@@ -112,6 +112,7 @@ void dir_moves_fail_directory(struct run *r)
 
 /* ---- a start with a stalled directory ---- */
 
+/* An earlier life may have left a copy here that it had not reported yet. It must not be used. */
 static void check_not_in_first(void *ctx, struct log *l)
 {
     struct census *c = ctx;
@@ -119,7 +120,14 @@ static void check_not_in_first(void *ctx, struct log *l)
     const struct partition_image *p = repair_rules_partition(c->node, c->image, id);
     int32_t me = c->node->config->node_id;
 
-    if (p != NULL && broker_late_directory(image_broker(c->image, me), replica_directory(p, me)))
+    if (p == NULL || !broker_late_directory(image_broker(c->image, me), replica_directory(p, me)))
+        return;
+
+    struct replica *r = replica_manager_find(c->node->replicas, &id->topic_id, id->partition);
+    bool is_used = r != NULL;
+
+    replica_unref(r);
+    if (is_used)
         sim_violation(c->run->sim, "LD2", "node %d has a second %s-%d beside its late directory",
                       me, id->topic, id->partition);
 }

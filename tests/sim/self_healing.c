@@ -179,7 +179,7 @@ static void lose_one(struct run *r)
     faults_take_down_by(r->faults, node, FAULT_KILL);
     give_time(r);
     set(r, hold, NULL);
-    fiber_sleep(r->sim, SIM_S(1));
+    give_time(r); /* HL8: the timeouts begin again */
     disturb_moves(r);
     set(r, THROTTLE_KEY, NULL);
     await_healed(r, node);
