@@ -233,8 +233,13 @@ void fetch_tier_read(struct fetch *s, struct fetch_item *item, const struct repl
     }
     /* The local start follows the image's only after a moment. */
     item->read.last_stable_offset = MAX(item->read.last_stable_offset, v.state.start_offset);
-    if (q->last_fetched_epoch >= 0 && item->read.log_start_offset < local_start &&
-        check_divergence(s, item, &v, q))
+
+    const bool has_tiered_records = item->read.log_start_offset < local_start;
+
+    /* For the reason that error_below_start() gives, such a follower names no start offset. */
+    if (item->read.log_start_offset > v.state.start_offset && !leads(s, item))
+        item->read.log_start_offset = -1;
+    if (q->last_fetched_epoch >= 0 && has_tiered_records && check_divergence(s, item, &v, q))
         return;
     if (q->log.offset < local_start && item->read.is_withheld) /* R23 */
         replace_result(item, ERR_NONE);

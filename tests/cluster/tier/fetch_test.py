@@ -186,6 +186,21 @@ def test_a_follower_serves_tiered_records_and_learns_of_deletions(start_tiered: 
         assert fetch(conn, 0)["ErrorCode"] == OFFSET_OUT_OF_RANGE
 
 
+def test_a_follower_without_a_manifest_does_not_take_its_local_start_for_the_logs(start_tiered: Start) -> None:
+    """Its leader may have uploaded the records below it, in a manifest that the follower has yet to learn of."""
+    c = start_tiered(2, PATIENT)
+    c.create("t", replicas=[[1, 2]])
+    with c.nodes[1].connect() as leader, c.nodes[2].connect() as follower:
+        for _ in range(3):
+            patiently(lambda: wire.produce(leader, "t", 0, filled_batch(b"x"), check=False).error == 0)
+        assert wire.delete_records(leader, [("t", [(0, 2)])]) == {("t", 0): (0, 2)}
+        assert fetch(follower, 2)["LogStartOffset"] == 2
+        c.store.deny()
+        wire.set_topic_configs(leader, "t", {"remote.storage.enable": "true"})
+        patiently(lambda: fetch(follower, 2)["LogStartOffset"] == -1)
+        assert fetch(follower, 2)["Batches"] and fetch(leader, 2)["LogStartOffset"] == 2
+
+
 def test_librdkafka_reads_on_after_failures(start_tiered: Start) -> None:
     toolchains.need("kcat")
     c = start_tiered(properties={"remote.fetch.max.wait.ms": 50})
