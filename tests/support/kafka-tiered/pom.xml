@@ -9,7 +9,7 @@
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId><artifactId>kafka-storage</artifactId><version>4.4.0</version>
-      <classifier>test</classifier>
+      <classifier>test-fixtures</classifier>
       <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>
   </dependencies>
