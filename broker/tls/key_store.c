@@ -90,8 +90,15 @@ EVP_PKEY *key_store_decrypt(const X509_SIG *encrypted, const char *password, str
     OSSL_PROVIDER *legacy = info == NULL ? key_store_load_legacy() : NULL;
 
     if (legacy != NULL) {
+        const X509_ALGOR *algorithm;
+        const ASN1_OCTET_STRING *data;
+
         ERR_clear_error();
         info = PKCS8_decrypt(encrypted, password, length);
+        X509_SIG_get0(encrypted, &algorithm, &data);
+        if (info == NULL)
+            info = key_store_decrypt_rc2(algorithm, data, password,
+                                         ASN1_ITEM_rptr(PKCS8_PRIV_KEY_INFO));
         (void)OSSL_PROVIDER_unload(legacy);
     }
 

@@ -65,5 +65,9 @@ EVP_PKEY *key_store_decrypt(const X509_SIG *encrypted, const char *password, str
 /* OpenSSL has DES, RC2 and RC4 only in this provider, and Java reads keys and stores that use them.
  * Returns NULL if the machine lacks it. The caller unloads it. */
 OSSL_PROVIDER *key_store_load_legacy(void);
+/* For a caller that has loaded that provider, and whose OpenSSL has still failed. Returns an object
+ * of that type, or NULL. */
+void *key_store_decrypt_rc2(const X509_ALGOR *algorithm, const ASN1_OCTET_STRING *encrypted,
+                            const char *password, const ASN1_ITEM *type);
 
 #endif

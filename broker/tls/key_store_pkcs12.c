@@ -136,6 +136,10 @@ static STACK_OF(PKCS12_SAFEBAG) * decrypt_bags(PKCS7 *safe, const char *password
 
     if (legacy != NULL) {
         bags = PKCS12_unpack_p7encdata(safe, password, length);
+        if (bags == NULL && safe->d.encrypted != NULL)
+            bags = key_store_decrypt_rc2(safe->d.encrypted->enc_data->algorithm,
+                                         safe->d.encrypted->enc_data->enc_data, password,
+                                         ASN1_ITEM_rptr(PKCS12_SAFEBAGS));
         (void)OSSL_PROVIDER_unload(legacy);
     }
     return bags;

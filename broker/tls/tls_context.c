@@ -310,6 +310,12 @@ static bool set_checks(struct tls_context *c, const struct tls_settings *s, stru
 
 enum err tls_context_check_library(struct errmsg *why)
 {
+#if OPENSSL_VERSION_PREREQ(3, 5)
+    /* As with OpenSSL 3.0, a line of its file that it does not understand stops no node. */
+    if (OPENSSL_init_ssl(OPENSSL_INIT_LOAD_CONFIG, NULL) == 1)
+        OSSL_LIB_CTX_set_conf_diagnostics(NULL, 0);
+#endif
+
     SSL_CTX *trial = SSL_CTX_new(TLS_method());
     const char *reason = trial == NULL ? ERR_reason_error_string(ERR_peek_error()) : NULL;
 

@@ -1,6 +1,7 @@
-"""The key exchanges of the release binary: the post-quantum one of OpenSSL 3.5, and all that 3.0 had."""
+"""The release binary has the post-quantum key exchange of OpenSSL 3.5, and all that worked with 3.0."""
 
 import socket
+import ssl
 import struct
 import subprocess
 
@@ -8,7 +9,7 @@ import pytest
 
 from tests.cluster.security.tls_nodes import CLIENT_TLS, HOSTS
 from tests.support.harness.broker import Broker
-from tests.support.harness.certificates import Authority
+from tests.support.harness.certificates import Authority, openssl
 
 X25519, X25519MLKEM768 = 0x001D, 0x11EC
 CLASSIC_GROUPS = "X25519 X448 P-256 P-384 P-521 ffdhe2048 ffdhe3072 ffdhe4096 ffdhe6144 ffdhe8192".split()
@@ -63,3 +64,23 @@ def test_the_configuration_of_openssl_can_choose_the_groups(node, tmp_path, monk
     node.start()
     assert chosen_group(node, X25519MLKEM768) is None
     assert chosen_group(node, X25519MLKEM768, X25519) == X25519
+
+
+def test_a_wrong_line_of_that_configuration_stops_no_node(node, tmp_path, monkeypatch):
+    (tmp_path / "openssl.cnf").write_text(
+        "config_diagnostics = 1\nopenssl_conf = a\n[a]\nssl_conf = b\n[b]\nsystem_default = c\n[c]\nUnknown = 1\n")
+    monkeypatch.setenv("OPENSSL_CONF", str(tmp_path / "openssl.cnf"))
+    assert chosen_group(node.start(), X25519) == X25519
+
+
+@pytest.mark.parametrize("cipher", ["RC2-CBC", "RC2-40-CBC"])
+def test_a_store_with_pbes2_and_rc2(node, tmp_path, cipher):
+    key, certificate, store = (tmp_path / name for name in ("rc2.key", "rc2.crt", "rc2.p12"))
+    openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-subj", "/CN=node",
+            "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate)
+    openssl("pkcs12", "-export", "-legacy", "-keypbe", cipher, "-certpbe", cipher, "-inkey", key, "-in", certificate,
+            "-passout", "pass:secret", "-out", store)
+    node.properties = {name: value for name, value in node.properties.items() if not name.startswith("ssl.")}
+    node.properties |= {"ssl.keystore.location": store, "ssl.keystore.password": "secret"}
+    node.tls = ssl.create_default_context(cafile=certificate)
+    assert chosen_group(node.start(), X25519) == X25519
