@@ -68,7 +68,7 @@ def test_a_broker_inherits_what_it_does_not_set(fluxmq):
 
         c.stop(3)
         assert run(plain, "config set --group g consumer.session.timeout.ms=90000").returncode == 0
-        assert "must be less" in run(plain, "config set --group g consumer.session.timeout.ms=90001").stderr
+        assert "45000 to 90000" in run(plain, "config set --group g consumer.session.timeout.ms=90001").stderr
 
 
 def test_controllers_that_disagree(fluxmq):
