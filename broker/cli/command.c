@@ -264,8 +264,7 @@ static int parse_and_run(struct cli *cli)
 
     int code = cli->options.action->run(cli);
 
-    if (code == EXIT_OK && cli->admin->has_sent_change && !cli->admin->only_reads)
-        spread_await(cli->admin);
+    spread_await(cli->admin, code);
     if (code != EXIT_USAGE) /* then the command has named the mistake */
         note_pasted_text(cli);
     return code;

@@ -35,6 +35,7 @@ struct admin {
     bool is_stale;
     int64_t view_age_ms;
     bool has_sent_change; /* that other brokers act on (spread.h) */
+    bool has_changed_own_login;
 
     int failure;        /* the exit code of the last failure */
     int16_t error_code; /* of the last failure, if a node refused a request; otherwise 0 */

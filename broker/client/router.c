@@ -591,6 +591,19 @@ static bool changes_all_brokers(int16_t api_key)
     }
 }
 
+static bool changes_own_login(const struct admin *a,
+                              const struct alter_user_scram_credentials_request *q)
+{
+    const struct str user = str_from(a->security.login.user);
+    bool is_named = false;
+
+    for (int32_t k = 0; k < q->deletions.n; k++)
+        is_named = is_named || str_eq(q->deletions.v[k].name, user);
+    for (int32_t k = 0; k < q->upsertions.n; k++)
+        is_named = is_named || str_eq(q->upsertions.v[k].name, user);
+    return is_named;
+}
+
 void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const void *request)
 {
     void *response = NULL;
@@ -602,6 +615,8 @@ void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const v
     struct admin_retry retry = admin_retry_begin(a);
 
     a->has_sent_change |= changes_all_brokers(api_key);
+    if (api_key == API_ALTER_USER_SCRAM_CREDENTIALS)
+        a->has_changed_own_login |= changes_own_login(a, request);
     do {
         struct router *c = a->router;
         struct node *n = NULL;

@@ -17,11 +17,17 @@ static enum confirmation ask(struct admin *a, struct admin_route to)
     codec_init(&describe_cluster_request_desc, &q);
     admin_need_memory(own_tag_add(a->arena, &q.unknown_tags, OWN_TAG_CATCH_UP, "", 0));
 
-    const struct describe_cluster_response *r = admin_ask(a, to, API_DESCRIBE_CLUSTER, &q);
+    struct admin_retry retry = admin_retry_begin(a);
+    const struct describe_cluster_response *r;
 
-    /* If the client has changed its own password, a broker shows the change by a refusal. */
-    if (r == NULL)
-        return to.kind == ROUTE_NODE && admin_is_refused_by(a, to.number) ? CONFIRMED : UNCONFIRMED;
+    while ((r = admin_ask(a, to, API_DESCRIBE_CLUSTER, &q)) == NULL) {
+        if (to.kind != ROUTE_NODE || !admin_is_refused_by(a, to.number))
+            return UNCONFIRMED;
+        if (a->has_changed_own_login) /* then the refusal shows the change */
+            return CONFIRMED;
+        if (!admin_retry(&retry)) /* the broker may not know a new user yet */
+            return UNCONFIRMED;
+    }
 
     const struct bytes *tag = own_tag_find(r->unknown_tags, OWN_TAG_CATCH_UP);
 
@@ -53,7 +59,7 @@ static void warn_of_live(struct admin *a, struct int32_array nodes)
                    list.ptr);
 }
 
-void spread_await(struct admin *a)
+static void await_brokers(struct admin *a, bool warns)
 {
     const int64_t deadline_ms = clock_now_ms() + TOTAL_MS;
 
@@ -74,6 +80,23 @@ void spread_await(struct admin *a)
             ask(a, TO_NODE(m->brokers.v[k].node_id)) == UNCONFIRMED)
             late.v[late.n++] = m->brokers.v[k].node_id;
     }
-    if (late.n > 0)
+    if (late.n > 0 && warns)
         warn_of_live(a, late);
+}
+
+void spread_await(struct admin *a, int exit_code)
+{
+    const struct errmsg why = a->why;
+    const int16_t error_code = a->error_code;
+    const int failure = a->failure;
+    /* A refused command may have changed some of the things that it names. */
+    bool may_be_partial = exit_code == EXIT_FINDING && !a->is_stale &&
+                          error_code != ERR_REQUEST_TIMED_OUT && error_code != ERR_NOT_CONTROLLER;
+
+    if (!a->has_sent_change || a->only_reads || (exit_code != EXIT_OK && !may_be_partial))
+        return;
+    await_brokers(a, exit_code == EXIT_OK);
+    a->why = why;
+    a->error_code = error_code;
+    a->failure = failure;
 }

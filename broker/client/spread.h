@@ -10,8 +10,9 @@
 
 #include "broker/client/admin.h"
 
-/* The change is stored, so this never fails. It warns of the live brokers that have not confirmed
- * it. Apache Kafka and fluxmq 0.4.0 cannot confirm, and give no warning. */
-void spread_await(struct admin *a);
+/* Call it when a command has ended with `exit_code`. It never fails, and keeps the last failure.
+ * After a success, it warns of the live brokers that have not confirmed the change. Apache Kafka
+ * and fluxmq 0.4.0 cannot confirm, and give no warning. */
+void spread_await(struct admin *a, int exit_code);
 
 #endif

@@ -12,7 +12,7 @@ from tests.support.harness.cluster_links import Link, offset, produce, two_clust
 LONG_SESSION = {"broker.session.timeout.ms": 120_000}
 
 
-def returns_only_with(node, command):
+def returns_only_with(node, command, code=0):
     """The paused node has no vote, so the quorum stores the change at once."""
     node.pause()
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
@@ -21,7 +21,7 @@ def returns_only_with(node, command):
                 process.wait(1)
         finally:
             node.resume()
-        assert process.wait() == 0, process.stderr.read()
+        assert process.wait() == code, process.stderr.read()
 
 
 @pytest.fixture
@@ -38,6 +38,7 @@ def test_commands_wait_for_a_broker(site):
     for words in ("topic alter t --partitions 2", "config set --topic t retention.ms=99999999999",
                   "quota set --user u producer_byte_rate=1000000", "topic create new --replication-factor 1"):
         returns_only_with(c.nodes[2], t.command(*words.split()))
+    returns_only_with(c.nodes[2], t.command("topic", "create", "partial", "t", "--replication-factor", "1"), code=1)
 
 
 def test_a_silent_broker_is_named(site):
