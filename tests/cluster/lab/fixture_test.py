@@ -85,7 +85,7 @@ def python(fluxmq, tmp_path, monkeypatch):
     wrapper.write_text(f'#!/bin/sh\nexec {shlex.quote(os.path.abspath(fluxmq))} "$@"\n')
     with tarfile.open(tarball, "w") as archive:
         archive.add(wrapper, "fluxmq/bin/fluxmq")
-    packages.write_wheel(tarball, (2, 28))
+    packages.write_wheel(tarball, (2, 28), "1")
     tools = Path(toolchains.python_packages(toolchains.Cache(), HERE / "requirements.txt"))
     interpreter = tmp_path / "venv/bin/python"
     monkeypatch.chdir(tmp_path)
