@@ -85,7 +85,7 @@ void group_advice_on_configs(struct admin *a, const struct configs_change *c)
     }
 }
 
-/* The broker's message is Kafka's, which has only the key. */
+/* The message of Kafka 4.3 and of fluxmq 0.4.0 names only the key of the bound. */
 void group_advice_add_bound(struct admin *a)
 {
     struct errmsg why = a->why;

@@ -138,7 +138,7 @@ def test_plans_name_what_may_surprise(t, broker):
     with share.Consumer(broker, "g", "jobs") as member:
         assert member.acknowledge(member.take(1), share.REJECT) == {0}
     says("moves its existing start offsets", "config set --group g share.auto.offset.reset=latest")
-    says("that bound is 60000", "config set --group g share.record.lock.duration.ms=70000")
+    says("to 60000 inclusive", "config set --group g share.record.lock.duration.ms=70000")
     says("share.retry.backoff.max.ms", "config get --group g --all")
     says("g has 5 unfinished records in jobs", "topic delete jobs")
     says("g writes its dead letters to dlq.closed", "topic delete dlq.closed")

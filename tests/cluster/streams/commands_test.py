@@ -97,7 +97,7 @@ def check_refusals(t: Tool) -> None:
     t.refuses(1, "is a streams group with members", "consume", "orders", "--group", "app")
     t.refuses(1, "a streams group has that id", "consume", "orders", "--share-group", "app")
     t.refuses(1, "is a streams group, and a reset", "group", "reset", "app", "--type", "consumer", "--to-latest")
-    t.refuses(1, "that bound is 2", "config", "set", "--group", "app", "streams.num.standby.replicas=3")
+    t.refuses(1, "less than or equal to 2", "config", "set", "--group", "app", "streams.num.standby.replicas=3")
 
 
 def check_topic_plans(t: Tool) -> None:
