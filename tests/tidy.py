@@ -30,7 +30,7 @@ HOUSE = {
     "raft-meta": ["protocol"],
     "broker": ["protocol", "storage", "replication", "raft-meta"],
 }
-GENERATED = {"commit.h", "messages.h", "meta_command.pb-c.h", "meta_group.pb-c.h",
+GENERATED = {"commit.h", "libraries.h", "messages.h", "meta_command.pb-c.h", "meta_group.pb-c.h",
              "meta_directory.pb-c.h", "meta_schema.pb-c.h", "meta_snapshot.pb-c.h"}
 PROTO_ROOMS = {"raft-meta", "broker"}
 

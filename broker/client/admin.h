@@ -34,11 +34,11 @@ struct admin {
     /* Whether a node with a stale view was asked, and the age of that view or -1. */
     bool is_stale;
     int64_t view_age_ms;
-    bool has_sent_change; /* that other brokers act on (spread.h) */
-    bool has_changed_own_login;
 
     int failure;        /* the exit code of the last failure */
     int16_t error_code; /* of the last failure, if a node refused a request; otherwise 0 */
+    /* Whether a request may have changed what other brokers act on (spread.h). */
+    bool has_sent_change, has_changed_own_login;
     struct errmsg why;
 
     void (*on_warning)(void *ctx, const char *text); /* may be NULL */
