@@ -15,12 +15,12 @@
 #include "broker/client/admin.h"
 #include "broker/client/settings.h"
 
-/* What only main() knows. */
 /* A library that is part of the binary. The version is that of its package, if it has one. */
 struct cli_library {
     const char *name, *version;
 };
 
+/* What only main() knows. */
 struct cli_program {
     int argc;
     char **argv; /* with the program's name */

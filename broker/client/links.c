@@ -3,7 +3,6 @@
 #include "broker/client/link_findings.h"
 #include "broker/client/router.h"
 #include "broker/text/words.h"
-#include "broker/text/words.h"
 #include "protocol/wire/own_tags.h"
 
 /* A node that hangs may take this long, or a quarter of the timeout if that is more. The time for a

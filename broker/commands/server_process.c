@@ -240,7 +240,6 @@ static void bound_queued_bytes(struct config *c)
         c->queued_max_request_bytes = memory < INT64_MAX ? memory / 4 : QUEUED_BYTES_FALLBACK;
 }
 
-/* Nodes that share a machine share the default port. Only a port that was asked for must open. */
 static double read_one(UNUSED void *ctx)
 {
     return 1;
@@ -259,6 +258,7 @@ static void add_library_metrics(const struct process *p)
     }
 }
 
+/* Nodes that share a machine share the default port. Only a port that was asked for must open. */
 static enum err start_metrics(struct process *p, struct errmsg *why)
 {
     const struct config *c = p->config;
