@@ -4,29 +4,28 @@ import contextlib
 import os
 import shutil
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from tests.cluster.disks.demotion_test import events, gauge, layout, write
-from tests.cluster.faults.small_disk_test import MIB, volume
-from tests.cluster.operations.outage_views_test import status_says
+from tests.cluster.faults.small_disk_test import MIB, NOT_LEADER_OR_FOLLOWER, volume
+from tests.cluster.operations.outage_views_test import ask, status_says
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
 pytestmark = pytest.mark.namespaces("mount")
 
-NOT_LEADER_OR_FOLLOWER = 6
-
 
 @pytest.fixture
-def small(fluxmq):
+def small(fluxmq, request):
     """No follower leaves an ISR for its lag, so only a demotion lets the writes go on."""
+    properties = {"replica.lag.time.max.ms": 3600_000, "log.dir.demotion.ms": 4000, **getattr(request, "param", {})}
     with contextlib.ExitStack() as stack:
         volumes = [stack.enter_context(volume("tmpfs")) for _ in range(3)]
-        c = stack.enter_context(Cluster(3, {"replica.lag.time.max.ms": 3600_000, "log.dir.demotion.ms": 4000},
-                                        fluxmq=fluxmq, workers=1,
+        c = stack.enter_context(Cluster(3, properties, fluxmq=fluxmq, workers=1,
                                         place=lambda i: {"log_dirs": [f"{volumes[i - 1]}/data"]}))
         c.fillers = {i: Path(path, "filler") for i, path in enumerate(volumes, 1)}
         c.start()
@@ -50,6 +49,11 @@ def fetch_error(c, node):
         return wire.fetch(conn, [("t", [(0, 1)])])[0].error
 
 
+def start_of(c, node):
+    with c.nodes[node].connect() as conn:
+        return wire.list_offsets(conn, [("t", [(0, wire.EARLIEST)])], replica_id=-2)["t", 0][2]
+
+
 def test_a_full_directory_gives_way_and_returns(small):
     c, path = small, small.nodes[1].log_dirs[0]
     c.create("t", replicas=[[1, 2, 3], [2, 1, 3]], configs={"min.insync.replicas": "2"})
@@ -70,15 +74,31 @@ def test_a_full_directory_gives_way_and_returns(small):
 
     with c.nodes[2].connect() as conn:
         assert [error for error, _ in wire.delete_records(conn, [("t", [(0, 1)])]).values()] == [0]
-
-    def start_of_full_replica():
-        with c.nodes[1].connect() as conn:
-            return wire.list_offsets(conn, [("t", [(0, wire.EARLIEST)])], replica_id=-2)["t", 0][2]
-
-    patiently(lambda: start_of_full_replica() == 1, what="the deletion on the full replica")
+    patiently(lambda: start_of(c, 1) == 1, what="the deletion on the full replica")
     c.fillers[1].unlink()
     c.wait_in_sync()
     patiently(lambda: events(c, "disk_reinstated"), what="the reinstatement")
+
+
+@pytest.mark.parametrize("small", [{"broker.session.timeout.ms": 3600_000}], ids=["unfenced"], indirect=True)
+def test_a_handover_sends_a_waiting_deletion_to_the_new_leader(small):
+    """The paused follower keeps the request waiting until the full leader has handed over."""
+    c = small
+    heir = c.raft_leader()
+    full, paused = (i for i in c.nodes if i != heir)
+    c.create("t", replicas=[[full, heir, paused]], configs={"min.insync.replicas": "2"})
+    write(c, "t")
+    write(c, "t")
+    c.pause(paused)
+    with ThreadPoolExecutor() as pool, c.nodes[full].connect(timeout=90) as conn:
+        body = wire.delete_records_body([("t", [(0, 1)])], timeout_ms=60_000)
+        request = pool.submit(conn.call, wire.DELETE_RECORDS, 2, body)
+        patiently(lambda: start_of(c, full) == 1, what="the deletion on the leader")
+        fill(c, full)
+        assert wire.read_delete_records(request.result())["t", 0][0] == NOT_LEADER_OR_FOLLOWER
+    c.resume(paused)
+    assert ask(c.nodes[heir], "topic delete-records t --to-end --yes")["applied"]
+    patiently(lambda: [start_of(c, i) for i in c.nodes] == [2, 2, 2], what="the deletion on each replica")
 
 
 @pytest.mark.slow

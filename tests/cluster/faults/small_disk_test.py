@@ -30,6 +30,7 @@ from tests.support.harness.wire import kafka as wire
 MIB = 1 << 20
 VOLUME_MIB = 128
 PARTITIONS = 12
+NOT_LEADER_OR_FOLLOWER = 6
 STORAGE_ERROR = 56
 TOPIC_RESOURCE = 2
 DEBUGGING_REPLICA = -2  # ListOffsets then gives the log end offset instead of the high watermark
@@ -218,11 +219,21 @@ class Scenario:
     def delete_records(self, topic):
         errors = set()
 
+        # A full leader hands over as soon as a follower has space, even while the request waits for that
+        # follower. As Kafka's admin client does, the test then asks the new leader.
         def delete():
-            for node, partitions in self.by_leader(topic).items():
-                with self.cluster.nodes[node].connect() as conn:
-                    answers = wire.delete_records(conn, [(topic, [(p, wire.LATEST) for p in partitions])])
-                errors.update(error for error, _ in answers.values())
+            left = set(range(PARTITIONS))
+
+            def is_answered():
+                """a response to DeleteRecords from the leader of each partition"""
+                for node, partitions in self.by_leader(topic).items():
+                    with self.cluster.nodes[node].connect() as conn:
+                        answers = wire.delete_records(conn, [(topic, [(p, wire.LATEST) for p in partitions if p in left])])
+                    final = {p: error for (_, p), (error, _) in answers.items() if error != NOT_LEADER_OR_FOLLOWER}
+                    errors.update(final.values())
+                    left.difference_update(final)
+                return not left
+            patiently(is_answered, PATIENCE_S, pause=0.1)
 
         # DeleteRecords stops at the high watermark, and a leader can hold later records that a full
         # follower could not copy. The request is repeated only while such records are left.
