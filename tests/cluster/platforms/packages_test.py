@@ -170,6 +170,19 @@ def test_a_system_without_apt_is_told_what_it_lacks(tmp_path):
     assert re.findall(r"(?m)^  the \w+ ([\w-]+)", done.stderr) == ["ninja", "liburing", "kcat"], done.stderr
 
 
+@pytest.mark.parametrize("for_image", [False, True], ids=["plain", "image"])
+def test_only_an_image_needs_the_download_of_openssl(tmp_path, for_image):
+    """In this copy of the script, both fetching OpenSSL and finding it on the system fail."""
+    stubs = ("install() { :; }; libraft() { :; }; jsoncons() { :; }; fetch_openssl() { false; }\n"
+             "system_has_openssl() { false; }; cmake() { :; }\n")
+    (tmp_path / "dev").write_text((ROOT / "dev").read_text().replace("# ---- dispatch ----\n", stubs))
+    recipe = (ROOT / "broker/packaging/container/Containerfile").read_text()
+    prefix = re.search(r"RUN binary=\$\((.*)\./dev build", recipe)[1] if for_image else ""
+    done = subprocess.run(["bash", "-c", f"{prefix}bash dev build {platform.machine()}"], cwd=tmp_path, text=True,
+                          env={**os.environ, "FLUXMQ_CACHE": str(tmp_path)}, capture_output=True, check=False)
+    assert (done.returncode, "could not fetch OpenSSL 3.5" in done.stderr) == (int(for_image), True), done.stderr
+
+
 @pytest.mark.slow
 @pytest.mark.root
 def test_a_clone_builds_and_runs_without_apt_or_root():
