@@ -227,8 +227,9 @@ class Scenario:
             def is_answered():
                 """a response to DeleteRecords from the leader of each partition"""
                 for node, partitions in self.by_leader(topic).items():
+                    asked = [(p, wire.LATEST) for p in partitions if p in left]
                     with self.cluster.nodes[node].connect() as conn:
-                        answers = wire.delete_records(conn, [(topic, [(p, wire.LATEST) for p in partitions if p in left])])
+                        answers = wire.delete_records(conn, [(topic, asked)])
                     final = {p: error for (_, p), (error, _) in answers.items() if error != NOT_LEADER_OR_FOLLOWER}
                     errors.update(final.values())
                     left.difference_update(final)
