@@ -22,7 +22,8 @@ def test_appends_go_on_while_the_rolled_segment_is_trimmed(fluxmq, tmp_path):
         with c.nodes[1].connect() as conn:
             for _ in range(3):
                 wire.produce(conn, "t", 0, BATCH)
-            rule.write_text(f"slow 600000 t-0/{0:020}.log")
+            # The segment's last preallocation may still run. It must pass, because appends wait for it (U4).
+            rule.write_text(f"slow-flush 600000 t-0/{0:020}.log")
             assert wire.produce(conn, "t", 0, BATCH).base_offset == 3
             patiently(lambda: hits.stat().st_size >= 2, what="the held calls")
             for offset in range(4, 12):

@@ -11,7 +11,8 @@
  * A write to a file that was opened with O_DSYNC belongs to both classes. The line
  * "slow MILLISECONDS PATH" delays the calls of both classes instead, and "hang 0 PATH" holds them
  * until the line is gone. If FAULTIO_HITS names a file, one byte is appended to it for each call
- * that fails or is delayed.
+ * that fails or is delayed. "slow-flush MILLISECONDS PATH" delays only the calls that can wait for
+ * dirty pages, which are ftruncate and the class sync.
  *
  * Stores through a mapping are not calls and are not seen here. Calls that the C library makes
  * itself, and io_uring, are not seen either. */
@@ -54,6 +55,10 @@ static bool read_fault(struct fault *f)
 
 static bool applies(const struct fault *f, const char *class, int fd)
 {
+    if (strcmp(f->class, "slow-flush") == 0)
+        return strcmp(class, "write") != 0;
+    if (strcmp(class, "truncate") == 0)
+        class = "write";
     if (strcmp(f->class, class) == 0 || strcmp(f->class, "slow") == 0 ||
         strcmp(f->class, "hang") == 0)
         return true;
@@ -92,7 +97,7 @@ static bool fails(const char *class, int fd)
     if (strstr(path, f.path) == NULL)
         return false;
     count_hit();
-    if (strcmp(f.class, "slow") == 0 || strcmp(f.class, "hang") == 0) {
+    if (strncmp(f.class, "slow", 4) == 0 || strcmp(f.class, "hang") == 0) {
         usleep((useconds_t)f.number * 1000);
         while (read_fault(&f) && strcmp(f.class, "hang") == 0)
             usleep(100000);
@@ -132,8 +137,8 @@ WRAP(ssize_t, pwritev, "write", (int fd, const struct iovec *v, int c, off_t o),
 WRAP(ssize_t, pwritev64, "write", (int fd, const struct iovec *v, int c, off64_t o), (fd, v, c, o))
 WRAP(int, fallocate, "write", (int fd, int m, off_t o, off_t n), (fd, m, o, n))
 WRAP(int, fallocate64, "write", (int fd, int m, off64_t o, off64_t n), (fd, m, o, n))
-WRAP(int, ftruncate, "write", (int fd, off_t n), (fd, n))
-WRAP(int, ftruncate64, "write", (int fd, off64_t n), (fd, n))
+WRAP(int, ftruncate, "truncate", (int fd, off_t n), (fd, n))
+WRAP(int, ftruncate64, "truncate", (int fd, off64_t n), (fd, n))
 WRAP_POSIX(posix_fallocate, off_t)
 WRAP_POSIX(posix_fallocate64, off64_t)
 WRAP(int, fsync, "sync", (int fd), (fd))
