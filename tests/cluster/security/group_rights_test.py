@@ -168,6 +168,9 @@ def test_the_commands_name_brokers_that_differ(fluxmq):
         cluster.nodes[2].properties["super.users"] = "User:a; User:ANONYMOUS"
         cluster.nodes[3].properties.update({claim: "", "super.users": "User:ANONYMOUS"})
         cluster.start()
+        # A node serves a moment before the quorum first confirms its view, and the command would warn of that too.
+        patiently(lambda: not any(node.metric("fluxmq_metadata_stale") for node in cluster.nodes.values()),
+                  what="a confirmed view on each node")
         tool = Tool(fluxmq, cluster.nodes[1].bootstrap)
         done = tool.run("acl", "explain", "write", "t", "--principal", "a", "--member-of", "shop")
         first, second = done.stderr.decode().splitlines()
