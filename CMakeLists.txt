@@ -236,6 +236,7 @@ if(FLUXMQ_TESTS AND (found_cmocka_FOUND OR NOT CMAKE_BUILD_TYPE STREQUAL Release
     endforeach()
 
     target_link_options(raft_guard_test PRIVATE -Wl,--wrap=raft_barrier)
+    target_link_options(fetch_test PRIVATE -Wl,--wrap=tier_reader_read)
 
     foreach(driver schema_driver s3_driver)
         add_executable(${driver} tests/support/${driver}.c)

@@ -837,7 +837,7 @@ static bool is_not_compared(const struct followed *p, const struct fetch_part *p
         return false;
     /* Committed records are the leader's too. A restart would not keep them for a restore (KP1). */
     if (p->log.high_watermark >= p->log.log_end_offset && !is_unconfirmed(p) &&
-        !is_ahead_of_metadata(p))
+        !is_ahead_of_metadata(p) && !MUTANT(751))
         return false;
     return !p->compared && !is_empty(p) && part->log_start_offset >= p->log.log_end_offset;
 }

@@ -3,6 +3,7 @@
  * replica_configure() brings the image's offsets (storage/log/log_tier.h). The replica deletes what
  * they allow at once, and again at each tick in which it has changed.
  */
+#include "protocol/base/mutant.h"
 #include "replication/replica_internal.h"
 #include "storage/log/log_tier.h"
 
@@ -11,7 +12,7 @@ void replica_tier_trim(struct replica *r)
     int64_t now_unix_ms = env_unix_ms(r->manager->options.env);
 
     r->holds_retention = partition_holds_local_retention(r->partition, replica_now_ns(r));
-    log_tier_hold(r->log, r->holds_retention);
+    log_tier_hold(r->log, r->holds_retention && !MUTANT(752));
     replica_advance_start(
         r, log_tier_due_start(r->log, partition_high_watermark(r->partition), now_unix_ms));
 }

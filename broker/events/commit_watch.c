@@ -2,6 +2,7 @@
 
 #include "broker/events/derive.h"
 #include "broker/events/recorder.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/recovery.h"
 
 #define LATE_LINE_MS 3000
@@ -143,7 +144,7 @@ static void on_derived(void *ctx, const struct event *derived, struct str names)
     }
     w->has_history = w->has_history || c->unix_ms > 0;
     /* Otherwise the mark would stay below this event, and the next process would add it again. */
-    if (c->unix_ms > 0 && w->has_missed && !w->is_registered) {
+    if (c->unix_ms > 0 && w->has_missed && !w->is_registered && !MUTANT(758)) {
         record_gap(w);
         w->has_missed = false;
         mark->index = e.index;

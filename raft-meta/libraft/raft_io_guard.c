@@ -938,7 +938,8 @@ static void check_own_disk(struct guard *g)
     for (struct guard_append *a = g->appends; a != NULL; a = a->next)
         a->age_ms = age - (a->begun - g->appends->begun);
     if (overtaken_ms == 0 || age < 2 * timeout || overtaken_ms < MAX(timeout, handover_ms(g)) ||
-        (g->options.may_hand_over != NULL && !g->options.may_hand_over(g->options.ctx, age))) {
+        (g->options.may_hand_over != NULL && !MUTANT(756) &&
+         !g->options.may_hand_over(g->options.ctx, age))) {
         g->silent = false;
         return;
     }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/mutant.h"
 #include "protocol/wire/api.h"
 #include "raft-meta/fsm/demotion.h"
 #include "raft-meta/fsm/feature_levels.h"
@@ -89,7 +90,7 @@ bool raft_disks_wants_probes(const struct raft_node *n)
 bool raft_disks_may_hand_over(void *ctx, uint64_t age_ms)
 {
     const struct raft_node *n = ctx;
-    uint64_t within_ns = (age_ms - MIN(age_ms, OWN_STALL_MS)) * MS;
+    uint64_t within_ns = (age_ms - MIN(age_ms, MUTANT(757) ? UINT64_C(100) : OWN_STALL_MS)) * MS;
 
     return n->disks.judge == NULL ||
            disk_judge_has_working_voter(n->disks.judge, n->image, n->o.node_id, within_ns,

@@ -709,7 +709,7 @@ void log_recover_while_running(struct log *l, const struct salvage_manifest *kno
     recover_known(l, known, NULL, why);
     /* KP4: only the entry's manifest knew of a start inside a segment, and that file is gone. */
     mutex_lock(&l->lock);
-    if (l->segment_count > 0)
+    if (l->segment_count > 0 && !MUTANT(759))
         l->kept_start = MIN(l->kept_start, l->segments[0]->base_offset);
     mutex_unlock(&l->lock);
     log_add_witness(l);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "protocol/base/elapsed.h"
+#include "protocol/base/mutant.h"
 #include "storage/dir/log_manager.h"
 
 #define URGENT_PROBE_EVERY_MS 100
@@ -51,7 +52,7 @@ static uint64_t work_bytes(const struct log_manager *m, const struct log_dir *d)
 
     for (const struct log_dir *other = m->dirs; other < m->dirs + m->dir_count; other++)
         if ((d == m->metadata_apart ? other->budget->holds_metadata : other->budget == d->budget) &&
-            !has_overtaken(other, d))
+            (!has_overtaken(other, d) || MUTANT(754)))
             bytes += atomic_load(&other->write_back.written_bytes) +
                      atomic_load(&other->work_bytes) +
                      SYNC_WORK_BYTES * atomic_load(&other->sync_count);

@@ -238,7 +238,7 @@ static bool sync_together(struct log *l, const struct sync_set *set)
  * covers the directory, and it counts only if the deletion has succeeded. */
 static bool skips_file(struct log *l, struct sync_set *set, const struct sync_file *f)
 {
-    if (set->count <= FILES_SYNCED_EACH_MAX)
+    if (set->count <= FILES_SYNCED_EACH_MAX || MUTANT(760))
         return false;
     mutex_lock(&l->lock);
     bool is_deleted = l->segment_count > 0 && f->base_offset < l->segments[0]->base_offset;

@@ -78,6 +78,21 @@ MUTANTS = {
     560: ("a deposed leader retires markers", "fsm_txn", "a_deposed_leader_retires_no_marker"),
     660: ("a replacement fills its target", "plan_heal", "healing_fills_no_disk_and_evicts_no_last_copy_earlier"),
     661: ("a move ignores its target's runway", "plan_heal", "healing_fills_no_disk_and_evicts_no_last_copy_earlier"),
+    750: ("a late feature level adds no partition", "produce", "a_level_that_arrives_late_still_enrols"),
+    751: ("a committed log restarts after DeleteRecords", "replica_fetcher",
+          "a_committed_log_that_the_leader_has_deleted_stays"),
+    752: ("the local retention keeps overtaking a follower", "replica_tier",
+          "the_local_retention_waits_for_an_overtaken_follower"),
+    753: ("tiered records come with an early end", "fetch", "a_restarted_leader_withholds_the_buckets_records_too"),
+    754: ("another directory's work excuses a stall", "log_dir", "a_neighbours_work_excuses_no_overtaken_probe"),
+    755: ("a decision's first part makes a classic group", "group_requests",
+          "an_interrupted_decision_keeps_no_share_member_out"),
+    756: ("the quorum's leader hands over to a stalled disk", "raft_slow_disk",
+          "leader_stays_until_another_disk_works"),
+    757: ("one slow sync causes a handover", "demotion", "an_early_probe_allows_no_handover"),
+    758: ("a crash repeats an event", "journal", "a_crash_before_the_registration_repeats_no_event"),
+    759: ("a restored log's start counts as stored", "log_salvage", "a_restored_log_keeps_its_start_in_a_crash"),
+    760: ("deleted segments are synced", "recovery_sync", "a_long_sync_skips_the_segments_that_are_deleted_meanwhile"),
 }
 
 

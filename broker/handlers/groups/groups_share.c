@@ -7,6 +7,7 @@
 #include "broker/network/worker.h"
 #include "broker/share/share_survey.h"
 #include "protocol/base/elapsed.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/groups/share_assignor.h"
@@ -147,7 +148,7 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
     const struct image *image = group_image_now(g);
     /* The parts that an interrupted first decision has left must not keep the members out. */
     bool exists = !group_is_idle(group_of(g)) || fsm_is_share_group(image, call->group) ||
-                  fsm_is_non_share_group(image, call->group);
+                  fsm_is_non_share_group(image, call->group) || (MUTANT(755) && group_exists(g));
     enum err e = group_on_share_heartbeat(group_of(g), exists, h, image, group_now_ns(g), &result);
 
     if (e != ERR_NONE) {

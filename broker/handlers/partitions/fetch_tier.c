@@ -241,7 +241,7 @@ void fetch_tier_read(struct fetch *s, struct fetch_item *item, const struct repl
         item->read.log_start_offset = -1;
     if (q->last_fetched_epoch >= 0 && has_tiered_records && check_divergence(s, item, &v, q))
         return;
-    if (q->log.offset < local_start && item->read.is_withheld) /* R23 */
+    if (q->log.offset < local_start && item->read.is_withheld && !MUTANT(753)) /* R23 */
         replace_result(item, ERR_NONE);
     else if (q->log.offset < local_start)
         read_bucket(s, item, &v, q);

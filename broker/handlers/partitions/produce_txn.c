@@ -3,6 +3,7 @@
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
 #include "broker/txn/txn_enrol.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
 
 /* An enrolment that the client has heard of normally reaches this node within that time. Only then
@@ -140,7 +141,8 @@ static void on_barrier(struct barrier_wait *w)
 {
     struct produce_txn *s = CONTAINER_OF(w, struct produce_txn, barrier);
 
-    if (w->err == ERR_NONE && must_enrol(s->request)) /* the barrier has brought the level */
+    /* The barrier may have brought the level. */
+    if (w->err == ERR_NONE && must_enrol(s->request) && !MUTANT(750))
         produce_txn_catch_up(s->request, s->resume);
     else
         on_caught_up(s->request, w->err == ERR_NONE ? ERR_NONE : ERR_COORDINATOR_NOT_AVAILABLE);

@@ -2,6 +2,7 @@
  * waits and what ends the wait, and sessions [H32]. Each record of the stand-in log is a batch of
  * 100 bytes. */
 #include "broker/handlers/partitions/fetch_cold.h"
+#include "broker/tier/tier_reader.h"
 #include "protocol/wire/fetch_tags.h"
 #include "protocol/records/record_batch.h"
 
@@ -1520,11 +1521,28 @@ static void a_late_fetch_of_another_session_is_corrected(void **state)
 
 /* ---- tiered partitions, on a node without a store ---- */
 
+static bool bucket_responds; /* with 100 bytes, whatever the offset is */
+
+__typeof__(tier_reader_read) __real_tier_reader_read, __wrap_tier_reader_read;
+
+enum err __wrap_tier_reader_read(struct tier_reader *r, const struct tier_view *v,
+                                 const struct log_read_options *o, struct tier_wait *w,
+                                 struct tier_read *out)
+{
+    if (!bucket_responds)
+        return __real_tier_reader_read(r, v, o, w, out);
+    *out = (struct tier_read){.log = {.bytes = 100, .more = true}};
+    ioqueue_init(&out->log.data);
+    ioqueue_push(&out->log.data, iobuf_new(100), 0, 100);
+    return ERR_NONE;
+}
+
 /* Topic a is tiered, and the local log of a-0 begins at 60. */
 static void make_tiered(struct fixture *f, struct tier_partition state, struct tier_owner owner)
 {
     f->config.node_id = 1;
     fake_tiers = (struct tier_table){{.topic_id = {{1}}}, state, owner};
+    bucket_responds = false;
     assert_int_equal(log_advance_start(&f->logs[0], 60), ERR_NONE);
 }
 
@@ -1553,6 +1571,24 @@ static void an_offset_that_cannot_be_read_is_retriable(void **state)
     fixture_move_leader(f, 0);
     fake_tiers.partition.end_offset = 200;
     assert_int_equal(fetch_tiered(f, 150)->error_code, ERR_NOT_LEADER_OR_FOLLOWER);
+}
+
+/* R23: the checkpoint says 80, and a consumer would take that for the end of the log. */
+static void a_restarted_leader_withholds_the_buckets_records_too(void **state)
+{
+    struct fixture *f = *state;
+
+    make_tiered(f, (struct tier_partition){.end_offset = 60, .generation = 1},
+                (struct tier_owner){.token = {{7}}, .is_stored = true});
+    bucket_responds = true;
+    replica_manager_remove(f->node.replicas, &f->logs[0].id.topic_id, 0);
+    replica_unref(replica_manager_add(f->node.replicas, &f->logs[0], 80));
+    fixture_add_follower(f, 0);
+    assert_int_equal(fetch_tiered(f, 10)->error_code, ERR_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(bytes_of(f, 0), 0);
+    fixture_drop_follower(f, 0);
+    assert_int_equal(fetch_tiered(f, 10)->high_watermark, 100);
+    assert_int_equal(bytes_of(f, 0), 100);
 }
 
 /* TS6 */
@@ -1647,6 +1683,7 @@ int main(void)
         fixture_test(a_forgotten_partition_is_not_caught_up_any_more),
         fixture_test(a_late_fetch_of_another_session_is_corrected),
         fixture_test(an_offset_that_cannot_be_read_is_retriable),
+        fixture_test(a_restarted_leader_withholds_the_buckets_records_too),
         fixture_test(the_images_start_hides_local_records),
         fixture_test(without_a_manifest_the_local_start_counts_unless_it_may_be_stale),
     };

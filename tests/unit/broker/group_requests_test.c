@@ -14,8 +14,11 @@
 #include "broker/node.h"
 #include "broker/groups/topic_search.h"
 #include "broker/replicas/transitions.h"
+#include "broker/share/share_survey.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm_group_parts.h"
+#include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/image/commit_history.h"
 #include "tests/support/c/test_env.h"
 
@@ -192,6 +195,13 @@ void topic_search_start(struct topic_searcher *s, struct topic_search *t)
 {
     (void)s;
     (void)t;
+    fail();
+}
+
+void share_survey_start(struct worker *w, struct str group, struct group_share_survey *survey,
+                        share_survey_fn *done)
+{
+    (void)w, (void)group, (void)survey, (void)done;
     fail();
 }
 
@@ -961,6 +971,40 @@ static void decision_in_parts_is_all_or_nothing(void **state)
     assert_int_equal(describe_wide(f, 1)->groups.v[0].members.n, 61);
 }
 
+static int16_t share_join(struct fixture *f, const char *group)
+{
+    struct share_group_heartbeat_request *in = request(f, API_SHARE_GROUP_HEARTBEAT, 1);
+    const struct share_group_heartbeat_response *out;
+
+    in->group_id = str_from(group);
+    in->member_id = STR_LIT("m");
+    assert_true(CODEC_ARRAY_PLAIN(&f->r.arena, in->subscribed_topic_names, 1));
+    in->subscribed_topic_names.v[0] = STR_LIT("t");
+    out = ask(f, handle_share_group_heartbeat);
+    return out->error_code;
+}
+
+/* Only the first part of the group's first decision was stored, so the group has no kind yet. */
+static void an_interrupted_decision_keeps_no_share_member_out(void **state)
+{
+    struct fixture *f = *state;
+    MetaGroupChange part = META_GROUP_CHANGE__INIT;
+
+    set_level(f, SHARE_GROUPS_LEVEL);
+    commit(f, "classic");
+    assert_int_equal(share_join(f, "classic"), ERR_GROUP_ID_NOT_FOUND);
+
+    struct image *i = image_edit(f->m->image);
+
+    part.part = 1;
+    assert_int_equal(group_parts_apply(image_edit_groups(i), STR_LIT("c"), &part), ERR_NONE);
+    image_unref(f->m->image);
+    f->m->image = i;
+    assert_non_null(stored_group(f));
+    assert_int_equal(share_join(f, "c"), ERR_NONE);
+    assert_true(fsm_is_share_group(f->m->image, STR_LIT("c")));
+}
+
 /* A request of a few bytes must not make a worker copy a large group without end. */
 static void large_descriptions_keep_to_a_rate(void **state)
 {
@@ -1017,6 +1061,7 @@ int main(void)
         T(large_group_grows_once_the_level_is_raised),
         T(topic_list_goes_with_its_last_member),
         T(decision_in_parts_is_all_or_nothing),
+        T(an_interrupted_decision_keeps_no_share_member_out),
         T(large_descriptions_keep_to_a_rate),
         T(group_has_its_own_assignment_interval),
     };

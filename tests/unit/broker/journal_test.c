@@ -3,10 +3,12 @@
 
 #include <stdio.h>
 
+#include "broker/events/commit_watch.h"
 #include "broker/events/derive.h"
 #include "broker/events/entry_clock.h"
 #include "broker/events/event_log.h"
 #include "broker/events/journal_file.h"
+#include "broker/events/recorder.h"
 #include "protocol/base/line_budget.h"
 #include "tests/support/c/test_env.h"
 #include "tests/support/c/tier_commands.h"
@@ -392,6 +394,44 @@ static void tiered_storage_records_all_but_uploads(void **state)
     assert_int_equal(commit(f, drop), 0); /* a copy that drops its token has claimed nothing */
 }
 
+/* A process of the node loads the fixture's image as a snapshot, and applies the creation of topic
+ * "t". It crashes before its registration, when it has saved the journal and the mark. */
+static void run_until_a_crash(struct fixture *f, struct node *n, uint8_t incarnation)
+{
+    struct meta *m = f->meta;
+    struct fsm_step *s = fsm_begin(m->image, m->index + 1);
+    MetaCommand *c = create_topic("t", 1, 1);
+    struct watched_entry entry = {0};
+    struct commit_watch w;
+
+    commit_watch_init(&w, n, &(struct uuid){{0xff, incarnation}});
+    w.watcher.on_snapshot(&w.watcher, m->image);
+    controller_complete(&m->controller, m->image, m->now_ms, c);
+    c->unix_ms = 1000;
+    meta_outcome__free_unpacked(watched_entry_apply(&entry, s, c), NULL);
+    watched_entry_show(&entry, &w.watcher, fsm_finish(s));
+    watched_entry_clear(&entry);
+    fsm_step_free(s);
+    commit_watch_end(&w);
+}
+
+/* E8. The snapshot hides earlier entries, so the journal has a gap before the event. */
+static void a_crash_before_the_registration_repeats_no_event(void **state)
+{
+    struct fixture *f = *state;
+    struct config config = {.node_id = 1, .metadata_log_dir = f->env.dir};
+    struct node n = {
+        .env = &f->env.env, .config = &config, .logger = &f->logger, .journal = f->journal};
+
+    n.recorder = recorder_new(&n, &(struct uuid){{1}});
+    run_until_a_crash(f, &n, 1);
+    run_until_a_crash(f, &n, 2);
+    recorder_free(n.recorder);
+    assert_int_equal(look(f, NULL), 2);
+    expect(f, 0, EVENT_HISTORY_GAP, "node 1 may lack events");
+    expect(f, 1, EVENT_TOPIC_CREATED, "topic t was created");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -408,6 +448,7 @@ int main(void)
         TEST(lines_for_each_replica_have_a_budget),
         TEST(the_file_stays_small_and_keeps_the_reach),
         TEST(late_commands_are_dated_by_the_newest),
+        TEST(a_crash_before_the_registration_repeats_no_event),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

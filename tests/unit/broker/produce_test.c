@@ -391,6 +391,24 @@ static void the_newer_protocol_enrols_all_partitions_at_once(void **state)
     expect_error(f, 2, ERR_NOT_LEADER_OR_FOLLOWER);
 }
 
+/* The producer has seen the raised feature level, and this node learns of it from the barrier. */
+static void a_level_that_arrives_late_still_enrols(void **state)
+{
+    struct fixture *f = *state;
+
+    produce_in_transaction(f, 12);
+    assert_null(f->enrolled);
+    set_transaction(f, 0, 0);
+    end_barrier(f, ERR_NONE);
+    assert_int_equal(f->enrolling, 2);
+    set_transaction(f, 0, 2);
+    f->enrolled(&f->r, ERR_NONE);
+    fixture_run(f);
+    expect_end(f, SENT);
+    assert_int_equal(answer(f, 0)->base_offset, 100);
+    assert_int_equal(answer(f, 1)->base_offset, 100);
+}
+
 static void a_batch_is_verified_again_after_a_wait_for_room(void **state)
 {
     struct fixture *f = *state;
@@ -833,6 +851,7 @@ int main(void)
         fixture_test(an_image_that_lags_is_awaited_without_a_barrier),
         fixture_test(a_partition_that_is_not_enrolled_is_refused_after_a_barrier),
         fixture_test(the_newer_protocol_enrols_all_partitions_at_once),
+        fixture_test(a_level_that_arrives_late_still_enrols),
         fixture_test(a_batch_is_verified_again_after_a_wait_for_room),
         fixture_test(a_retriable_refusal_holds_the_next_batch_back),
         fixture_test(an_idempotent_batch_does_not_pass_a_refused_first_one),

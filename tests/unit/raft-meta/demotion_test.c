@@ -6,6 +6,8 @@
 #include "raft-meta/fsm/demotion.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/maintenance.h"
+#include "raft-meta/quorum/raft_node_internal.h"
+#include "tests/support/c/test_env.h"
 
 #define NODES   5
 #define MS      UINT64_C(1000000)
@@ -399,6 +401,40 @@ static void a_voter_that_has_stalled_since_its_probe_is_not_working(void **state
     assert_true(has_working_voter(f, 1900));
 }
 
+/* The append of node 1 has waited for two seconds. The last probes of the other voters began
+ * `probe_ms` after it, and have ended. */
+static bool may_hand_over(const struct fixture *f, int32_t probe_ms)
+{
+    struct test_env t;
+    struct raft_node n = {
+        .o = {.env = &t.env, .node_id = 1}, .image = f->m->image, .disks.judge = f->judge};
+
+    test_env_init(&t);
+    t.now_ns = (uint64_t)f->m->now_ms * MS;
+    for (int node = 2; node <= 3; node++) {
+        struct directory_vitals v = f->disks[node].vitals;
+
+        v.sync_age_ms = 2000 - probe_ms;
+        (void)disk_judge_on_report(f->judge, n.image, image_broker(n.image, node), &v, 1, t.now_ns);
+    }
+
+    bool may = raft_disks_may_hand_over(&n, 2000);
+
+    test_env_deinit(&t);
+    return may;
+}
+
+/* A healthy leader may have one slow sync just before all disks stall. A probe that the others
+ * completed during that sync does not show that their disks are better. */
+static void an_early_probe_allows_no_handover(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(meta_do(f->m, record_voters(3)), ERR_NONE);
+    assert_false(may_hand_over(f, 400));
+    assert_true(may_hand_over(f, 600));
+}
+
 static void a_new_topic_avoids_a_node_without_a_good_disk(void **state)
 {
     struct fixture *f = *state;
@@ -627,6 +663,7 @@ int main(void)
         TEST(only_a_stalled_disk_is_worse_than_maintenance),
         TEST(no_command_makes_the_quorum_depend_on_a_stalled_voter),
         TEST(a_voter_that_has_stalled_since_its_probe_is_not_working),
+        TEST(an_early_probe_allows_no_handover),
         TEST(a_new_topic_avoids_a_node_without_a_good_disk),
         TEST(a_restart_ends_a_demotion),
         TEST(a_full_directory_gives_way_until_it_has_space),

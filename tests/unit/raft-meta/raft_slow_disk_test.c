@@ -20,6 +20,7 @@ struct fixture {
     raft_io_append_cb append_cb;
     struct raft_io_async_work *work; /* NULL: no term or vote is being stored */
     bool is_stalled;
+    bool are_others_stalled;
     int sent_count;
     struct raft_message sent; /* the last one */
     raft_io_tick_cb tick;
@@ -129,6 +130,12 @@ static void on_leading(void *ctx)
     (void)ctx;
 }
 
+static bool may_hand_over(void *ctx, uint64_t age_ms)
+{
+    (void)age_ms;
+    return !((struct fixture *)ctx)->are_others_stalled;
+}
+
 static int setup(void **state)
 {
     struct fixture *f = xcalloc(1, sizeof *f);
@@ -149,6 +156,7 @@ static int setup(void **state)
     f->guard = guard_new(&(struct guard_options){.inner = &f->inner,
                                                  .raft = &f->raft,
                                                  .on_leading = on_leading,
+                                                 .may_hand_over = may_hand_over,
                                                  .send = send_nowhere,
                                                  .ctx = f});
     *state = f;
@@ -273,6 +281,26 @@ static void leader_yields_to_a_fast_disk(void **state)
     pass_time(f, 1000, 2);
     assert_int_equal(guard_counts(f->guard)->transfers, 1);
     f->append_cb(f->append, 0);
+}
+
+/* [H14 b] Voter 2 stored the entry just before all disks stalled, so no election could end. */
+static void leader_stays_until_another_disk_works(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_barrier entry = {0};
+
+    win_on_slow_disks(f);
+    assert_int_equal(raft_barrier(&f->raft, &entry, NULL), 0);
+    f->are_others_stalled = true;
+    pass_time(f, 5000, 2);
+
+    uint64_t attempts = guard_counts(f->guard)->transfers + guard_counts(f->guard)->silences;
+
+    f->are_others_stalled = false;
+    pass_time(f, 50, 2);
+    f->append_cb(f->append, 0);
+    assert_int_equal(attempts, 0);
+    assert_int_equal(guard_counts(f->guard)->transfers, 1);
 }
 
 /* [H14 b] A late response does not make disks count as slow that were fast before the stall. */
@@ -452,6 +480,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(lowest_id_campaigns_first_after_a_tie, setup, teardown),
         cmocka_unit_test_setup_teardown(leader_outlasts_one_long_sync, setup, teardown),
         cmocka_unit_test_setup_teardown(leader_yields_to_a_fast_disk, setup, teardown),
+        cmocka_unit_test_setup_teardown(leader_stays_until_another_disk_works, setup, teardown),
         cmocka_unit_test_setup_teardown(stall_of_a_fast_disk_ends_early, setup, teardown),
         cmocka_unit_test_setup_teardown(leader_stays_while_all_disks_are_slow, setup, teardown),
         cmocka_unit_test_setup_teardown(candidate_is_silent_until_its_vote_is_stored, setup,

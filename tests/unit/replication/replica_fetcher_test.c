@@ -1161,6 +1161,34 @@ static void a_log_that_ends_with_the_bucket_stays(void **state)
     expect_effect(f, FETCH_EFFECT_TAKE);
 }
 
+/* KP1: a restart would keep nothing for a restore. In the second round, an unclean election may
+ * have replaced the committed records, so the follower prepares its restart. */
+static void a_committed_log_that_the_leader_has_deleted_stays(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_log_view log = log_to(100);
+    struct fetch_part part = part_of(0);
+    struct fetch_key k = key(0);
+
+    log.high_watermark = part.high_watermark = part.log_start_offset = 100;
+    answer_nothing(f);
+    follow_as(f, 0, EPOCH + 1, log);
+    expect_send(f, 1, 0);
+    answer(f, part);
+    expect_effect(f, FETCH_EFFECT_TAKE);
+    assert_int_equal(f->effect.leader_log_start_offset, 100);
+    done(f, ERR_NONE, log);
+
+    replica_fetcher_follow(
+        f->f, &k, &(struct fetch_follow){.leader_epoch = EPOCH + 2, .recovering_epoch = EPOCH + 2},
+        &log, f->now_ns);
+    expect_send(f, 1, 0);
+    answer(f, part);
+    expect_no_effect(f);
+    expect_send(f, 1, 0);
+    assert_true(f->sent.asks[0].wants_producers);
+}
+
 /* F10: a log that begins anew asks who had written before, and takes nothing until it is told. */
 static void producers_come_before_records(void **state)
 {
@@ -1675,6 +1703,7 @@ int main(void)
         t(an_empty_log_takes_the_batch_that_holds_its_start),
         t(a_log_of_which_nothing_was_compared_begins_anew),
         t(a_log_that_ends_with_the_bucket_stays),
+        t(a_committed_log_that_the_leader_has_deleted_stays),
         t(a_log_that_was_compared_stays),
         t(producers_come_before_records),
         t(a_log_below_the_removal_offset_is_copied_again),

@@ -237,6 +237,32 @@ static void a_new_leader_keeps_the_start_when_tiering_ends(void **state)
     assert_int_equal(configure(f, 0, 0), 7);
 }
 
+/* R21: otherwise a slow follower would restart its log again and again. The wait has a limit. */
+static void the_local_retention_waits_for_an_overtaken_follower(void **state)
+{
+    struct fixture *f = *state;
+    const struct replica_read stale = {.log = {.offset = 0, .bytes_max = 1000},
+                                       .leader_epoch = -1,
+                                       .last_fetched_epoch = -1,
+                                       .replica_id = 2};
+    struct replica_read_result result;
+
+    fill(f, 10, 0);
+    add_replica(f, 10);
+    tell(f, 1, 1, false);
+    assert_int_equal(configure(f, 0, 4), 4);
+    assert_int_equal(tick(f), 4);
+    assert_int_equal(replica_read(f->r, &stale, &result), ERR_OFFSET_OUT_OF_RANGE);
+    ioqueue_deinit(&result.data.data);
+    assert_int_equal(configure(f, 0, 8), 4);
+    assert_int_equal(log_maintain(log_of(f), 10, f->c->f.t.unix_ms), 0);
+
+    f->c->f.t.now_ns += UINT64_C(89000000000); /* the lag time is 30 s, and a minute follows */
+    assert_int_equal(tick(f), 4);
+    f->c->f.t.now_ns += UINT64_C(2000000000);
+    assert_int_equal(tick(f), 8);
+}
+
 static void the_cleaner_skips_a_tiered_log(void **state)
 {
     struct fixture *f = *state;
@@ -500,6 +526,7 @@ int main(void)
         TEST(a_new_start_wakes_requests_even_below_the_local_start),
         TEST(a_log_that_missed_an_unclean_election_deletes_nothing),
         TEST(a_new_leader_keeps_the_start_when_tiering_ends),
+        TEST(the_local_retention_waits_for_an_overtaken_follower),
         TEST(the_cleaner_skips_a_tiered_log),
         TEST(a_log_must_continue_the_bucket),
         TEST(a_restart_salvages_and_is_not_repeated),

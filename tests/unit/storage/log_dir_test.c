@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "storage/os/disk_posix.h"
+#include "storage/dir/log_dir_health.h"
 #include "storage/dir/log_manager.h"
 #include "tests/support/c/log_fixture.h"
 
@@ -1514,6 +1515,41 @@ static void an_overlapping_checkpoint_does_not_slow_the_second_restart(void **st
     assert_int_equal(checkpoints, 0);
 }
 
+/* The second directory completes a probe and a MiB of work. Returns the work that the first one
+ * reports. */
+static int64_t work_after_a_neighbours_probe(struct log_fixture *f)
+{
+    struct directory_vitals vitals;
+
+    log_dir_probe(&f->manager->dirs[1]);
+    atomic_fetch_add(&f->manager->dirs[1].work_bytes, 1 << 20);
+    (void)log_manager_measure(f->manager, 0, &vitals);
+    return vitals.work_bytes;
+}
+
+/* The directories of one file system share their work, which excuses a slow probe. But a probe that
+ * a much later one has overtaken does not wait in the same queue. */
+static void a_neighbours_work_excuses_no_overtaken_probe(UNUSED void **state)
+{
+    struct log_fixture f;
+    char second[512];
+
+    log_fixture_init(&f);
+    f.dirs[1] = test_env_path(&f.t, second, "second");
+    f.dir_count = 2;
+    log_fixture_open(&f);
+    f.t.now_ns += UINT64_C(1000000000);
+    atomic_store(&f.manager->dirs[0].probe_running_ns, f.t.now_ns);
+    f.t.now_ns += UINT64_C(1000000000);
+
+    int64_t shared_bytes = work_after_a_neighbours_probe(&f);
+
+    assert_true(shared_bytes >= 1 << 20);
+    f.t.now_ns += UINT64_C(1000000000);
+    assert_true(work_after_a_neighbours_probe(&f) <= shared_bytes - (1 << 20));
+    log_fixture_deinit(&f);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -1569,6 +1605,7 @@ int main(void)
         TEST(locked_metadata_directory_is_refused),
         TEST(metadata_directory_is_checked),
         TEST(a_removed_identity_is_made_anew),
+        cmocka_unit_test(a_neighbours_work_excuses_no_overtaken_probe),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -577,6 +577,20 @@ static void a_kept_topic_that_was_offline_has_its_stored_start(void **state)
     assert_int_equal(start_after_a_restore(f), 1);
 }
 
+/* KP4: the start lies inside a segment, and the restore removes the manifest that had it. */
+static void a_restored_log_keeps_its_start_in_a_crash(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(log_advance_start(f->log, 1), ERR_NONE);
+    log_settle_start(f->log);
+    assert_true(log_save_start(f->log, 1));
+    assert_int_equal(start_after_a_restore(f), 1);
+    crash_and_open(f);
+    assert_int_equal(log_end_offset(f->log), RECORDS);
+    assert_int_equal(log_start_offset(f->log), 1);
+}
+
 static void an_entry_stays_if_the_disk_would_be_full_without_it(void **state)
 {
     struct log_fixture *f = *state;
@@ -627,6 +641,7 @@ int main(void)
         TEST(a_kept_topic_has_its_start_although_its_manifest_was_refused),
         TEST(a_kept_topic_has_a_start_that_was_not_stored_yet),
         TEST(a_kept_topic_that_was_offline_has_its_stored_start),
+        TEST(a_restored_log_keeps_its_start_in_a_crash),
         TEST(an_entry_stays_if_the_disk_would_be_full_without_it),
         TEST(a_new_log_does_not_overwrite_a_directory_without_a_topic_id),
     };

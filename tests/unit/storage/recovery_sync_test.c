@@ -15,12 +15,19 @@
 static struct file_ops file_ops;
 static int single_syncs, joint_syncs;
 static enum err joint_result, earlier_error;
+static struct log *trimmed_log; /* the next sync of a file deletes all but its last two segments */
 
 static enum err sync_one(struct file *f, struct errmsg *why)
 {
     (void)f;
     (void)why;
     single_syncs++;
+    if (trimmed_log != NULL) {
+        struct log *l = trimmed_log;
+
+        trimmed_log = NULL;
+        assert_int_equal(log_advance_start(l, SEGMENTS - 2), ERR_NONE);
+    }
     return ERR_NONE;
 }
 
@@ -126,6 +133,20 @@ static void after_a_failed_syncfs_each_file_is_synced(void **state)
     log_fixture_deinit(&f);
 }
 
+/* R5: the syncs of deleted segments would keep a follower out of the ISR. */
+static void a_long_sync_skips_the_segments_that_are_deleted_meanwhile(void **state)
+{
+    struct log_fixture f;
+
+    (void)state;
+    recover(&f, ERR_IO, ERR_NONE);
+    trimmed_log = f.log;
+    log_sync(f.log);
+    assert_int_equal(single_syncs, 1 + 2);
+    assert_int_equal(log_durable_end_offset(f.log), SEGMENTS);
+    log_fixture_deinit(&f);
+}
+
 /* S3 */
 static void an_error_that_syncfs_missed_takes_the_log_offline(void **state)
 {
@@ -144,6 +165,7 @@ int main(void)
         cmocka_unit_test(only_the_first_sync_covers_all_files_at_once),
         cmocka_unit_test(new_records_do_not_prevent_the_syncfs),
         cmocka_unit_test(after_a_failed_syncfs_each_file_is_synced),
+        cmocka_unit_test(a_long_sync_skips_the_segments_that_are_deleted_meanwhile),
         cmocka_unit_test(an_error_that_syncfs_missed_takes_the_log_offline),
     };
 
