@@ -85,58 +85,6 @@ static void count_offsets(struct work *w)
     }
 }
 
-/* The comparison finds the first difference only if it has passed equal batches before it. */
-static int64_t fork_of_log(const struct work *w)
-{
-    const struct tier_merge *m = &w->merge;
-    const struct tier_comparison *c = &w->out->log;
-    int64_t from = MAX(c->log_start_offset, m->manifest.start_offset);
-
-    if (c->differs_offset > MAX(from, m->fork_offset) &&
-        !tier_compare_trusts_epochs(w->partition, &m->manifest))
-        return c->differs_offset;
-    if (c->differs_offset >= 0)
-        return MIN(c->differs_offset, m->fork_offset);
-
-    bool was_compared = from < MIN(c->log_end_offset, m->manifest.end_offset);
-
-    return c->continues || was_compared || m->losers[0].count == 0 ? -1 : m->fork_offset;
-}
-
-/* Until the first leader after a recovery has reported, the groups have the backup's offsets. The
- * manifest's later epochs may follow a loss that the backup does not know. Or the backup knows a
- * loss after the manifest's last epoch, and the groups have read the records that followed it. */
-static int64_t fork_of_backup(const struct work *w)
-{
-    const struct tier_manifest *m = &w->merge.manifest;
-    const struct partition_image *p = w->partition;
-    int64_t fork = INT64_MAX;
-
-    for (int32_t k = 0; k < m->epochs.count && !MUTANT(428); k++)
-        if (m->epochs.v[k].epoch >= p->first_lost_epoch)
-            fork = MIN(fork, m->epochs.v[k].start_offset);
-    for (int16_t k = 0; k < p->loss_count; k++) {
-        int64_t shared = MAX(p->losses[k].shared_offset, w->merge.fork_offset);
-
-        if (p->losses[k].leader_epoch > leader_epochs_latest(&m->epochs) && shared < m->end_offset)
-            fork = MIN(fork, shared);
-    }
-    return fork < INT64_MAX ? fork : -1;
-}
-
-static void find_fork(struct work *w)
-{
-    struct tier_adoption *out = w->out;
-
-    if (w->merge.outcome != TIER_TAKES_BUCKET)
-        return;
-    out->epochs_are_shared = w->partition->first_lost_epoch == 0;
-    if (!out->epochs_are_shared)
-        out->fork_offset = fork_of_backup(w);
-    else
-        out->fork_offset = w->leads ? fork_of_log(w) : w->merge.fork_offset;
-}
-
 static bool plan(struct work *w)
 {
     struct tier_merge *m = &w->merge;
@@ -150,7 +98,7 @@ static bool plan(struct work *w)
         m->failure = f;
         return false;
     }
-    find_fork(w);
+    w->out->fork = tier_fork_find(w->partition, m, w->leads ? &w->out->log : NULL);
     forget_losers_in_log(w);
     if (m->outcome != TIER_UNCHANGED && w->replica != NULL && (!w->leads || keeps_log(w)))
         find_local_losers(w);
@@ -273,7 +221,7 @@ void tier_adoption_prepare(struct tier_call *c, struct tier_item *t, bool acts,
     w.leads = w.replica != NULL && w.partition->leader == n->config->node_id;
     *out = (struct tier_adoption){
         .bucket_start_offset = t->state.generation > 0 ? t->state.start_offset : -1,
-        .fork_offset = -1,
+        .fork = {.offset = -1},
         .log = {.log_start_offset = -1, .log_end_offset = -1, .differs_offset = -1}};
     if (!plan(&w) || (acts && !carry_out(&w)))
         t->failure = w.merge.failure;

@@ -7,6 +7,7 @@
 
 #include "broker/handlers/cluster/tier_admin_call.h"
 #include "broker/tier/tier_compare.h"
+#include "broker/tier/tier_fork.h"
 #include "broker/tier/tier_merge.h"
 
 struct tier_adoption {
@@ -18,9 +19,7 @@ struct tier_adoption {
     int64_t deleted_count, lost_count;
     /* What is copied into salvage entries, apart from a log that restarts. */
     int64_t copied_count, copied_bytes;
-    /* Q48: from this offset on, groups may have read other records than the manifest's, or -1. */
-    int64_t fork_offset;
-    bool epochs_are_shared;
+    struct tier_fork fork;
     enum err error; /* of the adoption itself; the store's failures are in the item */
     struct errmsg why;
 };

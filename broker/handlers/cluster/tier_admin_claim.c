@@ -435,14 +435,14 @@ static void on_adopted(struct tier_call *c)
 
 static MetaTierAdopt__Item__Fork *fork_message(struct tier_call *c, const struct tier_adoption *a)
 {
-    if (a->fork_offset < 0 || image_feature(c->image, "fluxmq.version") < LOG_LOSS_LEVEL)
+    if (a->fork.offset < 0 || image_feature(c->image, "fluxmq.version") < LOG_LOSS_LEVEL)
         return NULL;
 
     MetaTierAdopt__Item__Fork *fork = tier_call_array(c, 0, sizeof *fork);
 
     meta_tier_adopt__item__fork__init(fork);
-    fork->offset = a->fork_offset;
-    fork->epochs_are_shared = a->epochs_are_shared;
+    fork->offset = a->fork.offset;
+    fork->epochs_are_shared = a->fork.epochs_are_shared;
     return fork;
 }
 
