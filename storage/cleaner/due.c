@@ -306,7 +306,7 @@ static void roll(struct log *l, const struct check *k)
     log_lock_between_writes(l);
     bool needed = needs_roll(l, k);
 
-    l->room_closed = needed;
+    l->gate = needed ? LOG_GATE_CLOSED : LOG_GATE_OPEN;
     mutex_unlock(&l->lock);
     if (needed) {
         int slot = log_dir_io_begin(l->dir);
@@ -315,7 +315,7 @@ static void roll(struct log *l, const struct check *k)
         log_dir_io_end(l->dir, slot);
         log_failed(l, e, &why);
         mutex_lock(&l->lock);
-        l->room_closed = false;
+        l->gate = LOG_GATE_OPEN;
         l->cleaning.notes->rolled_ns = k->now_ns;
         mutex_unlock(&l->lock);
     }

@@ -408,7 +408,7 @@ static enum err switch_with_appends_waiting(struct log_move *v, struct errmsg *w
     log_lock_between_writes(l);
     int64_t delay_ms = l->config->file_delete_delay_ms;
 
-    l->room_closed = true;
+    l->gate = LOG_GATE_CLOSED;
     mutex_unlock(&l->lock);
 
     enum err e = complete_copy(v, why);
@@ -418,7 +418,7 @@ static enum err switch_with_appends_waiting(struct log_move *v, struct errmsg *w
     mutex_lock(&l->lock);
     bool awaits_start = l->start_awaited;
 
-    l->room_closed = false;
+    l->gate = LOG_GATE_OPEN;
     if (!list_empty(&l->waiters))
         log_want(l, LOG_WORK_ROOM);
     mutex_unlock(&l->lock);

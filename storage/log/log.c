@@ -388,7 +388,7 @@ static bool has_room(struct log *l, const struct record_batch *b, int64_t now_un
 {
     struct segment *s = log_active(l);
 
-    if (l->room_closed || l->allocating || l->roll_wanted || s == NULL || s->file == NULL ||
+    if (l->gate != LOG_GATE_OPEN || l->roll_wanted || s == NULL || s->file == NULL ||
         log_cleaned_is_wanted(l) || log_write_back_blocks(l) ||
         !log_link_is_stored(&l->link)) /* N6 */
         return false;
@@ -558,8 +558,7 @@ static void publish(struct log *l, struct segment *s, const struct record_batch 
     }
     hint_appended(l, b->base_offset, s->base_offset, s->size_bytes - (uint64_t)b->size_bytes);
     l->rate_bytes += (uint64_t)b->size_bytes;
-    if (l->dirty_since_ns == 0)
-        l->dirty_since_ns = 1; /* the next tick puts in the time: no clock is read here */
+    log_mark_dirty(l);
     atomic_store_explicit(&l->end_offset, record_batch_last_offset(b) + 1, memory_order_release);
     log_touch(l);
     look_ahead(l, s);
@@ -586,7 +585,8 @@ static enum err write_batch(struct log *l, const struct record_batch *b, const u
         e = store_batch(l, b, &why);
     log_dir_io_end(l->dir, slot);
     mutex_lock(&l->lock);
-    CHECK(!l->room_closed && s == log_active(l) && s->file == file && s->size_bytes == position);
+    CHECK(l->gate != LOG_GATE_CLOSED && s == log_active(l) && s->file == file &&
+          s->size_bytes == position);
     if (is_written) {
         /* A replica may copy old records, whose upload is due if it becomes the leader. */
         if (position == 0)
@@ -701,7 +701,7 @@ void log_wait_for_room(struct log *l, size_t size, struct log_room_waiter *w)
     list_push_back(&l->waiters, &w->node);
     /* An allocation in progress wakes the waiter. If the waiter asked for another one, a series of
      * failing allocations could starve an append that already has room. */
-    if (!l->allocating) {
+    if (l->gate != LOG_GATE_ALLOCATING) {
         l->room_wanted = MAX(l->room_wanted, (uint64_t)size);
         if (!log_write_back_blocks(l))
             log_want(l, LOG_WORK_ROOM);

@@ -241,8 +241,7 @@ static void take_indexes(struct log *l, struct segment *s, struct segment *fresh
     s->index_dirty = s->index_dirty || fresh->index_dirty;
     s->index_checked = true;
     l->directory_dirty = true;
-    if (l->dirty_since_ns == 0)
-        l->dirty_since_ns = 1;
+    log_mark_dirty(l);
     mutex_unlock(&l->lock);
     index_init(&fresh->offsets, INDEX_OFFSETS, s->base_offset);
     index_init(&fresh->times, INDEX_TIMES, s->base_offset);
@@ -295,12 +294,12 @@ enum err log_judge(struct log *l, struct segment *s, struct errmsg *why)
     log_lock_between_writes(l);
     bool there = is_there(l, s) && !l->closed && !l->stopping;
 
-    l->room_closed = there;
+    l->gate = there ? LOG_GATE_CLOSED : LOG_GATE_OPEN;
     mutex_unlock(&l->lock);
     if (there) {
         e = rebuild_indexes(l, s, &what);
         mutex_lock(&l->lock);
-        l->room_closed = false;
+        l->gate = LOG_GATE_OPEN;
         mutex_unlock(&l->lock);
     }
     log_unlock_files(l);

@@ -183,8 +183,9 @@ enum err log_lower_cleaned(struct log *l, int64_t offset, struct errmsg *why)
 {
     struct cleaned_state s = log_cleaned_state(l);
     /* Recovery stores the gap limit itself. */
-    enum err e =
-        l->recovering ? ERR_NONE : gaps_state_lower(l->env, log_folder(l).text, offset, why);
+    enum err e = l->phase == LOG_PHASE_RECOVERING
+                     ? ERR_NONE
+                     : gaps_state_lower(l->env, log_folder(l).text, offset, why);
 
     if (e != ERR_NONE || s.cleaned_offset <= offset)
         return e;

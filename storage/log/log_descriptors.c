@@ -45,7 +45,7 @@ static bool is_written(const struct log *l, const struct segment *s) REQUIRES(l-
 {
     if (is_unsynced(s))
         return true;
-    return s == log_active(l) && (l->working || l->upkeep_working || l->room_closed ||
+    return s == log_active(l) && (l->working || l->upkeep_working || l->gate == LOG_GATE_CLOSED ||
                                   (s->file != NULL && file_ready_end(s->file) > s->size_bytes));
 }
 
@@ -152,7 +152,7 @@ static void add_candidate(struct census *c, struct log *l, struct segment *s)
 static void count_log(struct census *c, struct log *l)
 {
     mutex_lock(&l->lock);
-    for (int i = 0; !l->recovering && i < l->segment_count; i++) {
+    for (int i = 0; l->phase != LOG_PHASE_RECOVERING && i < l->segment_count; i++) {
         struct segment *s = l->segments[i];
         int open = count_open(s);
 
@@ -231,7 +231,7 @@ static void sweep(struct descriptor_share *share, struct env *env) REQUIRES(shar
 static bool is_recovering(struct log *l)
 {
     mutex_lock(&l->lock);
-    bool recovering = l->recovering;
+    bool recovering = l->phase == LOG_PHASE_RECOVERING;
 
     mutex_unlock(&l->lock);
     return recovering;
@@ -262,7 +262,7 @@ void log_descriptors_note_use(struct log *l, struct segment *s)
 unsigned log_descriptors_open_flags(struct log *l)
 {
     mutex_lock(&l->lock);
-    bool may_use_reserve = l->recovering || l->truncating || l->stopping;
+    bool may_use_reserve = l->phase != LOG_PHASE_SERVING || l->stopping;
 
     mutex_unlock(&l->lock);
     return may_use_reserve ? 0 : FILE_HELD;
@@ -273,7 +273,7 @@ bool log_descriptors_awaited(struct log *l, enum err e)
     if (e != ERR_NO_DESCRIPTORS)
         return false;
     mutex_lock(&l->lock);
-    bool must_succeed = l->recovering || l->truncating;
+    bool must_succeed = l->phase != LOG_PHASE_SERVING;
 
     mutex_unlock(&l->lock);
     return must_succeed && descriptors_awaited(l->env, e);

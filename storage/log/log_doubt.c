@@ -74,7 +74,7 @@ int log_doubt_begin_sync(struct log *l)
 int log_doubt_begin_write_back(struct log *l, const struct segment *s, uint64_t position)
 {
     mutex_lock(&l->lock);
-    bool may_be_truncated = s->is_gone || l->truncating;
+    bool may_be_truncated = s->is_gone || l->phase == LOG_PHASE_TRUNCATING;
 
     mutex_unlock(&l->lock);
     return begin(l, s->base_offset, may_be_truncated ? 0 : position);

@@ -93,6 +93,19 @@ enum sync_need {
     SYNC_AWAITED, /* acknowledgements may */
 };
 
+/* Why appends wait. Only the holder of `structure` changes it, so there is one reason at a time. */
+enum log_gate {
+    LOG_GATE_OPEN,
+    LOG_GATE_CLOSED,     /* a structural change is under way */
+    LOG_GATE_ALLOCATING, /* the active segment is being extended (U4) */
+};
+
+enum log_phase {
+    LOG_PHASE_SERVING,
+    LOG_PHASE_RECOVERING, /* log_recover() runs, and changes the log without `lock` */
+    LOG_PHASE_TRUNCATING, /* the recovery point stays where the truncation put it */
+};
+
 /* The cleaner's own notes on a log. They belong to log.lock. */
 struct cleaning_notes {
     int64_t rounds;
@@ -197,12 +210,11 @@ struct log {
     bool working;            /* the job is queued or runs */
     unsigned upkeep_work;    /* these two are the same for the job of upkeep */
     bool upkeep_working;
-    bool room_closed; /* a structural change is under way: appends wait */
+    uint8_t gate;  /* enum log_gate */
+    uint8_t phase; /* enum log_phase */
+    bool is_dirty; /* something has changed since the last sync began */
     bool roll_wanted;
     bool has_untrimmed;   /* a segment may have is_untrimmed */
-    bool allocating;      /* the active segment is being extended: appends wait (U4) */
-    bool recovering;      /* log_recover() runs */
-    bool truncating;      /* the recovery point stays where the truncation put it */
     _Atomic bool closed;  /* deleted, or the manager closes; jobs look without `lock` */
     bool directory_dirty; /* names were added that are not synced */
     bool snapshot_gone;   /* the name of one may be back after a power failure */
@@ -252,7 +264,7 @@ struct log {
     int64_t synced_at_start; /* the recovery point that this start found */
     int64_t reached; /* known to have been published before this start, -1: there was no log */
     uint64_t stamp;  /* of the batch that ended there; 0: none, or the log was truncated since */
-    uint64_t dirty_since_ns; /* 0: all synced */
+    uint64_t dirty_since_ns; /* when a tick first saw is_dirty, or 0 if none has */
 
     /* ---- under the manager's or the directory's lock ---- */
     struct hmap_node by_id;
@@ -453,6 +465,22 @@ void log_want(struct log *l, unsigned work); /* under `lock`; log_kick() must fo
 void log_kick(struct log *l);
 /* Puts the log among those that the directory's tick looks at. Under `lock`. */
 void log_touch(struct log *l);
+/* Under `lock`. An append reads no clock, so the next tick notes the time. */
+static inline void log_mark_dirty(struct log *l)
+{
+    l->is_dirty = true;
+}
+/* The same, but the wait for the background sync begins again. */
+static inline void log_mark_dirty_again(struct log *l)
+{
+    l->is_dirty = true;
+    l->dirty_since_ns = 0;
+}
+static inline void log_mark_clean(struct log *l)
+{
+    l->is_dirty = false;
+    l->dirty_since_ns = 0;
+}
 
 /* ---- log_structure.c, log_sync.c, log_trim.c, log_lookup.c: all [pool], without `lock` ---- */
 

@@ -34,7 +34,7 @@ bool log_link_enter_epoch(struct log *l, int32_t leader_epoch)
     mutex_lock(&l->lock);
 
     /* While appends wait, log_roll() reads the producers without the lock. */
-    bool may_change = !l->room_closed;
+    bool may_change = l->gate != LOG_GATE_CLOSED;
 
     if (may_change && (log_has_own_producers(l) || l->link.writable_epoch > 0))
         producer_state_enter_epoch(log_own_producers(l), leader_epoch, l->link.writable_epoch);

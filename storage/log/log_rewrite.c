@@ -115,7 +115,7 @@ bool log_sync_again_later(struct log *l)
     mutex_lock(&l->lock);
     l->sync_lacked_space = l->directory_dirty = l->snapshot_gone = true;
     l->epochs.dirty = l->epochs.dirty || l->epochs_saved;
-    l->dirty_since_ns = 1;
+    log_mark_dirty_again(l);
     log_touch(l);
     mutex_unlock(&l->lock);
     log_unlock_files(l);

@@ -533,9 +533,9 @@ enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
     struct file *file;
     uint8_t *snapshot = NULL;
     size_t snapshot_size = 0;
-    int64_t base = log_end_offset(l), stray; /* room_closed: it does not move */
+    int64_t base = log_end_offset(l), stray; /* the closed gate keeps it there */
 
-    CHECK(l->room_closed);
+    CHECK(l->gate == LOG_GATE_CLOSED);
     if (log_active(l) != NULL && log_active(l)->base_offset == base)
         return ERR_NONE; /* empty: it is the new one already */
 
@@ -554,7 +554,7 @@ enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
     fresh->modified_ms = env_unix_ms(l->env);
 
     old = log_active(l);
-    /* room_closed: nobody writes meanwhile. Of many producers it takes too long for the lock. */
+    /* The closed gate keeps appends out. Many producers would take too long for the lock. */
     if (old != NULL)
         snapshot = producer_state_encode(l->producers, &snapshot_size);
     mutex_lock(&l->lock);
@@ -567,11 +567,10 @@ enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
     log_push_segment(l, fresh);
     l->directory_dirty = true;
     l->roll_wanted = false;
-    l->room_closed = false;
+    l->gate = LOG_GATE_OPEN;
     stray = l->stray_snapshot;
     l->stray_snapshot = -1;
-    if (l->dirty_since_ns == 0)
-        l->dirty_since_ns = 1;
+    log_mark_dirty(l);
     log_touch(l);
     mutex_unlock(&l->lock);
 
@@ -642,7 +641,7 @@ void log_forget_producers(struct log *l, int64_t offset)
 static void set_allocating(struct log *l, bool allocating)
 {
     log_lock_between_writes(l);
-    l->allocating = allocating;
+    l->gate = allocating ? LOG_GATE_ALLOCATING : LOG_GATE_OPEN;
     mutex_unlock(&l->lock);
 }
 
@@ -752,7 +751,7 @@ bool log_make_room(struct log *l, bool may_refuse)
 
     l->gaps_wanted = false;
     l->room_wanted = 0;
-    l->room_closed = roll && !dead;
+    l->gate = roll && !dead ? LOG_GATE_CLOSED : LOG_GATE_OPEN;
     mutex_unlock(&l->lock);
 
     if (dead) {
@@ -772,7 +771,7 @@ bool log_make_room(struct log *l, bool may_refuse)
         if (e != ERR_NONE)
             count_preallocation(l, 0);
         mutex_lock(&l->lock);
-        l->room_closed = false;
+        l->gate = LOG_GATE_OPEN;
         if (e == ERR_NO_SPACE && !may_refuse) {
             l->room_wanted = MAX(l->room_wanted, want);
             l->gaps_wanted = l->gaps_wanted || (gaps && !l->gaps);
@@ -815,7 +814,7 @@ void log_give_back(struct log *l)
 
     if (s != NULL && s->file != NULL && file_ready_end(s->file) > s->size_bytes) {
         f = file_ref(s->file);
-        l->room_closed = true;
+        l->gate = LOG_GATE_CLOSED;
         l->step_bytes = 0;
         l->rate_began_ns = 0;
         l->rate_bytes = l->burst_bytes = 0;
@@ -834,7 +833,7 @@ void log_give_back(struct log *l)
     log_failed(l, e, &why);
     file_unref(f);
     mutex_lock(&l->lock);
-    l->room_closed = false;
+    l->gate = LOG_GATE_OPEN;
     mutex_unlock(&l->lock);
 }
 
@@ -855,7 +854,7 @@ static int take_files(struct segment *s, struct file **out, int n)
 /* Whether everything that was written is synced, the indexes too. */
 bool log_is_synced(const struct log *l)
 {
-    if (l->syncing || l->dirty_since_ns != 0)
+    if (l->syncing || l->is_dirty)
         return false;
     for (int i = 0; i < l->segment_count; i++) {
         if (l->segments[i]->dirty || l->segments[i]->index_dirty)
@@ -914,8 +913,7 @@ void log_rest(struct log *l)
 
     if (!synced) {
         l->idle_ticks = IDLE_TICKS_MAX - 1; /* the next tick syncs, and the one after asks again */
-        if (l->dirty_since_ns == 0)
-            l->dirty_since_ns = 1;
+        log_mark_dirty(l);
     }
     mutex_unlock(&l->lock);
     if (!synced)
@@ -941,14 +939,13 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
         log_want(l, LOG_WORK_GIVE_BACK);
     if (log_offline_reason(l) == NULL && next_to_trim(l, true) != NULL)
         log_want(l, LOG_WORK_TRIM_ROLLED);
-    if (l->dirty_since_ns == 1)
+    if (l->is_dirty && l->dirty_since_ns == 0)
         l->dirty_since_ns = now;
 
-    int64_t dirty_ms =
-        l->dirty_since_ns == 0 ? 0 : (int64_t)(elapsed_ns(now, l->dirty_since_ns) / 1000000u);
-    bool due = l->dirty_since_ns != 0 &&
-               ((syncs_early && dirty_ms > 0) || dirty_ms >= sync_behind_ms / 2 ||
-                dirty_ms >= l->config->flush_ms || l->idle_ticks >= IDLE_TICKS_MAX - 1);
+    int64_t dirty_ms = !l->is_dirty ? 0 : (int64_t)(elapsed_ns(now, l->dirty_since_ns) / 1000000u);
+    bool due =
+        l->is_dirty && ((syncs_early && dirty_ms > 0) || dirty_ms >= sync_behind_ms / 2 ||
+                        dirty_ms >= l->config->flush_ms || l->idle_ticks >= IDLE_TICKS_MAX - 1);
 
     /* A sync that is put off must still begin before `sync_behind_ms` is over. */
     if (due && dirty_ms < MIN(sync_behind_ms / 10 * 9, l->config->flush_ms))

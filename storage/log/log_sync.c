@@ -124,7 +124,7 @@ static bool pick_up(struct log *l, struct sync_set *set)
     }
     l->snapshot_gone = l->snapshot_gone && !l->directory_dirty;
     l->directory_dirty = false;
-    l->dirty_since_ns = 0;
+    log_mark_clean(l);
     l->write_back.unsynced_bytes = 0;
     mutex_unlock(&l->lock);
     return true;
@@ -171,7 +171,7 @@ static enum err sync_names(struct log *l, struct sync_set *set, struct errmsg *w
         if (e == ERR_NO_SPACE) { /* again when there is room */
             mutex_lock(&l->lock);
             l->epochs.dirty = true;
-            l->dirty_since_ns = 1;
+            log_mark_dirty_again(l);
             mutex_unlock(&l->lock);
             set->lacks_epochs = true;
             atomic_store(&l->dir->quota.write_failed, true);
@@ -188,7 +188,7 @@ static enum err sync_names(struct log *l, struct sync_set *set, struct errmsg *w
         l->epochs.dirty = l->epochs.dirty || set->epochs.size > 0;
         l->directory_dirty = l->directory_dirty || set->directory;
         l->snapshot_gone = l->snapshot_gone || set->directory;
-        l->dirty_since_ns = 1;
+        log_mark_dirty_again(l);
         l->idle_ticks = IDLE_TICKS_MAX - 1;
         atomic_store(&l->active, false); /* whoever appended then may wait for this */
         mutex_unlock(&l->lock);
@@ -331,8 +331,9 @@ static void sync_once(struct log *l)
         return;
     }
     mutex_lock(&l->lock);
-    if (!l->truncating && !set.lacks_epochs && set.truncations == l->truncations &&
-        !(set.has_skipped && log_offline_reason(l) != NULL) && set.end_offset > l->recovery_point) {
+    if (l->phase != LOG_PHASE_TRUNCATING && !set.lacks_epochs &&
+        set.truncations == l->truncations && !(set.has_skipped && log_offline_reason(l) != NULL) &&
+        set.end_offset > l->recovery_point) {
         atomic_store_explicit(&l->recovery_point, set.end_offset, memory_order_release);
         moved = true;
         log_resume_point_consider(l);
@@ -434,7 +435,7 @@ size_t log_stop_writing(struct log *l)
     log_lock_files(l); /* a change that began before the stop ends first */
     log_lock_between_writes(l);
     l->stopping = true;
-    bool busy = l->in_active || l->dirty_since_ns != 0 || l->metadata_dirty || l->working ||
+    bool busy = l->in_active || l->is_dirty || l->metadata_dirty || l->working ||
                 l->upkeep_working || l->syncing;
     /* Clients may have seen a start whose deletions are still to be made. The clean state knows it,
      * but a log that is not part of that has the checkpoint alone. */
@@ -469,10 +470,10 @@ void log_stop_synced(struct log *l)
     for (int i = 0; is_synced && i < l->segment_count; i++)
         l->segments[i]->dirty = l->segments[i]->index_dirty = false;
     if (is_synced && epochs_are_due(l)) {
-        l->dirty_since_ns = 1; /* log_stop_end() stores them before it moves the recovery point */
+        log_mark_dirty_again(l); /* log_stop_end() stores them before it moves the recovery point */
     } else if (is_synced) {
         l->directory_dirty = l->metadata_dirty = false;
-        l->dirty_since_ns = 0;
+        log_mark_clean(l);
         atomic_store_explicit(&l->recovery_point, l->end_offset, memory_order_release);
     }
     mutex_unlock(&l->lock);
@@ -482,8 +483,8 @@ void log_stop_synced(struct log *l)
 bool log_stop_end(struct log *l)
 {
     mutex_lock(&l->lock);
-    bool busy = l->in_active || l->dirty_since_ns != 0 || l->metadata_dirty || l->directory_dirty ||
-                !log_is_synced(l);
+    bool busy =
+        l->in_active || l->is_dirty || l->metadata_dirty || l->directory_dirty || !log_is_synced(l);
 
     mutex_unlock(&l->lock);
     if (busy)

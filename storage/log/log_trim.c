@@ -111,7 +111,7 @@ static enum err roll_when_all_gone(struct log *l, struct errmsg *why)
     bool gone = s != NULL && s->size_bytes > 0 && l->start_offset >= l->end_offset;
 
     if (gone)
-        l->room_closed = true;
+        l->gate = LOG_GATE_CLOSED;
     mutex_unlock(&l->lock);
     if (!gone)
         return ERR_NONE;
@@ -120,7 +120,7 @@ static enum err roll_when_all_gone(struct log *l, struct errmsg *why)
     enum err e = log_roll(l, 0, why);
 
     mutex_lock(&l->lock);
-    l->room_closed = false;
+    l->gate = LOG_GATE_OPEN;
     mutex_unlock(&l->lock);
     return e == ERR_NONE ? log_sync_folder(l, why) : e;
 }

@@ -304,8 +304,7 @@ static void give_up_claim(struct log *l, const struct cut *c) REQUIRES(l->openin
     s->file = file_ref(c->view.file);
     s->dirty = true;
     l->truncations++;
-    if (l->dirty_since_ns == 0)
-        l->dirty_since_ns = 1;
+    log_mark_dirty(l);
     s->index_checked = false;
     mutex_unlock(&l->lock);
 }
@@ -563,8 +562,7 @@ static void set_end(struct log *l, int64_t offset) REQUIRES(l->lock)
     free(l->hints);
     l->hints = NULL;
     log_forget_producers(l, offset);
-    if (l->dirty_since_ns == 0)
-        l->dirty_since_ns = 1;
+    log_mark_dirty(l);
     log_touch(l);
 }
 
@@ -605,7 +603,7 @@ static enum err lower_recovery_point(struct log *l, int64_t end, struct errmsg *
 
     if (lower)
         atomic_store_explicit(&l->recovery_point, end, memory_order_release);
-    l->truncating = true;
+    l->phase = LOG_PHASE_TRUNCATING;
     mutex_unlock(&l->lock);
 
     enum err e = log_witness(l, end, why);
@@ -671,8 +669,8 @@ static bool begin_cut(struct log *l, bool nothing) REQUIRES(l->structure)
     log_lock_between_writes(l);
     bool refused = log_offline_reason(l) != NULL || l->closed || l->stopping;
 
-    l->room_closed = !nothing && !refused;
-    if (l->room_closed)
+    l->gate = !nothing && !refused ? LOG_GATE_CLOSED : LOG_GATE_OPEN;
+    if (l->gate == LOG_GATE_CLOSED)
         l->cleaning.cuts++;
     mutex_unlock(&l->lock);
     return !refused;
@@ -687,8 +685,8 @@ static void end_cut(struct log *l, enum err e, const struct errmsg *why) REQUIRE
     if (log_offline_reason(l) == NULL) /* the cut may have failed, and the log goes on */
         witness = log_witness(l, log_end_offset(l), &what);
     mutex_lock(&l->lock);
-    l->room_closed = false;
-    l->truncating = false;
+    l->gate = LOG_GATE_OPEN;
+    l->phase = LOG_PHASE_SERVING;
     mutex_unlock(&l->lock);
     log_failed(l, witness, &what);
 }
@@ -698,8 +696,8 @@ static void drop_empty_epochs(struct log *l)
 {
     mutex_lock(&l->lock);
     leader_epochs_truncate_end(&l->epochs, l->end_offset);
-    if (l->epochs.dirty && l->dirty_since_ns == 0)
-        l->dirty_since_ns = 1;
+    if (l->epochs.dirty)
+        log_mark_dirty(l);
     log_touch(l);
     mutex_unlock(&l->lock);
 }
@@ -791,7 +789,7 @@ static enum err lower_checkpoints(struct log *l, int64_t offset, struct errmsg *
         atomic_store_explicit(&l->start_offset, point, memory_order_release);
     if (l->recovery_point > point)
         atomic_store_explicit(&l->recovery_point, point, memory_order_release);
-    l->truncating = true;
+    l->phase = LOG_PHASE_TRUNCATING;
 
     bool wrong = l->written_max > point;
 

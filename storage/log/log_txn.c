@@ -101,7 +101,7 @@ int64_t log_last_stable_offset(struct log *l, int64_t high_watermark)
 
     /* While appends wait, log_roll() reads the producers without the lock, so they must not change.
      */
-    if (!l->room_closed && !MUTANT(11) && l->producers->ended_count > 0)
+    if (l->gate != LOG_GATE_CLOSED && !MUTANT(11) && l->producers->ended_count > 0)
         producer_state_forget_markers(log_own_producers(l), high_watermark);
     /* Retention and DeleteRecords may pass an open transaction. A consumer that is sent below the
      * log start offset would reset its position for ever. */

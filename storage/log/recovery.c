@@ -948,7 +948,7 @@ static enum err set_numbers(struct recovery *r, int64_t start_offset)
     if (log_active(l) != NULL && log_active(l)->base_offset >= l->recovery_point)
         l->directory_dirty = true;
     if (l->recovery_point < l->end_offset || r->ended || l->settled_start < l->start_offset) {
-        l->dirty_since_ns = 1;
+        log_mark_dirty_again(l);
         l->directory_dirty = true;
         mutex_lock(&l->lock);
         log_touch(l);
@@ -1248,7 +1248,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset,
     struct folder f;
 
     r.tail = tail != NULL ? *tail : tail_at_start(l);
-    l->recovering = true;
+    l->phase = LOG_PHASE_RECOVERING;
     log_path(l, "", path);
 
     enum err e = read_folder(l, &f, &r.why);
@@ -1295,7 +1295,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset,
     }
     close_files(l);
     mutex_lock(&l->lock);
-    l->recovering = false;
+    l->phase = LOG_PHASE_SERVING;
     mutex_unlock(&l->lock);
     if (r.cut) {
         l->older_cuts = f.cuts;

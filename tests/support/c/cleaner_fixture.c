@@ -82,9 +82,9 @@ void cleaner_fixture_roll(struct cleaner_fixture *c)
     struct errmsg why;
 
     mutex_lock(&l->structure);
-    l->room_closed = true;
+    l->gate = LOG_GATE_CLOSED;
     CHECK(log_roll(l, 0, &why) == ERR_NONE);
-    l->room_closed = false;
+    l->gate = LOG_GATE_OPEN;
     mutex_unlock(&l->structure);
     log_kick(l);
 }

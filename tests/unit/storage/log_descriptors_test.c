@@ -222,7 +222,7 @@ static bool is_refused(struct env *env)
 {
     struct fixture *f = fixture_of(env);
 
-    return f->log.log->truncating && f->awaited % 2 == 0;
+    return f->log.log->phase == LOG_PHASE_TRUNCATING && f->awaited % 2 == 0;
 }
 
 static enum err end_attempt(struct env *env, enum err e)

@@ -237,10 +237,10 @@ static void a_reader_changes_no_producer_during_a_roll(void **state)
 
     write_record(f, 9, 0);
     end(f, 9, true, 1);
-    f->log->room_closed = true;
+    f->log->gate = LOG_GATE_CLOSED;
     assert_int_equal(log_last_stable_offset(f->log, 2), 2);
     assert_int_equal(f->log->producers->ended_count, 1);
-    f->log->room_closed = false;
+    f->log->gate = LOG_GATE_OPEN;
     assert_int_equal(log_last_stable_offset(f->log, 2), 2);
     assert_int_equal(f->log->producers->ended_count, 0);
 }
