@@ -201,7 +201,12 @@ static void segments_do_not_show_in_a_sum(void **state)
     fill(f, 40);
     assert_true(log_segment_count(f->log) > 3);
     pieces[0] = sum(f, 0, 60, INT64_MAX);
-    assert_memory_equal(&whole, &pieces[0], sizeof whole);
+    assert_int_equal(pieces[0].from, whole.from);
+    assert_int_equal(pieces[0].to, whole.to);
+    assert_int_equal(pieces[0].batches, whole.batches);
+    assert_int_equal(pieces[0].bytes, whole.bytes);
+    assert_int_equal(pieces[0].sum, whole.sum);
+    assert_int_equal(pieces[0].first_crc, whole.first_crc);
     pieces[0] = sum(f, 0, 60, whole.bytes / 2);
     pieces[1] = sum(f, pieces[0].to, 60, INT64_MAX);
     assert_int_equal(pieces[0].bytes + pieces[1].bytes, whole.bytes);
