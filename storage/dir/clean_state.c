@@ -271,6 +271,21 @@ static void take_producers(struct byte_reader *p, struct log *l)
                           l->config->producer_id_expiration_ms);
 }
 
+/* The CRC does not prove that the offsets fit together (S1). */
+static bool has_ordered_offsets(const struct log *l)
+{
+    int64_t end = l->end_offset, next = 0;
+
+    for (int i = 0; i < l->segment_count; i++) {
+        if (l->segments[i]->base_offset < next)
+            return false;
+        next = l->segments[i]->next_offset;
+    }
+    return l->start_offset >= 0 && l->start_offset <= end &&
+           (l->segment_count > 0 ? next : l->start_offset) == end &&
+           (l->epochs.count == 0 || l->epochs.v[l->epochs.count - 1].start_offset <= end);
+}
+
 bool clean_reader_next(struct clean_reader *r, struct log *l)
 {
     struct log_identity ignored;
@@ -315,5 +330,5 @@ bool clean_reader_next(struct clean_reader *r, struct log *l)
                            : l->start_offset;
     l->kept_start = l->settled_start;
     take_producers(&p, l);
-    return !p.failed && p.ptr == p.end;
+    return !p.failed && p.ptr == p.end && has_ordered_offsets(l);
 }

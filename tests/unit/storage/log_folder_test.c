@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "protocol/base/dir_scan.h"
+#include "storage/dir/clean_state.h"
 #include "storage/dir/log_manager.h"
 #include "storage/os/disk_posix.h"
 #include "tests/support/c/log_fixture.h"
@@ -314,6 +315,38 @@ static void a_mounted_partition_is_noticed_after_a_stop_and_a_crash(void **state
     }
 }
 
+/* Whether a start would accept the log's clean state, if it had this end. */
+static bool is_accepted_with_end(struct log_fixture *f, int64_t end_offset)
+{
+    struct log *read = log_new(f->log->dir, &f->id, &f->config);
+    int64_t true_end = atomic_exchange(&f->log->end_offset, end_offset);
+    struct clean_writer w;
+    struct clean_reader r;
+
+    clean_writer_init(&w);
+    clean_writer_add(&w, f->log);
+    clean_writer_finish(&w);
+    f->log->end_offset = true_end;
+    assert_true(clean_reader_init(&r, w.ptr, w.size));
+
+    bool is_accepted = clean_reader_next(&r, read);
+
+    clean_writer_deinit(&w);
+    log_unref(read);
+    return is_accepted;
+}
+
+static void a_clean_state_must_end_where_its_segments_do(void **state)
+{
+    struct log_fixture *f = *state;
+
+    fill(f, 5, 1);
+    assert_true(is_accepted_with_end(f, 5));
+    assert_false(is_accepted_with_end(f, 4));
+    assert_false(is_accepted_with_end(f, 6));
+    assert_false(is_accepted_with_end(f, -1));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -328,6 +361,7 @@ int main(void)
         TEST(another_topic_id_is_noticed_without_a_clock),
         TEST(the_change_time_of_the_directory_counts),
         TEST(a_mounted_partition_is_noticed_after_a_stop_and_a_crash),
+        TEST(a_clean_state_must_end_where_its_segments_do),
         TEST(dangling_link_is_not_adopted),
         TEST(removing_a_tree_does_not_follow_links),
     };
