@@ -81,6 +81,8 @@ static bool settles_start(const struct log *l, const struct sync_set *set) REQUI
     if (set->truncations != l->truncations || set->start_offset <= l->settled_start ||
         log_offline_reason(l) != NULL)
         return false;
+    if (set->start_offset > l->start_offset) /* log_restart() has begun, and has lowered it */
+        return false;
     return (set->is_trimmed && !set->lacks_epochs) ||
            (!epochs_are_due(l) && is_trimmed_to(l, set->start_offset));
 }

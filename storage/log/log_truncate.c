@@ -687,6 +687,8 @@ static void end_cut(struct log *l, enum err e, const struct errmsg *why) REQUIRE
     mutex_lock(&l->lock);
     l->gate = LOG_GATE_OPEN;
     l->phase = LOG_PHASE_SERVING;
+    if (l->recovery_point < l->start_offset) /* S1: a truncation below the start has failed */
+        atomic_store_explicit(&l->recovery_point, l->start_offset, memory_order_release);
     mutex_unlock(&l->lock);
     log_failed(l, witness, &what);
 }

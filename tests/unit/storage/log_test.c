@@ -933,6 +933,66 @@ static void what_a_failed_cut_left_is_synced(void **state)
     assert_int_equal(file_syncs, 1);
 }
 
+/* The log is 0..6 in one segment, and starts at offset 4. */
+static void start_inside_segment(struct log_fixture *f)
+{
+    for (int i = 0; i < 6; i++)
+        assert_int_equal(log_fixture_append(f, .records = 1), ERR_NONE);
+    assert_int_equal(log_advance_start(f->log, 4), ERR_NONE);
+
+    struct file *file = log_active(f->log)->file;
+
+    f->broken = *file->ops;
+    file->ops = &f->broken;
+}
+
+static enum err refuse_truncation(struct file *file, uint64_t size, struct errmsg *why)
+{
+    (void)file, (void)size;
+    errmsg_set(why, "No space left on device");
+    return ERR_NO_SPACE;
+}
+
+/* S1 */
+static void a_failed_truncation_leaves_no_recovery_point_below_the_start(void **state)
+{
+    struct log_fixture *f = *state;
+
+    start_inside_segment(f);
+    f->broken.truncate = refuse_truncation;
+    assert_int_equal(log_truncate(f->log, 2), ERR_KAFKA_STORAGE_ERROR);
+    assert_null(log_offline_reason(f->log));
+    assert_int_equal(log_start_offset(f->log), 4);
+    assert_int_equal(log_durable_end_offset(f->log), 4);
+}
+
+/* The restart lowers the log start offset, and then finds no space for the checkpoints. */
+static enum err begin_restart(struct file *file, struct errmsg *why)
+{
+    struct log_fixture *f =
+        CONTAINER_OF(CONTAINER_OF(file->env, struct test_env, env), struct log_fixture, t);
+
+    (void)why;
+    f->broken.sync = count_file_sync;
+    f->log->written_max = INT64_MAX;
+    f->t.disk.open = no_room_for_files;
+    assert_int_equal(log_restart(f->log, 2, NULL, 0), ERR_KAFKA_STORAGE_ERROR);
+    f->t.disk.open = disk_posix_ops.open;
+    return ERR_NONE;
+}
+
+/* S13: the checkpoints must stay true of the log that the restart leaves. */
+static void a_sync_does_not_settle_a_start_that_a_restart_has_lowered(void **state)
+{
+    struct log_fixture *f = *state;
+
+    start_inside_segment(f);
+    f->broken.sync = begin_restart;
+    log_sync(f->log);
+    assert_int_equal(log_start_offset(f->log), 0);
+    assert_int_equal(f->log->settled_start, 0);
+}
+
 static enum err fail_with_a_stump(struct file *file, uint64_t offset, struct errmsg *why)
 {
     assert_in_range(file_size(file) - offset, 1, RECORD_BATCH_HEADER_SIZE - 1);
@@ -1380,6 +1440,8 @@ int main(void)
         TEST(a_reader_during_a_cut_misleads_nobody),
         TEST(what_nobody_has_read_is_cut_in_place),
         TEST(what_a_failed_cut_left_is_synced),
+        TEST(a_failed_truncation_leaves_no_recovery_point_below_the_start),
+        TEST(a_sync_does_not_settle_a_start_that_a_restart_has_lowered),
         TEST(a_cut_is_synced_before_anything_follows),
         TEST(a_cut_makes_any_number_of_index_entries),
         TEST(a_log_of_an_earlier_life_is_cut_in_place),
