@@ -50,7 +50,7 @@ enum err cleaned_segment_open(struct cleaned_segment *c, struct log *l, int64_t 
         .log = l, .segment = s, .buffer = xmalloc(buffer_size), .buffer_size = buffer_size};
     mutex_lock(&l->lock);
     c->index_interval_bytes = l->config->index_interval_bytes;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     enum err e = create(c, ".log", &s->file, why);
 
@@ -259,7 +259,7 @@ static struct segment **replace_inputs(struct cleaned_segment *c, int64_t last_b
         l->hints = NULL;
     }
     log_touch(l);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return inputs;
 }
 

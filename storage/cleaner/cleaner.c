@@ -60,7 +60,7 @@ static bool is_compacted(struct log *l)
     mutex_lock(&l->lock);
     bool compacted = cleanable_is_compacted(l);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return compacted;
 }
 
@@ -78,7 +78,7 @@ static bool space_is_short(const struct log_dir *d, struct log **all, size_t cou
         mutex_lock(&l->lock);
         if (l->dir->budget == d->budget && cleanable_is_compacted(l))
             dirty_bytes += cleanable_dirty_segment_bytes(l);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     return dirty_bytes > usable_bytes;
 }
@@ -203,7 +203,7 @@ static void note_outcome(struct cleaner_slot *s, struct log *l, enum round_state
         c->uncleanable_offset = p->failed_offset;
         c->uncleanable_reason = xstrdup(p->why.text);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_outcome(s, l, state, is_new);
 }
 

@@ -253,7 +253,7 @@ int64_t cleaner_preview_limit(struct log *l, const struct log_config *c, int64_t
         has_work = has_work || is_dirty;
         limit = end;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return has_work ? limit : 0;
 }
 
@@ -307,7 +307,7 @@ static void roll(struct log *l, const struct check *k)
     bool needed = needs_roll(l, k);
 
     l->gate = needed ? LOG_GATE_CLOSED : LOG_GATE_OPEN;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (needed) {
         int slot = log_dir_io_begin(l->dir);
         enum err e = log_roll(l, 0, &why);
@@ -317,7 +317,7 @@ static void roll(struct log *l, const struct check *k)
         mutex_lock(&l->lock);
         l->gate = LOG_GATE_OPEN;
         l->cleaning.notes->rolled_ns = k->now_ns;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     mutex_unlock(&l->structure);
     log_kick(l);
@@ -359,7 +359,7 @@ static void retry_if_room_has_grown(struct log *l, uint64_t lacked_room_bytes)
         return;
     mutex_lock(&l->lock);
     l->cleaning.notes->retry_ns = 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 void due_check(struct log *l, const struct due_options *o, struct due *out)
@@ -369,7 +369,7 @@ void due_check(struct log *l, const struct due_options *o, struct due *out)
     mutex_lock(&l->lock);
     *out = (struct due){.is_compacted = cleanable_is_compacted(l)};
     if (!out->is_compacted && l->cleaning.notes == NULL) {
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         return;
     }
 
@@ -381,7 +381,7 @@ void due_check(struct log *l, const struct due_options *o, struct due *out)
         free(l->cleaning.notes->uncleanable_reason);
         l->cleaning.notes->uncleanable_reason = NULL;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!out->is_compacted || o->high_watermark < 0)
         return;
     retry_if_room_has_grown(l, lacked_room_bytes);
@@ -391,10 +391,10 @@ void due_check(struct log *l, const struct due_options *o, struct due *out)
     mutex_lock(&l->lock);
     bool must_roll = needs_roll(l, &k);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (must_roll)
         roll(l, &k);
     mutex_lock(&l->lock);
     assess(l, &k, out);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }

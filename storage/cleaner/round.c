@@ -60,7 +60,7 @@ struct round *round_new(struct log *l, const struct round_options *o)
     batch_filter_init(&r->filter);
     mutex_lock(&l->lock);
     r->cuts = l->cleaning.cuts;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return r;
 }
 
@@ -98,7 +98,7 @@ static enum err check_log(struct round *r)
     bool is_same = cleanable_is_compacted(l) && (l->cleaning.cuts == r->cuts || MUTANT(84)) &&
                    l->cleaning.removal_offset >= r->filter.removal_offset;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return is_same ? ERR_NONE : ERR_CLOSED;
 }
 
@@ -109,7 +109,7 @@ static bool is_gone(struct round *r, int input)
     mutex_lock(&r->log->lock);
     bool gone = r->inputs[input].segment->is_gone;
 
-    mutex_unlock(&r->log->lock);
+    log_unlock(r->log);
     if (MUTANT(84))
         return false;
     return gone && !MUTANT(88);
@@ -186,7 +186,7 @@ static enum err plan(struct round *r, struct cleanable *part)
     if (e == ERR_NONE) {
         mutex_lock(&l->lock);
         take_inputs(r, l, part);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         if (part->limit < r->filter.cleaned_offset)
             e = ERR_CLOSED;
     }
@@ -370,7 +370,7 @@ static void form_group(struct round *r)
         if (s->size_bytes > 0)
             r->group_next_offset = s->next_offset;
     }
-    mutex_unlock(&r->log->lock);
+    log_unlock(r->log);
     r->filter.ordinal = r->inputs[r->at].first_ordinal;
 }
 
@@ -505,7 +505,7 @@ static enum err finish(struct round *r)
         mutex_lock(&l->lock);
         struct log_observer observer = l->observer;
 
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         if (observer.on_start_offset != NULL)
             observer.on_start_offset(observer.ctx, l);
     }

@@ -75,7 +75,7 @@ static enum err write_start_offsets(struct log_dir *d, struct log **all, size_t 
         mutex_lock(&all[i]->lock);
         if (all[i]->writing_start >= 0 && !restarts_again(all[i]))
             all[i]->kept_start = all[i]->writing_start;
-        mutex_unlock(&all[i]->lock);
+        log_unlock(all[i]);
     }
     return e;
 }
@@ -129,7 +129,7 @@ static struct written offsets_of_arriving(struct log *l)
     mutex_lock(&l->lock);
     struct written w = offsets_of(l, high_watermark);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return w;
 }
 
@@ -145,7 +145,7 @@ static struct written begin_writing(struct log *l)
     l->written_max = MAX(l->written_max, l->writing_max);
     l->writing_high_watermark = w.high_watermark;
     l->written_high_watermark = MAX(l->written_high_watermark, w.high_watermark);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return w;
 }
 
@@ -161,7 +161,7 @@ static void end_writing(struct log_dir *d, struct log **all, size_t count)
         mutex_lock(&l->lock);
         l->written_max = l->writing_max;
         l->written_high_watermark = l->writing_high_watermark;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
 }
 
@@ -261,7 +261,7 @@ static enum err write_starts(struct log_dir *d, struct errmsg *why) REQUIRES(d->
          * write all checkpoints before it removes the last segment. */
         if (start < 0 && all[i]->written_max > 0)
             all[i]->written_max = INT64_MAX;
-        mutex_unlock(&all[i]->lock);
+        log_unlock(all[i]);
         if (start > 0)
             add_line(&starts, &start_count, all[i], start);
     }
@@ -337,7 +337,7 @@ static void tell_kept(void *ctx, struct log *l)
         l->start_awaited = false;
         o = l->observer;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (o.on_start_offset != NULL)
         o.on_start_offset(o.ctx, l);
 }
@@ -382,7 +382,7 @@ void log_keep_start(struct log *l)
     struct dir_clock *c = &m->clocks[l->dir->index];
 
     l->start_awaited = true;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     mutex_lock(&m->lock);
     c->starts_wanted = true;
     mutex_unlock(&m->lock);
@@ -415,7 +415,7 @@ enum err log_dir_lower_checkpoints(struct log *l, struct errmsg *why) NO_LOCK_CH
 
     mutex_lock(&l->lock);
     wrong = wrong || l->written_max > l->recovery_point;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (wrong && !d->stopped)
         e = write_checkpoints(d, why);
     mutex_unlock(&d->checkpoint_lock);

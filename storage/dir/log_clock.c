@@ -61,7 +61,7 @@ static bool has_uncommitted(const struct log_manager *m, struct log **logs, size
 
         bool leads = logs[i]->write_back.leads;
 
-        mutex_unlock(&logs[i]->lock);
+        log_unlock(logs[i]);
         if (leads && m->options.high_watermark(m->options.ctx, logs[i]) < log_end_offset(logs[i]))
             return true;
     }

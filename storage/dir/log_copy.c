@@ -125,7 +125,7 @@ static enum err list_files(struct log *l, struct listing *x, struct errmsg *why)
     for (int i = 0; i < l->segment_count; i++)
         x->extents[i] = (struct extent){l->segments[i], l->segments[i]->size_bytes,
                                         l->segments[i]->next_offset};
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     enum err e = dir_list(l->env, log_folder(l).text, list_file, x, why);
 

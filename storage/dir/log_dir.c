@@ -129,7 +129,7 @@ void log_dir_set_offline(struct log_dir *d, const char *why)
             log_set_offline(all[i], "log directory %s: %s", d->path, why);
             mutex_lock(&all[i]->lock);
             log_want(all[i], LOG_WORK_REPORT_OFFLINE);
-            mutex_unlock(&all[i]->lock);
+            log_unlock(all[i]);
             log_kick(all[i]);
         }
         log_unref(all[i]);
@@ -595,7 +595,7 @@ static void give_up_witness(struct log *l)
     uint32_t cell = l->cell;
 
     l->cell = 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (cell == 0)
         return;
     published_forget(l->dir->published, cell);
@@ -613,7 +613,7 @@ static void take_out_of_table(struct log_manager *m, struct log *l)
     log_lock_between_writes(l);
     l->closed = true;
     log_want(l, LOG_WORK_ROOM);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     give_up_witness(l);
 }
 
@@ -699,7 +699,7 @@ static void recover_known(struct log *l, const struct salvage_manifest *known,
         l->checkpointed_high_watermark = MIN(known->high_watermark, log_end_offset(l));
     mutex_lock(&l->lock);
     l->metadata_dirty = l->directory_dirty = true;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_failed(l, log_dir_sync_names(d, l->name_change, why), why); /* D3 */
 }
 
@@ -711,7 +711,7 @@ void log_recover_while_running(struct log *l, const struct salvage_manifest *kno
     mutex_lock(&l->lock);
     if (l->segment_count > 0 && !MUTANT(759))
         l->kept_start = MIN(l->kept_start, l->segments[0]->base_offset);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_add_witness(l);
 }
 
@@ -736,7 +736,7 @@ void log_leave_lists(struct log *l)
     int references = log_unlink_from_lists(l);
 
     mutex_unlock(&l->dir->lock);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     while (references-- > 0)
         log_unref(l);
 }
@@ -753,7 +753,7 @@ static int64_t close_log(struct log *l)
     /* Its owner may be gone before a sync that is under way ends. */
     l->observer = (struct log_observer){.ctx = NULL};
     log_want(l, LOG_WORK_ROOM); /* who waits for room must hear of it */
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     give_up_witness(l);
     return delay_ms;
 }
@@ -770,7 +770,7 @@ void log_dir_recover_again(struct log *old, const struct salvage_manifest *known
     log_lock_between_writes(old);
     l->cell = old->cell;
     old->cell = 0;
-    mutex_unlock(&old->lock);
+    log_unlock(old);
     (void)close_log(old);
     log_lock_files(old); /* this waits for whatever still changes them */
     log_wait_for_openers(old);
@@ -868,7 +868,7 @@ static void leave_behind(struct log_manager *m, struct log *l)
     l->closed = true;
     l->observer = (struct log_observer){.ctx = NULL};
     log_want(l, LOG_WORK_ROOM);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     let_go(l);
 }
 

@@ -97,7 +97,7 @@ static struct salvage_manifest facts_of(struct log *l, int64_t high_watermark)
                                  .synced_offset = l->recovery_point,
                                  .high_watermark = high_watermark};
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return m;
 }
 

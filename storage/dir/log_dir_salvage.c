@@ -59,7 +59,7 @@ static struct salvage_manifest manifest_of_replica(struct log *l, enum salvage_c
          * records of the first segment would be back (KP4). */
         mutex_lock(&l->lock);
         m.start_offset = l->settled_start;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         m.end_offset = -1;
         m.last_epoch = -1;
     } else {
@@ -384,7 +384,7 @@ static int64_t state_of(struct log *l)
     uint64_t state = (uint64_t)(l->segment_count > 0 ? l->segments[0]->base_offset : 0) +
                      (uint64_t)l->cleaning.cleaned_offset + l->cleaning.cuts;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return (int64_t)(state & INT64_MAX);
 }
 

@@ -185,7 +185,7 @@ static void abandon(struct log_dir *d)
     for (size_t i = 0; i < s->log_count; i++) {
         mutex_lock(&s->logs[i]->lock);
         s->logs[i]->closed = true;
-        mutex_unlock(&s->logs[i]->lock);
+        log_unlock(s->logs[i]);
         log_leave_lists(s->logs[i]);
         log_unref(s->logs[i]);
     }

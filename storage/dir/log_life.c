@@ -338,7 +338,7 @@ static void witness_logs(struct log_dir *d, struct log **logs, const struct publ
     for (size_t i = 0; i < count; i++) {
         mutex_lock(&logs[i]->lock);
         logs[i]->cell = (uint32_t)i + 1;
-        mutex_unlock(&logs[i]->lock);
+        log_unlock(logs[i]);
     }
     write_storage_life(d);
 }

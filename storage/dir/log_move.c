@@ -354,7 +354,7 @@ static enum err adopt_copy(struct log_move *v, struct errmsg *why)
         count = take_files(l, files);
         change_directory(v, l);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     mutex_unlock(&m->lock);
     mutex_unlock(&l->opening);
     mutex_unlock(&second->checkpoint_lock);
@@ -409,7 +409,7 @@ static enum err switch_with_appends_waiting(struct log_move *v, struct errmsg *w
     int64_t delay_ms = l->config->file_delete_delay_ms;
 
     l->gate = LOG_GATE_CLOSED;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     enum err e = complete_copy(v, why);
 
@@ -421,7 +421,7 @@ static enum err switch_with_appends_waiting(struct log_move *v, struct errmsg *w
     l->gate = LOG_GATE_OPEN;
     if (!list_empty(&l->waiters))
         log_want(l, LOG_WORK_ROOM);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_unlock_files(l);
     mutex_unlock(&l->sync_lock);
     log_kick(l);

@@ -418,7 +418,7 @@ void log_placement_give_up(struct log *l)
     mutex_lock(&l->lock);
     struct log_observer observer = l->observer;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_kick(l);
     if (observer.on_offline != NULL)
         observer.on_offline(observer.ctx, l, log_offline_reason(l));

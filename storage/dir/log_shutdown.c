@@ -197,7 +197,7 @@ void log_manager_close(struct log_manager *m)
         mutex_lock(&all[i]->lock);
         all[i]->closed = true;
         log_want(all[i], LOG_WORK_ROOM);
-        mutex_unlock(&all[i]->lock);
+        log_unlock(all[i]);
         log_wait_for_openers(all[i]);
         log_kick(all[i]);
         log_leave_lists(all[i]);

@@ -150,7 +150,7 @@ static uint64_t bytes_to_write(struct log *l)
     mutex_lock(&l->lock);
     for (int i = 0; i < l->segment_count; i++)
         bytes += l->segments[i]->unwritten_bytes;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return MIN(bytes, piece_bytes(l->dir));
 }
 

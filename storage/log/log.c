@@ -169,14 +169,14 @@ void log_configure(struct log *l, const struct log_config *config)
     if (!keeps_jitter)
         l->roll_jitter_ms =
             jitter_ms > 0 ? (int64_t)(env_random_u64(l->env) % (uint64_t)jitter_ms) : 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 void log_observe(struct log *l, const struct log_observer *o)
 {
     mutex_lock(&l->lock);
     l->observer = *o;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 /* ---- offline, work, activity ---- */
@@ -226,7 +226,7 @@ void log_kick(struct log *l)
     if (submit)
         l->working = true;
     l->write_back.wants_job = false;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (write_back)
         log_write_back_start(l->dir);
     if (submit)
@@ -483,7 +483,7 @@ enum err log_outdate_stamps(struct log *l, struct errmsg *why)
 {
     mutex_lock(&l->lock);
     l->stamp = 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return l->dir->published != NULL && has_stamps(l) ? published_outdate(l->dir->published, why)
                                                       : ERR_NONE;
 }
@@ -524,7 +524,7 @@ bool log_cannot_check_sequence(struct log *l, const struct record_batch *b, int6
 
     bool cannot = cannot_check_sequence(l, b, now_unix_ms);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return cannot;
 }
 
@@ -536,7 +536,7 @@ bool log_has_batch(struct log *l, const struct record_batch *b)
 
     enum err e = producer_state_check(l->producers, b, APPEND_CLIENT, &verdict);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return e == ERR_NONE && verdict.duplicate;
 }
 
@@ -575,7 +575,7 @@ static enum err write_batch(struct log *l, const struct record_batch *b, const u
     struct errmsg why;
 
     why.text[0] = '\0'; /* an initializer would clear the whole text for each batch */
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     int slot = log_dir_io_begin(l->dir);
     enum err e = file_write(file, position, bytes, (size_t)b->size_bytes, &why);
@@ -665,7 +665,7 @@ static enum err append(struct log *l, struct record_batch *batch, uint8_t *bytes
     bool sync = e == ERR_NONE && !out->duplicate &&
                 l->end_offset - l->recovery_point >= l->config->flush_messages;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     mutex_unlock(&l->writing);
     if (work)
         log_kick(l);
@@ -706,7 +706,7 @@ void log_wait_for_room(struct log *l, size_t size, struct log_room_waiter *w)
         if (!log_write_back_blocks(l))
             log_want(l, LOG_WORK_ROOM);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_kick(l);
 }
 
@@ -718,7 +718,7 @@ void log_begin_leader_epoch(struct log *l, int32_t leader_epoch)
     if (!l->stopping && leader_epoch > leader_epochs_latest(&l->epochs))
         leader_epochs_assign(&l->epochs, leader_epoch,
                              atomic_load_explicit(&l->end_offset, memory_order_relaxed));
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 /* ---- numbers ---- */
@@ -963,7 +963,7 @@ static enum err find_limit(struct log *l, struct read_plan *p)
     if (e == ERR_AGAIN) {
         mutex_lock(&l->lock);
         p->view.segment->limit_wanted = p->limit; /* log_load() brings the way to it too */
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         return e;
     }
     p->limit_position = e == ERR_NONE ? at.position : p->view.size_bytes;
@@ -1034,7 +1034,7 @@ static bool is_checked(struct log *l, const struct read_plan *p, uint64_t end, i
     *end_offset = MIN(p->limit, p->view.next_offset);
     if (range != NULL) /* the next batch's base offset counts only if that batch was checked too */
         *end_offset = MIN(*end_offset, range->to > end && next >= 0 ? next : range->next_offset);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return checked;
 }
 
@@ -1044,7 +1044,7 @@ static bool may_be_misled(struct log *l, const struct read_plan *p)
     mutex_lock(&l->lock);
     bool checked = checked_covers(&p->view.segment->checked, 0, p->view.size_bytes);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return !checked;
 }
 
@@ -1063,7 +1063,7 @@ static bool collect_aborted(struct log *l, const struct read_plan *p, int64_t en
             complete = txn_index_collect(l->segments[i]->aborted, p->offset, end_offset,
                                          &out->aborted, &out->aborted_count, &capacity);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return !gone;
 }
 
@@ -1119,7 +1119,7 @@ enum err log_read(struct log *l, const struct log_read_options *o, struct log_re
     mutex_lock(&l->lock);
     enum err e = plan_read(l, o, &p);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (e != ERR_NONE)
         return e == ERR_NOT_FOUND ? ERR_NONE : e;
     e = read_planned(l, o, &p, out);
@@ -1139,7 +1139,7 @@ enum err log_read(struct log *l, const struct log_read_options *o, struct log_re
                     (long long)o->offset);
     mutex_lock(&l->lock);
     log_want(l, LOG_WORK_REPORT_OFFLINE);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_kick(l);
     return ERR_KAFKA_STORAGE_ERROR;
 }

@@ -37,7 +37,7 @@ enum err log_aborted_store(struct log *l, struct segment *s, struct errmsg *why)
         bytes = txn_index_encode(s->aborted, first, &size);
         l->directory_dirty = l->directory_dirty || first == 0;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (bytes == NULL)
         return ERR_NONE;
     index_path(l, s, path);
@@ -53,7 +53,7 @@ enum err log_aborted_store(struct log *l, struct segment *s, struct errmsg *why)
         mutex_lock(&l->lock);
         s->aborted->stored_count = count;
         s->aborted->unsynced = true;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     return e;
 }

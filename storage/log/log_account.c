@@ -105,7 +105,7 @@ void log_account_count_preallocation(struct log_dir *d, struct log *const *logs,
 
         if (s != NULL && s->file != NULL)
             bytes += MIN(most, file_ready_end(s->file) - s->size_bytes);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     atomic_store(&d->unused_preallocated_bytes, bytes);
 }

@@ -81,7 +81,7 @@ static void check_init(struct check *c, struct log *l, const struct segment_view
     mutex_lock(&l->lock);
     c->stamp = l->stamp;
     c->stamp_end_offset = l->reached;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     batch_reader_init(&c->reader, v->file, position, v->size_bytes, buffer, BATCH_READER_LARGE);
 }
 
@@ -89,7 +89,7 @@ static void note_checked(struct log *l, struct segment *s, uint64_t from, const 
 {
     mutex_lock(&l->lock);
     checked_add(&s->checked, from, c->reader.position, c->next_offset);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 /* ---- a piece ---- */
@@ -111,7 +111,7 @@ static uint64_t begin_check(struct log *l, struct segment *s, struct check *c,
         begin = r->to;
         c->next_offset = r->next_offset;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (begin == 0 && index_floor_value(&c->view->offsets, (int64_t)from, &before)) {
         begin = (uint64_t)before.value;
         *key = before.key;
@@ -191,7 +191,7 @@ static enum err walk_whole(struct log *l, struct segment *s, const struct segmen
     mutex_lock(&l->lock);
     int64_t interval = l->config->index_interval_bytes;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     check_init(&c, l, v, 0, buffer);
     while ((e = check_next(&c, &b, why)) == ERR_NONE) {
         if (fresh == NULL)
@@ -218,7 +218,7 @@ enum err log_check_whole(struct log *l, struct segment *s, const struct segment_
     mutex_lock(&l->lock);
     bool known = checked_covers(&s->checked, 0, v->size_bytes);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     enum err e = known ? ERR_NONE : walk_whole(l, s, v, NULL, &what);
 
@@ -242,7 +242,7 @@ static void take_indexes(struct log *l, struct segment *s, struct segment *fresh
     s->index_checked = true;
     l->directory_dirty = true;
     log_mark_dirty(l);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     index_init(&fresh->offsets, INDEX_OFFSETS, s->base_offset);
     index_init(&fresh->times, INDEX_TIMES, s->base_offset);
 }
@@ -295,12 +295,12 @@ enum err log_judge(struct log *l, struct segment *s, struct errmsg *why)
     bool there = is_there(l, s) && !l->closed && !l->stopping;
 
     l->gate = there ? LOG_GATE_CLOSED : LOG_GATE_OPEN;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (there) {
         e = rebuild_indexes(l, s, &what);
         mutex_lock(&l->lock);
         l->gate = LOG_GATE_OPEN;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     log_unlock_files(l);
     if (e == ERR_CORRUPT)
@@ -321,7 +321,7 @@ static enum err look_at_indexes(struct log *l, struct segment *s, const struct s
     bool same = index_count(&s->offsets) == index_view_count(&v->offsets) &&
                 index_count(&s->times) == index_view_count(&v->times);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (known)
         return ERR_NONE;
     if (!same)
@@ -336,7 +336,7 @@ static enum err look_at_indexes(struct log *l, struct segment *s, const struct s
         return ERR_CORRUPT;
     mutex_lock(&l->lock);
     s->index_checked = true;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return ERR_NONE;
 }
 
@@ -361,7 +361,7 @@ bool log_check_end(struct log *l, struct segment *s, const struct segment_view *
     mutex_lock(&l->lock);
     bool known = checked_covers(&s->checked, from, v->size_bytes);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return known || check_piece(l, s, v, from, v->size_bytes, &ignored) == ERR_NONE;
 }
 
@@ -376,7 +376,7 @@ enum err log_check(struct log *l, struct segment *s, const struct segment_view *
     bool known = checked_covers(&s->checked, from, to);
     bool goes_on = r != NULL || from == 0;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (known)
         return ERR_NONE;
     if (goes_on)

@@ -25,14 +25,14 @@ void log_take_touched_offset(struct log *l, int64_t leader_touched_offset)
         return;
     mutex_lock(&l->lock);
     l->cleaning.touched_wanted = MAX(l->cleaning.touched_wanted, leader_touched_offset);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 void log_mark_began_under(struct log *l, int64_t removal_offset)
 {
     mutex_lock(&l->lock);
     l->cleaning.began_under_wanted = removal_offset;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 int64_t log_began_under_offset(struct log *l)
@@ -40,7 +40,7 @@ int64_t log_began_under_offset(struct log *l)
     mutex_lock(&l->lock);
     int64_t offset = l->cleaning.began_under_wanted;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return offset;
 }
 
@@ -48,7 +48,7 @@ void log_set_removal_offset(struct log *l, int64_t removal_offset)
 {
     mutex_lock(&l->lock);
     l->cleaning.removal_offset = removal_offset;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 void log_set_cleaning_target(struct log *l, int64_t cleaned_offset)
@@ -76,7 +76,7 @@ void log_cleaning_view(struct log *l, struct log_cleaning_view *out)
     };
     if (notes->uncleanable_reason != NULL)
         errmsg_set(&out->uncleanable_reason, "%s", notes->uncleanable_reason);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 /* ---- inside storage/ ---- */
@@ -125,7 +125,7 @@ struct cleaned_state log_cleaned_state(struct log *l)
     mutex_lock(&l->lock);
     struct cleaned_state s = *l->cleaning.stored;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return s;
 }
 
@@ -137,7 +137,7 @@ enum err log_load_cleaned(struct log *l, struct errmsg *why)
     mutex_lock(&l->lock);
     set_stored(l, &s);
     l->cleaning.began_under_wanted = s.began_under_offset;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return e;
 }
 
@@ -153,7 +153,7 @@ enum err log_store_cleaned(struct log *l, const struct cleaned_state *s, struct 
     mutex_lock(&l->lock);
     if (e == ERR_NONE)
         set_stored(l, s);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     mutex_unlock(&l->storing_cleaned);
     log_resume_upkeep(l, paused);
     return e;
@@ -164,7 +164,7 @@ enum err log_store_wanted_cleaned(struct log *l, struct errmsg *why)
     mutex_lock(&l->lock);
     bool wanted = log_cleaned_is_wanted(l);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!wanted)
         return ERR_NONE;
     /* A write of the cleaner ends first. Its next one cannot begin without `structure`. */
@@ -174,7 +174,7 @@ enum err log_store_wanted_cleaned(struct log *l, struct errmsg *why)
 
     s.touched_offset = MAX(s.touched_offset, l->cleaning.touched_wanted);
     s.began_under_offset = l->cleaning.began_under_wanted;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     mutex_unlock(&l->storing_cleaned);
     return log_store_cleaned(l, &s, why);
 }
@@ -200,6 +200,6 @@ enum err log_reset_cleaned(struct log *l, struct errmsg *why)
         l->cleaning.stored->touched_offset > 0 || l->cleaning.stored->began_under_offset > 0;
 
     l->cleaning.touched_wanted = l->cleaning.began_under_wanted = 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return is_set ? log_store_cleaned(l, &CLEANED_STATE_NONE, why) : ERR_NONE;
 }

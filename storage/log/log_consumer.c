@@ -329,7 +329,7 @@ static bool begin_search(struct log *l, const struct log_read_options *o,
                            o->offset < log_active(l)->base_offset);
     uint32_t cuts = l->cleaning.cuts;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (may_be_cleaned)
         *s = (struct log_consumer_search){.options = *o,
                                           .topic_id = log_identity(l)->topic_id,

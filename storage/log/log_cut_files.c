@@ -22,7 +22,7 @@ void log_set_in_sync(struct log *l, bool in_sync, bool alone)
     l->in_sync_synced = l->in_sync_synced && in_sync;
     l->alone = alone;
     due = !due && log_cut_is_due(l);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (due)
         log_request_sync(l);
 }
@@ -69,7 +69,7 @@ static void discard_older_cuts(struct log *l)
     }
     mutex_lock(&l->lock);
     l->older_cut_count = 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 void log_discard_cut(struct log *l)
@@ -81,12 +81,12 @@ void log_discard_cut(struct log *l)
     mutex_lock(&l->lock);
     bool all = l->in_sync_synced;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     discard_older_cuts(l);
     log_path(l, "", path);
     if (!all || dir_list(l->env, path, discard_each_cut, &c, &why) != ERR_NONE)
         return; /* what stays is found again at the next start */
     mutex_lock(&l->lock);
     l->cut_kept = c.left;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }

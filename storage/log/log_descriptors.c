@@ -99,7 +99,7 @@ void log_descriptors_close(struct log *l, struct segment *s)
     mutex_lock(&l->lock);
     if (s->sealed)
         take_unused_files(&c, l, s);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     (void)close_taken(&c);
 }
 
@@ -118,7 +118,7 @@ void log_descriptors_tick(struct log *l, bool are_short)
         else
             take_unused_files(&c, l, s);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     (void)close_taken(&c);
 }
 
@@ -167,7 +167,7 @@ static void count_log(struct census *c, struct log *l)
             add_candidate(c, l, s);
         }
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 static void count_dir(struct census *c, struct log_dir *d)
@@ -198,7 +198,7 @@ static int64_t close_candidate(const struct candidate *x)
     mutex_lock(&x->log->lock);
     if (!x->segment->is_gone)
         take_unused_files(&c, x->log, x->segment);
-    mutex_unlock(&x->log->lock);
+    log_unlock(x->log);
     return close_taken(&c);
 }
 
@@ -233,7 +233,7 @@ static bool is_recovering(struct log *l)
     mutex_lock(&l->lock);
     bool recovering = l->phase == LOG_PHASE_RECOVERING;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return recovering;
 }
 
@@ -264,7 +264,7 @@ unsigned log_descriptors_open_flags(struct log *l)
     mutex_lock(&l->lock);
     bool may_use_reserve = l->phase != LOG_PHASE_SERVING || l->stopping;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return may_use_reserve ? 0 : FILE_HELD;
 }
 
@@ -275,7 +275,7 @@ bool log_descriptors_awaited(struct log *l, enum err e)
     mutex_lock(&l->lock);
     bool must_succeed = l->phase != LOG_PHASE_SERVING;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return must_succeed && descriptors_awaited(l->env, e);
 }
 
@@ -288,7 +288,7 @@ bool log_descriptors_need_sync(struct log *l)
     mutex_lock(&l->lock);
     for (int i = l->segment_count - 2; l->roll_wanted && i >= 0 && !found; i--)
         found = is_unsynced(l->segments[i]);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return found;
 }
 
@@ -303,7 +303,7 @@ bool log_descriptors_may_send(struct log *l, const struct segment *s)
     bool exempt = s->file != NULL || l->segment_count < 2 ||
                   s->base_offset >= l->segments[l->segment_count - 2]->base_offset;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (exempt)
         return true;
     mutex_lock(&share->lock);
@@ -357,7 +357,7 @@ bool log_descriptors_keep_recovered(struct log *l)
     mutex_lock(&l->lock);
     for (int i = 0; i < l->segment_count; i++)
         open += count_open(l->segments[i]);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return share->max == 0 || open == 0 ||
            atomic_fetch_add(&share->recovered, open) + open <= share->max / 4 * 3;
 }

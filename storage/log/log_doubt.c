@@ -67,7 +67,7 @@ int log_doubt_begin_sync(struct log *l)
     /* If the log start offset has moved the recovery point, no sync has confirmed it. */
     int64_t synced = l->recovery_point > l->start_offset ? l->recovery_point : 0;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return begin(l, synced, 0);
 }
 
@@ -76,7 +76,7 @@ int log_doubt_begin_write_back(struct log *l, const struct segment *s, uint64_t 
     mutex_lock(&l->lock);
     bool may_be_truncated = s->is_gone || l->phase == LOG_PHASE_TRUNCATING;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return begin(l, s->base_offset, may_be_truncated ? 0 : position);
 }
 

@@ -415,6 +415,18 @@ struct log_dir {
     uint64_t names_left_ever;
 };
 
+/* ---- log_invariants.c ---- */
+
+void log_assert_invariants(const struct log *l) REQUIRES(l->lock);
+/* Releases `lock`. A debug build first asserts the invariants, so only a getter may bypass this. */
+static inline void log_unlock(struct log *l) RELEASE(l->lock)
+{
+#ifndef NDEBUG
+    log_assert_invariants(l);
+#endif
+    mutex_unlock(&l->lock);
+}
+
 /* ---- log.c ---- */
 
 struct log *log_new(struct log_dir *dir, const struct log_identity *id,

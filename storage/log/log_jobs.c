@@ -45,7 +45,7 @@ static void report_offline(struct log *l)
     log_space_lower_preallocation(l, 0);
     mutex_lock(&l->lock);
     observer = l->observer;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (observer.on_offline != NULL)
         observer.on_offline(observer.ctx, l, log_offline_reason(l));
     log_wake_waiters(l);
@@ -89,7 +89,7 @@ static void run_upkeep(struct job *j)
 
         l->upkeep_work = 0;
         l->upkeep_working = work != 0;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         if (work == 0)
             break;
         log_lock_upkeep(l); /* which does LOG_WORK_SNAPSHOT */
@@ -114,7 +114,7 @@ static void pass_to_upkeep(struct log *l, unsigned work)
 
     l->upkeep_work |= work;
     l->upkeep_working = true;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!submit)
         return;
     submit_job(l, (work & syncing) != 0 ? JOB_LONG : JOB_SHORT, run_upkeep);
@@ -151,7 +151,7 @@ static bool make_room_by_deleting(struct log *l)
 
     mutex_lock(&l->lock);
     left += l->room_wanted;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     while (!(has_room = try_make_room(l)) && left > 0 && freed > 0) {
         freed = d->calls->give_way(d, !log_account_is_copy(l));
         left -= MIN(left, freed);
@@ -171,7 +171,7 @@ static void log_work(struct job *j)
         l->work = 0;
         if (work == 0)
             l->working = false;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         if (work == 0)
             break;
         if ((work & LOG_WORK_ROOM) && log_descriptors_need_sync(l))

@@ -60,7 +60,7 @@ void log_keep(struct log *l, const struct keep_order *order)
 {
     mutex_lock(&l->lock);
     (void)set_mark(l, order);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 static bool is_lower(int64_t limit, int64_t before)
@@ -93,7 +93,7 @@ void log_keep_from_retention(struct log *l, const struct log_config *next,
         m->due_offset = log_retained_start_by(l, next, order.below_offset, now_ms);
         log_want(l, LOG_WORK_DELETE_BELOW);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_kick(l);
 }
 
@@ -108,7 +108,7 @@ bool log_keep_order(struct log *l, int64_t start_offset, struct keep_order *out)
         start_offset < MIN(m->order.below_offset, log_start_offset(l)) && is_current(l, m);
 
     *out = m->order;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return is_due;
 }
 
@@ -269,7 +269,7 @@ static bool take_mark(struct keeping *x)
         m->next_offset = x->wanted.end_offset;
         choose_segments(x, l);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (x->count > 0) /* a follower may have restarted its log since the mark */
         x->wanted.start_offset = MAX(x->wanted.start_offset, x->bases[0]);
     return x->count > 0 && x->wanted.start_offset < x->wanted.end_offset;

@@ -17,7 +17,7 @@ void log_link_set(struct log *l, int32_t writable_epoch)
     mutex_lock(&l->lock);
     l->link.was_mirror = true;
     l->link.writable_epoch = MAX(l->link.writable_epoch, writable_epoch);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 int32_t log_link_writable_epoch(struct log *l)
@@ -25,7 +25,7 @@ int32_t log_link_writable_epoch(struct log *l)
     mutex_lock(&l->lock);
     int32_t epoch = l->link.writable_epoch;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return epoch;
 }
 
@@ -38,7 +38,7 @@ bool log_link_enter_epoch(struct log *l, int32_t leader_epoch)
 
     if (may_change && (log_has_own_producers(l) || l->link.writable_epoch > 0))
         producer_state_enter_epoch(log_own_producers(l), leader_epoch, l->link.writable_epoch);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return may_change;
 }
 
@@ -50,7 +50,7 @@ enum err log_load_link(struct log *l, struct errmsg *why)
     mutex_lock(&l->lock);
     l->link.writable_epoch = l->link.stored_epoch = epoch;
     l->link.has_file = e == ERR_NONE;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return e;
 }
 
@@ -60,7 +60,7 @@ enum err log_store_wanted_link(struct log *l, struct errmsg *why)
     int32_t epoch = l->link.writable_epoch;
     bool is_stored = log_link_is_stored(&l->link);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (is_stored)
         return ERR_NONE;
 
@@ -71,7 +71,7 @@ enum err log_store_wanted_link(struct log *l, struct errmsg *why)
         l->link.stored_epoch = epoch;
         l->link.has_file = true;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return e;
 }
 
@@ -91,7 +91,7 @@ bool log_link_admits(struct log *l, const struct record_batch *b)
     bool admits = l->producers->open_count < LOG_LINK_OPEN_TRANSACTIONS_MAX ||
                   (p != NULL && p->txn_first_offset >= 0);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return admits;
 }
 
@@ -138,7 +138,7 @@ enum err log_link_read_batch(struct log *l, int64_t offset, uint8_t **bytes,
 
         if (offset < l->end_offset && i < l->segment_count && l->segments[i]->size_bytes > 0)
             s = segment_ref(l->segments[i]);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         if (s == NULL)
             return ERR_NOT_FOUND;
         e = read_in_segment(l, s, &offset, bytes, out);
@@ -230,7 +230,7 @@ int64_t log_link_skip_end(struct log *l)
     mutex_lock(&l->lock);
     int64_t end = l->producers->skip_end;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return end;
 }
 
@@ -238,7 +238,7 @@ void log_link_make_room(struct log *l)
 {
     mutex_lock(&l->lock);
     l->room_wanted = MAX(l->room_wanted, (uint64_t)LOG_LINK_BATCH_BYTES);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     mutex_lock(&l->structure);
     log_make_room_or_refuse(l);
     mutex_unlock(&l->structure);

@@ -15,7 +15,7 @@ static struct segment *segment_at(struct log *l, int64_t offset)
     int i = log_find_segment(l, offset);
     struct segment *s = i < l->segment_count ? segment_ref(l->segments[i]) : NULL;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return s;
 }
 
@@ -27,7 +27,7 @@ static bool is_gone(struct log *l, const struct segment *s, enum err e)
     mutex_lock(&l->lock);
     bool gone = s->is_gone;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return gone;
 }
 
@@ -93,7 +93,7 @@ static enum err load(struct log *l, struct segment *s, int64_t offset, size_t by
     int64_t limit = s->limit_wanted;
 
     s->limit_wanted = 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     e = log_check_indexes(l, s, &v, why);
     if (e == ERR_NONE) {
         e = load_place(l, &v, offset, limit, &at);
@@ -330,7 +330,7 @@ static struct segment *next_segment(struct log *l, int64_t from, int64_t offset_
         if (*end > from && MAX(s->base_offset, from) < offset_limit && s->size_bytes > 0)
             found = segment_ref(s);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return found;
 }
 
@@ -349,7 +349,7 @@ enum err log_offset_for_timestamp(struct log *l, int64_t timestamp_ms, int64_t o
         mutex_lock(&l->lock);
         bool young_enough = s->max_timestamp_ms >= timestamp_ms;
 
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         if (young_enough)
             e = search_segment(l, s, timestamp_ms, out, &why);
         if (is_gone(l, s, e))
@@ -437,7 +437,7 @@ static enum err max_of_segment(struct log *l, struct segment *segment, int64_t l
     mutex_lock(&l->lock);
     int64_t greatest = segment->max_timestamp_ms, offset = segment->max_timestamp_offset;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!replaces(greatest, best))
         return ERR_NONE;
     for (int i = 0; e == ERR_AGAIN && i < ATTEMPTS_MAX; i++)
@@ -456,7 +456,7 @@ static struct segment *segment_before(struct log *l, int64_t offset)
         if (l->segments[i]->base_offset < offset && l->segments[i]->size_bytes > 0)
             found = segment_ref(l->segments[i]);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return found;
 }
 
@@ -594,7 +594,7 @@ static enum err sum_segments(struct log *l, bool only_inspects, int64_t from, in
         e = (only_inspects ? inspect_segment : sum_segment)(l, s, from, limit, bytes, out, why);
         mutex_lock(&l->lock);
         from = MAX(s->next_offset, from + 1);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         segment_unref(s);
     }
     return e == ERR_NOT_FOUND ? ERR_NONE : e;

@@ -45,7 +45,7 @@ static enum err store_snapshot(struct log *l, const struct producers_then *t, st
     int64_t previous = l->stray_snapshot;
 
     l->stray_snapshot = t->offset;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     bool is_sound;
 
@@ -67,7 +67,7 @@ void log_resume_point_store(struct log *l)
         copy = *t;
         copy.bytes = memcpy(xmalloc(t->size), t->bytes, t->size);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (copy.bytes == NULL)
         return;
 

@@ -68,7 +68,7 @@ static bool rewrite_segment(struct log *l, struct segment *s) REQUIRES(l->struct
     int64_t synced = l->recovery_point > l->start_offset ? l->recovery_point : 0;
     bool is_open = s->file != NULL || s->offsets.file != NULL || s->times.file != NULL;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!is_open) /* S9 */
         return true;
     if (log_view_segment(l, s, &v, &ignored) != ERR_NONE)
@@ -79,7 +79,7 @@ static bool rewrite_segment(struct log *l, struct segment *s) REQUIRES(l->struct
 
     mutex_lock(&l->lock);
     s->dirty = s->index_dirty = true;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     segment_view_drop(&v);
     return ok;
 }
@@ -117,7 +117,7 @@ bool log_sync_again_later(struct log *l)
     l->epochs.dirty = l->epochs.dirty || l->epochs_saved;
     log_mark_dirty_again(l);
     log_touch(l);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_unlock_files(l);
     return ok;
 }

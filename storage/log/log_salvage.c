@@ -110,7 +110,7 @@ static struct segment *next_segment(const struct salvaging *x, int *index)
     *index = MIN(*index, l->segment_count) - 1;
     if (*index >= 0 && l->segments[*index]->next_offset > x->wanted.start_offset)
         s = l->segments[*index];
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return s;
 }
 

@@ -93,7 +93,7 @@ enum err log_salvage_begun(struct log *l, int64_t offset, const char *folder, st
     mutex_lock(&l->lock);
     bool has_transactions = l->producers->marked_count > 0 || l->producers->open_count > 0;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!has_transactions || offset <= log_start_offset(l))
         return ERR_NONE;
     producer_state_init(&c.producers, env_random_u64(l->env));

@@ -65,7 +65,7 @@ void log_failed(struct log *l, enum err e, const struct errmsg *why)
     log_set_offline(l, "%s", why->text);
     mutex_lock(&l->lock);
     log_want(l, LOG_WORK_REPORT_OFFLINE);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 static enum err open_held(struct log *l, const char *path, unsigned flags, struct file **out,
@@ -96,7 +96,7 @@ static enum err open_index(struct log *l, struct segment *s, const char *suffix,
         return e;
     mutex_lock(&l->lock);
     s->index_checked = false;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return ERR_NONE;
 }
 
@@ -116,7 +116,7 @@ static enum err open_closed(struct log *l, struct segment *s, struct errmsg *why
     uint64_t size = s->size_bytes;
     bool active = s == log_active(l);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (closed)
         return ERR_AGAIN;
     segment_path(l, s->base_offset, ".log", path);
@@ -157,7 +157,7 @@ static enum err open_closed(struct log *l, struct segment *s, struct errmsg *why
         log_descriptors_note_use(l, s);
         log_touch(l);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     for (int i = 0; i < 3; i++) {
         if (spare[i] != NULL)
             file_unref(spare[i]);
@@ -195,7 +195,7 @@ enum err log_view_segment(struct log *l, struct segment *s, struct segment_view 
     if (e == ERR_NONE)
         segment_view_take(s, out);
     s->views--;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     mutex_unlock(&l->opening);
     return e;
 }
@@ -213,7 +213,7 @@ static enum err store_index(struct log *l, struct segment *s, struct index *x, c
     segment_path(l, s->base_offset, suffix, path);
     mutex_lock(&l->lock);
     index_view_take(x, &v);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (v.tail_count > 0 || (make && v.stored_count == 0 && v.file == NULL)) {
         if (v.file == NULL)
             e = open_held(l, path, FILE_CREATE, &v.file, why);
@@ -223,7 +223,7 @@ static enum err store_index(struct log *l, struct segment *s, struct index *x, c
             mutex_lock(&l->lock);
             index_stored(x, &v, file);
             s->index_dirty = true;
-            mutex_unlock(&l->lock);
+            log_unlock(l);
         }
     }
     index_view_drop(&v);
@@ -235,7 +235,7 @@ enum err log_store_indexes(struct log *l, struct segment *s, struct errmsg *why)
     mutex_lock(&l->lock);
     bool have_times = index_count(&s->times) > 0; /* Kafka's tools read one beside the other */
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     int slot = log_dir_io_begin(l->dir);
     enum err e = store_index(l, s, &s->offsets, ".index", have_times, why);
@@ -326,7 +326,7 @@ static void count_preallocation(struct log *l, uint64_t want)
     left -= MIN(left, want);
     for (int i = 0; l->has_untrimmed && i < l->segment_count; i++)
         left += l->segments[i]->is_untrimmed ? l->segments[i]->spare_bytes : 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_space_lower_preallocation(l, left);
 }
 
@@ -359,7 +359,7 @@ static enum err trim(struct log *l, struct segment *s, struct errmsg *why)
     struct file *f = s->file != NULL ? file_ref(s->file) : NULL;
     uint64_t size = s->size_bytes;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (f == NULL) { /* it was synced, and closed for lack of descriptors */
         struct segment_view v;
 
@@ -388,7 +388,7 @@ void log_trim_rolled(struct log *l, bool only_written)
         mutex_lock(&l->lock);
         struct segment *s = next_to_trim(l, only_written);
 
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         if (s == NULL)
             return;
 
@@ -401,7 +401,7 @@ void log_trim_rolled(struct log *l, bool only_written)
             return; /* the next tick asks again */
         mutex_lock(&l->lock);
         s->is_untrimmed = false;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         count_preallocation(l, 0);
     }
 }
@@ -426,7 +426,7 @@ static enum err remove_unused(struct log *l, int64_t base, enum err e, struct er
 
     mutex_lock(&l->lock);
     l->directory_dirty = true;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (log_remove_file(l, base, ".log", &what) == ERR_NONE)
         return e;
     *why = what;
@@ -473,7 +473,7 @@ enum err log_remove_snapshot(struct log *l, int64_t offset, struct errmsg *why)
 
     mutex_lock(&l->lock);
     l->snapshot_gone = l->directory_dirty = true;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return e;
 }
 
@@ -514,7 +514,7 @@ static void snapshot_at_roll(struct log *l, int64_t base, uint8_t *bytes, size_t
         *l->deferred_snapshot = (struct producers_then){base, bytes, size};
         mutex_lock(&l->lock);
         log_want(l, LOG_WORK_SNAPSHOT);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     } else if (bytes != NULL) {
         bool may_pause = l->may_pause;
 
@@ -572,7 +572,7 @@ enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
     l->stray_snapshot = -1;
     log_mark_dirty(l);
     log_touch(l);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     /* Appends go on; what follows is behind them. */
     snapshot_at_roll(l, base, snapshot, snapshot_size, stray);
@@ -593,7 +593,7 @@ void log_wake_waiters(struct log *l)
     list_init(&woken);
     mutex_lock(&l->lock);
     list_splice_back(&woken, &l->waiters);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     for (struct list_node *n; (n = list_pop_front(&woken)) != NULL;) {
         struct log_room_waiter *w = list_entry(n, struct log_room_waiter, node);
 
@@ -642,7 +642,7 @@ static void set_allocating(struct log *l, bool allocating)
 {
     log_lock_between_writes(l);
     l->gate = allocating ? LOG_GATE_ALLOCATING : LOG_GATE_OPEN;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 #define UNRESPONSIVE_NS UINT64_C(150000000)
@@ -673,7 +673,7 @@ static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t 
     if (claim.end < wanted) { /* the next step is asked for when half of this smaller one is left */
         mutex_lock(&l->lock);
         l->step_bytes = claim.end - MIN(claim.end, MAX(there, needed));
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     if (e != ERR_NONE)
         return e;
@@ -695,7 +695,7 @@ static enum err grow(struct log *l, struct segment *s, uint64_t want, struct err
     uint64_t step = next_step(l);
 
     remember_producers(l, s);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (f == NULL)
         return ERR_NONE; /* put to rest meanwhile: the waiter asks again */
 
@@ -730,7 +730,7 @@ static enum err note_gaps(struct log *l, struct errmsg *why)
         e = dir_sync(l->env, log_folder(l).text, why);
     mutex_lock(&l->lock);
     l->gaps = e == ERR_NONE;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return e;
 }
 
@@ -752,7 +752,7 @@ bool log_make_room(struct log *l, bool may_refuse)
     l->gaps_wanted = false;
     l->room_wanted = 0;
     l->gate = roll && !dead ? LOG_GATE_CLOSED : LOG_GATE_OPEN;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     if (dead) {
         log_space_lower_preallocation(l, 0); /* it is never used or released again */
@@ -775,7 +775,7 @@ bool log_make_room(struct log *l, bool may_refuse)
         if (e == ERR_NO_SPACE && !may_refuse) {
             l->room_wanted = MAX(l->room_wanted, want);
             l->gaps_wanted = l->gaps_wanted || (gaps && !l->gaps);
-            mutex_unlock(&l->lock);
+            log_unlock(l);
             return false;
         }
         l->roll_wanted = false;
@@ -786,7 +786,7 @@ bool log_make_room(struct log *l, bool may_refuse)
         bool full =
             e == ERR_NONE && s != NULL && s->offsets.tail_count >= INDEX_TAIL_ENTRIES_MAX / 2;
 
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         if (e == ERR_NO_SPACE)
             log_space_refuse(l, want);
         else
@@ -819,7 +819,7 @@ void log_give_back(struct log *l)
         l->rate_began_ns = 0;
         l->rate_bytes = l->burst_bytes = 0;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (f == NULL) {
         log_space_lower_preallocation(l, 0);
         return;
@@ -834,7 +834,7 @@ void log_give_back(struct log *l)
     file_unref(f);
     mutex_lock(&l->lock);
     l->gate = LOG_GATE_OPEN;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 /* Takes the descriptors of a segment that holds nothing unsynced. */
@@ -883,7 +883,7 @@ static void close_all(struct log *l)
             list_remove(&l->active_node);
         mutex_unlock(&l->dir->lock);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     for (int i = 0; i < n; i++)
         file_unref(files[i]);
     free(files);
@@ -900,7 +900,7 @@ void log_store_tails(struct log *l)
     bool unstored =
         s != NULL && (s->offsets.tail_count > 0 || s->times.tail_count > 0 || s->aborted != NULL);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (unstored && log_offline_reason(l) == NULL)
         log_failed(l, log_store_indexes(l, s, &why), &why);
 }
@@ -915,7 +915,7 @@ void log_rest(struct log *l)
         l->idle_ticks = IDLE_TICKS_MAX - 1; /* the next tick syncs, and the one after asks again */
         log_mark_dirty(l);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!synced)
         return;
     log_give_back(l);
@@ -953,7 +953,7 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
     /* Acknowledgements may wait for this sync, but each attempt that fails costs a rewrite. */
     if (l->sync_lacked_space)
         due = !atomic_load(&l->dir->below_reserve) || dirty_ms >= sync_behind_ms / 2;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_descriptors_tick(l, crowded);
     log_kick(l);
     return due;

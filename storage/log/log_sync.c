@@ -91,7 +91,7 @@ static bool pick_up(struct log *l, struct sync_set *set)
 {
     mutex_lock(&l->lock);
     if (log_offline_reason(l) != NULL || l->closed) {
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         return false;
     }
     l->syncing = true;
@@ -128,7 +128,7 @@ static bool pick_up(struct log *l, struct sync_set *set)
     l->directory_dirty = false;
     log_mark_clean(l);
     l->write_back.unsynced_bytes = 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return true;
 }
 
@@ -140,7 +140,7 @@ enum err log_sync_identity(struct log *l, struct errmsg *why)
     mutex_lock(&l->lock);
     bool dirty = l->metadata_dirty;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!dirty)
         return ERR_NONE;
     log_path(l, "partition.metadata", path);
@@ -156,7 +156,7 @@ enum err log_sync_identity(struct log *l, struct errmsg *why)
     if (e == ERR_NONE) {
         mutex_lock(&l->lock);
         l->metadata_dirty = false;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     return e;
 }
@@ -174,7 +174,7 @@ static enum err sync_names(struct log *l, struct sync_set *set, struct errmsg *w
             mutex_lock(&l->lock);
             l->epochs.dirty = true;
             log_mark_dirty_again(l);
-            mutex_unlock(&l->lock);
+            log_unlock(l);
             set->lacks_epochs = true;
             atomic_store(&l->dir->quota.write_failed, true);
             e = ERR_NONE;
@@ -193,7 +193,7 @@ static enum err sync_names(struct log *l, struct sync_set *set, struct errmsg *w
         log_mark_dirty_again(l);
         l->idle_ticks = IDLE_TICKS_MAX - 1;
         atomic_store(&l->active, false); /* whoever appended then may wait for this */
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     return e;
 }
@@ -245,7 +245,7 @@ static bool skips_file(struct log *l, struct sync_set *set, const struct sync_fi
     mutex_lock(&l->lock);
     bool is_deleted = l->segment_count > 0 && f->base_offset < l->segments[0]->base_offset;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (is_deleted)
         set->directory = set->has_skipped = true;
     return is_deleted;
@@ -315,7 +315,7 @@ static void sync_once(struct log *l)
     l->syncing = false;
     l->sync_lacked_space = is_put_off || set.lacks_epochs;
     log_write_back_recount(l);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (e == ERR_NO_DESCRIPTORS)
         log_dir_crowded(l->dir);
     if (e == ERR_NO_DESCRIPTORS || is_put_off) {
@@ -328,7 +328,7 @@ static void sync_once(struct log *l)
         log_set_offline(l, "%s", why.text);
         mutex_lock(&l->lock);
         log_want(l, LOG_WORK_REPORT_OFFLINE);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         log_kick(l);
         return;
     }
@@ -348,7 +348,7 @@ static void sync_once(struct log *l)
     if (set.cut_is_due && log_cut_is_due(l))
         log_want(l, LOG_WORK_DISCARD_CUT);
     observer = l->observer;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (settled)
         log_dir_start_moved(l->dir); /* what was written meanwhile does not have it */
     log_kick(l);
@@ -373,7 +373,7 @@ void log_sync_begin(struct log *l)
         if (s->dirty && s->file != NULL && log_write_back_is_small(l, s))
             files[n++] = file_ref(s->file);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (metadata && n < (int)ARRAY_COUNT(files)) {
         log_path(l, "partition.metadata", path);
         if (file_open(l->env, path, 0, &files[n], &ignored) == ERR_NONE)
@@ -423,7 +423,7 @@ static void snapshot_at_stop(struct log *l)
         p = producer_state_encode(l->producers, &size);
         l->stray_snapshot = end;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (p == NULL)
         return;
     log_failed(l, log_write_snapshot(l, end, p, size, &why), &why);
@@ -443,7 +443,7 @@ size_t log_stop_writing(struct log *l)
      * but a log that is not part of that has the checkpoint alone. */
     bool unsettled = l->cut_kept && l->settled_start < l->start_offset;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (unsettled && log_offline_reason(l) == NULL)
         (void)log_delete_below_start(l);
     if (busy && log_offline_reason(l) == NULL) {
@@ -456,7 +456,7 @@ size_t log_stop_writing(struct log *l)
 
     for (int i = 0; unsynced && i < l->segment_count; i++)
         segments += l->segments[i]->dirty || l->segments[i]->index_dirty;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_unlock_files(l);
     return unsynced && log_offline_reason(l) == NULL ? MAX(segments, (size_t)1) : 0;
 }
@@ -478,7 +478,7 @@ void log_stop_synced(struct log *l)
         log_mark_clean(l);
         atomic_store_explicit(&l->recovery_point, l->end_offset, memory_order_release);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     mutex_unlock(&l->sync_lock);
 }
 
@@ -488,7 +488,7 @@ bool log_stop_end(struct log *l)
     bool busy =
         l->in_active || l->is_dirty || l->metadata_dirty || l->directory_dirty || !log_is_synced(l);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (busy)
         log_close_files(l);
     return log_offline_reason(l) == NULL && l->recovery_point == l->end_offset && !l->cut_kept;

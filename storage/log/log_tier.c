@@ -30,7 +30,7 @@ int64_t log_tier_start_offset(struct log *l)
 
     int64_t offset = l->config->tier_start_offset;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return offset;
 }
 
@@ -51,7 +51,7 @@ int64_t log_tier_due_start(struct log *l, int64_t high_watermark, int64_t now_un
         start = MAX(log_retained_start(l, limit, now_unix_ms),
                     MIN(l->config->tier_start_offset, limit));
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return start;
 }
 
@@ -78,7 +78,7 @@ bool log_tier_evictable(struct log *l, int64_t high_watermark, struct log_evicta
 
     bool is_found = log_tier_find_evictable(l, high_watermark, out);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return is_found;
 }
 
@@ -92,7 +92,7 @@ uint64_t log_tier_evictable_bytes(struct log *l)
 
     for (int i = 0; i < l->segment_count && l->segments[i]->next_offset <= limit; i++)
         bytes += l->segments[i]->size_bytes;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return bytes;
 }
 
@@ -181,7 +181,7 @@ static void date_by_file(void *ctx, const struct dir_entry *e)
 
     if (i < l->segment_count && l->segments[i]->base_offset == offset)
         date_segment(l->segments[i], e->modified_unix_ms);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 static bool has_undated_segment(struct log *l)
@@ -191,7 +191,7 @@ static bool has_undated_segment(struct log *l)
     mutex_lock(&l->lock);
     for (int i = 0; l->config->is_tiered && i < l->segment_count && !is_found; i++)
         is_found = l->segments[i]->arrival_ms == 0 && l->segments[i]->size_bytes > 0;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return is_found;
 }
 
@@ -206,5 +206,5 @@ void log_tier_date_segments(struct log *l)
     mutex_lock(&l->lock);
     for (int i = 0; i < l->segment_count; i++)
         date_segment(l->segments[i], d.folder_ms > 0 ? d.folder_ms : INT64_MAX);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }

@@ -67,7 +67,7 @@ static void tell_start(struct log *l)
 
     mutex_lock(&l->lock);
     o = l->observer;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_dir_start_moved(l->dir);
     if (o.on_start_offset != NULL)
         o.on_start_offset(o.ctx, l);
@@ -112,7 +112,7 @@ static enum err roll_when_all_gone(struct log *l, struct errmsg *why)
 
     if (gone)
         l->gate = LOG_GATE_CLOSED;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!gone)
         return ERR_NONE;
 
@@ -121,7 +121,7 @@ static enum err roll_when_all_gone(struct log *l, struct errmsg *why)
 
     mutex_lock(&l->lock);
     l->gate = LOG_GATE_OPEN;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return e == ERR_NONE ? log_sync_folder(l, why) : e;
 }
 
@@ -137,7 +137,7 @@ static enum err keep_producers(struct log *l, int64_t *end, struct errmsg *why)
 
     bool none = producer_state_count(l->producers) == 0; /* those that there were have expired */
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (*end < 0 || none)
         return ERR_NONE;
 
@@ -152,7 +152,7 @@ static enum err keep_identity(struct log *l, bool names_changed, struct errmsg *
     mutex_lock(&l->lock);
     bool moved = l->start_offset > l->settled_start;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     enum err e = names_changed || moved ? log_sync_folder(l, why) : ERR_NONE;
 
@@ -194,7 +194,7 @@ int log_delete_below_start(struct log *l)
         l->segment_count -= count;
         l->directory_dirty = true;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     e = log_remove_segments(l, gone, count, OLDEST_FIRST, -1, &why);
     free(gone);
     if (e == ERR_NONE)
@@ -209,7 +209,7 @@ int log_delete_below_start(struct log *l)
 
     if (settled)
         l->settled_start = l->start_offset; /* what is left begins with a name that is synced */
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (settled)
         log_dir_start_moved(l->dir); /* what was written meanwhile does not have it */
     return count;
@@ -221,7 +221,7 @@ static bool is_settled(struct log *l)
     bool settled = l->settled_start >= l->start_offset || log_offline_reason(l) != NULL ||
                    l->closed || l->stopping;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return settled;
 }
 
@@ -250,7 +250,7 @@ enum err log_advance_start(struct log *l, int64_t offset)
         log_want(l, LOG_WORK_DELETE_BELOW);
         log_touch(l);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (offline)
         return ERR_KAFKA_STORAGE_ERROR;
     if (!valid)
@@ -320,7 +320,7 @@ int64_t log_preview_retention(struct log *l, const struct log_config *c, int64_t
 
     int64_t start = log_retained_start_by(l, c, INT64_MAX, now_unix_ms);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return start;
 }
 
@@ -334,7 +334,7 @@ int64_t log_start_soon(struct log *l, int64_t now_unix_ms)
     else
         start =
             log_retained_start(l, INT64_MAX, now_unix_ms + MAX(l->config->retention_ms, 0) / 10);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return start;
 }
 
@@ -349,10 +349,10 @@ void log_tier_evict(struct log *l, int64_t high_watermark)
         moved = oldest.end_offset > l->start_offset;
         if (moved)
             set_start(l, oldest.end_offset);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         (void)log_delete_below_start(l);
     } else {
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     if (moved)
         tell_start(l);
@@ -395,7 +395,7 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
                                          &expiry);
             producer_state_forget_markers(log_own_producers(l), offset_limit);
         }
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         count = log_delete_below_start(l);
         if (moved)
             tell_start(l);

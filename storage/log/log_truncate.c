@@ -30,7 +30,7 @@ static enum err take_out(struct log *l, int from, int64_t spared, struct errmsg 
     }
     if (count > 0)
         l->segment_count = from;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     /* In this order a crash leaves no hole. */
     enum err e = log_remove_segments(l, gone, count, YOUNGEST_FIRST, spared, why);
@@ -106,7 +106,7 @@ static enum err account_all(struct log *l, struct segment *s, struct batch_reade
     mutex_lock(&l->lock);
     int64_t interval = l->config->index_interval_bytes;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     while ((e = batch_reader_next(r, check_crc, &b, why)) == ERR_NONE) {
         if (s->offsets.tail_count >= INDEX_TAIL_ENTRIES_MAX ||
             s->times.tail_count >= INDEX_TAIL_ENTRIES_MAX)
@@ -187,7 +187,7 @@ static enum err cut_find(struct log *l, int64_t offset, struct cut *c, struct er
     mutex_lock(&l->lock);
     while (c->keep < l->segment_count && l->segments[c->keep]->base_offset < offset)
         last = l->segments[c->keep++];
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (last != NULL)
         c->end = MIN(offset, last->next_offset);
     if (last == NULL || last->next_offset <= offset)
@@ -241,7 +241,7 @@ static void replace_last(struct log *l, struct segment *old, struct segment *fre
     if (is_same_file)
         fresh->unwritten_bytes =
             old->unwritten_bytes - MIN(old->unwritten_bytes, old->size_bytes - fresh->size_bytes);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     segment_unref(old);
 }
 
@@ -274,7 +274,7 @@ static void keep_checked(struct log *l, struct segment *s, const struct segment 
             checked_add(&s->checked, r->from, MIN(r->to, s->size_bytes),
                         r->to < s->size_bytes ? r->next_offset : s->next_offset);
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 static enum err cut_index_files(struct log *l, struct segment *s, const struct cut *c,
@@ -306,7 +306,7 @@ static void give_up_claim(struct log *l, const struct cut *c) REQUIRES(l->openin
     l->truncations++;
     log_mark_dirty(l);
     s->index_checked = false;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 bool log_bytes_are_recalled(const struct iobuf *b)
@@ -321,7 +321,7 @@ static bool is_on_loan(struct log *l, const struct cut *c)
     mutex_lock(&l->lock);
     struct loans *loans = c->segment->loans;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return loans != NULL && loans_recall(loans, c->position) && !MUTANT(32);
 }
 
@@ -348,7 +348,7 @@ static bool claim(struct log *l, const struct cut *c, uint64_t *pauses) REQUIRES
         file_unref(s->file);
         s->file = NULL;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (!has_sound_indexes)
         return false;
     /* A read makes its loan before it drops its view. One view is the truncation's own. */
@@ -384,7 +384,7 @@ static enum err cut_file(struct log *l, const struct cut *c, struct errmsg *why)
     mutex_lock(&l->lock);
     bool synced = l->recovery_point >= c->end;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (e == ERR_NONE && synced)
         e = file_sync(f, why);
     log_doubt_end(l, mark, e);
@@ -505,7 +505,7 @@ static struct segment *find_shared(struct log *l, int64_t offset)
     mutex_lock(&l->lock);
     for (int i = 0; i < l->segment_count && l->segments[i]->base_offset < offset; i++)
         s = i < l->segment_count - 1 ? l->segments[i] : NULL;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return first_own_epoch > 0 && s != NULL &&
                    log_leader_epoch_at(l, s->base_offset) < first_own_epoch
                ? s
@@ -538,7 +538,7 @@ static enum err unshare(struct log *l, struct segment *s, struct errmsg *why)
         struct file *shared = s->file;
 
         s->file = c.copy;
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         c.copy = NULL;
         if (shared != NULL)
             file_unref(shared);
@@ -582,14 +582,14 @@ static void set_cut_end(struct log *l, int64_t offset)
         last->sealed = last->is_untrimmed = false; /* it takes appends again */
     if (l->stray_snapshot > offset)
         l->stray_snapshot = -1; /* the reload below removes it */
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 void log_expect_cut(struct log *l, int64_t offset)
 {
     mutex_lock(&l->lock);
     l->cut_soon = offset;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 /* The recovery point that is written down must never say more than the log holds: the next start
@@ -604,7 +604,7 @@ static enum err lower_recovery_point(struct log *l, int64_t end, struct errmsg *
     if (lower)
         atomic_store_explicit(&l->recovery_point, end, memory_order_release);
     l->phase = LOG_PHASE_TRUNCATING;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     enum err e = log_witness(l, end, why);
 
@@ -613,7 +613,7 @@ static enum err lower_recovery_point(struct log *l, int64_t end, struct errmsg *
     if (e != ERR_NONE && lower) { /* nothing is cut */
         mutex_lock(&l->lock);
         atomic_store_explicit(&l->recovery_point, before, memory_order_release);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     return e;
 }
@@ -626,7 +626,7 @@ static enum err truncate_files(struct log *l, int64_t offset, struct cut *c, boo
 {
     mutex_lock(&l->lock);
     *renamed = l->segment_count > c->keep;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     /* Where no segment stays, the first one's snapshot alone knows who wrote before it (S5). */
     enum err e = take_out(l, c->keep, c->keep == 0 && offset > 0 ? offset : -1, why);
@@ -672,7 +672,7 @@ static bool begin_cut(struct log *l, bool nothing) REQUIRES(l->structure)
     l->gate = !nothing && !refused ? LOG_GATE_CLOSED : LOG_GATE_OPEN;
     if (l->gate == LOG_GATE_CLOSED)
         l->cleaning.cuts++;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return !refused;
 }
 
@@ -689,7 +689,7 @@ static void end_cut(struct log *l, enum err e, const struct errmsg *why) REQUIRE
     l->phase = LOG_PHASE_SERVING;
     if (l->recovery_point < l->start_offset) /* S1: a truncation below the start has failed */
         atomic_store_explicit(&l->recovery_point, l->start_offset, memory_order_release);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_failed(l, witness, &what);
 }
 
@@ -701,7 +701,7 @@ static void drop_empty_epochs(struct log *l)
     if (l->epochs.dirty)
         log_mark_dirty(l);
     log_touch(l);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 /* Only the smaller part of a split segment is copied. If that is the part that stays, the log gets
@@ -795,7 +795,7 @@ static enum err lower_checkpoints(struct log *l, int64_t offset, struct errmsg *
 
     bool wrong = l->written_max > point;
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 
     enum err e = log_witness(l, point, why);
 
@@ -813,7 +813,7 @@ static void set_empty(struct log *l, int64_t offset)
     l->epochs.count = 0;
     l->stray_snapshot = -1;
     log_forget_producers(l, -1);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
 }
 
 static enum err begin_empty(struct log *l, int64_t offset, const uint8_t *producers, size_t size,
@@ -868,7 +868,7 @@ enum err log_restart_salvaging(struct log *l, int64_t offset, const uint8_t *pro
             mutex_lock(&l->lock);
             l->settled_start = l->kept_start = offset; /* by the name of its segment */
             l->start_is_provisional = producers == NULL;
-            mutex_unlock(&l->lock);
+            log_unlock(l);
         }
         end_cut(l, e, &why);
         log_dir_start_moved(l->dir);

@@ -60,7 +60,7 @@ struct producer_view log_producer(struct log *l, int64_t producer_id)
 
     if (p != NULL)
         view = view_of(p);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return view;
 }
 
@@ -88,7 +88,7 @@ bool log_oldest_open(struct log *l, struct producer_view *out)
 
     if (p != NULL)
         *out = view_of(p);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return p != NULL;
 }
 
@@ -107,6 +107,6 @@ int64_t log_last_stable_offset(struct log *l, int64_t high_watermark)
      * log start offset would reset its position for ever. */
     if (!MUTANT(50))
         first = MAX(first, log_start_offset(l));
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return MIN(first, high_watermark);
 }

@@ -35,7 +35,7 @@ int64_t log_upload_due_end(struct log *l, int64_t limit, bool has_lagging_replic
                 ? limit
                 : s->base_offset;
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return end;
 }
 
@@ -49,7 +49,7 @@ int64_t log_upload_next_due_ms(struct log *l, int64_t from)
 
     if (s != NULL && s->size_bytes > 0 && from < log_end_offset(l))
         due_ms = log_tier_arrival_ms(s) + MIN(log_tier_wait_ms(l->config, s), INT64_MAX / 2);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return due_ms;
 }
 
@@ -71,7 +71,7 @@ size_t log_upload_pieces(struct log *l, int64_t from, struct log_piece **out)
             .youngest_ms = s->max_timestamp_ms >= 0 ? s->max_timestamp_ms : s->modified_ms,
         };
     }
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return count;
 }
 
@@ -104,7 +104,7 @@ bool log_upload_aborted(struct log *l, int64_t from, int64_t to, struct complete
          i++)
         if (l->segments[i]->aborted != NULL)
             is_complete = collect(l->segments[i]->aborted, from, to, out, count);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return is_there;
 }
 

@@ -191,7 +191,7 @@ static void wake_held(struct log_dir *d)
         mutex_lock(&held[i]->lock);
         if (!list_empty(&held[i]->waiters))
             log_want(held[i], LOG_WORK_ROOM);
-        mutex_unlock(&held[i]->lock);
+        log_unlock(held[i]);
         log_kick(held[i]);
         log_unref(held[i]);
     }
@@ -329,7 +329,7 @@ static enum err write_piece(struct log *l, struct segment *s, struct file *f, ui
     uint64_t from = written_end(s), piece = piece_of(l);
     uint64_t to = MIN((from + piece) & ~(piece / WRITE_BACK_PIECE_UNITS - 1), end);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     *size = to > from ? to - from : 0;
     if (*size == 0)
         return ERR_NONE;
@@ -347,7 +347,7 @@ static enum err write_piece(struct log *l, struct segment *s, struct file *f, ui
     s->unwritten_bytes -= *size;
     l->write_back.unsynced_bytes += *size;
     count(l, piece / 2);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_kick(l);
     return e;
 }
@@ -400,7 +400,7 @@ static uint64_t write_next_piece(struct log *l, bool with_tail)
     struct file *f = s != NULL ? file_ref(segment_ref(s)->file) : NULL;
     uint64_t end = s == NULL ? 0 : is_tail ? s->size_bytes : backlog_end(l, s);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (s != NULL) {
         enum err e = write_piece(l, s, f, end, &size, &why);
 
@@ -421,7 +421,7 @@ static void write_whole_backlog(struct log *l)
     mutex_lock(&l->lock);
     uint64_t left = find_backlog(l, &oldest);
 
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     while (left > 0) {
         uint64_t size = write_next_piece(l, false);
 
@@ -468,7 +468,7 @@ static void serve(const struct log_dir *d, struct log *l)
     bool syncing = l->syncing;
 
     l->write_back.scheduled = !syncing;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (syncing)
         return;
     (void)write_next_piece(l, false);
@@ -480,7 +480,7 @@ static void serve(const struct log_dir *d, struct log *l)
     l->write_back.scheduled = false;
     count(l, 0);
     l->write_back.wants_job = l->dir != d; /* else this job goes on */
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     log_kick(l);
     if (sync)
         l->dir->calls->request_sync(l->dir, l, SYNC_BEHIND);
@@ -569,7 +569,7 @@ static int stride_halvings_for(uint64_t room, struct log **active, size_t log_co
         for (int k = 0; appended > 0 && k < STRIDE_HALVINGS_MAX; k++)
             incomplete[k] += MIN(2 * appended, stride_of(l, k));
         *fast_logs += l->step_bytes >= unit_of(l);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     while (halvings < STRIDE_HALVINGS_MAX && incomplete[halvings] > room)
         halvings++;
@@ -629,7 +629,7 @@ void log_write_back_pace(struct log_dir *d)
         mutex_lock(&l->lock);
         if (l->write_back.throttled)
             count(l, unit_of(l) / PACE_CREDITS_PER_UNIT);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
         log_kick(l);
         log_unref(l);
     }

@@ -952,7 +952,7 @@ static enum err set_numbers(struct recovery *r, int64_t start_offset)
         l->directory_dirty = true;
         mutex_lock(&l->lock);
         log_touch(l);
-        mutex_unlock(&l->lock);
+        log_unlock(l);
     }
     return e;
 }
@@ -1296,7 +1296,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset,
     close_files(l);
     mutex_lock(&l->lock);
     l->phase = LOG_PHASE_SERVING;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     if (r.cut) {
         l->older_cuts = f.cuts;
         l->older_cut_count = f.cut_count;

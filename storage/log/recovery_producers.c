@@ -30,7 +30,7 @@ static enum err replay_segment(struct replay *p, struct segment *s, struct errms
     mutex_lock(&p->l->lock);
     int32_t writable_epoch = p->l->link.writable_epoch;
 
-    mutex_unlock(&p->l->lock);
+    log_unlock(p->l);
     batch_reader_init(&reader, v.file, at.position, v.size_bytes, buffer, BATCH_READER_LARGE);
     while (e == ERR_NONE && (e = batch_reader_next(&reader, !known, &b, why)) == ERR_NONE) {
         if (record_batch_last_offset(&b) >= p->until)
@@ -48,7 +48,7 @@ static enum err replay_segment(struct replay *p, struct segment *s, struct errms
         if (s->aborted->count == 0 ||
             s->aborted->v[s->aborted->count - 1].last_offset < ended.last_offset)
             txn_index_append(s->aborted, &ended);
-        mutex_unlock(&p->l->lock);
+        log_unlock(p->l);
     }
     free(buffer);
     segment_view_drop(&v);
@@ -145,7 +145,7 @@ static enum err forget_snapshots(struct log *l, struct errmsg *why)
     bool gone = l->snapshot_gone;
 
     l->snapshot_gone = false;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     return gone ? log_sync_folder(l, why) : ERR_NONE;
 }
 
@@ -226,7 +226,7 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
     l->wants_producers = !told && knows_nothing(l);
     atomic_store(&l->lacks_producers, atomic_load(&l->has_lost_snapshot));
     load_remembered(l, &state, &p.from);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     folder_deinit(&f);
     if (e == ERR_NONE)
         e = log_replay(&p, why);
@@ -244,7 +244,7 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
         old = state; /* it is empty */
     }
     l->rebuilt_offset = end;
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     producer_state_deinit(&old);
     return e == ERR_NONE ? forget_snapshots(l, why) : e;
 }
@@ -282,7 +282,7 @@ void log_add_producers(struct log *l, const uint8_t *producers, size_t size)
     mutex_lock(&l->lock);
     producer_state_add_unknown(log_own_producers(l), &told);
     atomic_store(&l->lacks_producers, false);
-    mutex_unlock(&l->lock);
+    log_unlock(l);
     producer_state_deinit(&told);
 }
 

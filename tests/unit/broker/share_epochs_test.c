@@ -31,7 +31,12 @@ static int64_t valid_end_of_compacted(const char *old_log, int64_t touched_offse
     struct share_state state = {0};
 
     make_log(&f, old_log);
-    atomic_store(&f.log->cleaning.touched_offset, touched_offset);
+
+    struct cleaned_state cleaned = log_cleaned_state(f.log);
+    struct errmsg why;
+
+    cleaned.touched_offset = touched_offset;
+    assert_int_equal(log_store_cleaned(f.log, &cleaned, &why), ERR_NONE);
     state.start_offset = state.end_offset = log_end_offset(f.log);
     share_epochs_describe(f.log, &state);
     assert_true(share_state_is_valid(&state));

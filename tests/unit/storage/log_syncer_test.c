@@ -156,9 +156,16 @@ static void large_syncs_keep_the_queue_of_the_disk_short(void **state)
 static void a_log_that_leaves_the_queue_is_not_synced(void **state)
 {
     struct fixture *x = *state;
+    struct log *l = x->logs[1];
 
-    log_request_sync(x->logs[1]);
-    log_leave_lists(x->logs[1]);
+    /* It stays open, as in a move to another directory. */
+    log_request_sync(l);
+    mutex_lock(&l->lock);
+    mutex_lock(&l->dir->lock);
+    l->refs -= log_unlink_from_lists(l);
+    mutex_unlock(&l->dir->lock);
+    log_touch(l);
+    log_unlock(l);
     sync_logs(x, 1);
     assert_int_equal(x->syncs, 1);
 }
