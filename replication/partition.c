@@ -197,6 +197,93 @@ static bool in_maximal_isr(const struct member *m)
     return m->in_isr || (m->proposed && !MUTANT(165)) || m->unresolved;
 }
 
+/* ---- invariants ---- */
+
+#ifndef NDEBUG
+static void assert_member(const struct partition *p, const struct member *m)
+{
+    bool has_fetched = m->log_end_offset >= 0;
+
+    /* R4: all that is known of a follower comes from its fetches, and the leader makes none. */
+    DCHECK(has_fetched ? m->history != NULL && m->id != p->node_id : m->fetched_epoch < 0);
+    DCHECK(m->durable_end_offset <= m->log_end_offset);                               /* R5 */
+    DCHECK(!has_fetched || m->cleaned_offset <= m->log_end_offset);                   /* R14 */
+    DCHECK(m->required_start_offset < 0 || (has_fetched && m->live && !m->is_stuck)); /* R12 */
+    DCHECK(!m->in_isr || m->caught_up_ns != NEVER); /* or the next tick would drop it at once */
+    DCHECK(!m->proposed || p->in_flight);           /* R7 */
+}
+
+static void assert_members(const struct partition *p)
+{
+    int in_isr = 0, joining = 0, leaving = 0;
+
+    for (int i = 0; i < p->member_count; i++) {
+        const struct member *m = &p->members[i];
+
+        assert_member(p, m);
+        in_isr += m->in_isr;
+        joining += m->proposed && !m->in_isr;
+        leaving += p->in_flight && m->in_isr && !m->proposed;
+        DCHECK(m->id != p->node_id || !p->in_flight || m->proposed == m->in_isr);
+    }
+    DCHECK(in_isr == p->isr_count || MUTANT(6));
+    /* A proposal adds one follower, or only removes followers. */
+    DCHECK(joining == 0 || (joining == 1 && leaving == 0));
+}
+
+/* A leader's log is not truncated, so no offset that it has noted lies beyond the log's end. */
+static void assert_leader(const struct partition *p, const struct log_view *log)
+{
+    DCHECK(p->leads_since_epoch <= p->leader_epoch);
+    DCHECK(p->wanted_start_offset <= p->high_watermark); /* R21 */
+    DCHECK(p->high_watermark <= log->log_end_offset);
+    DCHECK(p->epoch_start_offset <= log->log_end_offset);
+    DCHECK(p->opened_end_offset <= p->epoch_start_offset); /* R23 */
+    for (int i = 0; i < p->member_count; i++)
+        DCHECK(p->members[i].log_end_offset <= log->log_end_offset);
+    /* R26: only the log start offset can move the high watermark that is being reported. */
+    if (p->report != NULL)
+        DCHECK(p->high_watermark == p->report->high_watermark ||
+               p->high_watermark <= log->log_start_offset);
+}
+
+/* R3: each replica that may be in the ISR has the records that the leader has just committed. */
+static void assert_commit(const struct partition *p)
+{
+    for (int i = 0; i < p->member_count; i++) {
+        const struct member *m = &p->members[i];
+
+        DCHECK(m->id == p->node_id || !in_maximal_isr(m) || m->log_end_offset >= p->high_watermark);
+    }
+    DCHECK(!partition_under_min_isr(p) || p->high_watermark <= p->epoch_start_offset || MUTANT(26));
+}
+
+/* What holds after each event. A mutant is exempt where a checker of the simulator must find it. */
+static void assert_invariants(const struct partition *p, const struct log_view *log,
+                              const struct effects *out)
+{
+    bool leads = p->role == PARTITION_LEADER;
+
+    DCHECK(leads == (p->leader == p->node_id));
+    DCHECK(leads || (p->role == PARTITION_FOLLOWER) == (find_member(p, p->node_id) != NULL));
+    DCHECK(p->report == NULL || (leads && p->recovering)); /* R26 */
+    DCHECK(p->high_watermark >= 0);
+    assert_members(p);
+    if (leads)
+        assert_leader(p, log);
+    for (int i = 0; i < out->count; i++) {
+        const struct effect *e = &out->list[i];
+
+        DCHECK(e->kind != EFFECT_ALTER_ISR || (leads && p->in_flight)); /* R7 */
+        DCHECK(e->kind != EFFECT_HW_ADVANCED || e->offset == p->high_watermark);
+        if (e->kind == EFFECT_HW_ADVANCED && leads && e->offset > log->log_start_offset)
+            assert_commit(p);
+    }
+}
+#else
+#define assert_invariants(p, log, out) ((void)0)
+#endif
+
 /* ---- effects ---- */
 
 static struct effect *effects_push(struct effects *out, enum effect_kind kind)
@@ -498,20 +585,12 @@ void partition_on_isr_result(struct partition *p, int32_t partition_epoch, bool 
         m->proposed = false;
     }
     advance_high_watermark(p, log, now_ns, out);
+    assert_invariants(p, log, out);
 }
 
-void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t lag_max_ns,
-                       uint64_t now_ns, struct effects *out)
+static void review_isr(struct partition *p, const struct log_view *log, uint64_t now_ns,
+                       struct effects *out)
 {
-    out->count = 0;
-    p->lag_max_ns = lag_max_ns;
-    if (p->role != PARTITION_LEADER)
-        return;
-    /* A follower outside the ISR may have stopped being caught up: it holds nothing back then. */
-    advance_high_watermark(p, log, now_ns, out);
-    if (p->in_flight)
-        return;
-
     int lagging = 0;
 
     for (int i = 0; i < p->member_count; i++) {
@@ -530,6 +609,21 @@ void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t
         clear_proposed(p);
         maybe_settle_durable(p, log, now_ns, out);
     }
+}
+
+void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t lag_max_ns,
+                       uint64_t now_ns, struct effects *out)
+{
+    out->count = 0;
+    p->lag_max_ns = lag_max_ns;
+    if (p->role == PARTITION_LEADER) {
+        /* A follower outside the ISR may have stopped being caught up: it holds nothing back then.
+         */
+        advance_high_watermark(p, log, now_ns, out);
+        if (!p->in_flight)
+            review_isr(p, log, now_ns, out);
+    }
+    assert_invariants(p, log, out);
 }
 
 bool partition_is_quiet(const struct partition *p, const struct log_view *log)
@@ -671,6 +765,19 @@ static enum partition_role role_in(const struct partition *p, const struct parti
                                                             : PARTITION_OFFLINE;
 }
 
+static void lead(struct partition *p, const struct log_view *log, bool is_new_leader,
+                 uint64_t now_ns, struct effects *out)
+{
+    if (is_new_leader)
+        become_leader(p, log, now_ns, out);
+    /* First the proposal: who joins must hold the high watermark from this moment on. */
+    maybe_expand_isr_by_any(p, log, now_ns, out);
+    advance_high_watermark(p, log, now_ns, out);
+    maybe_settle_durable(p, log, now_ns, out);
+    if (p->recovering && !p->in_flight)
+        (void)propose_same_isr(p, out);
+}
+
 void partition_on_state(struct partition *p, const struct partition_state *s,
                         const struct log_view *log, uint64_t now_ns, struct effects *out)
 {
@@ -710,16 +817,9 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
 
     if (led && p->role != PARTITION_LEADER)
         effects_push(out, EFFECT_FAIL_WAITERS)->err = ERR_NOT_LEADER_OR_FOLLOWER;
-    if (p->role != PARTITION_LEADER)
-        return;
-    if (!led || new_epoch)
-        become_leader(p, log, now_ns, out);
-    /* First the proposal: who joins must hold the high watermark from this moment on. */
-    maybe_expand_isr_by_any(p, log, now_ns, out);
-    advance_high_watermark(p, log, now_ns, out);
-    maybe_settle_durable(p, log, now_ns, out);
-    if (p->recovering && !p->in_flight)
-        (void)propose_same_isr(p, out);
+    if (p->role == PARTITION_LEADER)
+        lead(p, log, !led || new_epoch, now_ns, out);
+    assert_invariants(p, log, out);
 }
 
 /* ---- clients ---- */
@@ -963,6 +1063,7 @@ void partition_on_log(struct partition *p, const struct log_view *log, uint64_t 
     } else {
         clamp_high_watermark(p, log);
     }
+    assert_invariants(p, log, out);
 }
 
 static void note_offsets(struct member *m, const struct replica_fetch *f)
@@ -1034,6 +1135,7 @@ enum err partition_on_replica_fetch(struct partition *p, const struct replica_fe
     maybe_expand_isr(p, m, log, out);
     advance_high_watermark(p, log, now_ns, out);
     maybe_settle_durable(p, log, now_ns, out);
+    assert_invariants(p, log, out);
     return ERR_NONE;
 }
 
@@ -1091,4 +1193,5 @@ void partition_on_leader_high_watermark(struct partition *p, int64_t high_waterm
 
     if (reached > p->high_watermark)
         push_high_watermark(p, reached, out);
+    assert_invariants(p, log, out);
 }
