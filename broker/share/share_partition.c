@@ -29,6 +29,82 @@ static bool is_durable(const struct share_partition *p, const struct share_span 
     return s->version <= p->durable_version;
 }
 
+/* ---- invariants ---- */
+
+#ifndef NDEBUG
+/* Each holder costs a walk over the spans, so only so many are compared with them. */
+#define HOLDERS_COMPARED_MAX 4
+
+static void assert_span(const struct share_partition *p, const struct share_span *s)
+{
+    DCHECK(s->first <= s->last && s->last < p->end_offset);
+    DCHECK((s->state == SPAN_HELD) == (s->holder != NULL)); /* SH5 */
+    DCHECK(s->holder == NULL || s->holder->held >= size_of(s));
+    /* The stored count and the backoff are computed from the count less one. */
+    DCHECK(s->delivery_count >= (s->state == SPAN_HELD || s->state == SPAN_RELEASED));
+    DCHECK(s->first_delivery_size > 0);
+    /* SH1: a span waits only for a version that will be written, and is used only after that. */
+    DCHECK(s->version <= p->version);
+    DCHECK(s->version == 0 || s->state == SPAN_RELEASED || is_archiving(s));
+    DCHECK(!s->is_written || (is_archiving(s) && is_durable(p, s)));
+    DCHECK(s->due_ns == 0 || s->state == SPAN_HELD || s->state == SPAN_RELEASED);
+}
+
+static int32_t count_held_by(const struct share_partition *p, const struct share_holder *h)
+{
+    int32_t held = 0;
+
+    for (int32_t i = 0; i < p->spans.count; i++)
+        held += p->spans.v[i].holder == h ? size_of(&p->spans.v[i]) : 0;
+    return held;
+}
+
+/* Fair shares are computed from these counts, and a member may leave when its count is 0. */
+static void assert_holders(const struct share_partition *p)
+{
+    int32_t count = 0, held = 0, compared = 0;
+
+    list_for_each (n, &p->holders) {
+        const struct share_holder *h = list_entry(n, struct share_holder, node);
+
+        count++;
+        held += h->held;
+        if (h->held != 0 && compared++ < HOLDERS_COMPARED_MAX)
+            DCHECK(h->held == count_held_by(p, h));
+    }
+    DCHECK(count == p->holder_count && held == p->summary.held);
+}
+
+/* What holds after each event. */
+static void assert_invariants(const struct share_partition *p)
+{
+    const struct share_summary *sum = &p->summary;
+    int64_t next_offset = sum->start_offset, unfinished = 0;
+    bool awaits_write = false;
+
+    DCHECK(p->durable_version <= p->version);
+    for (int32_t i = 0; i < p->spans.count; i++) {
+        const struct share_span *s = &p->spans.v[i];
+
+        DCHECK(s->first >= next_offset); /* SH5 */
+        assert_span(p, s);
+        next_offset = s->last + 1;
+        unfinished += size_of(s);
+        awaits_write = awaits_write || !is_durable(p, s);
+    }
+    DCHECK(sum->unfinished == unfinished && sum->awaits_write == awaits_write);
+    DCHECK(sum->start_offset <= sum->undelivered_offset &&
+           sum->undelivered_offset <= p->end_offset);
+    DCHECK(sum->available_offset < 0 || sum->available_offset >= sum->undelivered_offset);
+    assert_holders(p);
+}
+#else
+#define assert_invariants(p) ((void)0)
+#endif
+
+/* ---- the summary ---- */
+
+/* Every change of the spans ends with this. */
 static void summarize(struct share_partition *p)
 {
     struct share_summary sum = {
@@ -57,6 +133,7 @@ static void summarize(struct share_partition *p)
     }
     CHECK(sum.unfinished <= SHARE_STATE_RANGES_MAX);
     p->summary = sum;
+    assert_invariants(p);
 }
 
 static void end_pass(struct share_partition *p, struct share_pass *pass)
@@ -173,6 +250,8 @@ void share_partition_on_durable(struct share_partition *p, uint64_t version)
     p->durable_version = version;
     if (p->summary.awaits_write)
         summarize(p);
+    else
+        assert_invariants(p);
 }
 
 /* ---- fair shares ---- */
@@ -182,6 +261,7 @@ void share_partition_join(struct share_partition *p, struct share_holder *h)
     h->held = 0;
     list_push_back(&p->holders, &h->node);
     p->holder_count++;
+    assert_invariants(p);
 }
 
 void share_partition_leave(struct share_partition *p, struct share_holder *h)
@@ -189,6 +269,7 @@ void share_partition_leave(struct share_partition *p, struct share_holder *h)
     CHECK(h->held == 0);
     list_remove(&h->node);
     p->holder_count--;
+    assert_invariants(p);
 }
 
 static int32_t fair_share(const struct share_partition *p)
