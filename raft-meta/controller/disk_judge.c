@@ -299,6 +299,38 @@ static enum directory_state verdict(const struct disk_judge *j, const struct bro
     return state;
 }
 
+#ifndef NDEBUG
+/* What holds of a directory's health after each report of it. */
+static void assert_invariants(const struct disk_judge *j, const struct broker_image *b,
+                              const struct report *r, const struct directory *d)
+{
+    const struct directory_health *h = directory_health_of(b, &d->vitals.id);
+    enum directory_state state = h != NULL ? h->state : DIRECTORY_HEALTHY;
+    enum directory_state next = verdict(j, b, r, d, false);
+
+    DCHECK(find_directory(r, &d->vitals.id) == d);
+    DCHECK(d->load >= 0 && d->slowness_ns <= DISK_SLOW_FOR_NS);
+    DCHECK(d->fills >= 1 && d->fills <= FILLS_MAX); /* it is a shift count */
+    DCHECK(d->outpaced == 0 || (d->outpaced <= 2 && latency_ns(d) > DIRECTORY_SLOW_MS * MS));
+    /* Q47: each stall and each lack of space begins the wait for the reinstatement again. */
+    DCHECK(d->stalled_at_ns <= d->troubled_at_ns && d->troubled_at_ns <= r->heard_ns);
+    DCHECK(d->filled_at_ns <= d->full_at_ns && d->full_at_ns <= d->troubled_at_ns);
+    DCHECK(!is_full(d) || d->full_at_ns == r->heard_ns);
+    if (next == state)
+        return;
+    /* Q47: the only way from an ill state to a healthy one is to recover for the whole wait. */
+    DCHECK(next != DIRECTORY_RECOVERING || state >= DIRECTORY_SLOW);
+    DCHECK(next != DIRECTORY_HEALTHY ||
+           (state == DIRECTORY_RECOVERING &&
+            elapsed_ns(r->heard_ns, d->troubled_at_ns) >= j->o.demotion_ns));
+    /* A demotion needs its evidence in this report. */
+    DCHECK(next != DIRECTORY_STALLED || (d->outpaced > 0 && d->stalled_at_ns == r->heard_ns));
+    DCHECK(next != DIRECTORY_FULL || (d->vitals.is_full && (d->roles & ROLE_LOG) != 0));
+}
+#else
+#define assert_invariants(j, b, r, d) ((void)0)
+#endif
+
 bool disk_judge_on_report(struct disk_judge *j, const struct image *i, const struct broker_image *b,
                           const struct directory_vitals *v, int count, uint64_t now_ns)
 {
@@ -327,6 +359,7 @@ bool disk_judge_on_report(struct disk_judge *j, const struct image *i, const str
         take_vitals(d, &v[k], passed_ns);
         observe_space(d, state, was_full, now_ns);
         observe(j, r, d, state, MIN(passed_ns, j->o.silence_ns));
+        assert_invariants(j, b, r, d);
         is_due = is_due || verdict(j, b, r, d, false) != state;
     }
     return is_due;

@@ -188,6 +188,32 @@ int32_t image_demoted_directory_count(const struct image *i)
     return i->demoted_count;
 }
 
+#ifndef NDEBUG
+/* A snapshot with other records of health could not be loaded. */
+static void assert_health(const struct image *i, const struct broker_image *b)
+{
+    int32_t demoted = 0;
+
+    for (int32_t k = 0; k < b->health_count; k++) {
+        const struct directory_health *h = &b->health[k];
+
+        DCHECK(broker_has_directory(b, &h->id) || uuid_eq(&h->id, &b->metadata_directory));
+        DCHECK(h->relapses >= 0 && h->relapses <= DIRECTORY_RELAPSES_MAX);
+        for (int32_t earlier = 0; earlier < k; earlier++)
+            DCHECK(!uuid_eq(&b->health[earlier].id, &h->id));
+    }
+    if (b->health_count == 0 && i->demoted_count == 0)
+        return;
+    /* While this count is 0, elections do not look at any directory's health. */
+    for (const struct broker_image *each = image_broker_next(i, -1); each != NULL;
+         each = image_broker_next(i, each->id))
+        demoted += demoted_count(each);
+    DCHECK(demoted == i->demoted_count);
+}
+#else
+#define assert_health(i, b) ((void)0)
+#endif
+
 void image_put_broker(struct image *i, const struct broker_image *b)
 {
     size_t size = broker_memory(b);
@@ -216,6 +242,7 @@ void image_put_broker(struct image *i, const struct broker_image *b)
     i->demoted_count += demoted_count(b) - demoted_count(image_broker(i, b->id));
     i->usage.node_bytes += broker_usage(b) - broker_usage(image_broker(i, b->id));
     pmap_put(&i->brokers, &n->item);
+    assert_health(i, &n->pub);
 }
 
 void image_remove_broker(struct image *i, int32_t id)
