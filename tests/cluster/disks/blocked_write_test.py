@@ -124,6 +124,33 @@ def test_a_follower_goes_on_with_its_other_directory(disk_cluster):
         patiently(lambda: values(conn, "sick")[2:] == [b"blocked"], what="the late batch on both replicas")
 
 
+def test_a_follower_does_not_keep_fetching_what_it_cannot_append(disk_cluster):
+    """The follower keeps at most 32 MiB beside a blocked append. It fetches a larger batch again, but only later."""
+    cluster = start(disk_cluster, [1, 2], **{"min.insync.replicas": 2, "num.replica.fetchers": 1,
+                                             "message.max.bytes": 64 << 20})
+    cluster.create("large", replicas=[[1, 2]])
+    cluster.ask(lambda conn: wire.produce(conn, "large", 0, batch(b"first")))
+    leader, disk = cluster.nodes[1], disk_of(cluster, 2, "sick")
+    assert disk_of(cluster, 2, "large") == disk
+    large = batch(b"x" * (33 << 20))
+
+    def sent_count():
+        return leader.metric("kafka_server_brokertopicmetrics_replicationbytesout_total") // len(large)
+
+    disk.evict()
+    with leader.connect() as conn:
+        with disk.stalled():
+            wire.produce(conn, "sick", 0, batch(b"blocked"), acks=1)
+            wait_for_blocked_append(cluster.nodes[2])
+            wire.produce(conn, "large", 0, large, acks=1)
+            patiently(sent_count, what="the follower's first attempt")
+            for _ in range(10):  # Each write needs another Fetch of the follower.
+                wire.produce(conn, "well", 0, batch(b"replicated"))
+            assert sent_count() == 1
+        patiently(lambda: wire.list_offsets(conn, [("large", [(0, wire.LATEST)])])["large", 0][2] == 2,
+                  what="the large batch on both replicas")
+
+
 def test_a_new_leader_ends_the_wait_and_the_late_batch_is_truncated(disk_cluster):
     cluster = start(disk_cluster, [1, 2])
     disk = disk_of(cluster, 1, "sick")

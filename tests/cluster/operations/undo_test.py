@@ -416,6 +416,26 @@ def test_new_records_at_purged_offsets_stay(site):
     assert [r[1:3] for r in held(t, "t")] == [(1, "new")]
 
 
+def test_a_node_without_a_controller_listener_restores_and_forgets(fluxmq):
+    with Cluster(1, QUICK_RETENTION, fluxmq=fluxmq) as c:
+        c.nodes[1].properties.update({"listeners": f"PLAINTEXT://{c.bootstrap}", "controller.listener.names": None,
+                                      "controller.quorum.voters": None})
+        c.start()
+        t = Tool(fluxmq, c.bootstrap)
+        c.create("t", replication_factor=1)
+        t.out("produce", "t", given=numbered(1, 3))
+        records = held(t, "t")
+        delete_topic(c, "t")
+        t.out("topic", "restore", "t", "--yes")
+        assert held(t, "t") == records
+
+        t.out("config", "set", "--cluster", f"{KEY}=1500")
+        log = c.nodes[1].log_mark_here()
+        delete_topic(c, "t")
+        patiently(lambda: "have expired" in log(), what="the topic expires")
+        assert not kept(t)
+
+
 def test_expiry_and_the_key(single):
     c, t = single
     assert "86400000" in t.out("config", "describe", "--cluster", KEY).decode()

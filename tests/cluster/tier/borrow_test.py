@@ -2,13 +2,15 @@
 
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
 from typing import Any
 
 import pytest
 
 from tests.cluster.tier.commands import await_finding, await_uploads, findings, inherit, out, refuses, result, status
 from tests.cluster.tier.faulty_store import FaultyStore
-from tests.cluster.tier.scripted_server import error
+from tests.cluster.tier.scripted_server import Reply, Request, error
 from tests.cluster.tier.tiered_cluster import TieredCluster, filled_batch
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
@@ -164,6 +166,33 @@ def test_deleted_records_come_back_and_stay(tiered: TieredCluster, bucket: Fault
     check_read_only(c, "all")
     out(c, "topic", "delete", "then", "all", "--yes")
     patiently(lambda: bucket.keys() == ["fluxmq/owner"], c.patience, 0.1, "the end of the folder")
+
+
+def test_a_sweep_during_a_restore_empties_no_partition(tiered: TieredCluster, bucket: FaultyStore) -> None:
+    """The sweep deletes the only manifest of partition 0 that the restore knows, so the restore must choose again."""
+    c = tiered
+    c.create_tiered("t", partitions=2)
+    c.fill("t", 1.5, partition=1)
+    upload(c)
+    old_manifests = set(bucket.keys(r"/0/.*\.manifest$"))
+    is_reading, is_swept = Event(), Event()
+
+    def hold_the_first(request: Request) -> Reply:
+        if not is_reading.is_set():
+            is_reading.set()
+            is_swept.wait(c.patience)
+        return bucket.answer(request)
+
+    bucket.inject(hold_the_first, "LIST", "/0/heads/")
+    with ThreadPoolExecutor() as pool:
+        plan = pool.submit(result, c, "tier", "restore", "t", "--as", "u", "--at", "earliest", "--dry-run")
+        assert is_reading.wait(c.patience)
+        out(c, "config", "set", "--cluster", "remote.log.delete.delay.ms=0", "--yes")
+        end = upload(c)
+        patiently(lambda: old_manifests.isdisjoint(bucket.keys()), c.patience, 0.1, "the sweep")
+        is_swept.set()
+        (topic,) = plan.result()
+    assert not lacking(topic) and topic["partitions"][0]["end_offset"] == end
 
 
 @pytest.mark.parametrize("kind", ["manifest", "data"])

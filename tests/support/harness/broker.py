@@ -164,7 +164,7 @@ class Broker:
         for d in self.log_dirs:
             os.makedirs(d, exist_ok=True)
         with open(self.config, "w") as f:
-            f.writelines("%s=%s\n" % item for item in p.items())
+            f.writelines("%s=%s\n" % item for item in p.items() if item[1] is not None)
 
     def _command(self):
         if self.binary and self.metrics_host:
