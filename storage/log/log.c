@@ -688,7 +688,7 @@ enum err log_append_replicated(struct log *l, const struct record_batch *batch,
     struct log_append_result ignored;
     struct record_batch b = *batch;
 
-    if (b.base_offset < log_end_offset(l))
+    if (b.base_offset < log_end_offset(l) || record_batch_last_offset(&b) == INT64_MAX)
         return ERR_OFFSET_OUT_OF_RANGE;
     /* The bytes are not written to: only a leader assigns offsets. */
     return append(l, &b, (uint8_t *)(uintptr_t)bytes, APPEND_REPLICA, b.partition_leader_epoch,

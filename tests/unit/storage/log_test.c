@@ -933,6 +933,15 @@ static void what_a_failed_cut_left_is_synced(void **state)
     assert_int_equal(file_syncs, 1);
 }
 
+/* The log end offset could not hold the offset that follows it. */
+static void a_follower_refuses_the_greatest_offset(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(log_fixture_follow(f, INT64_MAX), ERR_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(log_end_offset(f->log), 0);
+}
+
 /* The log is 0..6 in one segment, and starts at offset 4. */
 static void start_inside_segment(struct log_fixture *f)
 {
@@ -1440,6 +1449,7 @@ int main(void)
         TEST(a_reader_during_a_cut_misleads_nobody),
         TEST(what_nobody_has_read_is_cut_in_place),
         TEST(what_a_failed_cut_left_is_synced),
+        TEST(a_follower_refuses_the_greatest_offset),
         TEST(a_failed_truncation_leaves_no_recovery_point_below_the_start),
         TEST(a_sync_does_not_settle_a_start_that_a_restart_has_lowered),
         TEST(a_cut_is_synced_before_anything_follows),
