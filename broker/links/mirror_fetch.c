@@ -10,6 +10,7 @@
 #include "broker/network/worker.h"
 #include "broker/tier/tier_query.h"
 #include "protocol/base/elapsed.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "storage/log/log_link.h"
 #include "replication/replica_job.h"
@@ -527,7 +528,10 @@ static void append(struct mirror_task *t, const struct link_action *a, struct li
                                       .now_unix_ms = now.unix_ms}};
     s->holds++;
     if (has_earlier_append(s, log_directory(replica_log(t->replica)))) {
-        list_push_back(&s->held, &j->node);
+        if (MUTANT(761))
+            replica_job_start(&j->job, t->replica, s->loop);
+        else
+            list_push_back(&s->held, &j->node);
         return;
     }
     j->frame = a->frame;

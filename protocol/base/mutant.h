@@ -105,6 +105,7 @@
     X(244, "l=1,k=49", "group offsets do not wait for a paused mirror")                            \
     X(245, "l=1,k=e09", "a truncating reversal keeps the group offsets")                           \
     X(246, "l=1,k=e09", "group offsets do not wait for a first copy")                              \
+    X(761, "l=1,n=1,k=7,f=400", "a mirror spins behind a blocked append")                          \
     X(210, "d=3,n=3,o=10", "a follower deletes what an unclean election drops")                    \
     X(211, "d=3,n=3,o=2010", "a truncation does not sync its salvage first")                       \
     X(212, "d=4,n=3,o=891", "salvage is deleted if the metadata lacks its topic")                  \
