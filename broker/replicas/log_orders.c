@@ -29,7 +29,7 @@ enum order_kind {
     ORDER_DELETE_ENTRY
 };
 
-enum { NOT_KEPT = -1, PURGED = -2 };
+enum { NOT_KEPT = -1, PURGED = -2, STRAY = -3 };
 
 struct order {
     struct text_node by_name;
@@ -46,7 +46,7 @@ struct order {
         struct salvage_deletion *deletion; /* owned */
     };
     struct log *doomed;          /* a reference, or NULL */
-    int64_t kept_high_watermark; /* or NOT_KEPT, or PURGED */
+    int64_t kept_high_watermark; /* or NOT_KEPT, PURGED or STRAY */
     char name[];                 /* "N TOPIC" */
 };
 
@@ -193,6 +193,8 @@ static void carry_out(struct log_orders *o, struct order *x)
         log_manager_keep_deleted(o->node->logs, x->doomed, x->kept_high_watermark);
     else if (x->kept_high_watermark == PURGED)
         log_manager_purge(o->node->logs, x->doomed);
+    else if (x->kept_high_watermark == STRAY)
+        log_manager_keep_as_stray(o->node->logs, x->doomed);
     else
         log_manager_delete(o->node->logs, x->doomed);
     if (x->doomed != NULL)
@@ -447,6 +449,11 @@ void log_orders_delete(struct log_orders *o, struct log_order_origin origin, str
 void log_orders_purge(struct log_orders *o, struct log_order_origin origin, struct log *l)
 {
     log_orders_keep(o, origin, l, PURGED);
+}
+
+void log_orders_keep_as_stray(struct log_orders *o, struct log_order_origin origin, struct log *l)
+{
+    log_orders_keep(o, origin, l, STRAY);
 }
 
 void log_orders_keep(struct log_orders *o, struct log_order_origin origin, struct log *l,

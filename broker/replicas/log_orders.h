@@ -54,6 +54,8 @@ void log_orders_create(struct log_orders *o, struct log_order_origin origin, con
 void log_orders_delete(struct log_orders *o, struct log_order_origin origin, struct log *l);
 /* As a deletion, but without file.delete.delay.ms. */
 void log_orders_purge(struct log_orders *o, struct log_order_origin origin, struct log *l);
+/* As a deletion, but the log becomes a stray. */
+void log_orders_keep_as_stray(struct log_orders *o, struct log_order_origin origin, struct log *l);
 /* As a deletion, but the records are kept for a restore. */
 void log_orders_keep(struct log_orders *o, struct log_order_origin origin, struct log *l,
                      int64_t high_watermark);

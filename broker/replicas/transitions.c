@@ -246,7 +246,7 @@ static void drop_partition(struct node *n, const struct transition *x, const str
     replica_manager_remove(n->replicas, topic_id, partition);
     if (l != NULL) {
         if (is_kept)
-            log_manager_keep_as_stray(n->logs, l);
+            log_orders_keep_as_stray(n->transitions->log_orders, origin_of(x), l);
         else if (kept_high_watermark >= 0)
             log_orders_keep(n->transitions->log_orders, origin_of(x), l, kept_high_watermark);
         else if (deleted_topics_has(&image_kept(x->after)->purged, topic_id))

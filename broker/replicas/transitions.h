@@ -3,10 +3,10 @@
  * Image deltas are queued on the meta thread and carried out in order by one pool job at a time:
  * replicas are added, removed, configured, and made leaders or followers. The directories' own
  * threads create and delete the logs (log_orders.h). The job waits for a disk only at the start,
- * to make or take back a stray, to mark a salvage entry, and for the truncations that a link or the
- * bucket orders. replication and raft-meta do not know each other; this is where one becomes the
- * other. When brokers change, every replica is told anew who lives, and the fetchers where the
- * others are reached.
+ * to take back a stray, to mark a salvage entry, and for the truncations that a link or the bucket
+ * orders. replication and raft-meta do not know each other; this is where one becomes the other.
+ * When brokers change, every replica is told anew who lives, and the fetchers where the others are
+ * reached.
  *
  * Thread: push, begin and end on the meta thread; after() from any.
  */

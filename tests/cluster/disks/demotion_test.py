@@ -97,6 +97,41 @@ def test_a_purge_on_a_stalled_directory_holds_up_no_other(disk_cluster, tmp_path
     patiently(lambda: not kept(1), what="the purge after the stall")
 
 
+def test_a_stray_on_a_stalled_directory_holds_up_no_other(disk_cluster, tmp_path):
+    """Node 2 has missed an unclean election, and a reassignment removes it before the leader has compared its log."""
+    rule, hits = tmp_path / "rule", tmp_path / "hits"
+    environment = {"FAULTIO": str(rule), "FAULTIO_HITS": str(hits), "LD_PRELOAD": build_faultio(tmp_path)}
+    properties = {"min.insync.replicas": 1, "broker.session.timeout.ms": 600_000}
+    c = disk_cluster(1, properties, log_dirs=2, environment=environment)
+    hits.touch()
+    node = c.add(2)
+    c.add(3)
+    c.start()
+    c.create("old", replicas=[[2, 3]])
+    c.stop(3)
+    write(c, "old")
+    c.stop(2)
+    c.start([3])
+    ask(c.nodes[1], "partition elect --all --unclean --yes")
+    patiently(lambda: layout(c, "old") == (3, [3]), what="the unclean election")
+    c.pause(3)
+    c.launch([2])
+    node.wait_ready(c.patience)
+    (folder,) = (Path(path, "old-0") for path in node.log_dirs if Path(path, "old-0").exists())
+
+    rule.write_text(f"hang-rename 0 {folder}")
+    try:
+        with c.nodes[1].connect() as conn:
+            wire.alter_reassignments(conn, {("old", 0): [3]})
+        patiently(lambda: hits.stat().st_size, what="the held call")
+        c.create("t", replicas=[[2]])
+        write(c, "t")
+        assert folder.exists()
+    finally:
+        rule.unlink()
+    patiently(lambda: list(folder.parent.glob("old-0*-stray/*.log")), what="the stray after the stall")
+
+
 @pytest.mark.parametrize("ill", [pytest.param(1, marks=pytest.mark.slow), 2], ids=["leader", "follower"])
 def test_a_recovered_replica_takes_over(disk_cluster, ill):
     """With two replicas and a min ISR of 1, writes pass the stalled replica, and it returns when it has caught up."""
