@@ -15,7 +15,7 @@ bool replica_following(struct replica *r, struct replica_following *out)
         .leader_epoch = partition_leader_epoch(r->partition),
         .recovering_epoch = r->recovering_epoch,
         .throttled = r->throttled.as_follower,
-        .has_rejoined = r->is_electable && r->recovering_epoch > 0,
+        .has_rejoined = r->is_electable && r->recovering_epoch > 0 && !MUTANT(762),
     };
 
     bool follows = !r->removed && log_offline_reason(r->log) == NULL &&

@@ -93,6 +93,8 @@ MUTANTS = {
     758: ("a crash repeats an event", "journal", "a_crash_before_the_registration_repeats_no_event"),
     759: ("a restored log's start counts as stored", "log_salvage", "a_restored_log_keeps_its_start_in_a_crash"),
     760: ("deleted segments are synced", "recovery_sync", "a_long_sync_skips_the_segments_that_are_deleted_meanwhile"),
+    762: ("a follower that has rejoined stays in doubt", "replica_manager",
+          "a_follower_says_when_it_has_rejoined_after_an_unclean_election"),
 }
 
 

@@ -882,6 +882,24 @@ static void a_follower_tells_its_durable_end_once_it_counts(void **state)
     assert_true(view.durable_counts);
 }
 
+/* The fetcher takes a new view of the log when this flag changes. With the old view, it would still
+ * doubt the log, and restart it if the leader deletes all records (KP1). */
+static void a_follower_says_when_it_has_rejoined_after_an_unclean_election(void **state)
+{
+    struct fixture *f = *state;
+    struct replica_following how;
+
+    f->state.recovering_epoch = 6;
+    follow_broker_2(f);
+    assert_true(replica_following(f->r, &how));
+    assert_false(how.has_rejoined);
+    f->state.partition_epoch++;
+    f->state.is_electable = true;
+    replica_set_state(f->r, &f->state);
+    assert_true(replica_following(f->r, &how));
+    assert_true(how.has_rejoined);
+}
+
 static void high_watermark_is_down(void *ctx)
 {
     struct fixture *f = ctx;
@@ -1163,6 +1181,7 @@ int main(void)
         t(a_follower_remembers_a_consumer_for_a_while),
         t(a_follower_takes_only_what_continues_its_log),
         t(a_follower_tells_its_durable_end_once_it_counts),
+        t(a_follower_says_when_it_has_rejoined_after_an_unclean_election),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
