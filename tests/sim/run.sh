@@ -3,6 +3,9 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
+# Each seed is a new process, which would otherwise fault its heap in by pages of 4 KiB.
+export MIMALLOC_LARGE_OS_PAGES=1
+
 hash_of() { # hash_of PATH...: one hash over the sources there
     find "$@" CMakeLists.txt CMakePresets.json -type f ! -name '*.md' ! -name '*.pyc' -print0 |
         LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-40
