@@ -336,9 +336,6 @@ void sick_disks_run(struct run *r)
     outage_await_recovery(r, sim_now(r->sim));
     while (sim_now(r->sim) < net_resent_ns(sim_net(r->sim)))
         fiber_sleep(r->sim, POLL_NS);
-    /* A follower joins the ISR at the high watermark. Its lag counts on from the last fault until a
-     * Fetch has reached the log's end. */
-    fiber_sleep(r->sim, SIM_MS(r->plan.fetch_wait_ms) + SIM_S(1));
     faults_disturb(r->faults, true);
     stall_all(r);
     if (machine_second_directory(run_machine(r, p.node)) != NULL)
