@@ -483,6 +483,16 @@ bool plan_has_outages(const struct plan *p, enum extra e)
 
 /* ---- the nodes ---- */
 
+/* Each write-back makes several stores, and each store may block. In units of 1 KiB, a disk thus
+ * writes only about 1 MB a second, which is too little for the long catch-ups of five healing
+ * nodes. */
+static bool has_real_write_back(const struct plan *p, int node)
+{
+    if (drills_have_slow_disks(p))
+        return drills_have_slow_syncs(p);
+    return node % 3 == 0 || (p->nodes == 5 && plan_has_outages(p, EXTRA_HEALING));
+}
+
 #define OVERRIDES_MAX 52
 
 struct overrides {
@@ -619,7 +629,7 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
         /* With a segment for every batch there are thousands: a slow disk would be busy
          * with them for minutes. */
         .sync_ns_max = p->segment_index_bytes < 64 ? SIM_US(400) : SIM_MS(10),
-        .real_write_back = drills_have_slow_disks(p) ? drills_have_slow_syncs(p) : node % 3 == 0,
+        .real_write_back = has_real_write_back(p, node),
         .piece_bytes = draw_piece_bytes(p),
         .overrides = o->v,
         .ballots = ballots,

@@ -85,7 +85,6 @@ static int count_unhealed(const struct run *r, int node)
  */
 static void await_healed(struct run *r, int node)
 {
-    const uint64_t pause_ns = r->producer_pause_ns;
     uint64_t deadline_ns = sim_now(r->sim) + BOUND_NS;
     int64_t lag = INT64_MAX;
 
@@ -102,7 +101,7 @@ static void await_healed(struct run *r, int node)
         r->producer_pause_ns = SIM_MS(200);
         deadline_ns += SIM_S(5);
     }
-    r->producer_pause_ns = pause_ns;
+    r->producer_pause_ns = 0;
     sim_checked(r->sim, "A5");
 }
 
@@ -189,8 +188,6 @@ static void lose_one(struct run *r)
 /* The last two of five nodes are no majority, whether or not they vote. */
 static void lose_two(struct run *r)
 {
-    /* Producers can use most of a disk's rate, and a follower catches up only with the rest. */
-    r->producer_pause_ns = SIM_MS(200);
     faults_take_down_by(r->faults, 4, FAULT_KILL);
     faults_take_down_by(r->faults, 5, FAULT_KILL);
     give_time(r);
@@ -199,7 +196,6 @@ static void lose_two(struct run *r)
     faults_bring_back(r->faults, 5);
     await_healed(r, 0);
     outage_await_recovery(r, sim_now(r->sim));
-    r->producer_pause_ns = 0;
 }
 
 /* ---- brokers that fail without staying down ---- */
@@ -350,11 +346,9 @@ static void fail_without_staying_down(struct run *r)
                               block_follower,  block_leader,         return_in_a_rolling_restart,
                               crash_in_a_loop}; /* seven, so that each meets each kind of topic */
 
-    r->producer_pause_ns = SIM_MS(200);
     drills[r->plan.seed % ARRAY_COUNT(drills)](r, 1 + (int)sim_below(r->sim, DICE_FAULTS, 5));
     await_healed(r, 0);
     outage_await_recovery(r, sim_now(r->sim) + SIM_S(20)); /* a demotion or a cut lingers */
-    r->producer_pause_ns = 0;
 }
 
 static uint64_t voter_ids(struct run *r)
