@@ -228,8 +228,10 @@ static uint8_t inherited_marks(const struct undo_history *h, const struct undo_t
 {
     const struct undo_record *r = &h->records[record];
     bool is_range = plan->call.is_range;
+    /* A stray of a topic that exists may hold records that were deleted after it was set aside. */
+    bool is_deleted_topic = !is_range && source->deleted_ns != 0;
 
-    if (has(source, record, MARK_BANNED | MARK_PURGED | (is_range ? 0 : MARK_DELETED)))
+    if (has(source, record, MARK_BANNED | MARK_PURGED | (is_deleted_topic ? MARK_DELETED : 0)))
         return MARK_BANNED;
     if (!has(source, record, MARK_WRITTEN))
         return 0;
