@@ -28,7 +28,6 @@
     X(METADATA_LAG, SKIPS, "P8: the node may not have the change yet")                             \
     X(NEW_INCARNATION, PASSES, "H48h, P2: lower after a restart, move or loss")                    \
     X(WRONG_CLOCK, SKIPS, "H48h, KV6, TS8: a wall clock may be wrong")                             \
-    X(FIRST_BATCH_LATE, PASSES, "P5: an unknown producer began with a later batch")                \
     X(OLD_DUPLICATE, SKIPS, "P5: the batch is more than five batches back")                        \
     X(SEQUENCE_AFTER_LOSS, PASSES, "P5: a gap or a refusal after a permitted loss")                \
     X(TRIMMED, SKIPS, "P5, H48i, TS3: records may have been deleted")                              \
@@ -44,9 +43,7 @@
     X(EXIT_ON_FULL_DISK, PASSES, "P10: the disk was filled during a write")                        \
     X(EXIT_ON_ROLLBACK, PASSES, "P10: a change of voters was rolled back (G19)")                   \
     X(DAMAGED_PARTITION, SKIPS, "no replica is known to be intact")                                \
-    X(GARBAGE, PASSES, "P4, KV4: bad bytes of a damaged or deleted log")                           \
     X(GONE_WITH_DISK, PASSES, "H48o: the only replica was on a lost disk")                         \
-    X(NO_REPAIR, PASSES, "H48o: a damaged replica is offline below level 20")                      \
     X(HIDDEN_DAMAGE, SKIPS, "A1, B2, B9, H48o, T5: a read may find damage")                        \
     X(KEYED_DAMAGE, SKIPS, "KV2 to KV7: a wrong base offset may have spread")                      \
     X(KEYED_UNREADABLE, PASSES, "KV5: the scrubber reports a read that has failed")                \

@@ -786,11 +786,6 @@ void oracle_sequence_refused(struct oracle *o, const struct oracle_mark *m,
     const struct topic *t = topic_at(o, b->topic);
     const struct part *p = part_at(o, b->topic, b->partition);
 
-    /* A producer that the node does not know may begin anywhere, as in Kafka: when its first batch
-     * failed, the one behind it was taken, and the first is too late. */
-    if (excused(o->sim, EXCUSE_FIRST_BATCH_LATE,
-                b->base_sequence == 0 && o->sent[b->first_value].attempts > 1))
-        return;
     /* Of what was deleted the producers may be forgotten, too. */
     if (!counts(o, b->topic, b->partition) ||
         excused(o->sim, EXCUSE_SEQUENCE_AFTER_LOSS, cuts_at_first != p->cut_count) ||
@@ -1065,9 +1060,6 @@ void oracle_read_marker(struct oracle *o, const struct oracle_mark *m, const str
 void oracle_read_garbage(struct oracle *o, int topic, int32_t partition, int64_t offset,
                          const char *what)
 {
-    if (excused(o->sim, EXCUSE_GARBAGE,
-                topic_at(o, topic)->state != TOPIC_THERE || oracle_is_damaged(o, topic, partition)))
-        return;
     sim_violation(o->sim, "P4", "%s-%d, offset %lld: %s", topic_at(o, topic)->name, partition,
                   (long long)offset, what);
 }

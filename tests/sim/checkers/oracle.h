@@ -206,10 +206,10 @@ void oracle_read_record(struct oracle *o, const struct oracle_mark *m, const str
 /* A transaction marker is at this offset, and so no record is. */
 void oracle_read_marker(struct oracle *o, const struct oracle_mark *m, const struct oracle_fetch *f,
                         int64_t offset);
-/* Bytes that are no batch, a wrong CRC, a record that nobody has sent: `what` says it. Legal only
- * where the disk was damaged on purpose. */
-void oracle_read_garbage(struct oracle *o, int topic, int32_t partition, int64_t offset,
-                         const char *what);
+/* Bytes that are no batch, a wrong CRC, a record that nobody has sent: `what` says it. This breaks
+ * P4 in a damaged log too, for a node checks its bytes after a start (S12). */
+_Noreturn void oracle_read_garbage(struct oracle *o, int topic, int32_t partition, int64_t offset,
+                                   const char *what);
 /* The answer was empty although it waited for its whole max.wait. */
 void oracle_read_nothing(struct oracle *o, const struct oracle_mark *m, int topic,
                          int32_t partition, int64_t fetch_offset);

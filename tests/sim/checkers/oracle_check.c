@@ -415,7 +415,7 @@ static void a_skipped_batch(void **state)
     assert_breaks(f, "P1", oracle_read_batch(f->o, &m, &q, 6, 7));
 }
 
-static void garbage_is_legal_only_in_damaged_logs(void **state)
+static void damage_excuses_no_garbage(void **state)
 {
     struct fixture *f = *state;
 
@@ -425,7 +425,7 @@ static void garbage_is_legal_only_in_damaged_logs(void **state)
     assert_breaks(f, "P4", oracle_read_garbage(f->o, f->topic, 0, 0, "noise"));
     assert_holds(f);
     assert_true(oracle_damaged(f->o, 1, "/data/t-0/00000000000000000000.log"));
-    oracle_read_garbage(f->o, f->topic, 0, 0, "noise");
+    assert_breaks(f, "P4", oracle_read_garbage(f->o, f->topic, 0, 0, "noise"));
 }
 
 static void an_unclean_election_excuses_no_garbage(void **state)
@@ -636,7 +636,7 @@ int main(void)
         test(records_go_after_retention_was_turned_off),
         test(retention_takes_a_young_record),
         test(a_skipped_batch),
-        test(garbage_is_legal_only_in_damaged_logs),
+        test(damage_excuses_no_garbage),
         test(an_unclean_election_excuses_no_garbage),
         test(a_deleted_topic_that_is_shown),
         test(a_topic_that_is_not_shown),

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/image.h"
 #include "raft-meta/fsm/snapshot.h"
 #include "replication/replica_manager.h"
@@ -63,7 +62,6 @@ struct view {
 };
 
 struct watch {
-    bool repairs; /* the feature level has them */
     struct run *run;
     struct watched *partitions;
     int partition_count;
@@ -665,32 +663,9 @@ static bool is_gone_with_disk(const struct image *image, const struct partition_
     return true;
 }
 
-/* A damaged replica stays offline only below the level of repairs. */
-static unsigned unrepaired_nodes(const struct watch *w, int topic, int32_t partition)
+static bool lacks_nobody(const struct partition_image *p)
 {
-    return topic >= 0 && !w->repairs ? oracle_damaged_nodes(w->run->oracle, topic, partition) : 0;
-}
-
-static bool lacks_nobody(const struct watch *w, int topic, int32_t partition,
-                         const struct partition_image *p)
-{
-    unsigned lacking = bits_of(p->replicas, p->replica_count) & ~bits_of(p->isr, p->isr_count);
-    unsigned unrepaired = unrepaired_nodes(w, topic, partition);
-
-    return lacking == 0 || excused(sim_of(w), EXCUSE_NO_REPAIR, (lacking & ~unrepaired) == 0);
-}
-
-/* A last-known election always waits for the replica that left last. */
-static bool awaits_damaged_replica(const struct watch *w, int topic, int32_t partition,
-                                   const struct partition_image *p)
-{
-    if (topic < 0 || !partition_is_lost(p) || oracle_is_unclean(w->run->oracle, topic))
-        return false;
-
-    unsigned left_last = 1u << p->last_known_elr[p->last_known_elr_count - 1];
-
-    return (left_last & bits_of(p->offline, p->offline_count) &
-            unrepaired_nodes(w, topic, partition)) != 0;
+    return (bits_of(p->replicas, p->replica_count) & ~bits_of(p->isr, p->isr_count)) == 0;
 }
 
 /* Even if records may be lost, one intact replica is enough for the others to come back. */
@@ -699,14 +674,13 @@ static bool awaits_repair(const struct watch *w, int topic, int32_t partition,
 {
     unsigned damaged = oracle_damaged_nodes(w->run->oracle, topic, partition);
 
-    return w->repairs && (bits_of(p->replicas, p->replica_count) & ~damaged) != 0 &&
+    return (bits_of(p->replicas, p->replica_count) & ~damaged) != 0 &&
            (bits_of(p->offline, p->offline_count) & damaged) != 0;
 }
 
 static bool topic_is_whole(struct watch *w, int node, const struct image *image,
                            const struct topic_image *t)
 {
-    w->repairs = image_feature(image, "fluxmq.version") >= REPAIR_LEVEL;
     for (int32_t i = 0; i < t->partition_count; i++) {
         const struct partition_image *p = topic_partition(t, i);
         int topic = topic_of(w, &t->id);
@@ -718,10 +692,8 @@ static bool topic_is_whole(struct watch *w, int node, const struct image *image,
         if (topic >= 0 && oracle_is_damaged(w->run->oracle, topic, i) &&
             excused(sim_of(w), EXCUSE_DAMAGED_PARTITION, !awaits_repair(w, topic, i, p)))
             continue;
-        if (excused(sim_of(w), EXCUSE_NO_REPAIR, awaits_damaged_replica(w, topic, i, p)))
-            continue;
         /* Also for the oracle, which learns of it by a look: else it counts nothing as read. */
-        if (p->leader >= 0 && lacks_nobody(w, topic, i, p) &&
+        if (p->leader >= 0 && lacks_nobody(p) &&
             (topic < 0 || !oracle_is_at_risk(w->run->oracle, topic, i)))
             continue;
         complain(w, node, t, i);
@@ -885,15 +857,11 @@ bool watch_serves_without(struct watch *w, int topic, int32_t partition, int nod
         unsigned nodes = bits_of(p->replicas, p->replica_count) & ~(1u << node);
         unsigned intact = nodes & ~oracle_damaged_nodes(w->run->oracle, topic, partition);
 
-        w->repairs = image_feature(image, "fluxmq.version") >= REPAIR_LEVEL;
         least = MAX(p->effective_min_isr, 1);
         others = __builtin_popcount(nodes);
         /* The repair of damage that is found only now may need the node that is down. */
-        if (others >= least &&
-            (__builtin_popcount(intact) < least ||
-             awaits_damaged_replica(w, topic, partition, p)) &&
-            (excused(sim_of(w), EXCUSE_NO_REPAIR, !w->repairs) ||
-             excused(sim_of(w), EXCUSE_HIDDEN_DAMAGE, node != 0)))
+        if (others >= least && __builtin_popcount(intact) < least &&
+            excused(sim_of(w), EXCUSE_HIDDEN_DAMAGE, node != 0))
             others = 0;
     }
     drop_views(w);

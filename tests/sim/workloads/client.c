@@ -649,7 +649,7 @@ static const char *record_fault(const struct record_batch *b, const struct recor
     return NULL;
 }
 
-static bool check_batch(struct client *c, const struct oracle_mark *m, struct oracle_fetch *f,
+static void check_batch(struct client *c, const struct oracle_mark *m, struct oracle_fetch *f,
                         const struct record_batch *b)
 {
     struct oracle *o = c->run->oracle;
@@ -657,35 +657,27 @@ static bool check_batch(struct client *c, const struct oracle_mark *m, struct or
     struct record r;
     enum err e;
 
-    if (!record_batch_crc_ok(b)) {
+    if (!record_batch_crc_ok(b))
         oracle_read_garbage(o, f->topic, f->partition, b->base_offset, "a batch with a wrong CRC");
-        return false;
-    }
     oracle_read_batch(o, m, f, b->base_offset, record_batch_last_offset(b));
     if (record_batch_is_control(b) && c->run->txns != NULL) {
         oracle_read_marker(o, m, f, b->base_offset);
-        return true;
+        return;
     }
-    if (record_iterator_init(&it, b, RECORDS_WHOLE, NULL, (size_t)256 << 20) != ERR_NONE) {
+    if (record_iterator_init(&it, b, RECORDS_WHOLE, NULL, (size_t)256 << 20) != ERR_NONE)
         oracle_read_garbage(o, f->topic, f->partition, b->base_offset, "an unknown codec");
-        return false;
-    }
     while ((e = record_iterator_next(&it, &r)) == ERR_NONE) {
         uint64_t value = 0;
         const char *fault = record_fault(b, &r, &value);
 
         if (fault != NULL)
             oracle_read_garbage(o, f->topic, f->partition, r.offset, fault);
-        else
-            oracle_read_record(o, m, f, r.offset, b->partition_leader_epoch, value);
+        oracle_read_record(o, m, f, r.offset, b->partition_leader_epoch, value);
     }
     record_iterator_deinit(&it);
-    if (e != ERR_NOT_FOUND) {
+    if (e != ERR_NOT_FOUND)
         oracle_read_garbage(o, f->topic, f->partition, b->base_offset,
                             "a batch that cannot be read to its end");
-        return false;
-    }
-    return true;
 }
 
 int64_t client_check_records(struct client *c, const struct oracle_mark *m, struct oracle_fetch *f,
@@ -698,8 +690,7 @@ int64_t client_check_records(struct client *c, const struct oracle_mark *m, stru
 
     f->next = -1;
     while ((e = record_batch_next(&it, &b)) == ERR_NONE) {
-        if (!check_batch(c, m, f, &b))
-            return record_batch_last_offset(&b) + 1;
+        check_batch(c, m, f, &b);
         next = record_batch_last_offset(&b) + 1;
     }
     if (e != ERR_NOT_FOUND)

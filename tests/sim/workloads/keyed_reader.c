@@ -157,8 +157,7 @@ static const struct fetch_response_partition_data *fetch(struct client *c, const
                : NULL;
 }
 
-/* Returns false if the bytes are damaged, which only a flipped bit excuses. */
-static bool take_batches(struct client *c, struct pass *pass, const struct records *records)
+static void take_batches(struct client *c, struct pass *pass, const struct records *records)
 {
     const struct keyed_model *m = &c->run->keyed->partitions[pass->partition].model;
     struct record_batch_iterator it = {records->ptr, (size_t)MAX(records->len, 0)};
@@ -169,13 +168,10 @@ static bool take_batches(struct client *c, struct pass *pass, const struct recor
     for (bool first = true; it.left > 0; first = false) {
         sim_checked(c->run->sim, "KV4");
         if (record_batch_next(&it, &b) != ERR_NONE || !record_batch_crc_ok(&b) ||
-            (first ? record_batch_last_offset(&b) : b.base_offset) < r->end_offset) {
-            if (excused(c->run->sim, EXCUSE_GARBAGE, is_damaged(c, pass->partition)))
-                return false;
+            (first ? record_batch_last_offset(&b) : b.base_offset) < r->end_offset)
             sim_violation(c->run->sim, "KV4",
                           "%s on m%d: an invalid or repeated batch comes after offset %" PRId64,
                           m->name, r->node, r->end_offset);
-        }
         if (b.base_offset >= pass->high_watermark)
             break;
         if (pass->replica_id == -1 && b.record_count == 0)
@@ -199,7 +195,6 @@ static bool take_batches(struct client *c, struct pass *pass, const struct recor
         sim_violation(c->run->sim, "KV7",
                       "%s on m%d: a consumer got no record from offset %" PRId64 " on", m->name,
                       r->node, from);
-    return true;
 }
 
 /* Returns true if the pass has read the committed records of one log. A follower outside the ISR
@@ -220,8 +215,7 @@ static bool read_replica(struct client *c, struct pass *pass)
             return false;
         pass->high_watermark = d->high_watermark;
         r->start_offset = d->log_start_offset;
-        if (!take_batches(c, pass, &d->records))
-            return false;
+        take_batches(c, pass, &d->records);
         empty = r->end_offset > from ? 0 : empty + 1;
     } while (r->end_offset < pass->high_watermark && empty < EMPTY_RESPONSES_MAX);
     pass->is_stuck = r->end_offset < pass->high_watermark;
