@@ -13,8 +13,31 @@ SIMULATOR = "build/sim/fluxmq_sim"
 pytestmark = [pytest.mark.computation, pytest.mark.build("sim", "fluxmq_sim")]
 
 
+def usual_percentages():
+    rows = re.findall(r"^ +X\((\w+), \w+, (\d+),", Path("tests/sim/checkers/excuses.h").read_text(), re.M)
+    return {name: int(percent) for name, percent in rows}
+
+
+def excuse_counts(output):
+    """Maps each excuse of a summary to its numbers of seeds and of times."""
+    rows = re.findall(r"^(\w+) +(?:PASSES|SKIPS) +(\d+) +(\d+)  \S", output, re.M)
+    return {name: (int(seeds), int(times)) for name, seeds, times in rows}
+
+
 def test_seeds_that_once_failed():
-    assert subprocess.call([SIMULATOR, "--regressions", "tests/sim/regressions"]) == 0
+    """These seeds have all kinds of plans, so they also show whether an excuse has begun to hide much more."""
+    command = [SIMULATOR, "--regressions", "tests/sim/regressions"]
+    done = subprocess.run(command, stdout=subprocess.PIPE, text=True, errors="replace", check=False)
+    print(done.stdout)
+    assert done.returncode == 0
+    total = int(re.search(r"^\d+ of (\d+) found seeds", done.stdout, re.M)[1])
+    counts = excuse_counts(done.stdout)
+    grown = [
+        f"{name} applies in {percent:.0f} % of the seeds, and usually in {usual} %"
+        for name, usual in usual_percentages().items()
+        if (percent := 100 * counts[name][0] / total) > 1.5 * usual + 3
+    ]
+    assert not grown, "\n".join([*grown, "See 'Excuses' in tests/sim/README.md."])
 
 
 def test_seeds_1_to_100():
@@ -23,18 +46,16 @@ def test_seeds_1_to_100():
 
 def test_the_summary_lists_every_excuse():
     output = subprocess.check_output([SIMULATOR, "--seeds", "3", "--first", "1", "--plan", "n=1,w=5,f=4"], text=True)
-    rows = re.findall(r"^(\w+) +(?:PASSES|SKIPS) +(\d+) +(\d+)  \S", output, re.M)
-    counts = {name: (int(seeds), int(times)) for name, seeds, times in rows}
-    assert list(counts) == re.findall(r"^ +X\((\w+),", Path("tests/sim/checkers/excuses.h").read_text(), re.M)
+    counts = excuse_counts(output)
+    assert list(counts) == list(usual_percentages())
     assert 0 < counts["CUT"][0] <= 3 < counts["CUT"][1]
     assert counts["LEVEL_13"] == (0, 0)
 
 
 def test_each_excuse_is_counted_somewhere():
     """Otherwise its zero in the summary would mean nothing."""
-    listed = re.findall(r"^ +X\((\w+),", Path("tests/sim/checkers/excuses.h").read_text(), re.M)
     used = {name for path in Path("tests/sim").rglob("*.c") for name in re.findall(r"EXCUSE_(\w+),", path.read_text())}
-    assert used - {"PREFIX"} == set(listed)
+    assert used - {"PREFIX"} == set(usual_percentages())
 
 
 def test_seeds_with_two_clusters():
