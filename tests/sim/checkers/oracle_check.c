@@ -479,6 +479,18 @@ static void a_sequence_that_is_refused_for_nothing(void **state)
     oracle_sequence_refused(f->o, &m, &b, 0);
 }
 
+static void a_first_batch_that_is_refused_at_its_retry(void **state)
+{
+    struct fixture *f = *state;
+    struct oracle_batch b = batch(f, 1, 7, 0);
+
+    (void)oracle_sending(f->o, &b, 1);
+
+    struct oracle_mark m = oracle_sending(f->o, &b, 1);
+
+    assert_breaks(f, "P5", oracle_sequence_refused(f->o, &m, &b, 0));
+}
+
 /* A partition of a cluster with a replica on each of the nodes 1 and 2. */
 static void replicate(struct fixture *f)
 {
@@ -642,6 +654,7 @@ int main(void)
         test(a_topic_that_is_not_shown),
         test(a_record_of_the_topic_before),
         test(a_sequence_that_is_refused_for_nothing),
+        test(a_first_batch_that_is_refused_at_its_retry),
         test(a_replica_that_nobody_moved),
         test(a_move_that_ends_elsewhere),
         test(a_move_to_a_damaged_replica_must_end),
