@@ -707,7 +707,7 @@ void log_recover_while_running(struct log *l, const struct salvage_manifest *kno
                                struct errmsg *why)
 {
     recover_known(l, known, NULL, why);
-    /* KP4: only the entry's manifest knew of a start inside a segment, and that file is gone. */
+    /* KP4: only the entry's manifest knows of a start inside a segment, and it will be removed. */
     mutex_lock(&l->lock);
     if (l->segment_count > 0 && !MUTANT(759))
         l->kept_start = MIN(l->kept_start, l->segments[0]->base_offset);
@@ -951,9 +951,11 @@ void log_manager_set_aside_strays_in(struct log_manager *m, int index,
     for (size_t i = 0; i < count; i++) {
         struct log *l = all[i];
         struct uuid right_id;
-        enum log_claim c =
-            index < 0 || l->dir->index == index ? claim(ctx, &l->id, &right_id) : LOG_OURS;
+        bool is_judged = index < 0 || l->dir->index == index;
+        enum log_claim c = is_judged ? claim(ctx, &l->id, &right_id) : LOG_OURS;
 
+        if (is_judged && l->has_manifest && !MUTANT(720))
+            log_finish_restore(l);
         if (c == LOG_STRAY || (c == LOG_WRONG_ID && log_end_offset(l) == 0)) {
             log_manager_set_aside(m, l);
         } else if (c == LOG_MISNAMED) {

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "protocol/base/mutant.h"
 #include "storage/dir/log_manager.h"
 #include "storage/salvage/salvage_catalog.h"
 #include "storage/dir/log_clone.h"
@@ -107,15 +108,23 @@ static enum err open_as(struct log_dir *d, const struct log_identity *id,
     return err == ERR_NONE ? log_dir_reopen_stray(d, id, e, why) : err;
 }
 
+/* The manifest that a whole replica has during its restore. */
+static struct salvage_manifest restoring(struct salvage_manifest m, const struct log_origin *o)
+{
+    m.cause = m.cause == SALVAGE_FOUND ? SALVAGE_STRAY : m.cause;
+    m.cause_epoch = o->first_epoch;
+    return m;
+}
+
 /* After a crash before the rename, only the manifest says whose records these are. */
 static enum err restore_replica(struct log_dir *d, const struct log_identity *id,
-                                struct salvage_entry *e, struct errmsg *why)
+                                const struct log_origin *o, struct salvage_entry *e,
+                                struct errmsg *why)
 {
-    struct salvage_manifest kept = e->manifest;
+    const struct salvage_manifest kept = restoring(e->manifest, o);
     char path[LOG_PATH_MAX];
 
     (void)log_dir_path(d, e->name, path);
-    kept.cause = kept.cause == SALVAGE_FOUND ? SALVAGE_STRAY : kept.cause;
 
     enum err err = salvage_manifest_write(d->env, path, &kept, true, why);
 
@@ -167,7 +176,7 @@ static enum err restore_beside(struct log_dir *d, const struct log_identity *id,
                                const struct log_origin *o, struct salvage_entry *e,
                                struct errmsg *why)
 {
-    struct salvage_entry built = {.manifest = e->manifest};
+    struct salvage_entry built = {.manifest = restoring(e->manifest, o)};
     char folder[288], from[LOG_PATH_MAX], to[LOG_PATH_MAX];
     struct salvage_range range = {from, to, o->start_offset, o->end_offset, 0};
 
@@ -186,6 +195,8 @@ static enum err restore_beside(struct log_dir *d, const struct log_identity *id,
     if (err == ERR_NONE)
         err = o->is_range ? salvage_range_build(d->env, &range, why)
                           : log_clone_build(d->env, &clone, range.room_bytes, why);
+    if (err == ERR_NONE && !o->is_range)
+        err = salvage_manifest_write(d->env, to, &built.manifest, true, why);
     if (err == ERR_NONE)
         err = open_as(d, id, &built, why);
     if (err != ERR_NONE)
@@ -204,6 +215,29 @@ void log_start_at_origin(struct log *l, const struct log_origin *origin)
         (void)!log_advance_start(l, MIN(origin->start_offset, log_end_offset(l)));
 }
 
+static bool store_start(struct log *l)
+{
+    log_settle_start(l);
+    return log_save_start(l, log_start_offset(l));
+}
+
+void log_finish_restore(struct log *l)
+{
+    char path[LOG_PATH_MAX];
+    struct salvage_manifest m;
+    struct errmsg ignored;
+
+    if (log_offline_reason(l) != NULL || !salvage_manifest_read(l->env, log_folder(l).text, &m) ||
+        uuid_eq(&m.topic_id, &l->id.topic_id))
+        return;
+    /* Records of the restored topic's own epochs may have used the deleted offsets again. */
+    if (log_latest_epoch(l) < m.cause_epoch || MUTANT(721))
+        (void)!log_advance_start(l, MIN(m.start_offset, log_end_offset(l)));
+    log_path(l, FILE_SALVAGE, path);
+    if (store_start(l) && disk_unlink(l->env, path, &ignored) == ERR_NONE)
+        l->has_manifest = false;
+}
+
 /* The start must be stored before the log gets a record of its own. */
 static void settle(struct log_manager *m, const struct log_identity *id,
                    const struct log_origin *origin, const struct salvage_entry *e)
@@ -213,14 +247,14 @@ static void settle(struct log_manager *m, const struct log_identity *id,
     if (l == NULL)
         return;
     /* KP4: if the topic was deleted during a DeleteRecords, the files do not confirm the manifest's
-     * start, and recovery has ignored it (S13). That of a log that was online needs no proof. */
-    if (!origin->is_range && e->manifest.end_offset >= 0)
+     * start, and recovery has ignored it (S13). */
+    if (!origin->is_range)
         (void)!log_advance_start(l, MIN(e->manifest.start_offset, log_end_offset(l)));
     log_start_at_origin(l, origin);
-    if (log_start_offset(l) > 0) {
-        log_settle_start(l);
-        (void)!log_save_start(l, log_start_offset(l));
-    }
+    if (l->has_manifest)
+        log_finish_restore(l);
+    else
+        (void)store_start(l);
     log_info(m->logger, "storage",
              "%s-%d was restored from %s, and has the offsets from %" PRId64 " up to %" PRId64,
              id->topic, id->partition, e->name, log_start_offset(l), log_end_offset(l));
@@ -238,7 +272,7 @@ enum err log_manager_restore(struct log_manager *m, const struct log_identity *i
 
     struct log_dir *d = &m->dirs[e.dir_index];
     enum err err = origin->is_range || origin->is_copy ? restore_beside(d, id, origin, &e, why)
-                                                       : restore_replica(d, id, &e, why);
+                                                       : restore_replica(d, id, origin, &e, why);
 
     if (err == ERR_NONE)
         settle(m, id, origin, &e);

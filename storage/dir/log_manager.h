@@ -351,6 +351,12 @@ void log_manager_set_aside_because(struct log_manager *m, struct log *l, enum sa
 /* Removes the log from the table. Its files are deleted, unless its directory has failed. */
 void log_manager_drop_offline(struct log_manager *m, struct log *l);
 
+/* ---- log_dir_kept.c ---- */
+
+/* KP4: a restored log keeps the manifest of its entry until its start offset is checkpointed. This
+ * takes the manifest's start offset, stores it, and then removes the manifest. [pool] */
+void log_finish_restore(struct log *l);
+
 /* ---- log_placement.c ---- */
 
 /* Gives a stray the name of its partition, and recovers it as a log. [pool] */

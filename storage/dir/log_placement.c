@@ -308,7 +308,8 @@ enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
         return e;
     }
     log_path(l, FILE_SALVAGE, path);
-    (void)!disk_unlink(d->env, path, why);
+    if (uuid_eq(&stray->manifest.topic_id, &id->topic_id)) /* a restore still needs it */
+        (void)!disk_unlink(d->env, path, why);
     log_recover_while_running(l, &stray->manifest, why);
     log_manager_insert(d->manager, l);
     log_dir_start_moved(d);

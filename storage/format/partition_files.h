@@ -16,6 +16,9 @@ bool partition_folder_parse(const char *name, char topic[250], int32_t *partitio
 /* If it exists, offsets may be missing in the log although no record is lost; see gaps_state.h. */
 #define FILE_GAPS "fluxmq-gaps"
 
+/* The manifest of a salvage entry. A partition has it until its restore is finished. */
+#define FILE_SALVAGE "fluxmq-salvage"
+
 /* The files of a partition's folder, by kind; also for tools that look at a folder offline. */
 struct folder {
     int64_t *segments; /* base offsets, ascending */
@@ -26,10 +29,11 @@ struct folder {
     int leftover_count;
     char **cuts; /* names of what an earlier recovery cut */
     int cut_count;
-    bool gaps;  /* it has FILE_GAPS */
-    bool link;  /* it has FILE_LINK */
-    bool swaps; /* a cleaner has left files; see swap_files.h */
-    bool links; /* one of its entries is a symbolic link */
+    bool gaps;     /* it has FILE_GAPS */
+    bool link;     /* it has FILE_LINK */
+    bool manifest; /* it has FILE_SALVAGE */
+    bool swaps;    /* a cleaner has left files; see swap_files.h */
+    bool links;    /* one of its entries is a symbolic link */
 };
 MUST_USE enum err folder_read(struct env *env, const char *path, struct folder *out,
                               struct errmsg *why);

@@ -224,6 +224,7 @@ struct log {
     bool has_begun_sync;    /* since the log was opened */
     bool sync_lacked_space; /* the last one did; see log_sync_again_later() */
     bool cut_kept;          /* LOG_CUT_SUFFIX files lie beside it; see log_set_in_sync() */
+    bool has_manifest;      /* recovery has found FILE_SALVAGE; see log_finish_restore() */
     bool in_sync, alone;
     atomic_bool was_in_sync;      /* at any time since the node has started */
     _Atomic uint8_t copy_reason;  /* enum log_copy_reason */

@@ -226,6 +226,11 @@ static bool read_file(struct env *env, const char *path, const char *name,
     return is_valid;
 }
 
+bool salvage_manifest_read(struct env *env, const char *path, struct salvage_manifest *out)
+{
+    return read_file(env, path, FILE_SALVAGE, salvage_manifest_parse, out);
+}
+
 enum err salvage_describe(struct env *env, const char *path, struct salvage_entry *out,
                           struct errmsg *why)
 {
@@ -248,7 +253,7 @@ enum err salvage_describe(struct env *env, const char *path, struct salvage_entr
         parse_partition(str_from(out->name), &ignored);
 
     if (!is_partition)
-        (void)read_file(env, path, FILE_SALVAGE, salvage_manifest_parse, &out->manifest);
+        (void)salvage_manifest_read(env, path, &out->manifest);
     if (out->manifest.cause == SALVAGE_KEPT_RECORDS) /* the other files are the log's too */
         out->size_bytes = (uint64_t)out->manifest.segment_bytes;
     return ERR_NONE;

@@ -18,11 +18,11 @@
 #define FLUXMQ_STORAGE_SALVAGE_H
 
 #include "protocol/base/env.h"
+#include "storage/format/partition_files.h"
 
 #define SALVAGE_SUFFIX  "-salvage"
 #define STRAY_SUFFIX    "-stray"
-#define FILE_SALVAGE    "fluxmq-salvage" /* the manifest */
-#define SALVAGE_ID_SIZE 13               /* 12 hexadecimal digits */
+#define SALVAGE_ID_SIZE 13 /* 12 hexadecimal digits */
 
 /* This empty file marks a stray whose leader epochs another log of the partition has used again. */
 #define FILE_SUPERSEDED "fluxmq-superseded"
@@ -57,7 +57,7 @@ struct salvage_manifest {
     struct uuid topic_id; /* zero: not known */
     int32_t partition;    /* -1: not known */
     enum salvage_cause cause;
-    int32_t cause_epoch; /* the leader epoch that caused the truncation, or -1 */
+    int32_t cause_epoch; /* the leader epoch that caused the truncation or began a restore, or -1 */
     int32_t last_epoch;  /* the log's last leader epoch, or -1 */
     /* The records lie in [start_offset, end_offset). An end of -1 is not known. */
     int64_t start_offset, end_offset;
@@ -101,6 +101,8 @@ bool salvage_manifest_parse(const uint8_t *p, size_t size, struct salvage_manife
 MUST_USE enum err salvage_manifest_write(struct env *env, const char *path,
                                          const struct salvage_manifest *m, bool is_durable,
                                          struct errmsg *why);
+/* [pool] Returns false if the directory `path` has no valid manifest that can be read. */
+bool salvage_manifest_read(struct env *env, const char *path, struct salvage_manifest *out);
 /* [pool] Describes the directory `path`, which may also be a partition directory of a stopped node.
  * It reads no record, so an entry without a manifest has no known end. ERR_NOT_FOUND, ERR_IO. */
 MUST_USE enum err salvage_describe(struct env *env, const char *path, struct salvage_entry *out,

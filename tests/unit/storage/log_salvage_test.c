@@ -591,6 +591,89 @@ static void a_restored_log_keeps_its_start_in_a_crash(void **state)
     assert_int_equal(log_start_offset(f->log), 1);
 }
 
+static enum err (*real_rename)(struct env *env, const char *from, const char *to,
+                               struct errmsg *why);
+
+static enum err rename_no_start_offsets(struct env *env, const char *from, const char *to,
+                                        struct errmsg *why)
+{
+    if (strstr(to, "log-start-offset-checkpoint") == NULL)
+        return real_rename(env, from, to, why);
+    errmsg_set(why, "%s: no space", to);
+    return ERR_NO_SPACE;
+}
+
+static enum log_claim claim_all(UNUSED void *ctx, UNUSED const struct log_identity *id,
+                                UNUSED struct uuid *right_id)
+{
+    return LOG_OURS;
+}
+
+static void crash_and_start(struct log_fixture *f)
+{
+    log_fixture_crash(f);
+    f->t.disk.rename = real_rename;
+    log_fixture_open(f);
+    log_manager_set_aside_strays(f->manager, claim_all, NULL);
+}
+
+/* The origin has no start offset, and the disk does not store that of the entry, which is 1. */
+static void restore_without_checkpoint(struct log_fixture *f, bool is_copy)
+{
+    const struct log_origin origin = {
+        .source = f->id.topic_id, .is_copy = is_copy, .first_epoch = 1000};
+    struct errmsg why = {""};
+
+    assert_int_equal(log_advance_start(f->log, 1), ERR_NONE);
+    log_manager_keep_deleted(f->manager, f->log, RECORDS);
+    log_unref(f->log);
+    pass_ms(f, 1000);
+    f->id.topic_id.b[0]++;
+    f->id.topic = "restored";
+    real_rename = f->t.disk.rename;
+    f->t.disk.rename = rename_no_start_offsets;
+    assert_int_equal(log_manager_restore(f->manager, &f->id, &origin, &why), ERR_NONE);
+    f->log = log_manager_find(f->manager, &f->id.topic_id, 0);
+}
+
+static void assert_start_survives_crashes(struct log_fixture *f)
+{
+    for (int crashes = 0; crashes < 2; crashes++) {
+        crash_and_start(f);
+        assert_int_equal(log_start_offset(f->log), 1);
+        assert_int_equal(log_end_offset(f->log), RECORDS);
+        assert_false(f->log->has_manifest);
+    }
+}
+
+/* KP4 */
+static void a_crash_during_a_restore_keeps_the_start(void **state)
+{
+    restore_without_checkpoint(*state, false);
+    assert_start_survives_crashes(*state);
+}
+
+/* KP4 */
+static void a_crash_during_a_copy_keeps_the_start(void **state)
+{
+    restore_without_checkpoint(*state, true);
+    assert_start_survives_crashes(*state);
+}
+
+/* After an unclean election, new records can have the offsets of deleted ones. */
+static void the_manifest_of_a_restore_hides_no_later_record(void **state)
+{
+    struct log_fixture *f = *state;
+
+    restore_without_checkpoint(f, false);
+    f->t.disk.rename = real_rename;
+    assert_int_equal(log_restart(f->log, 0, NULL, 0), ERR_NONE);
+    fill(f, 1000);
+    crash_and_start(f);
+    assert_int_equal(log_start_offset(f->log), 0);
+    assert_int_equal(log_end_offset(f->log), RECORDS);
+}
+
 static void an_entry_stays_if_the_disk_would_be_full_without_it(void **state)
 {
     struct log_fixture *f = *state;
@@ -642,6 +725,9 @@ int main(void)
         TEST(a_kept_topic_has_a_start_that_was_not_stored_yet),
         TEST(a_kept_topic_that_was_offline_has_its_stored_start),
         TEST(a_restored_log_keeps_its_start_in_a_crash),
+        TEST(a_crash_during_a_restore_keeps_the_start),
+        TEST(a_crash_during_a_copy_keeps_the_start),
+        TEST(the_manifest_of_a_restore_hides_no_later_record),
         TEST(an_entry_stays_if_the_disk_would_be_full_without_it),
         TEST(a_new_log_does_not_overwrite_a_directory_without_a_topic_id),
     };
