@@ -6,7 +6,6 @@
 
 #include "storage/dir/log_dir_tier.h"
 #include "storage/dir/log_manager.h"
-#include "storage/dir/log_move.h"
 #include "storage/salvage/salvage_catalog.h"
 
 #define TICK_NS          UINT64_C(1000000000)
@@ -356,7 +355,6 @@ static void maintain_job(struct job *j)
         c->retention_due_ns = after_ms(now, m->options.retention_check_ms);
         log_dir_each(d, retain, &now_unix_ms);
     }
-    log_move_retry_files(d);
     log_dir_evict_ahead(d);
     log_dir_count_evictable(d);
 

@@ -32,7 +32,7 @@ struct future {
     char topic[LOG_TOPIC_SIZE], name[256];
 };
 
-/* In a partition directory: a move has left an outdated copy in a directory that failed (DM3). */
+/* In a partition directory: a move may have left a second copy in another directory (DM3). */
 #define FILE_MOVED "fluxmq-moved"
 
 #define FUTURE_SUFFIX      "-future"

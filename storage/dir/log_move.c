@@ -19,6 +19,7 @@ struct log_move {
     struct log_dir *source, *target;
     struct log_copy copy;
     bool is_short_pass, is_relief;
+    bool has_marked; /* it has created FILE_MOVED; otherwise the source had that already */
     uint32_t cell; /* the log's entry in the published-offsets of the directory that it is not in */
     char name[288]; /* of the copy's directory */
     char path[];
@@ -189,6 +190,24 @@ static enum err ask_for_write_errors(struct log *l, struct errmsg *why)
     return e;
 }
 
+/* DM3: without this file, a start leaves a single replica with two copies to the operator. It is
+ * created before there are two, because a disk that refuses the rename may refuse it as well. */
+static enum err mark_copy(struct log_move *v, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX + sizeof FILE_MOVED];
+    struct file *f;
+
+    (void)snprintf(path, sizeof path, "%s/" FILE_MOVED, v->path);
+
+    enum err e = file_open(v->log->env, path, FILE_CREATE | FILE_EXCLUSIVE, &f, why);
+
+    if (e == ERR_NONE) {
+        v->has_marked = true;
+        file_unref(f);
+    }
+    return e == ERR_EXISTS ? ERR_NONE : e;
+}
+
 static enum err complete_copy(struct log_move *v, struct errmsg *why)
 {
     enum err e = check_ends(v, why);
@@ -199,6 +218,8 @@ static enum err complete_copy(struct log_move *v, struct errmsg *why)
         e = v->copy.left_bytes > LAST_PASS_BYTES_MAX ? ERR_AGAIN : copy_rest(v, why);
     if (e == ERR_NONE)
         e = ask_for_write_errors(v->log, why);
+    if (e == ERR_NONE && !MUTANT(722))
+        e = mark_copy(v, why);
     return e == ERR_NONE ? dir_sync(v->log->env, v->path, why) : e;
 }
 
@@ -221,47 +242,26 @@ static enum err sync_names(struct log_dir *d, struct errmsg *why)
 }
 
 /* If a name cannot be taken away for good, its directory must vouch for nothing (DM2). */
-static void retire_folder(struct log *l, struct log_dir *d, const char *folder, int64_t delay_ms)
+static bool retire_folder(struct log_dir *d, const char *folder, int64_t delay_ms)
 {
     struct errmsg why;
 
     errmsg_set(&why, "the outdated copy of %s cannot be renamed", folder);
     if (log_dir_set_folder_aside(d, folder, "-delete", delay_ms) && sync_names(d, &why) == ERR_NONE)
-        return;
+        return true;
     log_dir_end_life(d);
     log_dir_set_offline(d, why.text);
-    atomic_store(&l->lacks_moved_file, true);
+    return false;
 }
 
-/* DM3: without this file, a start leaves a single replica with two copies to the operator. */
-static enum err write_moved_file(struct log *l, struct errmsg *why)
+static void unmark_log(struct log *l)
 {
     char path[LOG_PATH_MAX];
+    struct errmsg why = {""};
 
-    if (!atomic_load(&l->lacks_moved_file) || log_offline_reason(l) != NULL)
-        return ERR_NONE;
     log_path(l, FILE_MOVED, path);
-
-    enum err e = file_replace(l->env, path, "\n", 1, why);
-
-    if (e == ERR_NONE)
-        atomic_store(&l->lacks_moved_file, false);
-    else
-        atomic_store(&l->dir->lacks_moved_files, true);
-    return e;
-}
-
-static void retry_moved_file(UNUSED void *ctx, struct log *l)
-{
-    struct errmsg ignored;
-
-    (void)write_moved_file(l, &ignored);
-}
-
-void log_move_retry_files(struct log_dir *d)
-{
-    if (atomic_exchange(&d->lacks_moved_files, false))
-        log_dir_each(d, retry_moved_file, NULL);
+    if (disk_unlink(l->env, path, &why) != ERR_NONE)
+        log_warn(l->logger, "storage", "%s", why.text);
 }
 
 /* DM1. A start misses neither a log whose published offset is 0, nor one that only a checkpoint
@@ -369,7 +369,6 @@ static enum err commit(struct log_move *v, int64_t delay_ms, struct errmsg *why)
 {
     char folder[288];
     uint64_t ignored;
-    struct errmsg refusal = {""};
 
     log_name(v->log, folder);
     set_arriving(v->target, v->log);
@@ -385,10 +384,12 @@ static enum err commit(struct log_move *v, int64_t delay_ms, struct errmsg *why)
         set_arriving(left, NULL);
         log_dir_name_left(left, folder);
     }
-    if (v->name[0] == '\0')
-        retire_folder(v->log, left, folder, log_space_is_low(left, &ignored) ? 0 : delay_ms);
-    if (write_moved_file(v->log, &refusal) != ERR_NONE)
-        log_warn(v->log->logger, "storage", "%s", refusal.text);
+
+    bool is_retired = v->name[0] == '\0' &&
+                      retire_folder(left, folder, log_space_is_low(left, &ignored) ? 0 : delay_ms);
+
+    if (e == ERR_NONE && is_retired && v->has_marked)
+        unmark_log(v->log);
     if (v->cell != 0)
         published_forget(left->published, v->cell);
     v->cell = 0;

@@ -32,8 +32,6 @@ MUST_USE enum err log_move_switch(struct log_move *v, struct errmsg *why);
 /* Has the copy removed, unless the log has switched to it. */
 void log_move_discard(struct log_move *v);
 void log_move_free(struct log_move *v); /* any thread */
-/* Once a second: writes each file fluxmq-moved that the directory has refused. */
-void log_move_retry_files(struct log_dir *d);
 
 /* Whether the name of the partition's future directory fits into a file name. Any thread. */
 bool log_move_name_fits(struct str topic, int32_t partition);

@@ -353,7 +353,7 @@ static int compare_ends(struct log *a, struct log *b)
     return (x > y) - (x < y);
 }
 
-static bool has_left_a_copy(const struct log *l)
+static bool is_from_move(const struct log *l)
 {
     char path[LOG_PATH_MAX];
     struct errmsg ignored;
@@ -378,7 +378,7 @@ static struct log *valid_copy(struct log *a, struct log *b, const struct log_hom
     if (log_offline_reason(first) != NULL)
         return NULL;
     if (home->is_only_replica && !uuid_is_zero(&home->directory))
-        return is_assigned && has_left_a_copy(first) ? first : NULL;
+        return is_assigned && (is_from_move(first) || is_from_move(other)) ? first : NULL;
     if (log_offline_reason(other) != NULL)
         return is_assigned ? first : NULL;
     return (is_assigned && home->is_electable) || compare_ends(first, other) >= 0 ? first : other;

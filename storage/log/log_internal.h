@@ -226,11 +226,10 @@ struct log {
     bool cut_kept;          /* LOG_CUT_SUFFIX files lie beside it; see log_set_in_sync() */
     bool has_manifest;      /* recovery has found FILE_SALVAGE; see log_finish_restore() */
     bool in_sync, alone;
-    atomic_bool was_in_sync;      /* at any time since the node has started */
-    _Atomic uint8_t copy_reason;  /* enum log_copy_reason */
-    atomic_bool is_held_back;     /* see log_account_is_held_back() */
-    atomic_bool lacks_moved_file; /* FILE_MOVED is due */
-    bool in_sync_synced;          /* a sync has succeeded since it is in sync */
+    atomic_bool was_in_sync;     /* at any time since the node has started */
+    _Atomic uint8_t copy_reason; /* enum log_copy_reason */
+    atomic_bool is_held_back;    /* see log_account_is_held_back() */
+    bool in_sync_synced;         /* a sync has succeeded since it is in sync */
     char **older_cuts; /* names of those that an earlier recovery left, if this one has cut too */
     int older_cut_count;
     _Atomic int32_t first_own_epoch; /* the records of earlier epochs were restored; 0: none were */
@@ -368,8 +367,7 @@ struct log_dir {
     struct log_quota quota;
     /* Its parts of the disposable bytes, as the clock has last counted them (log_account.h). */
     _Atomic uint64_t unused_preallocated_bytes, evictable_bytes;
-    _Atomic bool client_waits;     /* since the last tick, a client's write was refused for space */
-    atomic_bool lacks_moved_files; /* see log_move_retry_files() */
+    _Atomic bool client_waits; /* since the last tick, a client's write was refused for space */
     _Atomic(struct log_dir *) next_in_budget; /* NULL for the last one */
 
     /* For log_health.c: when each running disk operation began, and when a sync last ended. */

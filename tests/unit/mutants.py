@@ -80,6 +80,7 @@ MUTANTS = {
     661: ("a move ignores its target's runway", "plan_heal", "healing_fills_no_disk_and_evicts_no_last_copy_earlier"),
     720: ("a start does not finish a restore", "log_salvage", "a_crash_during_a_restore_keeps_the_start"),
     721: ("a restore's manifest hides later records", "log_salvage", "the_manifest_of_a_restore_hides_no_later_record"),
+    722: ("a move does not mark its copy", "log_move", "a_single_replica_is_found_after_two_refused_renames"),
     750: ("a late feature level adds no partition", "produce", "a_level_that_arrives_late_still_enrols"),
     751: ("a committed log restarts after DeleteRecords", "replica_fetcher",
           "a_committed_log_that_the_leader_has_deleted_stays"),
