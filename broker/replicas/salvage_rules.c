@@ -109,6 +109,18 @@ bool salvage_rules_missed_purge(const struct image *i, int32_t node_id,
            fsm_kept_missed_purge(i, &m->topic_id, m->partition, node_id);
 }
 
+int64_t salvage_rules_unpurged_start(const struct image *i, const struct salvage_manifest *m)
+{
+    const struct purge_floor f = kept_table_floor(image_kept(i), &m->topic_id, m->partition);
+    int64_t start = m->start_offset;
+
+    for (const struct purge_step *s = f.steps; s < f.steps + PURGE_STEPS; s++) {
+        if (m->last_epoch >= 0 && m->last_epoch <= s->leader_epoch)
+            start = MAX(start, MIN(s->offset, m->end_offset));
+    }
+    return start;
+}
+
 enum salvage_review salvage_rules_review(const struct image *before, const struct image *after,
                                          const struct salvage_manifest *m)
 {

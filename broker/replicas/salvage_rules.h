@@ -22,5 +22,8 @@ bool salvage_rules_is_void(const struct image *i, const struct salvage_manifest 
 /* Whether the entry is a replica of this node that may have missed a purge. It is void too. */
 bool salvage_rules_missed_purge(const struct image *i, int32_t node_id,
                                 const struct salvage_manifest *m);
+/* KP4: the entry's first offset that is not below the floor of a purge. A restored replica drops
+ * the records below it, so no plan may promise them. */
+int64_t salvage_rules_unpurged_start(const struct image *i, const struct salvage_manifest *m);
 
 #endif

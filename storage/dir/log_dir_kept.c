@@ -45,20 +45,23 @@ size_t log_manager_restorable(struct log_manager *m, struct str topic, const cha
     return salvage_catalog_list_some(m->shared.salvage, after_id, is_restorable, &s, out, capacity);
 }
 
-static bool is_origin(const void *ctx, const struct salvage_entry *e)
+bool log_origin_matches(const struct log_origin *o, const struct salvage_manifest *m)
 {
-    const struct search *s = ctx;
-    const struct log_origin *o = s->origin;
-    const struct salvage_manifest *m = &e->manifest;
-
-    if (m->partition != s->id->partition || !uuid_eq(&m->topic_id, &o->source) ||
-        !is_restorable(s, e) || (m->cause == SALVAGE_KEPT_RECORDS) != o->is_range ||
+    if (!uuid_eq(&m->topic_id, &o->source) || (m->cause == SALVAGE_KEPT_RECORDS) != o->is_range ||
         m->last_epoch >= o->first_epoch)
         return false;
     if (!o->is_range)
         return !o->only_kept || m->cause == SALVAGE_KEPT_TOPIC;
     return m->purge_count == o->purge_count && o->start_offset < o->end_offset &&
            m->start_offset <= o->start_offset && o->end_offset <= m->end_offset;
+}
+
+static bool is_origin(const void *ctx, const struct salvage_entry *e)
+{
+    const struct search *s = ctx;
+
+    return e->manifest.partition == s->id->partition && is_restorable(s, e) &&
+           log_origin_matches(s->origin, &e->manifest);
 }
 
 static bool is_longer(const struct salvage_manifest *a, const struct salvage_manifest *b)

@@ -43,6 +43,8 @@ struct log_origin {
     int64_t start_offset, end_offset;
 };
 
+/* Whether an entry of the right partition has the origin's records. */
+bool log_origin_matches(const struct log_origin *o, const struct salvage_manifest *m);
 /* The index of the log directory with the best entry, or -1. It does not touch the disk. */
 int log_manager_find_origin(struct log_manager *m, const struct log_identity *id,
                             const struct log_origin *origin);

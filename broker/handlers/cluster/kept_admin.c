@@ -215,19 +215,6 @@ static bool list_topics(struct kept_call *c)
     return ok;
 }
 
-/* KP4: a restored replica drops what is below the floor, so no plan may promise that. */
-static int64_t unpurged_start(const struct image *i, const struct salvage_manifest *m)
-{
-    const struct purge_floor f = kept_table_floor(image_kept(i), &m->topic_id, m->partition);
-    int64_t start = m->start_offset;
-
-    for (const struct purge_step *s = f.steps; s < f.steps + PURGE_STEPS; s++) {
-        if (m->last_epoch >= 0 && m->last_epoch <= s->leader_epoch)
-            start = MAX(start, MIN(s->offset, m->end_offset));
-    }
-    return start;
-}
-
 /* A restore uses its range up, so that the next one undoes an earlier deletion. A copy does not, so
  * the principal's list leaves out the ranges that it can read in a copy. */
 static int64_t uncopied_start(const struct kept_call *c, const struct salvage_manifest *m,
@@ -282,7 +269,7 @@ static bool add_entry(struct kept_call *c, const struct salvage_entry *e)
         .is_doubtful = m->is_doubtful,
         .purge_count = m->purge_count,
         .last_epoch = m->last_epoch,
-        .start_offset = uncopied_start(c, m, unpurged_start(c->image, m)),
+        .start_offset = uncopied_start(c, m, salvage_rules_unpurged_start(c->image, m)),
         .end_offset = m->end_offset,
         .size_bytes = (int64_t)e->size_bytes,
         .created_ms = m->created_unix_ms,
