@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
+
 #define PARTITIONS_MAX 10000 /* of one command */
 
 /* For sums of what brokers have sent. `sum` is not negative. */
@@ -335,6 +337,15 @@ static bool is_better(const struct planning *x, const struct kept_holding *h)
            (!kept_entry_is_longer(x->best->entry, h->entry) && was_adding(x, x->best->node));
 }
 
+/* KP3: a replica that was out of sync may have missed an unclean election. The new leader's records
+ * can then have offsets below its start. */
+static bool start_counts(const struct planning *x, const struct kept_holding *h)
+{
+    return x->was == NULL || kept_ids_have(x->was->complete, h->node) || MUTANT(728) ||
+           (h->entry->last_epoch >= x->best->entry->last_epoch &&
+            !awaits_broker(x, x->was->complete));
+}
+
 /* KP4: a replica that was behind may still have deleted records, so the highest start counts. */
 static void plan_replica(struct planning *x, struct peer_kept_call_peer_kept_placement *place,
                          struct kept_partition_plan *out)
@@ -342,12 +353,15 @@ static void plan_replica(struct planning *x, struct peer_kept_call_peer_kept_pla
     for (const struct kept_holding *h = x->holdings; h < x->holdings + x->holding_count; h++) {
         if (is_better(x, h))
             x->best = h;
-        place->start_offset = MAX(place->start_offset, h->entry->start_offset);
         place->last_epoch = MAX(place->last_epoch, h->entry->last_epoch);
     }
+    for (const struct kept_holding *h = x->holdings; h < x->holdings + x->holding_count; h++) {
+        if (start_counts(x, h))
+            place->start_offset = MAX(place->start_offset, h->entry->start_offset);
+    }
     out->lack = lack_of_replica(x, place->start_offset);
-    /* An awaited broker's entry has its start too, but a crash during the restore could lose it. */
-    if (out->lack == KEPT_LACKS_BROKER && !x->source->deleted->is_tiered)
+    /* The former leader's entry may be evicted, or on a broker that is down. */
+    if (x->was != NULL && !x->source->deleted->is_tiered && !MUTANT(724))
         place->start_offset = MAX(place->start_offset, x->was->start_offset);
     out->start_offset = place->start_offset;
     out->end_offset = MAX(x->best != NULL ? x->best->entry->end_offset : 0, out->start_offset);
@@ -383,7 +397,8 @@ static int64_t taken_end(const struct planning *x, const struct peer_kept_result
 }
 
 /* KP8: only the entries record a deletion of records. So if they end below the source's start
- * offset, ordinary retention may have taken the rest, or an entry may be lost. */
+ * offset, ordinary retention may have taken the rest, or an entry may be lost. If no leader has
+ * reported that offset, the entries may lack a later deletion. */
 static bool may_lack_records(const struct planning *x, int64_t end_offset)
 {
     const struct peer_kept_result_peer_kept_topic *t = x->source->deleted;
@@ -391,8 +406,9 @@ static bool may_lack_records(const struct planning *x, int64_t end_offset)
         t != NULL ? &t->partitions.v[x->partition] : NULL;
 
     if (was != NULL)
-        return end_offset < deleted_start(t, was);
-    return end_offset < live_start_of(x);
+        return (was->end_offset < 0 && !t->is_tiered) || end_offset < deleted_start(t, was);
+    return (x->live != NULL && live_start_of(x) < 0 && !MUTANT(723)) ||
+           end_offset < live_start_of(x);
 }
 
 /* The latest deletion is undone first. */

@@ -26,7 +26,7 @@ static const char *const LACKS[] = {
     [KEPT_LACKS_MARKERS] = "a transaction that had just been committed may come back as aborted",
     [KEPT_LACKS_OLDER] = "the records of an earlier deletion need another restore",
     [KEPT_LACKS_RECORDS] = "no broker keeps the deleted records from END on; they have expired, "
-                           "were purged or restored, or their copies are lost",
+                           "were purged or restored, or their copies are lost or out of reach",
 };
 
 /* ---- what can be restored ---- */
