@@ -280,10 +280,16 @@ void fsm_kept_put_topic(struct image *i, struct kept_topic t)
 
 /* ---- forgetting ---- */
 
-/* KP4: a node that is down may have purged records in its replica, which would become a stray. */
-static void forget(struct kept_table *table, struct uuid id)
+/* KP4: a node that is down may have purged records in its replica, which would become a stray. If
+ * the topic was restored, a later purge of the new topic could no longer find this id. */
+static void forget(struct image *i, struct uuid id)
 {
-    if (kept_table_purge_count(table, &id) > 0)
+    struct kept_table *table = image_edit_kept(i);
+    const struct kept_topic *t = kept_table_topic(table, &id);
+    bool was_restored = t != NULL && !uuid_is_zero(&t->restored_as);
+
+    if (kept_table_purge_count(table, &id) > 0 ||
+        (was_restored && fsm_kept_stores_lineage(i) && !MUTANT(726)))
         deleted_topics_add(&table->purged, &id);
     kept_table_remove_topic(table, id);
     kept_table_remove_purges(table, id);
@@ -327,7 +333,7 @@ static bool make_room(struct image *i, const struct kept_topic *added)
 
         if (old == NULL || usage_of_kept_topic(added) > KEPT_BYTES_MAX)
             return false;
-        forget(table, old->id);
+        forget(i, old->id);
     }
     return true;
 }
@@ -364,7 +370,7 @@ static void apply_limits_to(struct image *i, enum kept_contents contents)
             kept_victims_add(victims, t);
     }
     while (exceeds_limits(image_kept(i), contents) && kept_victims_take(victims, &id))
-        forget(image_edit_kept(i), id);
+        forget(i, id);
     kept_victims_free(victims);
 }
 
@@ -440,6 +446,37 @@ static void measure_topic(struct image *i, int32_t node, MetaMeasureKept__Item *
     free(bytes);
 }
 
+/* KP4: a restore uses the former leader's entry up, so its report may never come. A later restore
+ * may then find only a replica that has missed a DeleteRecords. */
+void fsm_kept_note_restore(struct image *i, const struct kept_topic *t, const struct uuid *id,
+                           const int64_t *start_offsets)
+{
+    struct kept_topic restored = *t;
+
+    restored.restored_as = *id;
+    if (!measures_topics(i) || MUTANT(725)) {
+        kept_table_put_topic(image_edit_kept(i), &restored);
+        return;
+    }
+
+    MetaKeptState *state = kept_state_unpack(t);
+    size_t size;
+
+    CHECK(state != NULL); /* a snapshot is checked when it is read */
+    for (size_t p = 0; p < state->n_partitions; p++) {
+        MetaKeptState__Partition *was = state->partitions[p];
+
+        if (!was->is_measured)
+            was->start_offset = was->end_offset = MAX(was->start_offset, start_offsets[p]);
+    }
+
+    uint8_t *bytes = pack_and_free(state, &size);
+
+    restored.state = (struct bytes){bytes, to_int32_checked((int64_t)size)};
+    fsm_kept_put_topic(i, restored);
+    free(bytes);
+}
+
 enum kept_contents fsm_kept_contents_after(const struct kept_topic *t, const MetaMeasureKept *c)
 {
     MetaKeptState *state = kept_state_unpack(t);
@@ -510,7 +547,7 @@ static void purge_one(struct image *i, struct uuid id)
         empty_folder(i, &folder);
     if (state != NULL)
         meta_kept_state__free_unpacked(state, NULL);
-    forget(image_edit_kept(i), id);
+    forget(i, id);
     deleted_topics_add(&image_edit_kept(i)->purged, &id);
 }
 
@@ -639,7 +676,7 @@ MetaOutcome *fsm_forget_kept(struct fsm_step *s, const MetaForgetKept *c)
     if (c->topic_id.len > 0)
         return outcome_new(ERR_INVALID_REQUEST, "The command is malformed.");
     for (const struct kept_topic *t; (t = first_to_go(s->after, image_time_ms(s->after))) != NULL;)
-        forget(image_edit_kept(s->after), t->id);
+        forget(s->after, t->id);
     return outcome_new(ERR_NONE, NULL);
 }
 
@@ -720,5 +757,5 @@ void fsm_kept_after_topic_deletion(struct fsm_step *s, const struct uuid *id,
     if (c->purges && !MUTANT(416))
         purge_deleted(s->after, *id);
     else if (kept_table_topic(image_kept(s->after), id) == NULL)
-        forget(image_edit_kept(s->after), *id);
+        forget(s->after, *id);
 }

@@ -27,6 +27,9 @@ void fsm_kept_after_topic_deletion(struct fsm_step *s, const struct uuid *id,
  * end. Below level 21 it does nothing, because each deletion has made its own space. */
 void fsm_kept_apply_limits(struct image *i);
 MetaOutcome *fsm_measure_kept(struct fsm_step *s, const MetaMeasureKept *c);
+/* The topic's records are now in the topic `id`, from these offsets on. It invalidates `t`. */
+void fsm_kept_note_restore(struct image *i, const struct kept_topic *t, const struct uuid *id,
+                           const int64_t *start_offsets);
 /* What the topic is known to have had, once the command has been applied. */
 enum kept_contents fsm_kept_contents_after(const struct kept_topic *t, const MetaMeasureKept *c);
 MetaOutcome *fsm_forget_kept(struct fsm_step *s, const MetaForgetKept *c);

@@ -240,13 +240,10 @@ void fsm_origin_on_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
     if (state == NULL)
         return;
 
-    struct kept_topic restored = *kept;
-
-    restored.restored_as = *id;
-    if (!origin.is_copy)
-        kept_table_put_topic(image_edit_kept(s->after), &restored);
     /* Under another name, a reader's copy would add to the lag of other users' groups. */
     if (!origin.is_copy || str_eq(proto_view(t->name), kept->name))
         restore_groups(s, &origin, state);
+    if (!origin.is_copy)
+        fsm_kept_note_restore(s->after, kept, id, m->start_offsets);
     meta_kept_state__free_unpacked(state, NULL);
 }
