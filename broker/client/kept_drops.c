@@ -1,5 +1,7 @@
 #include "broker/client/kept_drops.h"
 
+#include "protocol/base/mutant.h"
+
 /* The entries of one partition. */
 struct copies {
     const struct kept_survey *survey;
@@ -75,28 +77,33 @@ static int64_t drop_of_replica(const struct copies *c,
 /* ---- deleted records ---- */
 
 /* Of the entries that leave, or of those that stay: the one that begins first and ends after
- * `offset`, or NULL. */
+ * `offset`, or NULL. Its log must have reached `epoch`. */
 static const struct peer_kept_result_peer_kept_entry *next_range(const struct copies *c,
-                                                                 bool leaving, int64_t offset)
+                                                                 bool leaving, int64_t offset,
+                                                                 int32_t epoch)
 {
     const struct peer_kept_result_peer_kept_entry *next = NULL;
 
     for (const struct kept_holding *h = c->first; h < c->end; h++) {
         if (leaves(c, h) == leaving && h->entry->end_offset > offset &&
+            (h->entry->last_epoch >= epoch || MUTANT(727)) &&
             (next == NULL || h->entry->start_offset < next->start_offset))
             next = h->entry;
     }
     return next;
 }
 
+/* After an unclean election, an entry of an earlier epoch can have other records at the same
+ * offsets. */
 static int64_t drop_of_ranges(const struct copies *c)
 {
     int64_t offset = 0, count = 0;
 
     for (const struct peer_kept_result_peer_kept_entry *goes;
-         (goes = next_range(c, true, offset)) != NULL;) {
+         (goes = next_range(c, true, offset, INT32_MIN)) != NULL;) {
         const int64_t start = MAX(offset, goes->start_offset);
-        const struct peer_kept_result_peer_kept_entry *stays = next_range(c, false, start);
+        const struct peer_kept_result_peer_kept_entry *stays =
+            next_range(c, false, start, goes->last_epoch);
 
         if (stays != NULL && stays->start_offset <= start) {
             offset = stays->end_offset;

@@ -225,7 +225,6 @@ static enum err extend_entry(struct keeping *x, struct errmsg *why)
 
     (void)log_dir_path(x->log->dir, x->entry.name, x->path);
     m->end_offset = MAX(m->end_offset, x->wanted.end_offset);
-    m->last_epoch = x->wanted.last_epoch;
     m->renewed_unix_ms = x->wanted.renewed_unix_ms;
     m->keep_ms = x->wanted.keep_ms;
     m->segment_bytes += x->wanted.segment_bytes;
@@ -238,6 +237,7 @@ static enum err extend_entry(struct keeping *x, struct errmsg *why)
     return e;
 }
 
+/* If the log has a new leader epoch, an unclean election may have replaced the entry's records. */
 static int64_t rank_for_extension(const void *ctx, const struct salvage_entry *e)
 {
     const struct keeping *x = ctx;
@@ -246,7 +246,8 @@ static int64_t rank_for_extension(const void *ctx, const struct salvage_entry *e
     bool continues =
         has->cause == SALVAGE_KEPT_RECORDS && has->partition == wanted->partition &&
         uuid_eq(&has->topic_id, &wanted->topic_id) && e->dir_index == x->log->dir->index &&
-        has->purge_count == wanted->purge_count && has->end_offset == wanted->start_offset;
+        has->purge_count == wanted->purge_count && has->end_offset == wanted->start_offset &&
+        (has->last_epoch == wanted->last_epoch || MUTANT(729));
 
     return continues && wanted->created_unix_ms - has->created_unix_ms < shared_ms ? 0 : -1;
 }

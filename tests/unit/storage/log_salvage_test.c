@@ -14,6 +14,7 @@
 #include "storage/dir/log_dir_kept.h"
 #include "storage/dir/log_dir_salvage.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_keep.h"
 #include "storage/log/log_salvage.h"
 #include "storage/os/disk_posix.h"
 #include "storage/salvage/salvage_catalog.h"
@@ -591,6 +592,29 @@ static void a_restored_log_keeps_its_start_in_a_crash(void **state)
     assert_int_equal(log_start_offset(f->log), 1);
 }
 
+/* Returns the number of entries afterwards. */
+static size_t delete_and_keep(struct log_fixture *f, int64_t below_offset)
+{
+    struct salvage_entry all[4];
+
+    log_keep(f->log, &(struct keep_order){.below_offset = below_offset, .keep_ms = DAY_MS});
+    assert_int_equal(log_advance_start(f->log, below_offset), ERR_NONE);
+    pass_ms(f, 1000);
+    return log_manager_restorable(f->manager, STR_NULL, "", all, ARRAY_COUNT(all));
+}
+
+/* Replicas of a restored topic would otherwise differ below records of the same epoch. */
+static void kept_records_of_two_histories_share_no_entry(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(delete_and_keep(f, 1), 1);
+    assert_int_equal(delete_and_keep(f, 2), 1);
+    assert_int_equal(log_restart(f->log, 2, NULL, 0), ERR_NONE);
+    fill(f, 5);
+    assert_int_equal(delete_and_keep(f, 3), 2);
+}
+
 static enum err (*real_rename)(struct env *env, const char *from, const char *to,
                                struct errmsg *why);
 
@@ -725,6 +749,7 @@ int main(void)
         TEST(a_kept_topic_has_a_start_that_was_not_stored_yet),
         TEST(a_kept_topic_that_was_offline_has_its_stored_start),
         TEST(a_restored_log_keeps_its_start_in_a_crash),
+        TEST(kept_records_of_two_histories_share_no_entry),
         TEST(a_crash_during_a_restore_keeps_the_start),
         TEST(a_crash_during_a_copy_keeps_the_start),
         TEST(the_manifest_of_a_restore_hides_no_later_record),
