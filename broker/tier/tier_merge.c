@@ -311,6 +311,20 @@ static void lower_start(struct tier_merge *m)
     tier_draft_raise_start(to, start, 0);
 }
 
+/* The other cluster may have lost records before it could upload them. This cluster has served them
+ * unless its own manifest has the same gap, and its log may have their last copy. */
+static void note_foreign_gap(struct tier_merge *m)
+{
+    const struct tier_manifest *of = &m->manifest;
+    const int64_t from = MAX(of->gap_offset, MAX(of->start_offset, m->own.start_offset));
+
+    if (from >= of->gap_end_offset || (of->gap_offset >= m->own_manifest.gap_offset &&
+                                       of->gap_end_offset <= m->own_manifest.gap_end_offset))
+        return;
+    m->hole_offset = m->hole_end_offset > 0 ? MIN(m->hole_offset, from) : from;
+    m->hole_end_offset = MAX(m->hole_end_offset, of->gap_end_offset);
+}
+
 /* ---- the other history ---- */
 
 static bool has_object(const struct tier_entries *objects, const struct tier_entry *object)
@@ -368,6 +382,8 @@ bool tier_merge_plan(struct tier_merge *m)
     if (m->outcome != TIER_UNCHANGED && m->manifest.start_offset > m->own.start_offset &&
         !MUTANT(424))
         lower_start(m);
+    if (m->outcome == TIER_TAKES_BUCKET && !MUTANT(730))
+        note_foreign_gap(m);
     find_losers(m);
     return !has_failed(m);
 }
