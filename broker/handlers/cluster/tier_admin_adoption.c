@@ -1,3 +1,10 @@
+/* Two clusters may have written different records at the same offsets. A claim keeps one history,
+ * salvages the other, and finds the offset at which they fork. "A claim" in
+ * docs/internals/tiered-storage.md has an example.
+ *
+ * "The manifest" is the one that the partition goes on with, and "own" is what the image has now.
+ * A loser is a data object that the manifest does not list.
+ */
 #include "broker/handlers/cluster/tier_admin_adoption.h"
 
 #include <inttypes.h>
@@ -14,7 +21,8 @@ struct work {
     struct replica *replica; /* NULL: this node has none that is online */
     bool leads;
     struct tier_merge merge;
-    /* The log's records that no object stands for, and that the replicas will delete. */
+    /* The manifest lacks these records of the log. The replicas will delete them as uploaded or as
+     * below the start offset, so they are salvaged first. */
     int64_t local_offset, local_end_offset;
 };
 
@@ -36,7 +44,8 @@ static bool keeps_log(const struct work *w)
     return w->leads && w->out->log.continues;
 }
 
-/* The leader uploads these objects' records again, so they need no copy. */
+/* If the log stays, the leader uploads its records above the manifest's end again. So the losers
+ * that have only those records need no salvage entry. */
 static void forget_losers_in_log(struct work *w)
 {
     struct tier_entries *own = &w->merge.losers[0];
@@ -46,6 +55,7 @@ static void forget_losers_in_log(struct work *w)
         own->count--;
 }
 
+/* These are the records below a start offset that the manifest raises, and those in its hole. */
 static void find_local_losers(struct work *w)
 {
     const struct tier_merge *m = &w->merge;
@@ -60,6 +70,7 @@ static void find_local_losers(struct work *w)
         w->local_end_offset = w->local_offset;
 }
 
+/* TS9: the plan counts every offset that this cluster has served and will no longer serve. */
 static void count_offsets(struct work *w)
 {
     const struct tier_merge *m = &w->merge;
@@ -69,7 +80,7 @@ static void count_offsets(struct work *w)
     int64_t local_start = w->leads ? out->log.log_start_offset : INT64_MAX;
 
     out->deleted_count = start - m->own.start_offset + m->hole_end_offset - m->hole_offset;
-    if (keeps_log(w)) /* DeleteRecords can pass records before their upload. */
+    if (keeps_log(w)) /* The other cluster may have deleted records that it never uploaded. */
         out->deleted_count += MAX(MIN(out->bucket_start_offset, local_start) - end, INT64_C(0));
     if (m->outcome != TIER_UNCHANGED)
         out->lost_count = MAX(MIN(m->own.end_offset, local_start) - end, INT64_C(0));
@@ -144,7 +155,7 @@ static bool salvage(struct work *w)
     if (e == ERR_NONE)
         return true;
 
-    bool is_lasting = e == ERR_NO_SPACE || e == ERR_CORRUPT; /* an outage gives up no record */
+    bool is_lasting = e == ERR_NO_SPACE || e == ERR_CORRUPT; /* an outage can be retried */
 
     if (is_lasting && w->call->in.accepts_loss) {
         out->lost_count += out->copied_count;
@@ -158,7 +169,9 @@ static bool salvage(struct work *w)
     return false;
 }
 
-/* TS5. Unless the leader has compared its log, equal epochs do not prove equal records. */
+/* Whether a replica's log may have other records than the manifest (TS5). Two copies of a cluster
+ * use the same epochs, so without a leader's comparison only a jump of the epochs rules that out.
+ */
 static bool may_differ(const struct work *w)
 {
     if (w->leads)
@@ -183,7 +196,8 @@ static bool carry_out(struct work *w)
         return true;
     if (may_differ(w))
         tier_merge_end_epoch(m, w->partition->leader_epoch);
-    if (w->leads && !keeps_log(w)) /* a short log must not grow past the manifest's end now */
+    /* The log is about to be salvaged, so the leader refuses writes until the adoption. */
+    if (w->leads && !keeps_log(w))
         replica_tier_set_behind(w->replica, w->partition->leader_epoch, true);
     return !m->must_store || tier_merge_store(m, w->call->request->home->env);
 }
