@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/fsm/fsm_invariants.h"
+
 /* ---- what changed ---- */
 
 struct change_item {
@@ -107,6 +109,10 @@ const struct image_delta *fsm_finish(struct fsm_step *s)
     s->delta.links_changed = s->links_changed;
     s->delta.features_changed = s->features_changed;
     s->delta.coordinators_changed = s->coordinators_changed;
+#ifndef NDEBUG
+    fsm_invariants_of_kept_deletions(&s->delta);
+    fsm_invariants_of_claims(&s->delta);
+#endif
     return &s->delta;
 }
 
