@@ -237,6 +237,12 @@ if(FLUXMQ_TESTS AND (found_cmocka_FOUND OR NOT CMAKE_BUILD_TYPE STREQUAL Release
 
     target_link_options(raft_guard_test PRIVATE -Wl,--wrap=raft_barrier)
     target_link_options(fetch_test PRIVATE -Wl,--wrap=tier_reader_read)
+    set(fake_node ${CMAKE_SOURCE_DIR}/tests/support/c/model_node.h)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${fake_node})
+    file(READ ${fake_node} fake_text)
+    string(REGEX MATCHALL "FAKE[(][a-z_]+[)]" fakes "${fake_text}")
+    list(TRANSFORM fakes REPLACE "FAKE[(](.+)[)]" "-Wl,--wrap=\\1")
+    target_link_options(tier_model_test PRIVATE ${fakes})
 
     foreach(driver schema_driver s3_driver)
         add_executable(${driver} tests/support/${driver}.c)

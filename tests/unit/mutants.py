@@ -10,6 +10,9 @@ import os
 import subprocess
 import sys
 
+KEPT_MODEL = "no_deleted_record_returns_and_no_last_copy_goes_unannounced"
+TIER_MODEL = "only_the_owner_writes_and_a_claim_drops_no_record_unannounced"
+
 # Number: (what is broken, test program, test).
 MUTANTS = {
     39: ("a batch follows its marker", "marker_writer", "a_batch_does_not_follow_the_marker_of_its_transaction"),
@@ -81,6 +84,14 @@ MUTANTS = {
     720: ("a start does not finish a restore", "log_salvage", "a_crash_during_a_restore_keeps_the_start"),
     721: ("a restore's manifest hides later records", "log_salvage", "the_manifest_of_a_restore_hides_no_later_record"),
     722: ("a move does not mark its copy", "log_move", "a_single_replica_is_found_after_two_refused_renames"),
+    723: ("a plan trusts entries without a leader's start", "kept_model", KEPT_MODEL),
+    724: ("a plan ignores the reported start", "kept_model", KEPT_MODEL),
+    725: ("a second restore forgets the first one's start", "kept_model", KEPT_MODEL),
+    726: ("a restored topic expires out of a purge's reach", "kept_model", KEPT_MODEL),
+    727: ("kept records of another history count as a copy", "kept_model", KEPT_MODEL),
+    728: ("a stale replica's start hides new records", "kept_model", KEPT_MODEL),
+    729: ("kept records of two histories are joined", "log_salvage", "kept_records_of_two_histories_share_no_entry"),
+    730: ("a claim ignores the other cluster's gap", "tier_model", TIER_MODEL),
     750: ("a late feature level adds no partition", "produce", "a_level_that_arrives_late_still_enrols"),
     751: ("a committed log restarts after DeleteRecords", "replica_fetcher",
           "a_committed_log_that_the_leader_has_deleted_stays"),
