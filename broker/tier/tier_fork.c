@@ -2,7 +2,9 @@
 
 #include "protocol/base/mutant.h"
 
-/* The comparison finds the first difference only if it has passed equal batches before it. */
+/* The comparison may have begun above the fork, because the log starts there or because only one
+ * batch was compared. So a different batch is the fork only if equal ones came before it. Otherwise
+ * only the objects that both manifests list are known to be shared. */
 static int64_t fork_of_log(const struct partition_image *p, const struct tier_merge *m,
                            const struct tier_comparison *c)
 {
@@ -19,9 +21,12 @@ static int64_t fork_of_log(const struct partition_image *p, const struct tier_me
     return c->continues || was_compared || m->losers[0].count == 0 ? -1 : m->fork_offset;
 }
 
-/* Until the first leader after a recovery has reported, the groups have the backup's offsets. The
- * manifest's later epochs may follow a loss that the backup does not know. Or the backup knows a
- * loss after the manifest's last epoch, and the groups have read the records that followed it. */
+/* After a recovery of the metadata, the groups have the backup's offsets until a leader reports its
+ * log. They may have read other records than the manifest's in two cases:
+ *  - The manifest has an epoch that began after the backup. That leader may have been elected
+ *    uncleanly and have reused offsets, so the fork is where its epoch begins.
+ *  - The backup has an unclean election after the manifest's last epoch. The groups have read the
+ *    new leader's records, but the manifest has the old ones, so the fork is where they differ. */
 static int64_t fork_of_backup(const struct partition_image *p, const struct tier_merge *merge)
 {
     const struct tier_manifest *m = &merge->manifest;
