@@ -172,7 +172,7 @@ static void choose(struct tier_merge *m)
     bool has_own = load(m, own, &m->own_manifest) && has_last_object(m, &m->own_manifest);
 
     if (m->foreign.generation == 0 && (has_own || own.generation == 0)) {
-        if (has_own && m->rival_count > 0)
+        if (has_own && (m->rival_count > 0 || m->older_head.generation > 0))
             take_own(m);
     } else if (m->foreign.generation == 0) {
         m->outcome = TIER_REWINDS;
@@ -369,6 +369,10 @@ static void find_losers(struct tier_merge *m)
     if (m->losers[0].count > 0)
         m->fork_offset = m->losers[0].v[0].base_offset;
     add_losers_of_head(m, m->foreign);
+    /* If an adoption has skipped a generation and its head never followed, another cluster can
+     * have used that generation since. */
+    if (m->outcome == TIER_UNCHANGED && !MUTANT(731))
+        add_losers_of_head(m, m->older_head);
     for (int32_t n = 0; n < m->rival_count && m->rivals[n].generation == m->rivals[0].generation;
          n++)
         add_losers_of_head(m, m->rivals[n]);

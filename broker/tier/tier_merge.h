@@ -33,6 +33,7 @@ struct tier_merge {
     struct tier_name foreign;       /* the other cluster's newest manifest; generation 0: none */
     const struct tier_name *rivals; /* heads that share a generation, the newest first */
     int32_t rival_count;
+    struct tier_name older_head; /* the newest head, if it is below the image's generation */
 
     enum tier_outcome outcome;
     struct tier_manifest manifest; /* its objects include those of its pages */

@@ -232,6 +232,8 @@ void tier_adoption_prepare(struct tier_call *c, struct tier_item *t, bool acts,
                   .rivals = t->rivals,
                   .rival_count = t->rival_count}};
 
+    if (t->heads.count > 0 && t->heads.v[0].generation < w.merge.own.generation)
+        w.merge.older_head = t->heads.v[0];
     w.leads = w.replica != NULL && w.partition->leader == n->config->node_id;
     *out = (struct tier_adoption){
         .bucket_start_offset = t->state.generation > 0 ? t->state.start_offset : -1,
