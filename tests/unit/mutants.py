@@ -92,6 +92,7 @@ MUTANTS = {
     728: ("a stale replica's start hides new records", "kept_model", KEPT_MODEL),
     729: ("kept records of two histories are joined", "log_salvage", "kept_records_of_two_histories_share_no_entry"),
     730: ("a claim ignores the other cluster's gap", "tier_model", TIER_MODEL),
+    731: ("a claim ignores a foreign head of a skipped generation", "tier_model", TIER_MODEL),
     750: ("a late feature level adds no partition", "produce", "a_level_that_arrives_late_still_enrols"),
     751: ("a committed log restarts after DeleteRecords", "replica_fetcher",
           "a_committed_log_that_the_leader_has_deleted_stays"),

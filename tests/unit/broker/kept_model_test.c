@@ -52,10 +52,11 @@ struct truth {
     records allowed, owed; /* what its leader, or a restore of the topic, may and must serve */
     records range_allowed, range_owed; /* the same for a restore of its deleted records */
     records deleted, purged;
-    records revived; /* by an unclean election; another replica may still count them as deleted */
+    records at_risk;        /* during an unclean election */
+    records disputed;       /* such an election has lost them or brought them back */
     records last_deleted;   /* a restore of records undoes the latest deletion, and perhaps more */
     records promised_count; /* by the plan of a restore of records */
-    uint8_t exists, has_led, was_purged, was_reported, was_unclean;
+    uint8_t exists, has_led, was_reported, was_unclean, purge_count;
     uint8_t parent;         /* one more than the topic that a purge of this one includes */
     uint8_t reuses_offsets; /* of kept records, which a plan cannot tell from the new ones */
     uint8_t copy_of;        /* one more than the topic of which this one is a copy */
@@ -123,38 +124,52 @@ static void oracle_on_delete_records(struct truth *t, records r)
     t->allowed &= (records)~r;
     t->owed &= (records)~r;
     t->deleted |= r;
-    t->revived &= (records)~r;
+    t->disputed &= (records)~r;
     t->last_deleted = r;
     t->range_allowed |= r;
     t->range_owed |= r;
 }
 
-/* KP4 and KP8 have an exception if the only replica that was in sync is gone. Before its report,
- * nothing knows its start offset. After an unclean election, the other replica can have other
- * records at the same offsets. `gone` has a bit for each broker whose entry is gone. */
+/* KP4 and KP8 have an exception if `t` can get only a replica of `from` that was out of sync.
+ * Before the leader's report, nothing knows the start offset. After an unclean election, that
+ * replica can have other records at the same offsets. */
+static void oracle_allow_stale_replica(struct truth *t, const struct truth *from)
+{
+    if (from->out_of_sync != 0 && !from->was_reported)
+        t->allowed |= from->deleted & (records)~t->purged;
+    if (from->out_of_sync != 0 && from->was_unclean) {
+        t->allowed = (records)~t->purged;
+        t->owed = 0;
+    }
+}
+
+/* `gone` has a bit for each broker whose entry is gone. */
 static void oracle_on_lost_entries(struct truth *all, int topic, int gone)
 {
     const struct truth *from = &all[topic];
 
-    if (from->exists || from->out_of_sync == 0 || (from->out_of_sync | gone) != ALL_NODES)
+    if (from->exists || (from->out_of_sync | gone) != ALL_NODES)
         return;
     for (struct truth *t = all; t < all + TOPICS; t++) {
-        if (t != from && (t->copy_of != topic + 1 || t->has_led))
-            continue;
-        if (!from->was_reported)
-            t->allowed |= from->deleted & (records)~t->purged;
-        if (from->was_unclean) {
-            t->allowed = (records)~t->purged;
-            t->owed = 0;
-        }
+        if (t == from || (t->copy_of == topic + 1 && !t->has_led))
+            oracle_allow_stale_replica(t, from);
     }
+}
+
+/* If a restore still waits for a broker, that broker's replica never becomes this topic's. */
+static void oracle_on_deletion(struct truth *all, struct truth *t, int out_of_sync)
+{
+    if (!t->has_led && t->parent + t->copy_of > 0)
+        oracle_allow_stale_replica(t, &all[t->parent + t->copy_of - 1]);
+    t->exists = false;
+    t->out_of_sync = (uint8_t)out_of_sync;
 }
 
 static void oracle_on_purge(struct truth *all, int topic)
 {
     for (struct truth *t = &all[topic]; t != NULL; t = t->parent > 0 ? &all[t->parent - 1] : NULL) {
         oracle_on_lost_entries(all, (int)(t - all), ALL_NODES);
-        t->was_purged = true;
+        t->purge_count++;
         t->purged |= t->deleted | (t->exists ? 0 : t->allowed);
         t->range_allowed = t->range_owed = 0;
         if (!t->exists)
@@ -191,7 +206,7 @@ static void oracle_on_restore(struct truth *all, struct truth *t, const struct r
     t->deleted = r->is_stray ? 0 : from->deleted;
     t->allowed = (records)(from->allowed | (from->deleted & ~t->deleted)) & (records)~t->purged;
     t->owed = r->says_less ? 0 : from->owed;
-    t->revived = from->revived;
+    t->disputed = from->disputed;
     t->parent = r->is_copy ? 0 : (uint8_t)(r->source + 1);
     t->copy_of = r->is_copy ? (uint8_t)(r->source + 1) : 0;
     from->owed = r->is_copy ? from->owed : 0;
@@ -200,6 +215,7 @@ static void oracle_on_restore(struct truth *all, struct truth *t, const struct r
 /* As in Kafka, such a leader may have missed writes and deletions. It must still honour a purge. */
 static void oracle_on_unclean_election(struct truth *t)
 {
+    t->at_risk = t->owed;
     t->allowed = (records)~t->purged;
     t->owed = t->range_owed = 0;
     t->was_unclean = true;
@@ -223,16 +239,17 @@ static void oracle_on_read(struct truth *t, int topic, records served)
     }
     t->has_led = true;
     t->promised_count = 0;
-    t->revived |= t->deleted & served;
-    t->allowed = served | t->revived;
-    t->owed = served & (records)~t->revived;
+    t->disputed |= (t->deleted & served) | (t->at_risk & (records)~served);
+    t->at_risk = 0;
+    t->allowed = served | t->disputed;
+    t->owed = served & (records)~t->disputed;
     t->deleted &= (records)~served;
 }
 
 /* KP4 gives up the replicas of a purged topic that were not in sync at its deletion. */
 static bool oracle_counts_copy(const struct truth *t, int node, bool is_range)
 {
-    return is_range || !t->was_purged || (t->out_of_sync >> node & 1) == 0;
+    return is_range || t->purge_count == 0 || (t->out_of_sync >> node & 1) == 0;
 }
 
 /* The records that a restore owes, and that only this broker has. */
@@ -245,7 +262,8 @@ static records oracle_last_copies(const struct world *w, int node, int topic, bo
         const struct broker *b = &w->brokers[n];
 
         for (const struct copy *e = b->entries; e < b->entries + ENTRIES; e++) {
-            if (e->exists && e->topic == topic && (e->cause == SALVAGE_KEPT_RECORDS) == is_range)
+            if (e->exists && e->topic == topic && (e->cause == SALVAGE_KEPT_RECORDS) == is_range &&
+                (!is_range || e->purge_count == t->purge_count))
                 held[n] |= records_of(e);
         }
         held[n] |= is_range ? 0 : records_of(&b->logs[topic]);
@@ -736,8 +754,7 @@ static bool delete_as(struct world *w, int topic, bool purges)
     c->delete_topics->keep_ms = KEEP_MS;
     c->delete_topics->purges = purges;
     must_apply(w, c);
-    w->truths[topic].exists = false;
-    w->truths[topic].out_of_sync = (uint8_t)(!is_in_isr(p, 0) | !is_in_isr(p, 1) << 1);
+    oracle_on_deletion(w->truths, &w->truths[topic], !is_in_isr(p, 0) | !is_in_isr(p, 1) << 1);
     if (purges)
         oracle_on_purge(w->truths, topic);
     return settle(w, before);
@@ -765,7 +782,7 @@ static bool purge(void *state, int topic)
     const struct copy *log = leader_log(w, topic);
     const struct truth *t = &w->truths[topic];
 
-    if (log != NULL ? t->was_purged && (t->deleted & ~t->purged) == 0 && t->range_allowed == 0
+    if (log != NULL ? t->purge_count > 0 && (t->deleted & ~t->purged) == 0 && t->range_allowed == 0
                     : !is_any_running(w) || topic >= w->topic_count ||
                           kept_table_topic(image_kept(before), &ids[topic]) == NULL)
         return false;
@@ -1035,10 +1052,11 @@ static const struct model_kind KINDS[] = {
 };
 
 static const struct model_root ROOTS[] = {
-    {"crash 1, write 0, delete records 0, crash 0, start 1, elect uncleanly 0, write 0", 5},
-    {"write 0, write 0", 6},
+    {"write 0, write 0", 5},
+    {"write 0, write 0, delete records 0", 5},
     {"write 0, write 0, crash 1, delete records 0", 6},
     {"write 0, write 0, crash 1, delete 0, restore 0", 5},
+    {"crash 1, write 0, delete records 0, crash 0, start 1, elect uncleanly 0, write 0", 5},
 };
 
 static void no_deleted_record_returns_and_no_last_copy_goes_unannounced(UNUSED void **state)

@@ -3,7 +3,7 @@
  *
  * The rules are TS5 to TS7, TS9 and KP4. Only the owner changes the bucket. No cluster serves a
  * record that it has deleted, unless it restores the topic, and none serves a purged one. A record
- * stays readable or is salvaged, unless the plan of a claim has counted it as deleted or lost.
+ * stays readable or is salvaged, unless the plan of a claim or the check of the bucket counts it.
  *
  * The product supplies the state machine, the rounds and sweeps, all steps of a claim, the check of
  * a new leader's log, and the formats of the bucket.
@@ -480,12 +480,16 @@ static bool sweep(void *state, int cluster)
     return end_task(&s.task);
 }
 
-/* The bucket is replaced by a copy that lacks the owner's last upload. */
+/* The bucket is replaced by a copy that lacks the owner's last upload. No upload is under way. */
 static bool lose_upload(void *state, int cluster)
 {
     if (!begin_as_user(state, cluster) || world->loss_count++ > 0 || !own->truth.may_write ||
         !own->truth.is_current || world->erased != 0)
         return false;
+    for (const struct cluster *c = world->clusters; c < world->clusters + CLUSTERS; c++) {
+        if (c->needs_head || c->draft.generation > 0)
+            return false;
+    }
 
     const uint64_t generation = tier_state_of(meta(), 0).generation;
 
@@ -560,18 +564,24 @@ static bool fence_bucket(void *state, int cluster)
     return is_fenced && end_step();
 }
 
-/* The offsets that the plan of a claim counts as deleted or lost. */
+/* The offsets that the plan of a claim counts as deleted or lost. If the claim keeps the image's
+ * manifest, the check of the bucket reports that manifest's missing objects instead (TS15). */
 static int64_t announced_count(struct world before, int cluster)
 {
     struct world *now = world;
     struct call x;
+    int64_t count = 0;
 
     look_at(&before, cluster);
-    model_require(make_call(&x, tier_admin_plan), "the plan fails");
+    if (make_call(&x, tier_admin_plan)) {
+        const struct peer_tier_result_peer_tier_partition *row = x.call.out.partitions.v;
+        struct tier_sweep s = {.task = new_task(), .must_check = true};
+        const struct tier_loss *missing = &s.check.result.losses[TIER_MISSING];
 
-    const struct peer_tier_result_peer_tier_partition *row = x.call.out.partitions.v;
-    const int64_t count = row != NULL ? row->deleted_count + row->lost_count : 0;
-
+        if (!row->adopts)
+            tier_sweep_run(&s);
+        count = row->deleted_count + row->lost_count + missing->last_end_offset - missing->offset;
+    }
     arena_deinit(&x.request.arena);
     look_at(now, cluster);
     return count;
@@ -801,11 +811,15 @@ static const struct model_kind KINDS[] = {
 };
 
 static const struct model_root ROOTS[] = {
-    {"write and upload 0", 5},
+    {"write and upload 0", 4},
+    {"write and upload 0, write 0, store manifest 0", 3},
     {"write and upload 0, trim 0, write 0, copy 0", 4},
     {"write and upload 0, copy 0, write 0, write 1, store manifest 0, store manifest 1", 4},
     {"write and upload 0, write 0, copy 0, delete records 1, write and upload 1", 4},
     {"write and upload 0, copy 0, delete records 1, write and upload 1, sweep 1", 3},
+    {"write and upload 0, copy 0, write 0, write 1, store manifest 0, store manifest 1, disown 0, "
+     "claim 1",
+     3},
 };
 
 static void set_up(struct world *first)
