@@ -817,6 +817,7 @@ static const struct model_root ROOTS[] = {
     {"write and upload 0, copy 0, write 0, write 1, store manifest 0, store manifest 1", 4},
     {"write and upload 0, write 0, copy 0, delete records 1, write and upload 1", 4},
     {"write and upload 0, copy 0, delete records 1, write and upload 1, sweep 1", 3},
+    {"write and upload 0, copy 0, delete records 0, upload 0", 2},
     {"write and upload 0, copy 0, write 0, write 1, store manifest 0, store manifest 1, disown 0, "
      "claim 1",
      3},
