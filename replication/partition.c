@@ -69,7 +69,7 @@ struct partition {
     int32_t leader, leader_epoch, partition_epoch;
     int32_t leads_since_epoch; /* leader: the first of its present reign */
     int effective_min_isr;
-    bool recovering, durable, lacks_replicas;
+    bool recovering, awaits_report, durable, lacks_replicas;
     bool reassigning;
     struct member *members; /* all replicas, this node among them, in the image's order */
     int member_count;
@@ -179,7 +179,7 @@ bool partition_follower_serves_consumers(const struct partition *p)
     for (int i = 0; i < p->member_count; i++)
         if (p->members[i].id == p->node_id && p->members[i].is_stuck && !p->members[i].in_isr)
             return false;
-    return p->role == PARTITION_FOLLOWER;
+    return p->role == PARTITION_FOLLOWER && !partition_awaits_report(p);
 }
 
 static struct member *find_member(const struct partition *p, int32_t id)
@@ -736,7 +736,6 @@ static void become_leader(struct partition *p, const struct log_view *log, uint6
     effects_push(out, EFFECT_BEGIN_EPOCH)->epoch = p->leader_epoch;
 }
 
-/* Markers and a link's records may follow while the report is on its way, so it is made once. */
 static void follow_report(struct partition *p, const struct partition_state *s,
                           const struct log_view *log, bool is_new_leader)
 {
@@ -754,7 +753,8 @@ static void follow_report(struct partition *p, const struct partition_state *s,
         .high_watermark = MAX(MIN(p->high_watermark, log->log_end_offset), log->log_start_offset),
         .end_offset = log->log_end_offset,
         .base_end_offset = log->base_end_offset,
-        .last_epoch = log->last_epoch};
+        .last_epoch = log->last_epoch,
+        .base_last_epoch = log->base_last_epoch};
 }
 
 static enum partition_role role_in(const struct partition *p, const struct partition_state *s)
@@ -801,6 +801,7 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
     p->partition_epoch = s->partition_epoch;
     p->effective_min_isr = MUTANT(2) ? 1 : s->effective_min_isr;
     p->recovering = s->recovering;
+    p->awaits_report = s->recovering && s->reports_log;
     p->durable = s->durable;
     p->lacks_replicas = s->lacks_replicas;
     p->removal_offset = s->removal_offset;
@@ -838,6 +839,11 @@ enum err partition_check_leader(const struct partition *p, int32_t leader_epoch)
     if (e != ERR_NONE)
         return e;
     return p->role == PARTITION_LEADER ? ERR_NONE : ERR_NOT_LEADER_OR_FOLLOWER;
+}
+
+bool partition_awaits_report(const struct partition *p)
+{
+    return p->awaits_report && !MUTANT(780);
 }
 
 enum err partition_check_append(const struct partition *p, bool acks_all)

@@ -93,8 +93,9 @@ struct partition_state {
 /* The log's numbers at the moment of the event. */
 struct log_view {
     int64_t log_start_offset, log_end_offset, durable_end_offset;
-    /* These two are set only for a state with R26. */
+    /* These three are set only for a state with R26. */
     int64_t base_end_offset; /* where the epochs before the state's first lost epoch end */
+    int32_t base_last_epoch; /* of the record before that offset, or -1 */
     int32_t last_epoch;      /* of the last record, or -1 */
     bool durable_wanted;     /* flush.messages=1 */
     bool durable_counts;     /* that, or the image still says that it is so (R5) */
@@ -110,7 +111,7 @@ enum effect_kind {
 /* A leader's log when its epoch began. */
 struct log_report {
     int64_t start_offset, high_watermark, end_offset, base_end_offset;
-    int32_t last_epoch;
+    int32_t last_epoch, base_last_epoch;
 };
 
 struct effect {
@@ -174,6 +175,8 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
 MUST_USE enum err partition_check_leader(const struct partition *p, int32_t leader_epoch);
 /* Also ERR_NOT_LEADER_OR_FOLLOWER for R26, and ERR_NOT_ENOUGH_REPLICAS with acks=all. */
 MUST_USE enum err partition_check_append(const struct partition *p, bool acks_all);
+/* R26: the image lacks the leader's report, so no marker is appended and no consumer is served. */
+bool partition_awaits_report(const struct partition *p);
 
 /* The log grew, became durable further, or its start moved. */
 void partition_on_log(struct partition *p, const struct log_view *log, uint64_t now_ns,

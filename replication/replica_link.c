@@ -50,7 +50,9 @@ static enum err check_mode(struct replica *r, int32_t leader_epoch, enum partiti
 
     if (e == ERR_KAFKA_STORAGE_ERROR)
         return e;
-    return e == ERR_NONE && r->link.mode == mode ? ERR_NONE : ERR_FENCED_LEADER_EPOCH;
+    if (e != ERR_NONE || r->link.mode != mode || partition_awaits_report(r->partition)) /* R26 */
+        return ERR_FENCED_LEADER_EPOCH;
+    return ERR_NONE;
 }
 
 /* ---- fetching ---- */

@@ -466,15 +466,10 @@ static void add_epochs_of_report(const struct log *log, const struct partition_s
     int32_t epoch;
 
     view->last_epoch = end > start ? log_leader_epoch_at(log, end - 1) : -1;
-    /* The new leader's markers for the bucket's transactions prove nothing of earlier epochs. */
-    if (view->last_epoch == s->leader_epoch) {
-        int64_t own_start;
-
-        log_epoch_end_offset(log, s->leader_epoch - 1, &epoch, &own_start);
-        view->last_epoch = own_start > start ? log_leader_epoch_at(log, own_start - 1) : -1;
-    }
     log_epoch_end_offset(log, s->first_lost_epoch - 1, &epoch, &base_end);
     view->base_end_offset = epoch < 0 ? end : MIN(MAX(base_end, start), end);
+    view->base_last_epoch =
+        view->base_end_offset > start ? log_leader_epoch_at(log, view->base_end_offset - 1) : -1;
 }
 
 void replica_advance_start(struct replica *r, int64_t offset)
@@ -662,6 +657,7 @@ void replica_look(struct replica *r, struct replica_view *out)
         .log_end_offset = log_end_offset(r->log),
         .durable_end_offset = log_durable_end_offset(r->log),
         .under_min_isr = partition_under_min_isr(r->partition),
+        .awaits_report = partition_awaits_report(r->partition),
         .offline_reason = log_offline_reason(r->log),
     };
     mutex_unlock(&r->lock);
@@ -690,6 +686,8 @@ static enum err check_reader(struct replica *r, const struct replica_read *q) RE
 {
     enum err e = check_leader(r, q->leader_epoch);
 
+    if (e == ERR_NONE && q->replica_id == -1 && partition_awaits_report(r->partition))
+        return ERR_NOT_LEADER_OR_FOLLOWER; /* R26 */
     if (e != ERR_NOT_LEADER_OR_FOLLOWER || r->cutting)
         return e;
     if (q->replica_id == -2)

@@ -107,7 +107,7 @@ struct replica_view {
     int32_t leader, leader_epoch;
     int64_t log_start_offset, high_watermark, last_stable_offset, log_end_offset;
     int64_t durable_end_offset;
-    bool under_min_isr;
+    bool under_min_isr, awaits_report;
     const char *offline_reason; /* NULL: whole */
 };
 void replica_look(struct replica *r, struct replica_view *out);

@@ -67,7 +67,8 @@ struct tier_needs replica_tier_needs(struct replica *r, const struct tier_facts 
         needs.mismatch = MUTANT(325) ? TIER_MISMATCH_NONE : TIER_MISMATCH_SHORT;
     else if (has_other_epoch(l, c) && !MUTANT(326))
         needs.mismatch = TIER_MISMATCH_EPOCH;
-    if (c->open_transactions > 0 && c->start_offset < c->end_offset && !c->has_foreign_txns)
+    if (c->open_transactions > 0 && c->start_offset < c->end_offset && !c->has_foreign_txns &&
+        (!c->awaits_report || MUTANT(780)))
         needs.markers = needs.mismatch != TIER_MISMATCH_NONE || is_too_short_for_markers(l, c) ||
                         (log_oldest_open(l, &oldest) && is_open_in_bucket(&oldest, c));
     return needs;
@@ -132,7 +133,8 @@ static enum err append_marker(struct replica *r, int32_t leader_epoch, const str
         int64_t end_before = replica_begin_appends(r);
 
         if (r->removed || r->cutting || partition_leader(r->partition) >= 0 ||
-            partition_leader_epoch(r->partition) != leader_epoch)
+            partition_leader_epoch(r->partition) != leader_epoch ||
+            partition_awaits_report(r->partition))
             e = ERR_FENCED_LEADER_EPOCH;
         else
             e = replica_append_marker(r, m, now_unix_ms);

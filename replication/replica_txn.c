@@ -21,6 +21,7 @@ enum err replica_append_marker(struct replica *r, const struct log_marker *m, in
 {
     int32_t leader_epoch = partition_leader_epoch(r->partition);
 
+    DCHECK(!partition_awaits_report(r->partition)); /* R26 */
     mutex_unlock(&r->lock);
 
     enum err e = log_append_marker(r->log, m, leader_epoch, now_unix_ms);
@@ -60,6 +61,8 @@ static enum err append_due(struct replica *r, const struct marker_source *due, i
     int32_t leader_epoch = partition_leader_epoch(r->partition);
     struct log_marker m;
 
+    if (partition_awaits_report(r->partition)) /* R26 */
+        return ERR_AGAIN;
     if (!replica_link_enter_epoch(r)) /* N6: a foreign coordinator epoch is no serial */
         return ERR_AGAIN;
     if (r->txn.leader_epoch != leader_epoch) { /* the log may have been truncated since */

@@ -106,6 +106,7 @@ static MetaPartitionChange__Item *isr_item(struct own_proposal *o, struct isr_pr
         item->log_report->end_offset = p->report.end_offset;
         item->log_report->base_end_offset = p->report.base_end_offset;
         item->log_report->last_epoch = p->report.last_epoch;
+        item->log_report->base_last_epoch = p->report.base_last_epoch;
     }
     item->has_durable = p->has_durable;
     item->durable = p->durable;

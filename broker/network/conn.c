@@ -93,12 +93,9 @@ struct fetch_memo *conn_fetch_memo(struct conn *c)
     return c->fetch_memo;
 }
 
-bool conn_first_commit(struct conn *c)
+struct conn_offsets *conn_offsets(struct conn *c)
 {
-    bool is_first = !c->has_committed;
-
-    c->has_committed = true;
-    return is_first;
+    return &c->offsets;
 }
 
 uint64_t conn_live_index(const struct conn *c)

@@ -98,8 +98,11 @@ void conn_note_job_cost(struct conn *c, uint64_t cost_ns);
 /* Mutes the connection until at least `until_ns` (CQ). */
 void conn_mute(struct conn *c, uint64_t until_ns);
 struct quota_cache *conn_quota_cache(struct conn *c);
-/* Returns true only when it is first called for the connection. */
-bool conn_first_commit(struct conn *c);
+/* What the client has done with groups' offsets on this connection. */
+struct conn_offsets {
+    bool has_fetched, has_committed;
+};
+struct conn_offsets *conn_offsets(struct conn *c);
 const char *conn_peer(const struct conn *c);
 const char *conn_peer_host(const struct conn *c);
 /* The connection in worker->conns. */

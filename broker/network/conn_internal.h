@@ -35,7 +35,7 @@ struct conn {
     struct quota_cache quotas;
     struct fetch_loads *fetch_loads; /* or NULL */
     struct fetch_memo *fetch_memo;   /* or NULL */
-    bool has_committed;              /* see conn_first_commit() */
+    struct conn_offsets offsets;
     struct loop_timer unmute;
     uint64_t muted_until_ns; /* 0: it is not muted */
     uint64_t active_ns;

@@ -10,6 +10,7 @@
 #include "broker/tier/tier.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/line_budget.h"
+#include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/image/link_table.h"
 #include "replication/replica_tier.h"
 
@@ -212,6 +213,8 @@ static struct tier_facts facts_of(const struct image *i, const struct tier_view 
                                   int32_t leader_epoch)
 {
     const struct mirror_image *m = link_table_mirror(image_links(i), &v->topic_id);
+    const struct partition_image *p =
+        topic_partition(image_topic_by_id(i, &v->topic_id), v->place.partition);
 
     return (struct tier_facts){
         .leader_epoch = leader_epoch,
@@ -221,6 +224,7 @@ static struct tier_facts facts_of(const struct image *i, const struct tier_view 
         .end_epoch = v->state.end_epoch,
         .open_transactions = v->state.open_transactions,
         .has_foreign_txns = mirror_is_read_only(m) && m->state != MIRROR_FROZEN,
+        .awaits_report = log_loss_awaits_report(i, p),
     };
 }
 
@@ -235,8 +239,10 @@ bool tier_orders_hold(struct tier_orders *o, const struct image *i, struct repli
         tier_partition_limit(&v.state) == 0)
         return false;
     replica_look(r, &now);
-    if (now.role == PARTITION_LEADER && now.leader_epoch >= state->leader_epoch)
-        return false; /* within its epoch, the bucket follows this log */
+    /* Within its epoch, the bucket follows this log. But the markers may have waited (R26). */
+    if (now.role == PARTITION_LEADER && now.leader_epoch >= state->leader_epoch &&
+        !(now.awaits_report && !state->reports_log))
+        return false;
     if (now.role != PARTITION_LEADER) {
         /* The fetcher must not truncate the log after it has been judged. */
         struct partition_state held = *state;

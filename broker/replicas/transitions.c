@@ -25,6 +25,7 @@
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/fsm_kept.h"
+#include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/image/link_table.h"
@@ -133,8 +134,7 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         .effective_min_isr = p->effective_min_isr,
         .durable = p->durable,
         .recovering = p->leader_recovery == LEADER_RECOVERING,
-        .reports_log = p->leader_recovery == LEADER_RECOVERING &&
-                       image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL,
+        .reports_log = log_loss_awaits_report(i, p),
         .first_lost_epoch = p->first_lost_epoch,
         .recovering_epoch = p->recovering_epoch > 0 ? p->recovering_epoch : -1,
         .removal_offset = p->removal_offset,

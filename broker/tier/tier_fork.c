@@ -15,6 +15,10 @@ static int64_t fork_of_log(const struct partition_image *p, const struct tier_me
         return c->differs_offset;
     if (c->differs_offset >= 0)
         return MIN(c->differs_offset, m->fork_offset);
+    /* The manifest's further records may share their epochs with records that this log has lost. */
+    if (p->loss_count > 0 && c->log_end_offset < m->manifest.end_offset &&
+        m->losers[0].count == 0 && !tier_compare_trusts_epochs(p, &m->manifest) && !MUTANT(790))
+        return c->log_end_offset;
 
     bool was_compared = from < MIN(c->log_end_offset, m->manifest.end_offset);
 
@@ -35,7 +39,7 @@ static int64_t fork_of_backup(const struct partition_image *p, const struct tier
     for (int32_t k = 0; k < m->epochs.count && !MUTANT(428); k++)
         if (m->epochs.v[k].epoch >= p->first_lost_epoch)
             fork = MIN(fork, m->epochs.v[k].start_offset);
-    for (int16_t k = 0; k < p->loss_count; k++) {
+    for (int16_t k = 0; k < p->loss_count && !MUTANT(781); k++) {
         int64_t shared = MAX(p->losses[k].shared_offset, merge->fork_offset);
 
         if (p->losses[k].leader_epoch > leader_epochs_latest(&m->epochs) && shared < m->end_offset)
@@ -51,6 +55,10 @@ struct tier_fork tier_fork_find(const struct partition_image *p, const struct ti
         return (struct tier_fork){.offset = -1};
     if (p->first_lost_epoch > 0)
         return (struct tier_fork){.offset = fork_of_backup(p, m)};
-    return (struct tier_fork){.offset = log != NULL ? fork_of_log(p, m, log) : m->fork_offset,
+
+    /* Until the leader has reported its log, the groups may have read another one. */
+    bool groups_follow_log = log != NULL && (p->leader_recovery == LEADER_RECOVERED || MUTANT(789));
+
+    return (struct tier_fork){.offset = groups_follow_log ? fork_of_log(p, m, log) : m->fork_offset,
                               .epochs_are_shared = true};
 }

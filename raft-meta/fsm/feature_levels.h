@@ -209,6 +209,9 @@
 #define KEPT_SIZES_LEVEL 21
 /* A group stays where the replicas that left the ISR last confirm the new leader's log (Q48). */
 #define CONFIRMED_LOG_LEVEL 21
+/* Groups allow for losses that only lost metadata knew, and a late commit keeps the stored offset
+ * (Q48). */
+#define CAUTIOUS_REWIND_LEVEL 21
 /* A restore can copy the kept records, and a limit erases the topics of the largest holder (KP9 and
  * KP10). */
 #define KEPT_OWNERS_LEVEL 21

@@ -10,7 +10,7 @@
 
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_group_parts.h"
-#include "raft-meta/fsm/fsm_log_loss.h"
+#include "raft-meta/fsm/stale_position.h"
 #include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/fsm/link_positions.h"
 #include "raft-meta/image/share_table.h"
@@ -188,9 +188,12 @@ static void commit_topic(struct fsm_step *s, const MetaCommitOffsets *c,
         if (p == NULL || o.metadata.len > OFFSET_METADATA_MAX ||
             (c->adopted && has_offset(groups, proto_view(c->group), &place)))
             continue;
-        fsm_place_commit(
-            s->after, p,
-            log_loss_commit_limit(s->after, proto_view(c->group), &place, p, o.leader_epoch), &o);
+
+        struct committer from =
+            stale_position_committer(s->after, proto_view(c->group), &place, p, o.leader_epoch);
+
+        from.has_begun_anew = c->follows_fetch || like != NULL;
+        stale_position_place_commit(s->after, p, &from, &o);
         if (g == NULL)
             g = group_table_make(groups, proto_view(c->group));
         if (like != NULL) {

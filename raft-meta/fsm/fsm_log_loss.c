@@ -4,22 +4,30 @@
 
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
-#include "raft-meta/groups/group.h"
+#include "raft-meta/image/tier_table.h"
 
 struct reported_loss {
     struct topic_partition place; /* first, for the comparison */
     struct log_loss loss;
     /* Groups may have read records of older epochs that this log lacks. */
     bool epochs_are_ambiguous;
-    int32_t first_lost_epoch;
+    /* The rest describes the first report after a recovery. Otherwise `first_lost_epoch` is 0. */
+    int32_t first_lost_epoch, base_last_epoch;
     int64_t base_end_offset;
+    int64_t unknown_fork_offset; /* for a group whose epoch the log lacks; INT64_MAX: none */
 };
+
+bool log_loss_awaits_report(const struct image *i, const struct partition_image *p)
+{
+    return p->leader_recovery == LEADER_RECOVERING &&
+           image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL;
+}
 
 bool log_report_is_valid(const MetaPartitionChange__LogReport *r)
 {
     return r->last_epoch >= -1 && 0 <= r->start_offset && r->start_offset <= r->high_watermark &&
            r->high_watermark <= r->end_offset && 0 <= r->base_end_offset &&
-           r->base_end_offset <= r->end_offset;
+           r->base_end_offset <= r->end_offset && r->base_last_epoch >= -1;
 }
 
 /* ---- what the last known members confirm ----
@@ -108,10 +116,34 @@ int64_t log_loss_confirmed_offset(const struct partition_image *p, int32_t last_
     return e != NULL && e->last_epoch == last_epoch ? MIN(e->end_offset, end_offset) : 0;
 }
 
-/* ---- losses ---- */
+/* ---- the partition's list of losses ---- */
 
-/* This log has no record from after the `earlier` loss, so it may be the very log that was given up
- * then. Its high watermark says nothing about the records that groups have read since. */
+bool log_losses_are_valid(const struct partition_image *p)
+{
+    int64_t epoch = 0;
+
+    for (int16_t k = 0; k < p->loss_count; k++) {
+        const struct log_loss *l = &p->losses[k];
+
+        if (l->leader_epoch < epoch || l->last_epoch < LOSS_OF_CLAIM ||
+            l->shared_offset < SHARED_UNKNOWN || l->shared_offset > l->end_offset ||
+            (l->last_epoch == LOSS_OF_CLAIM && l->shared_offset != l->end_offset))
+            return false;
+        epoch = l->leader_epoch;
+    }
+    return p->loss_count <= LOG_LOSSES_MAX && epoch <= p->leader_epoch &&
+           p->recovering_epoch <= p->leader_epoch && p->first_lost_epoch <= p->jumped_epoch &&
+           p->jumped_epoch <= p->leader_epoch;
+}
+
+/* Whether the log of `l` has no record from after the `earlier` loss. */
+static bool is_undone(const struct log_loss *earlier, const struct log_loss *l)
+{
+    return earlier->leader_epoch > l->last_epoch && earlier->last_epoch != LOSS_OF_CLAIM;
+}
+
+/* This log may be the very log that the `earlier` loss has given up. Its high watermark then says
+ * nothing about the records that groups have read since. */
 static void undo_earlier_loss(struct reported_loss *n, const struct log_loss *earlier)
 {
     bool is_same_epoch = earlier->last_epoch == n->loss.last_epoch;
@@ -121,23 +153,50 @@ static void undo_earlier_loss(struct reported_loss *n, const struct log_loss *ea
     n->epochs_are_ambiguous = n->epochs_are_ambiguous || !is_same_epoch;
 }
 
-/* `earlier` is the first loss since this log's last record. A consumer from before it may have read
- * other records above its shared offset, and the new loss would not say so. */
-static bool outlasts(const struct image *i, const struct log_loss *earlier,
-                     const struct log_loss *l)
+/* Merges the oldest two losses, and errs on the side of repeating records. A recent claim stays,
+ * because running consumers need it (stale_position_limit()). */
+static void shorten(const struct image *i, struct log_loss *list, int16_t *count)
 {
-    return image_feature(i, "fluxmq.version") >= CONFIRMED_LOG_LEVEL &&
-           earlier->last_epoch == l->last_epoch && earlier->shared_offset < earlier->end_offset;
+    int16_t k = 0;
+
+    if (*count <= LOG_LOSSES_MAX)
+        return;
+    while (log_loss_is_cautious(i) && k + 1 < *count && !MUTANT(792) &&
+           (log_loss_is_recent_claim(i, &list[k]) || log_loss_is_recent_claim(i, &list[k + 1])))
+        k++;
+    k = k + 1 < *count ? k : 0;
+    list[k + 1].shared_offset =
+        MAX(MIN(list[k].shared_offset, list[k + 1].shared_offset), INT64_C(0));
+    list[k + 1].last_epoch = -1;
+    if (!log_loss_is_cautious(i) || MUTANT(793))
+        list[k + 1].time_ms = 0; /* so it moves no late commit */
+    memmove(list + k, list + k + 1, (size_t)(--*count - k) * sizeof *list);
 }
 
-/* The merged loss errs on the side of repeating records. */
-static void merge_oldest(struct log_loss *list, int16_t *count)
+/* Fills `list` with the losses that the partition stores from now on, and returns their number.
+ * Consumers that still run need them, and those may be older than every stored offset. */
+static int16_t list_losses(const struct image *i, const struct partition_image *p,
+                           const struct reported_loss *n, struct log_loss *list)
 {
-    list[1].shared_offset = MIN(list[0].shared_offset, list[1].shared_offset);
-    list[1].last_epoch = -1;
-    list[1].time_ms = 0;
-    memmove(list, list + 1, (size_t)(--*count) * sizeof *list);
+    bool is_cautious = log_loss_is_cautious(i);
+    struct log_loss l = n->loss;
+    int16_t count = 0;
+
+    if (is_cautious && n->first_lost_epoch > 0 && !MUTANT(791))
+        l.shared_offset = SHARED_UNKNOWN;
+    /* An undone loss still matters if it shares less than the new one. */
+    for (int16_t k = 0; k < p->loss_count; k++)
+        if (!is_undone(&p->losses[k], &l) ||
+            (is_cautious && p->losses[k].shared_offset < l.shared_offset && !MUTANT(786)))
+            list[count++] = p->losses[k];
+    if (is_cautious && n->epochs_are_ambiguous && !MUTANT(787))
+        l.last_epoch = -1;
+    list[count++] = l;
+    shorten(i, list, &count);
+    return count;
 }
+
+/* ---- a report or a claim ---- */
 
 static void add_loss(struct log_losses *all, const struct reported_loss *n)
 {
@@ -146,45 +205,70 @@ static void add_loss(struct log_losses *all, const struct reported_loss *n)
     all->v[all->count++] = *n;
 }
 
+/* The lowest offset to which a report moves a group. Below the log's start, a consumer would follow
+ * auto.offset.reset, or would read the image's manifest, which every leader continues (TS5). But
+ * after a recovery, the log may start above that manifest's end until a claim fills the gap. */
+static int64_t floor_of(const struct image *i, const struct topic_partition *place,
+                        int64_t start_offset)
+{
+    const struct tier_table *t = image_tiers(i);
+    struct tier_owner owner = tier_table_owner(t);
+
+    if (!log_loss_is_cautious(i) || tier_table_topic(t, &place->topic) == NULL ||
+        !owner.is_stored || !uuid_is_zero(&owner.token) || MUTANT(795))
+        return start_offset;
+
+    struct tier_partition known = tier_table_partition(t, &place->topic, place->partition);
+
+    return MIN(start_offset, tier_partition_limit(&known));
+}
+
+/* Lost metadata may have had an unclean election. The records of the lost epochs then follow that
+ * loss, so a group's offset is safe only within the epochs of the recovery's base. */
+static void note_recovery(const struct image *i, const struct partition_image *p,
+                          const MetaPartitionChange__LogReport *r, int64_t floor,
+                          struct reported_loss *n)
+{
+    n->first_lost_epoch = p->first_lost_epoch;
+    n->base_last_epoch = r->base_last_epoch;
+    n->base_end_offset = r->base_end_offset;
+    n->unknown_fork_offset = INT64_MAX;
+    if (!log_loss_is_cautious(i))
+        return;
+    if (r->base_last_epoch < 0) /* Those epochs end before the local log, if anywhere. */
+        n->base_end_offset = MIN(r->base_end_offset, floor);
+    /* That election may also have committed this log's last records, so the high watermark does
+     * not show where the log leaves the one that the group has read. */
+    if (p->replica_count > 1 && !MUTANT(788))
+        n->unknown_fork_offset = floor;
+}
+
 void fsm_note_log_loss(struct fsm_step *s, const struct topic_partition *place,
                        const MetaPartitionChange__LogReport *r, struct log_losses *all)
 {
     struct partition_image p =
         *topic_partition(image_topic_by_id(s->after, &place->topic), place->partition);
+    int64_t floor = floor_of(s->after, place, r->start_offset);
     struct reported_loss n = {.place = *place,
                               .loss = {.leader_epoch = p.leader_epoch,
                                        .last_epoch = r->last_epoch,
                                        .end_offset = r->end_offset,
-                                       .time_ms = image_time_ms(s->after)},
-                              .first_lost_epoch = p.first_lost_epoch,
-                              .base_end_offset = r->base_end_offset};
+                                       .time_ms = image_time_ms(s->after)}};
     struct log_loss list[LOG_LOSSES_MAX + 1];
-    int16_t count = 0;
-    bool has_undone = false;
 
+    note_recovery(s->after, &p, r, floor, &n);
     n.loss.shared_offset =
         MAX(r->high_watermark, log_loss_confirmed_offset(&p, r->last_epoch, r->end_offset));
     if (confirmation_of(&p) != NULL)
         p.last_known_elr_count = 0;
-    for (int16_t k = 0; k < p.loss_count; k++) {
-        bool is_followed =
-            p.losses[k].leader_epoch <= r->last_epoch || p.losses[k].last_epoch == LOSS_OF_CLAIM;
-
-        if (is_followed || (!has_undone && outlasts(s->after, &p.losses[k], &n.loss)))
-            list[count++] = p.losses[k];
-        if (!is_followed)
+    for (int16_t k = 0; k < p.loss_count; k++)
+        if (is_undone(&p.losses[k], &n.loss))
             undo_earlier_loss(&n, &p.losses[k]);
-        has_undone = has_undone || !is_followed;
-    }
-    /* A single replica has no other log to differ from. An offset below the start would make
-     * consumers follow auto.offset.reset. */
-    n.loss.shared_offset =
-        p.replica_count == 1 ? r->end_offset : MAX(n.loss.shared_offset, r->start_offset);
-    list[count++] = n.loss;
-    if (count > LOG_LOSSES_MAX)
-        merge_oldest(list, &count);
+    /* A single replica has no other log to differ from. */
+    n.loss.shared_offset = p.replica_count == 1 ? r->end_offset : MAX(n.loss.shared_offset, floor);
+    DCHECK(floor <= n.loss.shared_offset && n.loss.shared_offset <= r->end_offset);
+    p.loss_count = list_losses(s->after, &p, &n, list);
     p.losses = list;
-    p.loss_count = count;
     p.first_lost_epoch = 0;
     partition_store(s, &place->topic, place->partition, &p);
     add_loss(all, &n);
@@ -209,20 +293,20 @@ void fsm_note_fork(struct fsm_step *s, const struct topic_partition *place, int6
     for (int16_t k = 0; k < p.loss_count; k++)
         list[k] = p.losses[k];
     list[p.loss_count++] = n.loss;
-    if (p.loss_count > LOG_LOSSES_MAX)
-        merge_oldest(list, &p.loss_count);
+    shorten(s->after, list, &p.loss_count);
     p.losses = list;
     partition_store(s, &place->topic, place->partition, &p);
 }
 
-/* Returns whether the offset was beyond `end`. It then depends on no epoch that the log lacks. */
-static bool move_back(struct committed_offset *o, const struct log_loss *l, int64_t end)
+/* ---- moving the groups ---- */
+
+bool log_loss_move_back(struct committed_offset *o, int64_t last_epoch, int64_t end)
 {
     if (o->offset <= end || MUTANT(380))
         return false;
     o->offset = end;
     o->leader_epoch = -1;
-    o->partition_leader_epoch = (int32_t)MAX(l->last_epoch, (int64_t)0);
+    o->partition_leader_epoch = (int32_t)MAX(last_epoch, (int64_t)0);
     o->metadata = STR_EMPTY; /* It has described the later position. */
     o->safe_offset = MIN(o->safe_offset, end);
     return true;
@@ -230,15 +314,19 @@ static bool move_back(struct committed_offset *o, const struct log_loss *l, int6
 
 static bool rewind_offset(const struct reported_loss *r, struct committed_offset *o)
 {
-    int32_t epoch = MAX(o->leader_epoch, o->partition_leader_epoch);
-    bool has_epoch = (epoch <= r->loss.last_epoch && !r->epochs_are_ambiguous) || MUTANT(375);
+    bool has_epoch =
+        (log_loss_epoch_of(o) <= r->loss.last_epoch && !r->epochs_are_ambiguous) || MUTANT(375);
     int64_t end = has_epoch ? r->loss.end_offset : r->loss.shared_offset;
 
-    /* The lost metadata may have had a loss too, and the records of its epochs followed that. A
-     * commit since the recovery may be older than that loss as well. */
-    if (r->first_lost_epoch > 0 && !MUTANT(379))
+    /* A commit since the recovery may be older than an unknown loss too. */
+    if (r->first_lost_epoch > 0 && !MUTANT(379) &&
+        !(MUTANT(785) && o->partition_leader_epoch >= r->first_lost_epoch))
         end = MIN(end, r->base_end_offset);
-    return move_back(o, &r->loss, end);
+    /* Only the client's own epoch counts here, or groups would repeat whole quiet partitions. */
+    if (r->first_lost_epoch > 0 && r->base_last_epoch < o->leader_epoch &&
+        o->leader_epoch < r->first_lost_epoch)
+        end = MIN(end, r->unknown_fork_offset);
+    return log_loss_move_back(o, r->loss.last_epoch, end);
 }
 
 static int compare_places(const void *a, const void *b)
@@ -321,59 +409,6 @@ void fsm_rewind_to_losses(struct fsm_step *s, struct log_losses *all)
     *all = (struct log_losses){.v = NULL};
 }
 
-int64_t log_loss_commit_limit(const struct image *i, struct str group,
-                              const struct topic_partition *place, const struct partition_image *p,
-                              int32_t epoch)
-{
-    const struct group_image *g =
-        p->loss_count > 0 && epoch <= 0 ? group_table_find(image_groups(i), group) : NULL;
-    int64_t limit = INT64_MAX;
-    struct group_summary generation;
-    struct committed_offset stored;
-
-    if (g == NULL || group_stored_kind(g) != GROUP_CLASSIC || group_stored_member_count(g) == 0 ||
-        !group_stored_summary(g, &generation) || MUTANT(374))
-        return limit;
-    for (int16_t k = 0; k < p->loss_count; k++) {
-        if (p->losses[k].time_ms >= generation.state_ms)
-            limit = MIN(limit, p->losses[k].shared_offset);
-    }
-    return group_image_offset(g, place, &stored) ? MAX(limit, stored.offset) : limit;
-}
-
-void fsm_place_commit(const struct image *i, const struct partition_image *p, int64_t limit,
-                      struct committed_offset *o)
-{
-    int32_t epoch = o->leader_epoch;
-
-    if (image_feature(i, "fluxmq.version") >= LOG_LOSS_LEVEL)
-        o->partition_leader_epoch = p->leader_epoch;
-    if (p->loss_count > 0)
-        (void)move_back(o, &p->losses[p->loss_count - 1], limit);
-    /* The log has all that is left of the epochs before its last one. */
-    for (int16_t k = 0; k < p->loss_count && epoch >= 0 && !MUTANT(390); k++) {
-        const struct log_loss *l = &p->losses[k];
-
-        if (l->last_epoch <= epoch && epoch < l->leader_epoch &&
-            l->time_ms >= image_time_ms(i) - LATE_COMMIT_MS)
-            (void)move_back(o, l, epoch == l->last_epoch ? l->end_offset : l->shared_offset);
-    }
-}
-
-int64_t log_loss_fork_offset(const struct image *i, const struct partition_image *p, int32_t epoch)
-{
-    int64_t offset = INT64_MAX;
-
-    for (int16_t k = 0; k < p->loss_count; k++) {
-        const struct log_loss *l = &p->losses[k];
-
-        if (l->last_epoch == LOSS_OF_CLAIM && epoch < l->leader_epoch &&
-            l->time_ms >= image_time_ms(i) - LATE_COMMIT_MS)
-            offset = MIN(offset, l->shared_offset);
-    }
-    return offset;
-}
-
 int64_t log_loss_shared_offset(const struct partition_image *p, int32_t epoch)
 {
     int64_t offset = INT64_MAX;
@@ -384,5 +419,7 @@ int64_t log_loss_shared_offset(const struct partition_image *p, int32_t epoch)
             offset = MIN(offset, p->losses[k].shared_offset);
         is_reported = is_reported || p->losses[k].leader_epoch >= p->recovering_epoch;
     }
-    return is_reported && p->jumped_epoch <= epoch && epoch <= p->leader_epoch ? offset : 0;
+    return is_reported && p->jumped_epoch <= epoch && epoch <= p->leader_epoch
+               ? MAX(offset, INT64_C(0))
+               : 0;
 }

@@ -626,7 +626,7 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
 
         add_partition(s, &id, a->replicas, a->n_replicas, epoch, min_isr,
                       topic_is_durable(s->after, name));
-        if (epoch > 0 && share_table_start_ms(s->after) != INT64_MAX)
+        if (epoch > 0 && image_is_recently_recovered(s->after) && !MUTANT(782))
             note_lost_log(s, &id, p);
     }
     proto_set_bytes(&item->topic_id, id.b, sizeof id.b);

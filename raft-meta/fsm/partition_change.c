@@ -140,6 +140,8 @@ void partition_store(struct fsm_step *s, const struct uuid *id, int32_t partitio
     if (p->leader_epoch - old->leader_epoch >= RECOVERY_EPOCH_JUMP &&
         image_feature(s->after, "fluxmq.version") >= LOG_LOSS_LEVEL)
         p->jumped_epoch = p->leader_epoch;
+    /* A snapshot is input, and may have brought an invalid list. */
+    DCHECK(log_losses_are_valid(p) || !log_losses_are_valid(old));
     p->partition_epoch++;
     image_put_partition(s->after, id, partition, p);
     step_topic_changed(s, id);

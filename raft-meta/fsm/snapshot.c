@@ -727,7 +727,7 @@ static bool has_valid_losses(const MetaSnapshotPartition *m)
         return false;
     for (size_t k = 0; k < m->n_losses / LOG_LOSS_NUMBERS; k++) {
         if (l[k].last_epoch < LOSS_OF_CLAIM || l[k].last_epoch > INT32_MAX ||
-            l[k].shared_offset < 0 || l[k].shared_offset > l[k].end_offset)
+            l[k].shared_offset < SHARED_UNKNOWN || l[k].shared_offset > l[k].end_offset)
             return false;
     }
     return true;

@@ -237,7 +237,7 @@ static const char *as_consumer(const struct group *g, const struct image *i, uin
 
 enum err group_unknown_error(const struct image *i)
 {
-    return share_table_start_ms(i) != INT64_MAX ? ERR_UNKNOWN_MEMBER_ID : ERR_GROUP_ID_NOT_FOUND;
+    return image_is_recently_recovered(i) ? ERR_UNKNOWN_MEMBER_ID : ERR_GROUP_ID_NOT_FOUND;
 }
 
 /* For a heartbeat of another protocol than the group's. */

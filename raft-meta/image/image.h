@@ -158,7 +158,7 @@ struct log_loss {
     int64_t leader_epoch;  /* of the new leader */
     int64_t last_epoch;    /* of its last record; -1: there is none */
     int64_t end_offset;    /* of its log */
-    int64_t shared_offset; /* below it, its log has the same records as the one before */
+    int64_t shared_offset; /* below it, its log has the same records as the one before; or -1 */
     int64_t time_ms;       /* cluster time */
 };
 

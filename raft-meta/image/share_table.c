@@ -170,6 +170,11 @@ const struct share_lost_epochs *share_table_lost(const struct share_table *t, in
     return &CONTAINER_OF(pmap_at(&t->lost, rank), struct lost_item, item)->lost;
 }
 
+bool image_is_recently_recovered(const struct image *i)
+{
+    return share_table_start_ms(i) != INT64_MAX;
+}
+
 int64_t share_table_start_ms(const struct image *i)
 {
     const struct share_recovery *r = &image_shares(i)->recovery;

@@ -109,6 +109,8 @@ const struct share_lost_epochs *share_table_lost(const struct share_table *t, in
 
 /* The time as of which a new share partition starts, or INT64_MAX for the present. */
 int64_t share_table_start_ms(const struct image *i);
+/* Whether the metadata was recovered within the last day. It is false below level 20. */
+bool image_is_recently_recovered(const struct image *i);
 
 /* What a record of the state topic is worth. */
 enum share_standing {

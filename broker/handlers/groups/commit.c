@@ -6,7 +6,7 @@
 #include "broker/network/authorize.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
-#include "raft-meta/fsm/fsm_log_loss.h"
+#include "raft-meta/fsm/stale_position.h"
 
 bool commit_topic_begin(struct commit_topic *t, struct request *r, enum err refusal,
                         struct str name, const struct uuid *id, int32_t partition_count)
@@ -117,8 +117,12 @@ static bool exceeds_limit(const struct image *i, struct str group,
         const struct partition_image *p =
             t->leader_epochs[k] <= 0 ? topic_partition(topic, at.partition) : NULL;
 
-        if (p != NULL &&
-            t->offsets[k] > log_loss_commit_limit(i, group, &at, p, t->leader_epochs[k]))
+        if (p == NULL)
+            continue;
+
+        struct committer from = stale_position_committer(i, group, &at, p, t->leader_epochs[k]);
+
+        if (t->offsets[k] > stale_position_commit_limit(p, &from, t->leader_epochs[k]))
             return true;
     }
     return false;

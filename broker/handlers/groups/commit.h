@@ -26,7 +26,8 @@ void commit_topic_end(const struct commit_topic *t, MetaCommitOffsets *c);
 MUST_USE enum err commit_check_member(struct live_group *g, struct str member_id,
                                       struct str instance_id, int32_t generation,
                                       const MetaCommitOffsets *c);
-/* Begins a rebalance if an offset is above its log_loss_commit_limit(), and returns whether one is.
+/* Begins a rebalance if an offset is above its stale_position_commit_limit(), and returns whether
+ * one is.
  */
 bool commit_rebalance_after_loss(struct live_group *g, struct str group,
                                  const MetaCommitOffsets *c);

@@ -203,8 +203,13 @@ void handle_offset_commit(struct request *r)
     }
     /* A tool commits once. A consumer without a group keeps its connection, and its later commits
      * would only crowd the history. */
-    c->may_be_reset =
-        in->generation_id_or_member_epoch < 0 && r->conn != NULL && conn_first_commit(r->conn);
+    if (in->generation_id_or_member_epoch < 0 && r->conn != NULL) {
+        struct conn_offsets *used = conn_offsets(r->conn);
+
+        c->may_be_reset = !used->has_committed;
+        c->body.follows_fetch = used->has_fetched;
+        used->has_committed = true;
+    }
     if (in->generation_id_or_member_epoch < 0 && request_is_audited(r))
         c->before = request_keep_image(r);
     c->call.request = r;
@@ -568,6 +573,8 @@ void handle_offset_fetch(struct request *r)
         request_overflow(r);
         return;
     }
+    if (r->conn != NULL)
+        conn_offsets(r->conn)->has_fetched = true;
     request_response(r);
     r->handler_state = f;
     f->request = r;

@@ -14,7 +14,7 @@
 #include "broker/network/worker.h"
 #include "protocol/base/mutant.h"
 #include "protocol/wire/own_tags.h"
-#include "raft-meta/fsm/fsm_log_loss.h"
+#include "raft-meta/fsm/stale_position.h"
 #include "replication/replica_link.h"
 
 /* The first version that may ask so. */
@@ -395,38 +395,34 @@ void handle_list_offsets(struct request *r)
 
 /* ---- OffsetForLeaderEpoch (KIP-320): where did that epoch end? ---- */
 
-/* Q48 for a running consumer. If the log lacks the consumer's epoch, the two may differ before the
- * end of the earlier epoch that was found. A follower then asks again, but a consumer does not. So
- * it gets the offset up to which the log is known to be the one that it has read. After a claim,
- * the log may have the consumer's epoch with other records. */
+/* Q48 for a running consumer. */
 static void stop_at_shared_offset(struct request *r, struct replica *replica, int32_t epoch,
                                   struct offset_for_leader_epoch_response_epoch_end_offset *out)
 {
     const struct offset_for_leader_epoch_request *in = r->body;
 
-    if (in->replica_id >= 0 || out->error_code != ERR_NONE || out->leader_epoch < 0 || MUTANT(391))
+    if (in->replica_id >= 0 || out->error_code != ERR_NONE || out->leader_epoch < 0)
         return;
 
-    const struct log_identity *id = log_identity(replica_log(replica));
-    const struct topic_image *t = image_topic_by_id(request_image(r), &id->topic_id);
+    const struct image *i = request_image(r);
+    const struct log *log = replica_log(replica);
+    const struct log_identity *id = log_identity(log);
+    const struct topic_image *t = image_topic_by_id(i, &id->topic_id);
     const struct partition_image *p = t != NULL ? topic_partition(t, id->partition) : NULL;
 
-    if (out->leader_epoch == epoch) {
-        if (p != NULL)
-            out->end_offset =
-                MIN(out->end_offset, log_loss_fork_offset(request_image(r), p, epoch));
-        return;
-    }
-    if (p == NULL || p->leader_epoch < log_latest_epoch(replica_log(replica)) ||
-        p->leader_recovery == LEADER_RECOVERING) { /* the image may lack the last loss */
+    if (out->leader_epoch != epoch && !MUTANT(391) &&
+        (p == NULL || p->leader_epoch < log_latest_epoch(log) ||
+         p->leader_recovery == LEADER_RECOVERING)) { /* the image may lack the last loss */
         out->error_code = err_to_wire(ERR_NOT_LEADER_OR_FOLLOWER);
         out->leader_epoch = -1;
         out->end_offset = -1;
-        return;
+    } else if (p != NULL) {
+        /* An offset below the start would make the consumer follow auto.offset.reset. */
+        int64_t start = tier_view_log_start(i, &id->topic_id, id->partition, log_start_offset(log));
+        int64_t limit = stale_position_limit(i, p, epoch, out->leader_epoch == epoch);
+
+        out->end_offset = MIN(out->end_offset, MAX(limit, start));
     }
-    for (int16_t k = 0; k < p->loss_count; k++)
-        if (p->losses[k].leader_epoch > epoch)
-            out->end_offset = MIN(out->end_offset, p->losses[k].shared_offset);
 }
 
 /* On a tiered partition the epoch may end below the local start. */

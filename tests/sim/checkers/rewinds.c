@@ -6,10 +6,14 @@
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm_internal.h"
-#include "raft-meta/image/group_table.h"
+#include "raft-meta/fsm/stale_position.h"
+#include "raft-meta/groups/group.h"
+#include "raft-meta/image/share_table.h"
 #include "raft-meta/image/tier_table.h"
+#include "tests/sim/checkers/skips.h"
 
 #define GIVEN_MAX 4096
+#define LATE_MS   300000 /* the five minutes of the manual */
 
 static struct sim *observed;
 static struct {
@@ -27,10 +31,26 @@ static struct whole_log {
 } whole[GIVEN_MAX];
 static int whole_count;
 
+/* The reports and forks, as the commands have named them. */
+static struct seen_loss {
+    struct topic_partition place;
+    int32_t leader_epoch;
+    int64_t time_ms;
+    int64_t high_watermark,
+        end_offset; /* the logs agree at least up to the first, and at most to the second */
+} seen[GIVEN_MAX];
+static int seen_count;
+
+/* The commit that the state machine is placing. */
+static struct {
+    struct str group;
+    struct topic_partition place;
+} committing;
+
 void rewinds_observe(struct sim *s)
 {
     observed = s;
-    given_count = whole_count = 0;
+    given_count = whole_count = seen_count = 0;
 }
 
 bool rewinds_have_given(struct str topic, int32_t partition, int64_t offset)
@@ -52,14 +72,100 @@ static void give(const struct topic_image *t, int32_t partition, int64_t offset)
     given[given_count++].offset = offset;
 }
 
-void rewinds_on_held_commit(const struct image *i, const struct partition_image *p, int64_t offset)
+static void note_loss(const struct image *i, const struct topic_partition *place,
+                      int64_t high_watermark, int64_t end_offset)
 {
-    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
-         t = image_topic_next(i, t->name))
-        for (int32_t k = 0; k < t->partition_count; k++)
-            if (topic_partition(t, k) == p)
-                give(t, k, offset);
+    const struct topic_image *t = image_topic_by_id(i, &place->topic);
+    const struct seen_loss l = {*place, topic_partition(t, place->partition)->leader_epoch,
+                                image_time_ms(i), high_watermark, end_offset};
+
+    for (const struct seen_loss *s = seen; s < seen + seen_count; s++)
+        if (s->leader_epoch == l.leader_epoch && s->time_ms == l.time_ms &&
+            topic_partition_cmp(&s->place, place) == 0)
+            return; /* Another node has applied the command before. */
+    CHECK(seen_count < GIVEN_MAX);
+    seen[seen_count++] = l;
 }
+
+/* ---- commits ---- */
+
+struct commit_bounds {
+    int64_t least, most;
+};
+
+/* The time at which the generation began, if the group has members that name no epochs. */
+static int64_t blind_since_ms(const struct group_image *g, int32_t epoch)
+{
+    struct group_summary s;
+
+    return g != NULL && epoch <= 0 && group_stored_kind(g) == GROUP_CLASSIC &&
+                   group_stored_member_count(g) > 0 && group_stored_summary(g, &s)
+               ? s.state_ms
+               : INT64_MAX;
+}
+
+/* A copy of the cluster has the same topic ids, and lost metadata has had losses too. */
+static bool is_known_to(const struct partition_image *p, const struct seen_loss *l)
+{
+    for (int16_t k = 0; k < p->loss_count; k++)
+        if (p->losses[k].leader_epoch == l->leader_epoch && p->losses[k].time_ms == l->time_ms)
+            return true;
+    return false;
+}
+
+/* What may be stored for a commit. It uses no offset that the product has computed. */
+static struct commit_bounds bounds_of(const struct image *i, const struct partition_image *p,
+                                      const struct committed_offset *asked)
+{
+    const struct group_image *g = group_table_find(image_groups(i), committing.group);
+    const int64_t now_ms = image_time_ms(i), blind_ms = blind_since_ms(g, asked->leader_epoch);
+    struct committed_offset stored = {.offset = 0};
+    struct commit_bounds b = {asked->offset, asked->offset};
+    int64_t lowest = asked->offset;
+    bool is_stale = false;
+
+    if (g != NULL)
+        (void)group_image_offset(g, &committing.place, &stored);
+    for (const struct seen_loss *l = seen; l < seen + seen_count; l++) {
+        if (topic_partition_cmp(&l->place, &committing.place) != 0 || l->time_ms > now_ms ||
+            l->leader_epoch > p->leader_epoch)
+            continue;
+        lowest = MIN(lowest, l->high_watermark);
+        is_stale = is_stale || l->time_ms >= blind_ms ||
+                   (0 <= asked->leader_epoch && asked->leader_epoch < l->leader_epoch &&
+                    l->time_ms >= now_ms - LATE_MS);
+        if (l->time_ms >= blind_ms && is_known_to(p, l))
+            b.most = MIN(b.most, MAX(l->end_offset, stored.offset));
+    }
+    /* After a recovery, nothing is known of the losses that the lost metadata has had. */
+    if (image_is_recently_recovered(i))
+        b.least = 0;
+    else if (is_stale)
+        b.least = lowest;
+    if (image_feature(i, "fluxmq.version") >= CAUTIOUS_REWIND_LEVEL)
+        b.least = MAX(b.least, MIN(asked->offset, stored.offset));
+    return b;
+}
+
+static void check_commit(const struct image *i, const struct partition_image *p,
+                         const struct committed_offset *asked, int64_t offset)
+{
+    const struct topic_image *t = image_topic_by_id(i, &committing.place.topic);
+    struct commit_bounds b = bounds_of(i, p, asked);
+
+    if (offset < b.least || offset > b.most)
+        sim_violation(observed, "Q48",
+                      "%.*s-%d: the commit of %" PRId64 " with epoch %d is stored as %" PRId64
+                      ", and not between %" PRId64 " and %" PRId64,
+                      STR_ARG(t->name), committing.place.partition, asked->offset,
+                      asked->leader_epoch, offset, b.least, b.most);
+    if (offset == asked->offset)
+        return;
+    sim_count(observed, "groups: late commit moved back");
+    give(t, committing.place.partition, offset);
+}
+
+/* ---- reports ---- */
 
 static void check_offset(const struct topic_image *t, const MetaPartitionChange__Item *in,
                          const struct committed_offset *o)
@@ -77,7 +183,7 @@ static void check_offset(const struct topic_image *t, const MetaPartitionChange_
             "%.*s-%d ends at %" PRId64 " in epoch %d, but a group stays at %" PRId64 " of epoch %d",
             STR_ARG(t->name), in->partition, log->end_offset, log->last_epoch, o->offset, epoch);
     if (o->offset == l->end_offset || o->offset == l->shared_offset ||
-        o->offset == log->base_end_offset)
+        o->offset == log->base_end_offset || o->offset == log->high_watermark)
         give(t, in->partition, o->offset);
 }
 
@@ -139,6 +245,7 @@ static void check_groups(const struct image *i, const MetaPartitionChange__Item 
 
     const struct topic_image *t = image_topic_by_id(i, &place.topic);
 
+    note_loss(i, &place, in->log_report->high_watermark, in->log_report->end_offset);
     check_whole(t, &place);
     for (const struct group_image *g = group_table_next(groups, STR_NULL); g != NULL;
          g = group_table_next(groups, group_image_id(g))) {
@@ -192,8 +299,44 @@ MetaOutcome *__wrap_fsm_tier_adopt(struct fsm_step *s, const MetaTierAdopt *c)
 
         int64_t start = tier_table_partition(image_tiers(i), &id, in->partition).start_offset;
 
-        give(image_topic_by_id(i, &id), in->partition, MAX(in->fork->offset, start));
+        int64_t fork = MAX(in->fork->offset, start);
+
+        give(image_topic_by_id(i, &id), in->partition, fork);
+        if (in->fork->epochs_are_shared)
+            note_loss(i, &(struct topic_partition){id, in->partition}, fork, fork);
     }
     return o;
+}
+
+struct committer __real_stale_position_committer(const struct image *i, struct str group,
+                                                 const struct topic_partition *place,
+                                                 const struct partition_image *p, int32_t epoch);
+struct committer __wrap_stale_position_committer(const struct image *i, struct str group,
+                                                 const struct topic_partition *place,
+                                                 const struct partition_image *p, int32_t epoch);
+
+struct committer __wrap_stale_position_committer(const struct image *i, struct str group,
+                                                 const struct topic_partition *place,
+                                                 const struct partition_image *p, int32_t epoch)
+{
+    committing.group = group;
+    committing.place = *place;
+    return __real_stale_position_committer(i, group, place, p, epoch);
+}
+
+void __real_stale_position_place_commit(const struct image *i, const struct partition_image *p,
+                                        const struct committer *from, struct committed_offset *o);
+void __wrap_stale_position_place_commit(const struct image *i, const struct partition_image *p,
+                                        const struct committer *from, struct committed_offset *o);
+
+/* A commit without a response may arrive at any time, so only the state machine knows its order. */
+void __wrap_stale_position_place_commit(const struct image *i, const struct partition_image *p,
+                                        const struct committer *from, struct committed_offset *o)
+{
+    const struct committed_offset asked = *o;
+
+    skips_on_commit(p, o);
+    __real_stale_position_place_commit(i, p, from, o);
+    check_commit(i, p, &asked, o->offset);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

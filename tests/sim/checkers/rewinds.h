@@ -15,7 +15,5 @@ void rewinds_observe(struct sim *s);
 /* Whether a loss has moved an offset of the partition to this value. The groups' workload commits
  * serial numbers, so such an offset names no commit. */
 bool rewinds_have_given(struct str topic, int32_t partition, int64_t offset);
-/* After a loss, a member's commit was stored as this lower offset, which then counts as given. */
-void rewinds_on_held_commit(const struct image *i, const struct partition_image *p, int64_t offset);
 
 #endif

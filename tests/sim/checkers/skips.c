@@ -4,9 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/image/group_table.h"
 #include "tests/sim/checkers/excuses.h"
-#include "tests/sim/checkers/rewinds.h"
 
 #define LABEL      "place "
 #define LABEL_SIZE ((int32_t)sizeof LABEL - 1)
@@ -129,7 +127,7 @@ void skips_label_commit(const struct group_place *at, int64_t last_loss,
     (void)snprintf(out, SKIPS_METADATA_SIZE, LABEL "%d %" PRId64, index_of(at), last_loss);
 }
 
-static void excuse_if_blind(const struct partition_image *p, const struct committed_offset *o)
+void skips_on_commit(const struct partition_image *p, const struct committed_offset *o)
 {
     char text[SKIPS_METADATA_SIZE], *rest = NULL;
 
@@ -144,24 +142,3 @@ static void excuse_if_blind(const struct partition_image *p, const struct commit
     sim_count(skips.w->sim, "groups: commit without an epoch after a loss");
     e->blind_commit = o->offset;
 }
-
-/* A commit without a response may arrive at any time, so only the state machine knows its order.
- * NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
-void __real_fsm_place_commit(const struct image *i, const struct partition_image *p, int64_t limit,
-                             struct committed_offset *o);
-void __wrap_fsm_place_commit(const struct image *i, const struct partition_image *p, int64_t limit,
-                             struct committed_offset *o);
-
-void __wrap_fsm_place_commit(const struct image *i, const struct partition_image *p, int64_t limit,
-                             struct committed_offset *o)
-{
-    int64_t asked = o->offset;
-
-    excuse_if_blind(p, o);
-    __real_fsm_place_commit(i, p, limit, o);
-    if (asked > limit && o->offset == limit)
-        rewinds_on_held_commit(i, p, limit);
-    if (o->offset < asked && skips.w != NULL)
-        sim_count(skips.w->sim, "groups: late commit moved back");
-}
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -10,6 +10,7 @@
 #ifndef FLUXMQ_TESTS_SIM_SKIPS_H
 #define FLUXMQ_TESTS_SIM_SKIPS_H
 
+#include "raft-meta/image/group_table.h"
 #include "tests/sim/links/sites.h"
 
 #define SKIPS_GROUPS        4
@@ -31,6 +32,9 @@ int64_t skips_last_loss(const struct partition_image *p);
 /* The metadata that a commit without an epoch must carry. Its consumer has seen `last_loss`. */
 void skips_label_commit(const struct group_place *at, int64_t last_loss,
                         char out[SKIPS_METADATA_SIZE]);
+
+/* The state machine is about to store this commit. */
+void skips_on_commit(const struct partition_image *p, const struct committed_offset *o);
 
 void skips_on_record(const struct group_place *at, int64_t offset, uint32_t record);
 /* A consumer has followed auto.offset.reset to this start offset. */

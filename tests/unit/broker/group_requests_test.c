@@ -41,14 +41,17 @@ struct fixture {
     bool cut_off;                /* no barrier ends well */
 };
 
+#include "broker/network/conn.h"
 #include "tests/support/c/fake_request.h"
 
 /* ---- the connection ---- */
 
-bool conn_first_commit(struct conn *c)
+struct conn_offsets *conn_offsets(struct conn *c)
 {
+    static struct conn_offsets used = {.has_committed = true};
+
     (void)c;
-    return false;
+    return &used;
 }
 
 bool tls_listeners_state(struct tls_listeners *all, int index, struct tls_listener_state *out)

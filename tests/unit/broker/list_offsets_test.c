@@ -11,7 +11,7 @@
 
 #include "broker/handlers/partitions/log_piece.h"
 #include "broker/replicas/kept_rules.h"
-#include "raft-meta/fsm/fsm_log_loss.h"
+#include "raft-meta/fsm/stale_position.h"
 #include "tests/support/c/handler_fixture.h"
 
 struct keep_order kept_rules_order(UNUSED const struct config *c, UNUSED const struct image *i,
@@ -20,8 +20,8 @@ struct keep_order kept_rules_order(UNUSED const struct config *c, UNUSED const s
     return (struct keep_order){.keep_ms = 0};
 }
 
-int64_t log_loss_fork_offset(UNUSED const struct image *i, UNUSED const struct partition_image *p,
-                             UNUSED int32_t epoch)
+int64_t stale_position_limit(UNUSED const struct image *i, UNUSED const struct partition_image *p,
+                             UNUSED int32_t epoch, UNUSED bool log_has_epoch)
 {
     return INT64_MAX;
 }

@@ -1,7 +1,7 @@
 /* An election prefers the records (Q43). The topic "t" has its replicas on the nodes 1 to 3. */
 #include "tests/support/c/meta_fixture.h"
 
-#include "raft-meta/fsm/fsm_log_loss.h"
+#include "raft-meta/fsm/stale_position.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/fsm/unclean_hold.h"
 
@@ -344,7 +344,8 @@ static int64_t stored_offset(const struct scene *s, int64_t offset, int32_t lead
 {
     struct committed_offset o = {.offset = offset, .leader_epoch = leader_epoch};
 
-    fsm_place_commit(s->m->image, partition_of(s->m, "t", 1), INT64_MAX, &o);
+    stale_position_place_commit(s->m->image, partition_of(s->m, "t", 1), &(struct committer){0},
+                                &o);
     return o.offset;
 }
 

@@ -3,8 +3,8 @@
 
 #include "meta_group.pb-c.h"
 #include "raft-meta/fsm/fsm_internal.h"
-#include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/recovery.h"
+#include "raft-meta/fsm/stale_position.h"
 #include "raft-meta/groups/group_changes.h"
 
 #define UNKNOWN (-1)
@@ -57,8 +57,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static void commit_to(struct meta *m, const char *group, int32_t partition, int64_t offset,
-                      int32_t leader_epoch)
+static void commit_as(struct meta *m, const char *group, int32_t partition, int64_t offset,
+                      int32_t leader_epoch, bool follows_fetch)
 {
     const struct group_shard *shard =
         &image_groups(m->image)->shards[group_shard_of(str_from(group))];
@@ -77,6 +77,7 @@ static void commit_to(struct meta *m, const char *group, int32_t partition, int6
     b->group = xstrdup(group);
     b->coordinator_epoch = shard->epoch;
     b->retention_ms = -1;
+    b->follows_fetch = follows_fetch;
     b->n_topics = 1;
     *(b->topics = xmalloc(sizeof(void *))) = t;
     meta_group_batch__item__init(item);
@@ -102,7 +103,7 @@ static struct committed_offset stored(const struct meta *m, const char *group, i
 /* Returns the offset that is stored. */
 static int64_t commit(struct meta *m, const char *group, int64_t offset, int32_t leader_epoch)
 {
-    commit_to(m, group, 0, offset, leader_epoch);
+    commit_as(m, group, 0, offset, leader_epoch, false);
     return stored(m, group, 0).offset;
 }
 
@@ -138,7 +139,7 @@ static void offsets_beyond_the_end_go_back_to_it(void **state)
     assert_int_equal(commit(m, "named", 150, 0), 150);
     assert_int_equal(commit(m, "unnamed", 150, UNKNOWN), 150);
     assert_int_equal(commit(m, "behind", 90, 0), 90);
-    commit_to(m, "named", 1, 150, 0);
+    commit_as(m, "named", 1, 150, 0, false);
     elect_uncleanly(m, 2);
     assert_int_equal(meta_do(m, report(m, 0, 80, 100)), ERR_NONE);
     assert_int_equal(now(m)->leader_recovery, LEADER_RECOVERED);
@@ -399,6 +400,95 @@ static void a_node_raises_the_epochs_above_those_that_it_knows(void **state)
     assert_int_equal(log_loss_shared_offset(now(m), now(m)->leader_epoch), INT64_MAX);
 }
 
+/* ---- a consumer's position from before a loss ---- */
+
+static void a_held_commit_keeps_the_epoch_of_the_stored_offset(void **state)
+{
+    struct meta *m = *state;
+
+    set_level(m, CAUTIOUS_REWIND_LEVEL);
+    begin_generation(m);
+    elect_uncleanly(m, 2);
+    assert_int_equal(meta_do(m, report(m, 0, 100, 100)), ERR_NONE);
+    assert_int_equal(commit(m, "g", 150, now(m)->leader_epoch), 150);
+    assert_int_equal(commit(m, "g", 180, UNKNOWN), 150);
+    assert_int_equal(commit(m, "g", 180, 0), 150);
+    elect_uncleanly(m, 1); /* Its records above offset 100 are those that were given up. */
+    assert_int_equal(meta_do(m, report(m, 0, 200, 200)), ERR_NONE);
+    assert_int_equal(stored(m, "g", 0).offset, 100);
+}
+
+/* Each new leader continues the log of the one before, which had 100 records fewer. */
+static void lose_nothing(struct meta *m, int count)
+{
+    for (int64_t end = 200; count-- > 0; end += 100) {
+        int32_t epoch = now(m)->leader_epoch;
+
+        elect_uncleanly(m, 3 - now(m)->leader);
+        assert_int_equal(meta_do(m, report(m, epoch, end, end)), ERR_NONE);
+    }
+}
+
+static void a_merged_loss_still_moves_a_late_commit(void **state)
+{
+    struct meta *m = *state;
+
+    set_level(m, CAUTIOUS_REWIND_LEVEL);
+    m->now_ms += LATE_COMMIT_MS; /* The time 0 must not be recent. */
+    elect_uncleanly(m, 2);
+    assert_int_equal(meta_do(m, report(m, 0, 100, 100)), ERR_NONE);
+    lose_nothing(m, LOG_LOSSES_MAX);
+    assert_int_equal(commit(m, "g", 150, 0), 100);
+}
+
+static void a_recent_claim_is_not_merged(void **state)
+{
+    struct meta *m = *state;
+    struct topic_partition place = place_of(m, 0);
+    struct log_losses forks = {.v = NULL};
+
+    set_level(m, CAUTIOUS_REWIND_LEVEL);
+    assert_int_equal(meta_do(m, fence(m, 1)), ERR_NONE);
+
+    struct fsm_step *s = fsm_begin(m->image, ++m->index);
+
+    fsm_note_fork(s, &place, 50, true, &forks);
+    fsm_rewind_to_losses(s, &forks);
+    (void)fsm_finish(s);
+    image_unref(m->image);
+    m->image = image_ref(fsm_step_image(s));
+    fsm_step_free(s);
+    lose_nothing(m, LOG_LOSSES_MAX);
+    assert_int_equal(stale_position_limit(m->image, now(m), 0, true), 50);
+}
+
+/* The rules for an unknown loss must not hold back the groups that go on in the usual way. */
+static void only_a_consumer_that_has_outlived_a_recovery_is_held(void **state)
+{
+    struct meta *m = *state;
+
+    set_level(m, CAUTIOUS_REWIND_LEVEL);
+    assert_int_equal(commit(m, "g", 20, 0), 20);
+    assert_int_equal(commit(m, "assigned", 20, 0), 20);
+    recover(m);
+    elect_after_recovery(m);
+    assert_int_equal(commit(m, "assigned", 50, 2), 20);
+
+    MetaCommand *c = report(m, 4, 200, 200);
+
+    c->partition_change->items[0]->log_report->base_end_offset = 30;
+    assert_int_equal(meta_do(m, c), ERR_NONE);
+    begin_generation(m);
+    assert_int_equal(commit(m, "g", 50, 2), 50);
+    assert_int_equal(commit(m, "assigned", 50, 2), 20);
+    commit_as(m, "assigned", 0, 55, 2, true);
+    assert_int_equal(stored(m, "assigned", 0).offset, 55);
+    assert_int_equal(commit(m, "assigned", 60, UNKNOWN), 60); /* as the operator's reset does */
+    assert_int_equal(commit(m, "assigned", 150, 4), 150);
+    m->now_ms += LATE_COMMIT_MS + 1;
+    assert_int_equal(commit(m, "assigned", 160, 2), 160);
+}
+
 /* ---- what the last known members confirm ---- */
 
 /* All three nodes have a replica. The last record has epoch 0, and the leader epoch is 2. */
@@ -610,11 +700,16 @@ int main(void)
         TEST(an_offset_from_a_backup_ends_with_the_backups_epochs),
         TEST(each_later_loss_bounds_what_an_epoch_shares),
         TEST(a_node_raises_the_epochs_above_those_that_it_knows),
+        TEST(a_held_commit_keeps_the_epoch_of_the_stored_offset),
+        TEST(a_merged_loss_still_moves_a_late_commit),
+        TEST(a_recent_claim_is_not_merged),
+        TEST(only_a_consumer_that_has_outlived_a_recovery_is_held),
         TEST(a_group_stays_if_every_log_is_whole),
         TEST(a_group_stays_as_far_as_the_members_confirm_the_log),
         TEST(other_reports_confirm_nothing),
         TEST(a_confirmed_log_does_not_hide_an_earlier_loss),
     };
 
+    cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -401,6 +401,61 @@ static void a_second_leader_writes_the_rest_of_the_markers(void **state)
     assert_int_equal(write_markers(f, &c, 3), 0);
 }
 
+static bool next_marker(const void *ctx, uint64_t *decision, struct log_marker *out)
+{
+    (void)ctx;
+    *out = (struct log_marker){.producer_id = 77, .serial = 1, .commit = true};
+    return (*decision)++ == 0;
+}
+
+static enum err read_as_consumer(struct fixture *f)
+{
+    const struct replica_read q = {.log = {.offset = 20, .bytes_max = 1000},
+                                   .leader_epoch = -1,
+                                   .last_fetched_epoch = -1,
+                                   .replica_id = -1};
+    struct replica_read_result out;
+    enum err e = replica_read(f->r, &q, &out);
+
+    ioqueue_deinit(&out.data.data);
+    return e;
+}
+
+/* R26: if this leader failed now, a marker would put its epoch into the next leader's report. */
+static void nothing_is_written_or_read_before_the_report(void **state)
+{
+    struct fixture *f = *state;
+    struct tier_facts c = facts(0, 20, 3, 3);
+    const struct marker_source due = {.next = next_marker};
+
+    c.awaits_report = true;
+    add_replica(f, 0);
+    tell(f, -1, 9, false);
+    assert_int_equal(replica_tier_restart(f->r, &c), ERR_NONE);
+    assert_false(needs(f, c).markers);
+    replica_set_state(f->r, &(struct partition_state){.leader = 1,
+                                                      .leader_epoch = 9,
+                                                      .partition_epoch = ++f->partition_epoch,
+                                                      .replicas = {1},
+                                                      .isr = {1},
+                                                      .replica_count = 1,
+                                                      .isr_count = 1,
+                                                      .effective_min_isr = 1,
+                                                      .recovering = true,
+                                                      .reports_log = true});
+    for (int attempt = 0; attempt < 3; attempt++, run(f))
+        assert_int_equal(replica_write_markers(f->r, &due, 0), ERR_AGAIN);
+    assert_int_equal(read_as_consumer(f), ERR_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(log_end_offset(log_of(f)), 20);
+
+    c.awaits_report = false;
+    assert_true(needs(f, c).markers);
+    tell(f, 1, 9, false);
+    assert_int_equal(read_as_consumer(f), ERR_NONE);
+    assert_int_equal(replica_write_markers(f->r, &due, 0), ERR_NONE);
+    assert_int_equal(log_end_offset(log_of(f)), 21);
+}
+
 /* After a restore, the cluster gives the same id to a new producer, with a lower epoch. */
 static void the_markers_leave_their_producers_unknown(void **state)
 {
@@ -532,6 +587,7 @@ int main(void)
         TEST(a_restart_salvages_and_is_not_repeated),
         TEST(a_prefix_of_the_bucket_is_not_salvaged),
         TEST(a_second_leader_writes_the_rest_of_the_markers),
+        TEST(nothing_is_written_or_read_before_the_report),
         TEST(the_markers_leave_their_producers_unknown),
         TEST(a_log_that_has_lost_only_markers_keeps_its_records),
         TEST(a_mirror_and_deleted_records_need_no_markers),
