@@ -5,8 +5,9 @@
 #include "protocol/records/record_batch.h"
 #include "tests/sim/links/mirror_history.h"
 
-/* A link must not copy it (N1). A lower one could name records that a loss has taken (Q48). */
-#define COMMITTED_EPOCH INT32_MAX
+/* Some clients send this epoch with every commit, so each loss may move theirs back (Q48). A link
+ * must not copy it (N1). */
+#define COMMITTED_EPOCH 0
 
 #define RETRY_NS               SIM_S(5)
 #define TRANSACTION_TIMEOUT_MS 4000
