@@ -67,8 +67,7 @@ struct tier_needs replica_tier_needs(struct replica *r, const struct tier_facts 
         needs.mismatch = MUTANT(325) ? TIER_MISMATCH_NONE : TIER_MISMATCH_SHORT;
     else if (has_other_epoch(l, c) && !MUTANT(326))
         needs.mismatch = TIER_MISMATCH_EPOCH;
-    if (c->open_transactions > 0 && c->start_offset < c->end_offset && !c->has_foreign_txns &&
-        (!c->awaits_report || MUTANT(780)))
+    if (c->open_transactions > 0 && c->start_offset < c->end_offset && !c->has_foreign_txns)
         needs.markers = needs.mismatch != TIER_MISMATCH_NONE || is_too_short_for_markers(l, c) ||
                         (log_oldest_open(l, &oldest) && is_open_in_bucket(&oldest, c));
     return needs;

@@ -18,7 +18,6 @@ struct tier_facts {
     int64_t start_offset, end_offset;
     int32_t end_epoch, open_transactions;
     bool has_foreign_txns; /* it is a mirror, so only the source ends its transactions (N4) */
-    bool awaits_report;    /* the markers are due only after the leader's report (R26) */
 };
 
 enum tier_mismatch {

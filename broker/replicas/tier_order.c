@@ -10,7 +10,6 @@
 #include "broker/tier/tier.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/line_budget.h"
-#include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/image/link_table.h"
 #include "replication/replica_tier.h"
 
@@ -213,8 +212,6 @@ static struct tier_facts facts_of(const struct image *i, const struct tier_view 
                                   int32_t leader_epoch)
 {
     const struct mirror_image *m = link_table_mirror(image_links(i), &v->topic_id);
-    const struct partition_image *p =
-        topic_partition(image_topic_by_id(i, &v->topic_id), v->place.partition);
 
     return (struct tier_facts){
         .leader_epoch = leader_epoch,
@@ -224,7 +221,6 @@ static struct tier_facts facts_of(const struct image *i, const struct tier_view 
         .end_epoch = v->state.end_epoch,
         .open_transactions = v->state.open_transactions,
         .has_foreign_txns = mirror_is_read_only(m) && m->state != MIRROR_FROZEN,
-        .awaits_report = log_loss_awaits_report(i, p),
     };
 }
 
@@ -294,8 +290,10 @@ static enum err restart(struct tier_orders *o, struct replica *r, const struct t
 }
 
 static enum err write_markers(struct tier_orders *o, struct replica *r,
-                              const struct tier_facts *facts, struct results results, bool reports)
+                              const struct tier_facts *facts, struct results results)
 {
+    /* An empty log has just been restarted, which has an event of its own. */
+    bool reports = log_start_offset(replica_log(r)) < log_end_offset(replica_log(r));
     int32_t count;
     enum err e = replica_tier_write_markers(r, facts, results.v, results.count, &count);
     char what[128];
@@ -314,14 +312,16 @@ static bool settle(struct tier_orders *o, struct replica *r, const struct tier_v
 {
     struct tier_needs needs = replica_tier_needs(r, facts);
     struct results results = needs.markers ? want(o, v, r) : (struct results){NULL, 0};
+    struct replica_view now;
     enum err e = ERR_NONE;
 
     if (needs.markers && results.v == NULL)
         return false;
     if (needs.mismatch != TIER_MISMATCH_NONE)
         e = restart(o, r, facts, needs.mismatch);
-    if (e == ERR_NONE && needs.markers)
-        e = write_markers(o, r, facts, results, needs.mismatch == TIER_MISMATCH_NONE);
+    replica_look(r, &now);
+    if (e == ERR_NONE && needs.markers && !now.awaits_report) /* R26 */
+        e = write_markers(o, r, facts, results);
     if (e == ERR_NONE)
         return true;
     atomic_store(&o->retries, true);

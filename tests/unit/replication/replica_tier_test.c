@@ -428,11 +428,9 @@ static void nothing_is_written_or_read_before_the_report(void **state)
     struct tier_facts c = facts(0, 20, 3, 3);
     const struct marker_source due = {.next = next_marker};
 
-    c.awaits_report = true;
     add_replica(f, 0);
     tell(f, -1, 9, false);
     assert_int_equal(replica_tier_restart(f->r, &c), ERR_NONE);
-    assert_false(needs(f, c).markers);
     replica_set_state(f->r, &(struct partition_state){.leader = 1,
                                                       .leader_epoch = 9,
                                                       .partition_epoch = ++f->partition_epoch,
@@ -448,7 +446,6 @@ static void nothing_is_written_or_read_before_the_report(void **state)
     assert_int_equal(read_as_consumer(f), ERR_NOT_LEADER_OR_FOLLOWER);
     assert_int_equal(log_end_offset(log_of(f)), 20);
 
-    c.awaits_report = false;
     assert_true(needs(f, c).markers);
     tell(f, 1, 9, false);
     assert_int_equal(read_as_consumer(f), ERR_NONE);
