@@ -42,6 +42,16 @@ static bool is_kept(const struct image *i, const struct salvage_manifest *m)
     return kept_table_topic(image_kept(i), &m->topic_id) != NULL;
 }
 
+/* An older backup can bring a deleted topic back, and a newer one can then delete it again. The
+ * records that were written in between are later than the deletion, so nobody has given them up. */
+static bool is_later_than_deletion(const struct image *i, const struct salvage_manifest *m)
+{
+    const struct kept_topic *t = kept_table_topic(image_kept(i), &m->topic_id);
+
+    return t != NULL && m->partition >= 0 &&
+           (m->partition >= t->partition_count || m->last_epoch > t->leader_epochs[m->partition]);
+}
+
 static bool is_purged(const struct image *i, const struct salvage_manifest *m)
 {
     return deleted_topics_has(&image_kept(i)->purged, &m->topic_id);
@@ -58,6 +68,8 @@ enum salvage_cause salvage_rules_stray_cause(const struct image *i, int32_t node
         return SALVAGE_MOVED;
     if (image_topic_by_id(i, &m->topic_id) != NULL)
         return SALVAGE_STRAY;
+    if (is_later_than_deletion(i, m)) /* other causes would go when the kept topic expires */
+        return SALVAGE_DELETED;
     if (is_kept(i, m) || is_purged(i, m)) /* the next review deletes a purged one */
         return SALVAGE_KEPT_TOPIC;
     if (image_topic_was_deleted(i, &m->topic_id))
@@ -80,6 +92,8 @@ static bool goes_with_topic(const struct image *before, const struct image *afte
         return true;
     /* An operator may have put such a directory here to get a deleted topic back. */
     if (m->cause == SALVAGE_DELETED || m->cause == SALVAGE_FOUND)
+        return false;
+    if (is_later_than_deletion(after, m))
         return false;
     return image_topic_was_deleted(after, &m->topic_id) || MUTANT(212);
 }

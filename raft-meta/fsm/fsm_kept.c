@@ -252,6 +252,7 @@ void fsm_kept_put_topic(struct image *i, struct kept_topic t)
     MetaKeptState *state = kept_state_unpack(&t);
     uint64_t *keys = xcalloc((size_t)t.state.len + 1, sizeof *keys); /* a node takes a byte */
     int32_t *reporters = xcalloc((size_t)t.partition_count, sizeof *reporters);
+    int32_t *leader_epochs = xcalloc((size_t)t.partition_count, sizeof *leader_epochs);
 
     CHECK(state != NULL);
     (void)!lineage_read(state->lineage.data, state->lineage.len, &t.lineage);
@@ -261,11 +262,13 @@ void fsm_kept_put_topic(struct image *i, struct kept_topic t)
     t.contents = contents_of_topic(state);
     t.reporters = reporters;
     t.awaited_count = 0;
+    t.leader_epochs = leader_epochs;
     for (size_t p = 0; p < state->n_partitions; p++) {
         const MetaKeptState__Partition *was = state->partitions[p];
 
         reporters[p] = was->is_measured ? -1 : kept_state_former_leader(was);
         t.awaited_count += reporters[p] >= 0;
+        leader_epochs[p] = was->leader_epoch;
         if (was->n_replicas == 1)
             keys[t.complete_count++] = replica_key(p, was->replicas[0]);
         for (size_t k = 0; was->n_replicas > 1 && k < was->n_complete; k++)
@@ -273,6 +276,7 @@ void fsm_kept_put_topic(struct image *i, struct kept_topic t)
     }
     qsort(keys, t.complete_count, sizeof *keys, compare_keys);
     kept_table_put_topic(image_edit_kept(i), &t);
+    free(leader_epochs);
     free(reporters);
     free(keys);
     meta_kept_state__free_unpacked(state, NULL);

@@ -218,14 +218,16 @@ void kept_table_put_topic(struct kept_table *t, const struct kept_topic *topic)
 {
     size_t size = topic->complete_count * sizeof *topic->complete;
     size_t reporters_size = (size_t)topic->partition_count * sizeof *topic->reporters;
-    struct item *n =
-        item_new(size + reporters_size + (size_t)topic->name.len + (size_t)topic->state.len);
+    size_t epochs_size = (size_t)topic->partition_count * sizeof *topic->leader_epochs;
+    struct item *n = item_new(size + reporters_size + epochs_size + (size_t)topic->name.len +
+                              (size_t)topic->state.len);
     struct item *index = item_new(0);
     uint8_t *at = (uint8_t *)n->rest;
 
     n->topic = *topic;
     n->topic.complete = copy_to(&at, topic->complete, size);
     n->topic.reporters = copy_to(&at, topic->reporters, reporters_size);
+    n->topic.leader_epochs = copy_to(&at, topic->leader_epochs, epochs_size);
     n->topic.name.ptr = copy_to(&at, topic->name.ptr, (size_t)topic->name.len);
     n->topic.state.ptr = copy_to(&at, topic->state.ptr, (size_t)topic->state.len);
     n->item.key = id_key(&n->topic.id);

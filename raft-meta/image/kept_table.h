@@ -52,8 +52,9 @@ struct kept_topic {
     size_t complete_count;
     const uint64_t *complete; /* an index of the complete replicas */
     enum kept_contents contents;
-    const int32_t *reporters; /* for each partition, the node whose report is awaited, or -1 */
-    int32_t awaited_count;    /* of those reports */
+    const int32_t *reporters;     /* for each partition, the node whose report is awaited, or -1 */
+    int32_t awaited_count;        /* of those reports */
+    const int32_t *leader_epochs; /* for each partition, at the deletion */
 };
 
 struct origin_partition {

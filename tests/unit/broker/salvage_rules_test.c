@@ -7,7 +7,9 @@
 #include <cmocka.h>
 
 #include "broker/replicas/salvage_rules.h"
+#include "meta_kept.pb-c.h"
 #include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/fsm/fsm_kept.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/image/image_edit.h"
 
@@ -44,6 +46,27 @@ static struct image *with_deleted_topic(void)
     struct image *i = without_topic(DELETED_TOPICS_LEVEL);
 
     image_add_deleted_topic(i, &replica.topic_id);
+    return i;
+}
+
+/* The topic had one partition, and was deleted in this leader epoch. */
+static struct image *with_kept_topic(int32_t leader_epoch)
+{
+    struct image *i = with_deleted_topic();
+    MetaKeptState__Partition p = META_KEPT_STATE__PARTITION__INIT, *partitions = &p;
+    MetaKeptState state = META_KEPT_STATE__INIT;
+    struct kept_topic t = {.id = replica.topic_id, .name = STR_LIT("orders"), .partition_count = 1};
+    int32_t node = NODE;
+    uint8_t bytes[64];
+
+    p.replicas = p.complete = &node;
+    p.n_replicas = p.n_complete = 1;
+    p.leader_epoch = leader_epoch;
+    state.partitions = &partitions;
+    state.n_partitions = 1;
+    t.state = (struct bytes){bytes, (int32_t)meta_kept_state__pack(&state, bytes)};
+    image_put_feature(i, STR_LIT("fluxmq.version"), KEPT_TOPICS_LEVEL);
+    fsm_kept_put_topic(i, t);
     return i;
 }
 
@@ -100,6 +123,29 @@ static void an_entry_goes_with_a_deleted_topic_but_not_with_a_forgotten_one(void
     assert_int_equal(review(SALVAGE_FOUND, NULL, with_deleted_topic()), SALVAGE_UNCHANGED);
 }
 
+/* An older backup had brought the topic back, and a newer one says again that it is deleted. */
+static void records_that_are_later_than_a_kept_deletion_are_listed(void **state)
+{
+    struct salvage_manifest added = replica;
+    struct image *i = with_kept_topic(4);
+
+    (void)state;
+    assert_int_equal(cause_in(with_kept_topic(4)), SALVAGE_KEPT_TOPIC);
+    assert_int_equal(cause_in(with_kept_topic(3)), SALVAGE_DELETED);
+    added.partition = 1;
+    assert_int_equal(salvage_rules_stray_cause(i, NODE, &added), SALVAGE_DELETED);
+    image_unref(i);
+    assert_int_equal(review(SALVAGE_DELETED, with_kept_topic(3), with_deleted_topic()),
+                     SALVAGE_UNCHANGED);
+}
+
+static void an_entry_that_is_later_than_a_kept_deletion_stays(void **state)
+{
+    (void)state;
+    assert_int_equal(review(SALVAGE_ELECTION, NULL, with_kept_topic(4)), SALVAGE_TOPIC_DELETED);
+    assert_int_equal(review(SALVAGE_ELECTION, NULL, with_kept_topic(3)), SALVAGE_UNCHANGED);
+}
+
 static void a_harmless_stray_needs_attention_after_a_recovery(void **state)
 {
     (void)state;
@@ -144,6 +190,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stray_is_harmless_only_if_the_metadata_proves_it),
         cmocka_unit_test(an_entry_goes_with_a_deleted_topic_but_not_with_a_forgotten_one),
+        cmocka_unit_test(records_that_are_later_than_a_kept_deletion_are_listed),
+        cmocka_unit_test(an_entry_that_is_later_than_a_kept_deletion_stays),
         cmocka_unit_test(a_replaced_copy_is_harmless_until_an_unclean_election),
         cmocka_unit_test(a_harmless_stray_needs_attention_after_a_recovery),
         cmocka_unit_test(a_stray_is_superseded_if_its_epochs_are_used_again),
