@@ -238,7 +238,7 @@ static bool is_salvaged(const struct rot *x)
 
     if (availability_missing(x->run->availability) != NULL)
         return false;
-    disk_scan_salvage(&found, run_machine(x->run, x->spots[0].node));
+    (void)disk_scan_salvage(&found, run_machine(x->run, x->spots[0].node));
     for (size_t k = 0; k < x->owed.count; k++) {
         size_t at = 0;
 

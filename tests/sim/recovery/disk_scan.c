@@ -156,7 +156,7 @@ static void read_entries(struct env *env, void *arg)
     }
 }
 
-void disk_scan_salvage(struct disk_scan *s, struct machine *m)
+bool disk_scan_salvage(struct disk_scan *s, struct machine *m)
 {
     struct salvage_scan x = {.scan = s};
     char after[SALVAGE_ID_SIZE] = "";
@@ -165,8 +165,9 @@ void disk_scan_salvage(struct disk_scan *s, struct machine *m)
         x.count = log_manager_salvage_list(machine_node(m)->logs, after, x.entries,
                                            ARRAY_COUNT(x.entries));
         if (x.count == 0)
-            return;
+            return true;
         memcpy(after, x.entries[x.count - 1].id, sizeof after);
         (void)machine_run_command(m, read_entries, &x, 0);
     }
+    return false;
 }

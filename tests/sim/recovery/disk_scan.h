@@ -24,8 +24,9 @@ struct disk_scan {
  * It takes no virtual time, and uses none of the product's storage code. */
 void disk_scan_files(struct disk_scan *s, const struct machine *m);
 /* Adds what an operator can get from the running node: the salvage entries that it lists, as the
- * product's reader returns them. */
-void disk_scan_salvage(struct disk_scan *s, struct machine *m);
+ * product's reader returns them. If the node is not ready or holds a lock, its list cannot be read.
+ * Entries may then be missing, and the result is false. */
+bool disk_scan_salvage(struct disk_scan *s, struct machine *m);
 void disk_scan_batch(struct disk_scan *s, const struct record_batch *b);
 
 #endif

@@ -306,11 +306,26 @@ void last_copy_excuse_batch(struct rescue *r, const struct record_batch *b)
 
 /* ---- the audit ---- */
 
+/* Returns false if it may have missed an entry. */
+static bool read_salvage(struct rescue *r, int site, int node)
+{
+    struct disk_scan s = {0};
+    bool is_complete = disk_scan_salvage(&s, site_machine(&r->w, site, node));
+
+    for (size_t i = 0; i < s.count; i++) {
+        struct record_fate *f = note_offset(r, s.v[i].record, s.v[i].offset);
+
+        f->is_salvaged |= s.v[i].place == IN_SALVAGE;
+        f->is_stray |= s.v[i].place == IN_STRAY;
+    }
+    free(s.v);
+    return is_complete;
+}
+
 static void read_site(struct rescue *r, int site)
 {
     uint64_t since = sim_now(r->w.sim);
     struct log_copy copy = {0};
-    struct disk_scan s = {0};
 
     r->admin->site = site;
     EACH_PARTITION (t, p, &r->w, site) {
@@ -328,15 +343,8 @@ static void read_site(struct rescue *r, int site)
     }
     r->admin->site = HOME;
     for (int node = 1; node <= site_node_count(&r->w, site); node++)
-        disk_scan_salvage(&s, site_machine(&r->w, site, node));
-    for (size_t i = 0; i < s.count; i++) {
-        struct record_fate *f = note_offset(r, s.v[i].record, s.v[i].offset);
-
-        f->is_salvaged |= s.v[i].place == IN_SALVAGE;
-        f->is_stray |= s.v[i].place == IN_STRAY;
-    }
+        (void)read_salvage(r, site, node);
     free(copy.v);
-    free(s.v);
 }
 
 /* A recovery may abort a committed transaction, and the cleaner then removes its records. */
@@ -428,6 +436,18 @@ static void read_all(struct rescue *r)
         read_site(r, PARTNER);
 }
 
+/* A read of tiered topics can take all of AUDIT_NS, so a busy node may have been missed each time.
+ */
+static void await_all_salvage(struct rescue *r)
+{
+    uint64_t since = sim_now(r->w.sim);
+
+    for (int site = HOME; site <= (rescue_has(r, RESCUE_LINK) ? PARTNER : HOME); site++)
+        for (int node = 1; node <= site_node_count(&r->w, site); node++)
+            while (!read_salvage(r, site, node))
+                sites_wait(&r->w, since, "rescue", "node %d does not list its salvage", node);
+}
+
 static bool is_tiered(struct rescue *r, uint32_t record)
 {
     const struct site_record *x = &r->w.records[record];
@@ -494,12 +514,19 @@ void last_copy_audit(struct rescue *r)
     read_all(r);
 
     uint64_t deadline = sim_now(r->w.sim) + AUDIT_NS;
+    bool is_final = false;
 
     for (uint32_t i = 1; i < count; i++) {
-        for (const char *rule; is_owed(r, i) && (rule = broken_rule(r, i)) != NULL; read_all(r)) {
-            if (sim_now(r->w.sim) > deadline)
+        for (const char *rule; is_owed(r, i) && (rule = broken_rule(r, i)) != NULL;) {
+            if (is_final)
                 report(r, i, rule);
-            fiber_sleep(r->w.sim, SIM_MS(300));
+            is_final = sim_now(r->w.sim) > deadline;
+            if (is_final) {
+                await_all_salvage(r);
+            } else {
+                fiber_sleep(r->w.sim, SIM_MS(300));
+                read_all(r);
+            }
         }
     }
     check_replicas(r);

@@ -284,7 +284,7 @@ static int64_t find_dropped(struct drill *d)
             disk_scan_batch(&s, &p->batches[i]);
     mark(&s, d, found, UINT32_MAX);
     for (int node = 1; node <= d->client->run->node_count; node++) {
-        disk_scan_salvage(&s, run_machine(d->client->run, node));
+        (void)disk_scan_salvage(&s, run_machine(d->client->run, node));
         mark(&s, d, found, 1u << node);
     }
     for (uint32_t i = 0; i < d->count; i++)
