@@ -2,6 +2,7 @@
 
 #include "tests/sim/recovery/chores.h"
 #include "tests/sim/recovery/last_copy.h"
+#include "tests/sim/tier/tiered_rescue.h"
 #include "tests/sim/world/disk_sim.h"
 #include "tests/sim/world/name_server.h"
 
@@ -62,8 +63,10 @@ static void use_up_quota(struct rescue *r)
 void surroundings_fail(struct rescue *r)
 {
     if (rescue_has(r, RESCUE_NAME_SERVER) && rescue_dispensable_nodes(r) != 0 &&
-        rescue_chance(r, 0.5))
+        rescue_chance(r, 0.5)) {
+        tiered_rescue_claim_added_partitions(r);
         fail_name_server(r);
+    }
     if (rescue_has(r, RESCUE_QUOTAS) && rescue_chance(r, 0.4))
         use_up_quota(r);
 }

@@ -154,6 +154,32 @@ void tiered_rescue_after_disaster(struct rescue *r)
         claim(r);
 }
 
+static void claim_again(struct rescue *r)
+{
+    bucket_history_on_recovery(&rescue_tiered(r)->history);
+    bucket_history_on_image(&rescue_tiered(r)->history, r->w.sites[HOME].image);
+    claim(r);
+    chores_settle(r);
+}
+
+static bool has_unclaimed_partition(const struct bucket_history *h)
+{
+    for (int i = 0; i < h->folder_count; i++) {
+        const struct bucket_folder *f = h->folders[i];
+
+        for (int32_t k = 0; f->is_in_use && k < f->partition_count; k++)
+            if (f->partitions[k].was_lost && f->partitions[k].state.generation == 0)
+                return true;
+    }
+    return false;
+}
+
+void tiered_rescue_claim_added_partitions(struct rescue *r)
+{
+    if (rescue_tiered(r) != NULL && has_unclaimed_partition(&rescue_tiered(r)->history))
+        claim_again(r);
+}
+
 void tiered_rescue_audit(struct rescue *r)
 {
     if (rescue_tiered(r) == NULL)
@@ -162,12 +188,8 @@ void tiered_rescue_audit(struct rescue *r)
     struct client *c = new_client(r);
 
     /* A partition that was added again after a recovery meets the heads of its predecessor. */
-    if (rescue_has(r, RESCUE_GROWTH)) {
-        bucket_history_on_recovery(&rescue_tiered(r)->history);
-        bucket_history_on_image(&rescue_tiered(r)->history, r->w.sites[HOME].image);
-        claim(r);
-        chores_settle(r);
-    }
+    if (rescue_has(r, RESCUE_GROWTH))
+        claim_again(r);
     tiered_audit(c);
     free_client(c);
 }

@@ -27,6 +27,9 @@ void tiered_rescue_before_disaster(struct rescue *r);
 /* The store's faults end. If the metadata was replaced, the operator claims the prefix. Before
  * that, a leader may wait for a manifest that an old backup names, and that has been swept. */
 void tiered_rescue_after_disaster(struct rescue *r);
+/* If a partition was lost in a recovery and added again, it may refuse writes until a claim (TS9).
+ * This makes that claim, and settles the cluster. */
+void tiered_rescue_claim_added_partitions(struct rescue *r);
 /* Call this after the clients have ended. */
 void tiered_rescue_audit(struct rescue *r);
 
