@@ -99,9 +99,10 @@ void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node
  *
  * PH1  It leaves alone pinned topics, frozen and moving partitions, and nodes in maintenance.
  * PH2  It gives nothing to a node that is demoted, cordoned or avoided, or has unknown space.
- * PH3  It keeps the replication factor. Except in a replacement, all replicas that stay are in
- * sync. PH4  It keeps SA1 and SA2, and HR1 to HR4. PH5  Except in a replacement, no move leaves a
- * partition only on nodes that are on probation.
+ * PH3  It keeps the replication factor. Except in a replacement, all replicas that stay are
+ *      in sync.
+ * PH4  It keeps SA1 and SA2, and HR1 to HR4.
+ * PH5  Except in a replacement, no move leaves a partition only on nodes that are on probation.
  *
  * The findings refuse nothing. PLAN_TOO_FEW_NODES, PLAN_NO_SPACE and PLAN_NO_LEADER name a
  * partition whose replica on `node` cannot be replaced. With PLAN_REPLICA_DOWN, the replacement

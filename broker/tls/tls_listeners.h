@@ -5,10 +5,10 @@
  *
  * Invariants
  *  T5  A node starts with the dynamic keys that it last had (tls_saved_keys.h), and serves no
- * client before tls_listeners_settle() has compared them with the metadata. T6  A listener never
- * falls back from a dynamic store to the one in the configuration file. T7  No connection that was
- * verified before the node had the metadata outlasts the start, unless the metadata confirms the
- * trust store.
+ *      client before tls_listeners_settle() has compared them with the metadata.
+ *  T6  A listener never falls back from a dynamic store to the one in the configuration file.
+ *  T7  No connection that was verified before the node had the metadata outlasts the start, unless
+ *      the metadata confirms the trust store.
  *
  * Thread: any, unless a function says otherwise. A node without TLS has no struct tls_listeners,
  * and so none of its threads.

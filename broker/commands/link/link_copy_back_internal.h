@@ -1,12 +1,13 @@
 /* broker/commands/link/link_copy_back_internal.h -- what the parts of `fluxmq link copy-back`
  * share. "Here" is the promoted cluster, and "there" is the link's source, to which the records go.
  *
- * V7  No record is copied twice. The producer id follows from the promotion, and each run continues
- *     the sequence that it finds there. So the old cluster itself drops a late batch of a killed
- * run. V8  No record is left out. Before a batch is sent, a note here names its offsets. Without
- * the note, a run counts records, and only where none can have been removed. V9  Group offsets are
- * committed only after all records of all topics are stored. Each offset is translated once, and a
- * group that has gone on there is neither moved back nor past a surplus.
+ * V7  No record is copied twice. The producer id follows from the promotion, and each run
+ *     continues the sequence that it finds there. So the old cluster itself drops a late batch of
+ *     a killed run.
+ * V8  No record is left out. Before a batch is sent, a note here names its offsets. Without the
+ *     note, a run counts records, and only where none can have been removed.
+ * V9  Group offsets are committed only after all records of all topics are stored. Each offset is
+ *     translated once, and a group that has gone on there is neither moved back nor past a surplus.
  *
  * A function that returns false has recorded a failure in `here`.
  *

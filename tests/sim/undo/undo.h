@@ -3,8 +3,10 @@
  * They use topics of their own, which the oracle does not know. undo_history.h has the checks of
  * what comes back. These rules are checked here:
  *  KP1  Without a fault, each in-sync replica keeps what a deletion takes, and a plan lacks
- * nothing. KP2  When their time is over, no node lists a kept entry, and the image has forgotten
- * the topics. KP3  After the faults, each restored partition has a leader and equal replicas.
+ *       nothing.
+ *  KP2  When their time is over, no node lists a kept entry, and the image has forgotten the
+ *       topics.
+ *  KP3  After the faults, each restored partition has a leader and equal replicas.
  *
  * Thread: the simulator's fibers. Nothing here is freed, because a run has a process of its own.
  */
