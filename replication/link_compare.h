@@ -1,9 +1,9 @@
-/* replication/link_compare.h -- compares batches of a link's source with a mirror's log (N12).
+/* replication/link_compare.h -- compares batches of a link's source with a mirror's log (Y12).
  *
  * Either side may have been compacted. So two logs differ only if both have a record at some
  * offset, and those records differ. Batches with the same offset and CRC are not opened.
  *
- * An *audit* (N9) passes the whole source through here, in order. A key is a *suspect* from a
+ * An *audit* (Y9) passes the whole source through here, in order. A key is a *suspect* from a
  * record that only the mirror has, until a later record of that key explains why the source has
  * removed it. If a suspect is left at the source's end, the mirror may have missed its tombstone.
  *

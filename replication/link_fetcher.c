@@ -330,7 +330,7 @@ static void name_partition(struct link_partition *p, struct fetch_request_fetch_
     out->current_leader_epoch = p->leader_epoch;
     out->fetch_offset = p->asked_offset;
     out->last_fetched_epoch =
-        is_at_end && !p->omits_epoch && !MUTANT(202) ? p->next_epoch : -1; /* N2 */
+        is_at_end && !p->omits_epoch && !MUTANT(202) ? p->next_epoch : -1; /* Y2 */
     out->partition_max_bytes = (int32_t)(p->phase == LINK_VERIFY ? p->verify.bytes : bytes);
 }
 

@@ -62,7 +62,7 @@ void link_fetcher_free(struct link_fetcher *f);
 
 /* ---- partitions ---- */
 
-/* N2: the source's epoch `epoch` begins at `offset`. -1 means unknown. */
+/* Y2: the source's epoch `epoch` begins at `offset`. -1 means unknown. */
 struct link_epoch {
     int32_t epoch, previous;
     int64_t offset;
@@ -75,14 +75,14 @@ struct link_rules {
     bool is_first_copy; /* it began empty, and has not caught up yet */
     uint64_t promotion; /* 0: none runs */
     int64_t delete_retention_ms, caught_up_unix_ms;
-    int64_t offsets_unix_ms; /* when the group offsets that were copied last were read (N7) */
+    int64_t offsets_unix_ms; /* when the group offsets that were copied last were read (Y7) */
 };
 
 /* The mirror's log, and its source epoch in the image. */
 struct link_log {
     struct replica_link_view view;
     struct link_epoch epoch;
-    /* N13: it may hold records that the source never had. A report of the epoch clears this. */
+    /* Y13: it may hold records that the source never had. A report of the epoch clears this. */
     bool needs_proof;
     bool is_copy_only; /* its leader epochs show that it holds none, so only the report is due */
     bool is_tiered;    /* the view has the start offset that clients see, and not the local one */
@@ -91,16 +91,16 @@ struct link_log {
 enum link_phase {
     LINK_CLOSED,     /* the log has not been looked at */
     LINK_COPY,       /* fetches at the end */
-    LINK_READ_LAST,  /* needs the place of the last batches of the log (N12) */
+    LINK_READ_LAST,  /* needs the place of the last batches of the log (Y12) */
     LINK_VERIFY,     /* fetches batches that the log has already */
     LINK_COMPARE,    /* has them compared with the log */
     LINK_AWAIT_END,  /* waits until the source's high watermark has reached the log's end */
     LINK_FIND_START, /* the offset was out of range, so it asks ListOffsets for a hint */
-    LINK_PROBE,      /* fetches at the hint, to learn the start offset by topic id (N5) */
+    LINK_PROBE,      /* fetches at the hint, to learn the start offset by topic id (Y5) */
     LINK_STOPPING,
 };
 
-/* Signs that copying on would be unsafe (N3). */
+/* Signs that copying on would be unsafe (Y3). */
 enum link_doubt {
     LINK_NO_DOUBT,
     LINK_DIVERGED,
@@ -126,7 +126,7 @@ struct link_verify {
     size_t records_size;
 };
 
-/* N9: a first copy that may have missed a tombstone is compared as a whole (link_compare.h). */
+/* Y9: a first copy that may have missed a tombstone is compared as a whole (link_compare.h). */
 struct link_audit {
     enum { LINK_AUDIT_NONE, LINK_AUDIT_DUE, LINK_AUDIT_RUNNING, LINK_AUDIT_PASSED } state;
     int64_t goal; /* at this end, it begins if it is due, and is over if it has passed */
@@ -139,7 +139,7 @@ struct link_partition {
     /* The high watermark has reached all that the source had at this time. Zero means unknown. */
     struct link_time complete;
     uint64_t appended_bytes, appended_records, skipped_offsets;
-    bool is_equal; /* N12: it has been compared with the source since its last break */
+    bool is_equal; /* Y12: it has been compared with the source since its last break */
     /* How often compaction or a deletion has kept the last records from being compared. */
     uint64_t partial_comparisons;
     struct link_audit audit;
@@ -190,7 +190,7 @@ struct link_partition {
      * the log's offsets. It stays known if the log becomes empty. -1: there is none. */
     int32_t copied_epoch;
     bool is_empty, must_verify, has_report;
-    bool needs_proof, has_reported_proof; /* N13 */
+    bool needs_proof, has_reported_proof; /* Y13 */
     bool omits_epoch;                     /* the source's leader does not know `next_epoch` */
     int64_t log_start, tail_end;          /* `tail` was read when the log ended at `tail_end` */
     struct replica_link_tail tail;
@@ -199,14 +199,14 @@ struct link_partition {
     struct list chunks;
     int chunk_count, unreplicated_count;
     uint64_t progress_ns;
-    int64_t empty_unix_ms; /* when the log was last known to be empty (N9) */
+    int64_t empty_unix_ms; /* when the log was last known to be empty (Y9) */
     /* The marks are in `first_mark` until a second one is needed, and then on the heap. */
     struct link_mark {
         int64_t end;
         size_t bytes;
     } first_mark, *unreplicated;
 
-    /* N5: the source's start offset is first seen, then waits for a round, and is then due. */
+    /* Y5: the source's start offset is first seen, then waits for a round, and is then due. */
     int64_t start_seen, start_waiting, start_due, start_applied;
     int64_t start_waiting_unix_ms;
     int start_rounds;
@@ -223,7 +223,7 @@ void link_partition_tick(struct link_partition *p, const struct link_rules *rule
 const char *link_partition_problem(const struct link_partition *p);
 /* When `source_end` was last known to be the source's end. Zero means never. */
 struct link_time link_partition_heard(const struct link_partition *p);
-/* N12: when the log was last known to be a prefix of the source's. 0: it is not known to be one. */
+/* Y12: when the log was last known to be a prefix of the source's. 0: it is not known to be one. */
 uint64_t link_partition_equal_ns(const struct link_partition *p);
 
 enum link_action_kind {
@@ -309,7 +309,7 @@ void link_fetcher_on_list_offsets(struct link_fetcher *f, struct link_request *q
 void link_fetcher_on_metadata(struct link_fetcher *f, struct link_request *q,
                               const struct metadata_response *r, struct link_time now);
 
-/* N12: the connection for this broker's Fetch requests has closed, perhaps between two requests. */
+/* Y12: the connection for this broker's Fetch requests has closed, perhaps between two requests. */
 void link_fetcher_on_disconnect(struct link_fetcher *f, int32_t broker);
 
 enum link_request_failure {

@@ -138,7 +138,7 @@ void link_partition_consume(struct link_partition *p, size_t taken);
 void link_partition_drop_chunks(struct link_partition *p);
 
 /* link_fetcher_verify.c */
-/* N12: the next response may come from another log, so the partition must compare again. */
+/* Y12: the next response may come from another log, so the partition must compare again. */
 void link_partition_break(struct link_partition *p);
 /* `source_start` is below the log's end, and is 0 if it is not known. */
 void link_verify_begin(struct link_partition *p, int64_t source_start);
@@ -150,10 +150,10 @@ void link_verify_on_batches(struct link_partition *p,
 struct link_action link_verify_action(struct link_partition *p);
 void link_verify_release(struct link_partition *p);
 /* If these return false, the partition has failed. The first is for a log whose last record the
- * source lacks (N13), and the second for each response at the log's end. */
+ * source lacks (Y13), and the second for each response at the log's end. */
 bool link_verify_admits_unproven(struct link_partition *p, uint64_t now_ns);
 bool link_verify_admits_copy(struct link_partition *p, int64_t source_start, uint64_t now_ns);
-/* N9: a tombstone may be missing. Returns whether an audit will decide that later. */
+/* Y9: a tombstone may be missing. Returns whether an audit will decide that later. */
 bool link_audit_defer(struct link_partition *p);
 void link_audit_step(struct link_partition *p);
 

@@ -1,5 +1,5 @@
 /* The requests that go by a topic's name: Metadata finds the source's leaders, and ListOffsets
- * gives a hint of a start offset. Neither may change a log (N5). */
+ * gives a hint of a start offset. Neither may change a log (Y5). */
 #include <stdio.h>
 
 #include "replication/link_fetcher_internal.h"
@@ -30,7 +30,7 @@ void link_topic_want_metadata(struct link_fetcher *f, struct link_topic *t)
 }
 
 /* One broker's view may be stale. So while partitions keep failing, each request goes to another
- * broker, and a topic stops only if several in a row agree (N3). */
+ * broker, and a topic stops only if several in a row agree (Y3). */
 static int32_t choose_broker(struct link_fetcher *f)
 {
     bool rotates = f->metadata_rotates && f->broker_count > 0 && f->metadata_failures == 0;

@@ -66,7 +66,7 @@ static void close_log(struct link_partition *p, uint64_t now_ns, enum err err)
     else
         link_partition_fail(p, now_ns, false, "the replica on this node cannot take records: %s",
                             err_name(err));
-    /* N5: the group offsets wait for this mirror, which would wait for them to free its disk. */
+    /* Y5: the group offsets wait for this mirror, which would wait for them to free its disk. */
     if (err == ERR_KAFKA_STORAGE_ERROR)
         p->start_due = MAX(p->start_due, p->start_seen);
     p->needs_metadata = p->session == NULL;
@@ -107,7 +107,7 @@ static uint64_t grace_ns(enum link_doubt doubt)
     return (doubt == LINK_OTHER_ID ? 5000 : 2000) * LINK_MS;
 }
 
-/* N3. Nothing is appended on the strength of the response that raised the doubt. */
+/* Y3. Nothing is appended on the strength of the response that raised the doubt. */
 void link_partition_doubt(struct link_partition *p, enum link_doubt doubt, uint64_t now_ns,
                           const char *fmt, ...)
 {
@@ -120,7 +120,7 @@ void link_partition_doubt(struct link_partition *p, enum link_doubt doubt, uint6
         back_off(p, now_ns);
         return;
     }
-    p->needs_proof |= doubt <= LINK_TOO_SHORT; /* N13 */
+    p->needs_proof |= doubt <= LINK_TOO_SHORT; /* Y13 */
     link_partition_break(p);
     if (p->doubt != doubt) {
         p->doubt = doubt;
@@ -202,8 +202,8 @@ static void refresh_goal(struct link_partition *p)
 
 void link_partition_note_source(struct link_partition *p, int64_t end, struct link_time heard)
 {
-    /* The wall time guards N9, so it stays that of the last response without the new records.
-     * N19: after a longer gap, such as that of a quota, the records may have waited all along. */
+    /* The wall time guards Y9, so it stays that of the last response without the new records.
+     * Y19: after a longer gap, such as that of a quota, the records may have waited all along. */
     if (p->is_watched && p->goal == p->source_end &&
         elapsed_ns(heard.ns, p->goal_time.ns) < UNHEARD_NS)
         p->goal_time.ns = heard.ns;
@@ -222,7 +222,7 @@ static void note_high_watermark(struct link_partition *p, int64_t high_watermark
     p->goal_time = p->heard;
 }
 
-/* ---- the start offset (N5) ---- */
+/* ---- the start offset (Y5) ---- */
 
 void link_partition_note_start(struct link_partition *p, int64_t start, int64_t now_unix_ms)
 {
@@ -234,7 +234,7 @@ void link_partition_note_start(struct link_partition *p, int64_t start, int64_t 
     p->start_rounds = 0;
 }
 
-/* N7: an application may delete its input once it has committed. So records are deleted here only
+/* Y7: an application may delete its input once it has committed. So records are deleted here only
  * after a round that began later has copied the group offsets. The second round from now has begun
  * later whatever the clocks say. */
 static void note_round(struct link_partition *p, int64_t began_unix_ms, int64_t now_unix_ms)
@@ -276,10 +276,10 @@ void link_partition_resume(struct link_partition *p)
     link_partition_wake(p);
 }
 
-/* N2. If the image's epoch begins beyond the end, the log has become shorter. */
+/* Y2. If the image's epoch begins beyond the end, the log has become shorter. */
 static void open_log(struct link_partition *p, const struct link_log *log, int64_t now_unix_ms)
 {
-    /* N9: an earlier leader may have owed an audit. */
+    /* Y9: an earlier leader may have owed an audit. */
     if (p->source_end < 0 && !log->view.is_empty && p->rules.is_compacted &&
         now_unix_ms - p->rules.caught_up_unix_ms > p->rules.delete_retention_ms)
         (void)link_audit_defer(p);
@@ -298,7 +298,7 @@ static void open_log(struct link_partition *p, const struct link_log *log, int64
     link_partition_resume(p);
 }
 
-/* N13: later leaders need no proof. The report keeps the image's epoch if that is known. */
+/* Y13: later leaders need no proof. The report keeps the image's epoch if that is known. */
 static struct link_action report_proof(const struct link_partition *p, const struct link_log *log)
 {
     const struct link_epoch found = {p->last_epoch, p->last_epoch, p->end};
@@ -332,7 +332,7 @@ static struct link_action choose_action(struct link_partition *p, const struct l
         if (!p->has_report)
             return append;
     }
-    /* N2: every later leader has the records below the new epoch's offset. */
+    /* Y2: every later leader has the records below the new epoch's offset. */
     if (p->has_report && log->view.high_watermark < p->end)
         return (struct link_action){.kind = LINK_DO_AWAIT_REPLICAS, .offset = p->end};
     if (p->has_report)
@@ -436,7 +436,7 @@ void link_partition_tick(struct link_partition *p, const struct link_rules *rule
     if (!rules->copies_offsets)
         p->start_due = MAX(p->start_due, p->start_seen);
     if (rules->promotion != p->rules.promotion && rules->promotion != 0)
-        link_partition_break(p); /* N12: a promotion relies on no earlier comparison */
+        link_partition_break(p); /* Y12: a promotion relies on no earlier comparison */
     p->rules = *rules;
     if (p->chunk_count > 0 && elapsed_ns(now.ns, p->progress_ns) > STALL_NS && holds_up_others(p)) {
         p->is_parked = true;

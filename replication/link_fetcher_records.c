@@ -187,7 +187,7 @@ static void verify(struct link_partition *p, const struct fetch_response_partiti
         link_verify_on_no_batch(p, data->high_watermark);
 }
 
-/* N5: the source has deleted records that were never copied. A log can start inside a batch, so the
+/* Y5: the source has deleted records that were never copied. A log can start inside a batch, so the
  * mirror begins at that batch's base offset, and then advances its start. */
 static void skip_to(struct link_partition *p, int64_t start, int64_t base_offset)
 {
@@ -254,13 +254,13 @@ void link_partition_on_start_hint(struct link_partition *p, int64_t start, uint6
         link_partition_resume(p);
         link_partition_fail(p, now_ns, false, "the source refuses a Fetch at its start offset");
     } else {
-        p->needs_proof = true; /* N13: the source may grow again before it gives its end */
+        p->needs_proof = true; /* Y13: the source may grow again before it gives its end */
         p->is_equal = p->is_listed = false;
         p->asks_end = p->session->has_start_to_find = true;
     }
 }
 
-/* Above the source's end, an offset that is out of range means loss (N3), because a new leader has
+/* Above the source's end, an offset that is out of range means loss (Y3), because a new leader has
  * all committed records even while its high watermark lags. Below the end, Kafka gives the same
  * error if it cannot find a segment in its tiered storage. `end` is -1 if it is unknown. */
 void link_partition_on_end_hint(struct link_partition *p, int64_t end, uint64_t now_ns)
@@ -352,7 +352,7 @@ void link_partition_drop_chunks(struct link_partition *p)
     link_partition_touch(p);
 }
 
-/* N9: the source removes a tombstone or a marker delete.retention.ms after it was written at the
+/* Y9: the source removes a tombstone or a marker delete.retention.ms after it was written at the
  * earliest. If the log was empty, an older one has nothing to delete here. */
 static bool may_miss_tombstones(const struct link_partition *p, const struct link_chunk *c)
 {

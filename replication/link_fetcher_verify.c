@@ -1,8 +1,8 @@
-/* When and how far a partition compares its log with the source's (N9, N12 and N13).
+/* When and how far a partition compares its log with the source's (Y9, Y12 and Y13).
  *
  * After a break, it fetches the last batches of its log from the source. If compaction has left no
  * record there that both sides have, it goes further back. The partition is *equal* once a Fetch at
- * its end has succeeded too, because that Fetch also checks the source's epochs (N2).
+ * its end has succeeded too, because that Fetch also checks the source's epochs (Y2).
  */
 #include <inttypes.h>
 
@@ -46,7 +46,7 @@ static void enter(struct link_partition *p, enum link_phase phase)
     link_partition_wake(p);
 }
 
-/* ---- the last batches (N12) ---- */
+/* ---- the last batches (Y12) ---- */
 
 static int64_t lowest_offset(const struct link_partition *p)
 {
@@ -131,7 +131,7 @@ bool link_verify_admits_copy(struct link_partition *p, int64_t source_start, uin
     if (p->is_equal || p->log_start < p->end || source_start < 0 || source_start >= p->end)
         return true;
     /* A healthy source can forget a deletion too, but only with a new leader epoch. That does not
-     * excuse a source whose log has been shorter than the mirror's (N13). */
+     * excuse a source whose log has been shorter than the mirror's (Y13). */
     if (p->leader_epoch > p->copied_epoch && !p->needs_proof) {
         p->partial_comparisons++;
         return true;
@@ -143,7 +143,7 @@ bool link_verify_admits_copy(struct link_partition *p, int64_t source_start, uin
     return false;
 }
 
-/* ---- the audit of a first copy (N9) ---- */
+/* ---- the audit of a first copy (Y9) ---- */
 
 bool link_audit_defer(struct link_partition *p)
 {

@@ -50,7 +50,7 @@ enum partition_role { PARTITION_OFFLINE, PARTITION_LEADER, PARTITION_FOLLOWER };
 enum partition_link_mode {
     PARTITION_LINK_NONE, /* it has never been a mirror */
     PARTITION_LINK_PROMOTED,
-    /* From here on, clients cannot write (N4). */
+    /* From here on, clients cannot write (Y4). */
     PARTITION_LINK_FROZEN, /* the markers of its own transactions are still appended */
     PARTITION_LINK_HALTED, /* paused or stopped */
     PARTITION_LINK_FETCHING,
@@ -86,7 +86,7 @@ struct partition_state {
     /* A disaster recovery has left fewer replicas than the min ISR, and the ELR is empty. */
     bool lacks_replicas;
     enum partition_link_mode link_mode;
-    int32_t writable_epoch;    /* N6; 0: it has not been promoted */
+    int32_t writable_epoch;    /* Y6; 0: it has not been promoted */
     struct purge_floor purged; /* KP4; the core does not look at it */
 };
 

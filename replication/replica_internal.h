@@ -181,12 +181,12 @@ static inline enum partition_role replica_role(const struct replica *r) REQUIRES
 }
 /* After ERR_AGAIN from log_append_marker(). No lock is held. */
 void replica_ask_for_marker_room(struct replica *r);
-/* N4: whether clients are refused. */
+/* Y4: whether clients are refused. */
 static inline bool replica_is_read_only(const struct replica *r) REQUIRES(r->lock)
 {
     return r->link.mode >= PARTITION_LINK_FROZEN;
 }
-/* Whether the log's open transactions are the source's, which only the link may end (N4). */
+/* Whether the log's open transactions are the source's, which only the link may end (Y4). */
 static inline bool replica_has_foreign_txns(const struct replica *r) REQUIRES(r->lock)
 {
     return r->link.mode > PARTITION_LINK_FROZEN;
@@ -195,7 +195,7 @@ static inline bool replica_has_foreign_txns(const struct replica *r) REQUIRES(r-
  * a mirror's high watermark. */
 void replica_link_take_state(struct replica *r, const struct partition_state *s) REQUIRES(r->lock);
 void replica_link_follow_skip(struct replica *r) REQUIRES(r->lock);
-/* N6: precedes a leader's look at the log's producers. False stands for ERR_AGAIN. */
+/* Y6: precedes a leader's look at the log's producers. False stands for ERR_AGAIN. */
 MUST_USE bool replica_link_enter_epoch(struct replica *r) REQUIRES(r->lock);
 /* Of replica_txn.c: what must precede the append of a transactional batch. It may append markers,
  * also if it fails. */

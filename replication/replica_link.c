@@ -132,7 +132,7 @@ static enum err append(struct replica *r, const struct replica_link_append *a, s
         if (record_batch_parse(bytes, a->records_size - *taken, &b) != ERR_NONE)
             return ERR_INVALID_RECORD;
         b.partition_leader_epoch = partition_leader_epoch(r->partition);
-        record_batch_patch(bytes, b.base_offset, b.partition_leader_epoch); /* N1 */
+        record_batch_patch(bytes, b.base_offset, b.partition_leader_epoch); /* Y1 */
 
         enum err e = append_batch(r, &b, a->now_unix_ms);
 
@@ -168,7 +168,7 @@ static enum err advance_start(struct replica *r, int64_t offset) REQUIRES(r->loc
 
     enum err e = log_advance_start(r->log, start);
 
-    if (e == ERR_NONE) /* N20: after a crash, the source may not be there to name it again. */
+    if (e == ERR_NONE) /* Y20: after a crash, the source may not be there to name it again. */
         log_keep_start(r->log);
     replica_wake_all(r); /* idle sessions report the new start, and consumers may be below it */
     return e;

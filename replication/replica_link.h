@@ -1,7 +1,7 @@
 /* replication/replica_link.h -- how a cluster link writes to the leader of a mirror.
  *
  * The leader appends the source's batches at their own offsets, and changes only their leader epoch
- * (N1). Followers replicate them as they do any other batch. Each call names the leader epoch in
+ * (Y1). Followers replicate them as they do any other batch. Each call names the leader epoch in
  * which the fetch began, so a raised epoch fences a fetch that is in flight.
  *
  * Thread: any, except for replica_link_append() and what is marked [pool], which run in jobs.
@@ -43,15 +43,15 @@ struct replica_link_append {
 MUST_USE enum err replica_link_append(struct replica *r, const struct replica_link_append *a,
                                       size_t *taken, size_t *room);
 
-/* N5: moves the log start offset up to `offset`, but not beyond the high watermark. */
+/* Y5: moves the log start offset up to `offset`, but not beyond the high watermark. */
 MUST_USE enum err replica_link_advance_start(struct replica *r, int32_t leader_epoch,
                                              int64_t offset);
-/* [pool] N5: drops all records, and begins anew at `offset`, which is above the log's end. The
+/* [pool] Y5: drops all records, and begins anew at `offset`, which is above the log's end. The
  * followers do the same. The view shows the new start at once, and the high watermark follows when
  * the ISR has the skip (log_link.h). ERR_AGAIN: repeat it after a pause. */
 MUST_USE enum err replica_link_restart(struct replica *r, int32_t leader_epoch, int64_t offset);
 
-/* ---- comparing with the source (N12) ---- */
+/* ---- comparing with the source (Y12) ---- */
 
 struct replica_link_tail {
     int64_t offset;
@@ -94,7 +94,7 @@ enum seal_wait {
     SEAL_WAIT_SYNC,      /* a sync has been requested */
     SEAL_WAIT_FOLLOWERS, /* the high watermark is below the log's end */
     SEAL_WAIT_MIN_ISR,   /* it stays there, because the ISR is too small */
-    SEAL_WAIT_START,     /* not all in-sync replicas have stored the log start offset (N20) */
+    SEAL_WAIT_START,     /* not all in-sync replicas have stored the log start offset (Y20) */
 };
 
 struct replica_link_seal {

@@ -798,7 +798,7 @@ static enum err append(struct replica *r, const struct replica_append *a,
     if (a->is_abandoned != NULL && atomic_load(a->is_abandoned))
         e = ERR_NOT_LEADER_OR_FOLLOWER;
     if (e == ERR_NONE && replica_is_read_only(r) && !MUTANT(204))
-        e = ERR_POLICY_VIOLATION; /* N4 */
+        e = ERR_POLICY_VIOLATION; /* Y4 */
     if (e == ERR_NONE)
         e = partition_check_append(r->partition, a->acks == -1);
     if (e == ERR_NONE && !replica_link_enter_epoch(r))
@@ -1120,7 +1120,7 @@ enum err replica_advance_due_start(struct replica *r, uint64_t now_ns)
 {
     int64_t offset = partition_take_due_start(r->partition, now_ns);
 
-    if (offset <= log_start_offset(r->log) || r->removed || replica_is_read_only(r)) /* N4 */
+    if (offset <= log_start_offset(r->log) || r->removed || replica_is_read_only(r)) /* Y4 */
         return ERR_NONE;
 
     enum err e = log_advance_start(r->log, offset);
@@ -1140,7 +1140,7 @@ enum err replica_delete_records(struct replica *r, int64_t offset, const struct 
     int64_t high_watermark = partition_high_watermark(r->partition);
     int64_t target = offset == -1 ? high_watermark : offset;
 
-    if (e == ERR_NONE && (r->compacted_only || replica_is_read_only(r))) /* N4 */
+    if (e == ERR_NONE && (r->compacted_only || replica_is_read_only(r))) /* Y4 */
         e = ERR_POLICY_VIOLATION;
     if (e == ERR_NONE && (target < 0 || target > high_watermark))
         e = ERR_OFFSET_OUT_OF_RANGE;

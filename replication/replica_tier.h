@@ -17,7 +17,7 @@ struct tier_facts {
     int32_t recovering_epoch; /* of the last unclean election, or 0 */
     int64_t start_offset, end_offset;
     int32_t end_epoch, open_transactions;
-    bool has_foreign_txns; /* it is a mirror, so only the source ends its transactions (N4) */
+    bool has_foreign_txns; /* it is a mirror, so only the source ends its transactions (Y4) */
 };
 
 enum tier_mismatch {

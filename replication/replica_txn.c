@@ -63,7 +63,7 @@ static enum err append_due(struct replica *r, const struct marker_source *due, i
 
     if (partition_awaits_report(r->partition)) /* R26 */
         return ERR_AGAIN;
-    if (!replica_link_enter_epoch(r)) /* N6: a foreign coordinator epoch is no serial */
+    if (!replica_link_enter_epoch(r)) /* Y6: a foreign coordinator epoch is no serial */
         return ERR_AGAIN;
     if (r->txn.leader_epoch != leader_epoch) { /* the log may have been truncated since */
         r->txn.leader_epoch = leader_epoch;
@@ -82,7 +82,7 @@ static enum err append_due(struct replica *r, const struct marker_source *due, i
         /* R15: a repeated marker would end the producer's next transaction. */
         bool is_missing = txn_serial_is_after(m.serial, last) || (MUTANT(41) && m.serial == last);
 
-        /* N4: a topic becomes a mirror again only when its own transactions have ended. */
+        /* Y4: a topic becomes a mirror again only when its own transactions have ended. */
         if (is_missing && !replica_has_foreign_txns(r)) {
             enum err e = replica_append_marker(r, &m, now_unix_ms);
 
@@ -178,7 +178,7 @@ enum err replica_abort_unknown(struct replica *r, const struct marker_source *du
     enum err e = replica_check_leader(r, -1);
 
     if (e == ERR_NONE && replica_has_foreign_txns(r))
-        e = ERR_POLICY_VIOLATION; /* N4 */
+        e = ERR_POLICY_VIOLATION; /* Y4 */
     if (e == ERR_NONE)
         e = append_due(r, due, now_unix_ms);
 
@@ -265,7 +265,7 @@ void replica_tick_txns(struct replica *r)
     /* This also makes a follower's log forget the markers that are replicated. */
     int64_t lag = high_watermark - log_last_stable_offset(r->log, high_watermark);
     bool leads = replica_check_leader(r, -1) == ERR_NONE;
-    /* N4: the quorum knows none of a mirror's transactions, and only the source can end them. */
+    /* Y4: the quorum knows none of a mirror's transactions, and only the source can end them. */
     bool has_open = leads && !replica_has_foreign_txns(r) && log_oldest_open(r->log, &open);
     int64_t open_offset = has_open ? open.current_txn_start_offset : -1;
 

@@ -103,7 +103,7 @@ class Trials:
             self.cluster.start([victim])
 
     def check(self, load: NotedLoad) -> None:
-        """Applies the rules L1 to L4 of tests/support/harness/load/noted.py."""
+        """Applies the rules NL1 to NL4 of tests/support/harness/load/noted.py."""
         self.cluster.wait_in_sync([load.topic])
         if self.options.plant not in (None, "gap"):
             plant(self.options.plant, self.cluster, load)

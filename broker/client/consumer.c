@@ -27,7 +27,7 @@ struct reading {
     int64_t committed;     /* what the group has, as far as this member knows */
     int64_t hidden_end;    /* an open transaction hides the records from the position up to here */
     int64_t unstable_end;  /* if an open transaction has lowered `end`, its former value */
-    struct uuid topic_id;  /* that the position belongs to (C5) */
+    struct uuid topic_id;  /* that the position belongs to (CN5) */
     struct uuid former_id; /* a node that lags may still report it */
 };
 
@@ -77,7 +77,7 @@ static bool may_read(const struct consumer *c)
 
 /* ---- the assignment ---- */
 
-/* Says where the first assignment does not start or end as the options say (C4). */
+/* Says where the first assignment does not start or end as the options say (CN4). */
 static bool check_range(struct consumer *c, const struct partition_list *l,
                         const struct reading *readings, const int64_t *starts, const int64_t *ends)
 {
@@ -189,7 +189,7 @@ static struct reading *position(struct consumer *c, struct partition_list *l,
         readings[i].hidden_end = 0;
         readings[i].committed = partitions_offset(committed, p);
         /* If the last commit was refused and no other member has committed since, this member's
-         * own offset is the newer one (C1). */
+         * own offset is the newer one (CN1). */
         if (before >= 0 && c->readings[before].committed == readings[i].committed)
             p->offset = c->list.v[before].offset;
         else if (readings[i].committed != OFFSET_NONE)
@@ -270,7 +270,7 @@ static void keep_membership(struct consumer *c)
 
 /* ---- writing ---- */
 
-/* Empties the sink. Returns false if it has dropped records instead of writing them (C3). */
+/* Empties the sink. Returns false if it has dropped records instead of writing them (CN3). */
 static bool drain(struct consumer *c)
 {
     const struct consumer_sink *sink = &c->o->sink;
@@ -280,7 +280,7 @@ static bool drain(struct consumer *c)
 
         c->sink = sink->write(sink->ctx, &unwritten);
         c->is_uncommitted |= c->current->offset != unwritten;
-        c->current->offset = unwritten; /* C2 */
+        c->current->offset = unwritten; /* CN2 */
         if (c->sink == SINK_EMPTY)
             break;
         keep_membership(c);
@@ -522,7 +522,7 @@ static bool is_same_list(const struct partition_list *x, const struct partition_
     return x->n == y->n;
 }
 
-/* C5. A commit names the topic, so one may have given the new topic an offset of the old one. The
+/* CN5. A commit names the topic, so one may have given the new topic an offset of the old one. The
  * next commit corrects that. */
 static bool follow_new_topics(struct consumer *c)
 {
@@ -674,7 +674,7 @@ static bool is_done(struct consumer *c)
     return is_stopped(c) || (has_end(c) && is_at_end(c)) || is_idle(c, c->o->idle_ms);
 }
 
-/* A consumer that has stopped by itself says which records it could not see (C4). */
+/* A consumer that has stopped by itself says which records it could not see (CN4). */
 static void report_unread(const struct consumer *c)
 {
     int32_t first = -1, count = 0;
@@ -759,7 +759,7 @@ static bool consume(struct consumer *c)
             return false;
         }
     }
-    if (!is_stopped(c) && c->is_troubled) { /* a partition that cannot be read is not idle (C4) */
+    if (!is_stopped(c) && c->is_troubled) { /* a partition that cannot be read is not idle (CN4) */
         commit_after_failure(c);
         return false;
     }

@@ -1,13 +1,14 @@
 /* broker/client/consumer.h -- reads partitions, alone or in a group, and hands over their records.
  *
- * C1  The records of a partition are written once and in order, also across leader changes, and
- *     across a rebalance after which this member still has the partition.
- * C2  An offset is committed only after the sink has written the records below it. A group
- *     therefore misses no record, but may repeat some after a crash.
- * C3  While the sink waits for its reader, the member sends heartbeats and commits. At a rebalance,
- *     it drops the records that the sink has not begun, and commits before it joins again.
- * C4  If it skips records or stops before the end that was asked for, it warns or fails.
- * C5  An offset belongs to a topic id. If a new topic takes the name, it is read from its start.
+ * CN1  The records of a partition are written once and in order, also across leader changes, and
+ *      across a rebalance after which this member still has the partition.
+ * CN2  An offset is committed only after the sink has written the records below it. A group
+ *      therefore misses no record, but may repeat some after a crash.
+ * CN3  While the sink waits for its reader, the member sends heartbeats and commits. At a
+ *      rebalance, it drops the records that the sink has not begun, and commits before it joins
+ *      again.
+ * CN4  If it skips records or stops before the end that was asked for, it warns or fails.
+ * CN5  An offset belongs to a topic id. If a new topic takes the name, it is read from its start.
  *
  * Thread: one. It blocks.
  */

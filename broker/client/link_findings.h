@@ -10,7 +10,7 @@ enum link_finding_flag {
     /* A caller sees only the names that it may describe. */
     FINDING_OF_TOPICS = 1 << 0,
     FINDING_OF_GROUPS = 1 << 1,
-    /* N19: the findings stay until a round has checked them again, and the image holds them. */
+    /* Y19: the findings stay until a round has checked them again, and the image holds them. */
     FINDING_STORED = 1 << 2,
     FINDING_IN_PLANS = 1 << 3,        /* of `link promote` and `link failover` */
     FINDING_NOTE = 1 << 4,            /* `fluxmq status` prints it */

@@ -1,4 +1,4 @@
-/* broker/client/link_fresh.h -- describes a link as of a round that began after the call (N21).
+/* broker/client/link_fresh.h -- describes a link as of a round that began after the call (Y21).
  *
  * The coordinator reports the age of its last round, so no two clocks are compared.
  *

@@ -30,7 +30,7 @@ static bool has_lag(const struct peer_link_result_peer_mirror *m)
     return m->state <= MIRROR_DRAINING;
 }
 
-/* N19: a mirror is 0 ms behind only if its lag in offsets is known. */
+/* Y19: a mirror is 0 ms behind only if its lag in offsets is known. */
 static int64_t checked_ms(int64_t lag_ms, struct links_count lag)
 {
     return lag_ms == 0 && lag.certainty != LINKS_EXACT ? -1 : lag_ms;
@@ -132,7 +132,7 @@ static const char *link_state(const struct peer_link_result_peer_link *l)
     return l->good_round_ms > 0 ? "running" : "starting";
 }
 
-/* N19: whether the sum over the described mirrors is all that the link has yet to copy. */
+/* Y19: whether the sum over the described mirrors is all that the link has yet to copy. */
 static bool knows_all_topics(const struct peer_link_result_peer_link *l)
 {
     for (int32_t i = 0; i < l->mirrors.n; i++)

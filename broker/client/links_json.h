@@ -34,7 +34,7 @@ struct links_sums {
     struct str problem; /* of the first partition that has one */
 };
 struct links_sums links_json_sums(const struct peer_link_result_peer_mirror *m);
-/* How long the next copy of group offsets has waited for the mirrors (N7). */
+/* How long the next copy of group offsets has waited for the mirrors (Y7). */
 int64_t links_json_offsets_delay_ms(const struct peer_link_result_peer_link *l, int64_t now_ms);
 /* The word for a state that a node has sent, which may be one of a newer release. */
 const char *links_json_state(const struct peer_link_result_peer_mirror *m);

@@ -1,4 +1,4 @@
-/* broker/client/links_lag.h -- what a mirror lacks, and how well that is known (N19).
+/* broker/client/links_lag.h -- what a mirror lacks, and how well that is known (Y19).
  *
  * A leader hears the source's end in Fetch responses, and a round reads it with ListOffsets. Either
  * may be outdated, so these functions use both. They need a description with partitions.

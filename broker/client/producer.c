@@ -275,7 +275,7 @@ static enum step on_response(struct producer *p, struct partition_queue *q, bool
     q->is_in_doubt = was_in_doubt || r->error_code == ERR_UNKNOWN_SERVER_ERROR;
     if (r->error_code == ERR_NOT_ENOUGH_REPLICAS)
         return STEP_RETRY;
-    if (is_too_large && q->batch_count > 1 && !q->is_in_doubt) { /* W2 */
+    if (is_too_large && q->batch_count > 1 && !q->is_in_doubt) { /* PD2 */
         p->batch_bytes_max = MIN(p->batch_bytes_max, q->batch_bytes / 2);
         drop_batch(q);
         return STEP_PROGRESS;
@@ -478,7 +478,7 @@ static int32_t choose_partition(struct producer *p, struct bytes key, size_t siz
 bool producer_add(struct producer *p, const struct outgoing_record *r, int64_t line)
 {
     size_t size = size_of(r);
-    bool goes_alone = size > p->largest_accepted; /* W3 */
+    bool goes_alone = size > p->largest_accepted; /* PD3 */
 
     if (goes_alone && !producer_flush(p))
         return false;

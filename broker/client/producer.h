@@ -1,11 +1,11 @@
 /* broker/client/producer.h -- an idempotent producer for one topic, with acks=all.
  *
- * W1  A partition has one batch in flight. If its outcome is unknown, the same bytes are sent
- *     again, so the leader stores them once (KIP-98).
- * W2  A batch is split only if the leader has refused it as too large and no earlier copy of it
- *     can have been stored.
- * W3  A record that is larger than every batch accepted so far is sent alone, after all earlier
- *     records. If it is refused for its size, exactly the records before it are stored.
+ * PD1  A partition has one batch in flight. If its outcome is unknown, the same bytes are sent
+ *      again, so the leader stores them once (KIP-98).
+ * PD2  A batch is split only if the leader has refused it as too large and no earlier copy of it
+ *      can have been stored.
+ * PD3  A record that is larger than every batch accepted so far is sent alone, after all earlier
+ *      records. If it is refused for its size, exactly the records before it are stored.
  *
  * Thread: one. Calls block.
  */

@@ -20,7 +20,7 @@
 #define ARENA_BYTES_MAX ((size_t)64 << 20)
 #define TOKEN_RETRY_MS  1000 /* after a fetch has failed */
 
-/* A secret keeps the bytes of its file (T2 and T4 in text_file.h). An editor shows neither a byte
+/* A secret keeps the bytes of its file (TF2 and TF4 in text_file.h). An editor shows neither a byte
  * order mark nor a code page, so the error names the key. */
 static void mention_encoding(const struct client_security *s, struct errmsg *why)
 {

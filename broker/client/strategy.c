@@ -86,7 +86,7 @@ static void write_assignment(struct admin *a, const struct partition_list *l,
     for (int32_t i = 0; i < target->n; i++) {
         int32_t at = place_of(target->v[i]);
 
-        if (owners[at] != NULL && owners[at] != m) /* A2 */
+        if (owners[at] != NULL && owners[at] != m) /* AS2 */
             continue;
         if (t == NULL || !str_eq(t->topic, l->v[at].topic)) {
             t = &to->assigned_partitions.v[to->assigned_partitions.n++];

@@ -1,9 +1,9 @@
 /* broker/client/strategy.h -- the assignment strategies of a classic group, which its leader runs.
  *
- * A1  A partition goes to at most one member, and that member subscribes to its topic.
- * A2  With cooperative-sticky, a partition that a member still owns goes to no other member. If it
- *     must move, it stays unassigned, and its owner gives it up and joins again (KIP-429). In all
- *     other cases, every partition with a subscriber is assigned.
+ * AS1  A partition goes to at most one member, and that member subscribes to its topic.
+ * AS2  With cooperative-sticky, a partition that a member still owns goes to no other member. If it
+ *      must move, it stays unassigned, and its owner gives it up and joins again (KIP-429). In all
+ *      other cases, every partition with a subscriber is assigned.
  *
  * All but range use the coordinator's uniform assignor. The members of a sticky group report their
  * partitions in a private format, which is not read, so more partitions may move than necessary.

@@ -471,7 +471,7 @@ static bool is_own_password(const struct config *c, struct str password)
 }
 
 /* A person does not type the file's byte order mark. But if this node takes its login from the same
- * file, it sends the mark (T4 in text_file.h). A file without a mark may be binary. */
+ * file, it sends the mark (TF4 in text_file.h). A file without a mark may be binary. */
 static bool read_password(const struct config *c, const char *path, char **out, size_t *size,
                           struct errmsg *why)
 {

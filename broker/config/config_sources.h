@@ -66,7 +66,7 @@ void config_key_of_variable(const char *name, char *out);
 /* ---- config_value_file.c ---- */
 
 /* Reads a file whose content is the value of the key or the variable `name`, as `files->read` does.
- * If the name is that of a secret, the file keeps its bytes (T4 in text_file.h), and a byte order
+ * If the name is that of a secret, the file keeps its bytes (TF4 in text_file.h), and a byte order
  * mark causes a warning unless `c` is NULL. */
 MUST_USE enum err config_read_value(const struct config *c, const struct config_files *files,
                                     const char *name, const char *path, char **out, size_t *size,

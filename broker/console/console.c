@@ -146,7 +146,7 @@ bool console_expire(struct console *c)
 
 /* ---- sessions ---- */
 
-/* C1. Returns NULL if a login is needed. */
+/* CS1. Returns NULL if a login is needed. */
 static struct console_session *session_of(struct console *c, const struct console_request *r)
 {
     if (c->listener->sasl == NULL)
@@ -439,7 +439,7 @@ struct console_call *console_begin(struct console *c, const struct console_reque
     if (!config_console_is_on(config, c->options.is_loopback))
         *out = plain(CONSOLE_NOT_FOUND, "The web console is off; set console.enable=true to turn "
                                         "it on. Or try /metrics, /live or /ready.\n");
-    else if (!console_host_is_allowed(config, c->options.is_loopback, r->host)) /* C3 */
+    else if (!console_host_is_allowed(config, c->options.is_loopback, r->host)) /* CS3 */
         *out = plain(CONSOLE_FORBIDDEN, "The web console is not served under this host name; add "
                                         "the name to console.allowed.hosts.\n");
     else if (c->listener == NULL)

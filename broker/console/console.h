@@ -5,16 +5,16 @@
  * memory, a browser gets only the age of the metadata and the ids of unreachable brokers.
  *
  * Invariants
- *  C1  If the console's listener has SASL, no request reaches a broker without the login of a
- *      session. The exception is the ApiVersions of a probe, which precedes any login.
- *  C2  Only the APIs of console_relay.c, a consumer's Fetch, GET calls of the schema registry,
- *      descriptions of links and of tiered partitions, and reads of events are sent. None of them
- *      changes anything.
- *  C3  A request whose Host header is not a name of this node gets neither a file nor data.
- *  C4  Sessions, connections, pending calls and response sizes are bounded
- *      (docs/reference/limits.md).
- *  C5  A call does not wait for a broker that is known to be unreachable, nor for a group or a
- *      transaction on a node without a quorum. /api/view never waits behind other calls.
+ *  CS1  If the console's listener has SASL, no request reaches a broker without the login of a
+ *       session. The exception is the ApiVersions of a probe, which precedes any login.
+ *  CS2  Only the APIs of console_relay.c, a consumer's Fetch, GET calls of the schema registry,
+ *       descriptions of links and of tiered partitions, and reads of events are sent. None of them
+ *       changes anything.
+ *  CS3  A request whose Host header is not a name of this node gets neither a file nor data.
+ *  CS4  Sessions, connections, pending calls and response sizes are bounded
+ *       (docs/reference/limits.md).
+ *  CS5  A call does not wait for a broker that is known to be unreachable, nor for a group or a
+ *       transaction on a node without a quorum. /api/view never waits behind other calls.
  *
  * Thread: the HTTP thread, which owns all state. Between console_begin() and console_finish(), a
  * call belongs to the thread that runs it. Only the probe's results have a lock.

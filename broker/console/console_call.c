@@ -70,7 +70,7 @@ static void *ask(struct console_call *call, int16_t api_key, int16_t version_max
     enum client_failure failure = CLIENT_FAILED;
     struct errmsg why;
 
-    if (console_probe_missed_node(call->options->probe, l->node_id, &why)) { /* C5 */
+    if (console_probe_missed_node(call->options->probe, l->node_id, &why)) { /* CS5 */
         fail(call, failure, &why);
         return NULL;
     }
@@ -151,7 +151,7 @@ static bool needs_quorum(int16_t api_key)
            api_key == API_LIST_TRANSACTIONS || api_key == API_DESCRIBE_TRANSACTIONS;
 }
 
-/* C5. Returns false after it has set the call's response. An older release does not report its
+/* CS5. Returns false after it has set the call's response. An older release does not report its
  * view, so it is taken to be as stale as this node. */
 static bool has_quorum(struct console_call *call)
 {
@@ -414,7 +414,7 @@ void console_call_registry(struct console_call *call)
         return;
     }
 
-    const struct registry_request get = {.method = "GET", .target = str_from(target)}; /* C2 */
+    const struct registry_request get = {.method = "GET", .target = str_from(target)}; /* CS2 */
 
     CHECK(registry_client_wrap(&get, &call->arena, &q)); /* a body is far smaller than the arena */
 

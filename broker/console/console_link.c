@@ -50,7 +50,7 @@ struct client_inside console_link_inside(const struct console_options *o)
         .advertised_port = listener->advertised_port != 0 ? listener->advertised_port : port,
         .bound_host = bound_host_of(listener),
         .bound_port = port,
-        .is_unreachable = console_probe_missed_address, /* C5 */
+        .is_unreachable = console_probe_missed_address, /* CS5 */
         .ctx = o->probe,
     };
 }
@@ -61,7 +61,7 @@ void console_link_prepare(struct console_link *l, const struct console_options *
     struct tls_context *tls = tls_listeners_context(o->node->tls, listener);
 
     CHECK(l->login.user != NULL ||
-          !security_protocol_has_sasl(listener->security_protocol)); /* C1 */
+          !security_protocol_has_sasl(listener->security_protocol)); /* CS1 */
     l->inside = console_link_inside(o);
     l->token = (struct client_token){.text = l->login.secret, .renew_unix_ms = INT64_MAX};
     tls_context_unref(l->security.tls);

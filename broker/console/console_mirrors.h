@@ -1,6 +1,6 @@
 /* broker/console/console_mirrors.h -- the console's routes for cluster links and their mirrors.
  *
- * They send only the calls `describe` and `mirrors` (C2).
+ * They send only the calls `describe` and `mirrors` (CS2).
  *
  * Thread: the one that has the call (console.h).
  */

@@ -1,6 +1,6 @@
 #include "broker/console/console_relay.h"
 
-/* C2: none of these changes anything. The versions are the newest that the pages understand. */
+/* CS2: none of these changes anything. The versions are the newest that the pages understand. */
 static const struct {
     int16_t key, version_max;
 } relayed_apis[] = {

@@ -1,6 +1,6 @@
 /* broker/console/console_tier.h -- the console's route for a topic's tiered storage.
  *
- * It sends only the call `status` (C2), which does not use the store.
+ * It sends only the call `status` (CS2), which does not use the store.
  *
  * Thread: the one that has the call (console.h).
  */

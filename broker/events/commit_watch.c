@@ -136,7 +136,7 @@ static void on_derived(void *ctx, const struct event *derived, struct str names)
     struct journal_mark *mark = recorder_mark(w->node->recorder);
     struct event e = *derived;
 
-    /* The level was raised while events waited. They come first (E2), and this command has both
+    /* The level was raised while events waited. They come first (EJ2), and this command has both
      * a cluster time and a date, which gives theirs. */
     if (c->unix_ms > 0 && w->undated != NULL) {
         date_undated(w, &(struct entry_clock){.offset_ms = 0}, c->time_ms, c->unix_ms);

@@ -1,5 +1,5 @@
 /* broker/events/commit_watch.h -- records the events of committed commands, each once and with the
- * time at which it happened (E8). It also records the elections of the quorum.
+ * time at which it happened (EJ8). It also records the elections of the quorum.
  *
  * Thread: the meta thread.
  */

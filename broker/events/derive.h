@@ -1,6 +1,6 @@
 /* broker/events/derive.h -- the events of one committed command.
  *
- * The events depend only on the command and its delta, so all nodes derive the same ones (E1). The
+ * The events depend only on the command and its delta, so all nodes derive the same ones (EJ1). The
  * work is in proportion to the partitions of the topics that have changed.
  *
  * Thread: any; no state and no I/O.

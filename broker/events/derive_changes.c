@@ -143,7 +143,7 @@ static bool may_hold_login(struct str value)
            (value_has(value, "://") && (value_has(value, "@") || value_has(value, "?")));
 }
 
-/* A value is shown only if its key is known to hold no secret (E6). Returns whether it added. */
+/* A value is shown only if its key is known to hold no secret (EJ6). Returns whether it added. */
 static bool add_key(struct sentence *s, const struct derivation *d, const struct config_change *c,
                     struct str key, bool is_first)
 {

@@ -113,7 +113,7 @@ static const struct partition_image *partition_before(const struct topic_change 
     return t->before != NULL ? topic_partition(t->before, index) : NULL;
 }
 
-/* A new partition counts as healthy before, so losses and regains always alternate (E2). */
+/* A new partition counts as healthy before, so losses and regains always alternate (EJ2). */
 static uint64_t partition_kinds(const struct derivation *d, const struct topic_change *t,
                                 int32_t index)
 {

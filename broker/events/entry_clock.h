@@ -2,7 +2,8 @@
  *
  * Those commands carry only cluster time. If a command arrives later than its cluster time
  * suggests, either this node is catching up or cluster time has stood still. The clock is then
- * unsettled until the node has caught up, and the newest command gives the time of the others (E8).
+ * unsettled until the node has caught up, and the newest command gives the time of the others
+ * (EJ8).
  *
  * Thread: one at a time; no I/O. Units: `now_ms` is monotonic.
  */

@@ -98,7 +98,7 @@ enum event_kind {
     EVENT_KIND_COUNT
 };
 
-/* The right that a caller needs to see an event (E6). The file stores these numbers. */
+/* The right that a caller needs to see an event (EJ6). The file stores these numbers. */
 enum event_scope {
     EVENT_SCOPE_CLUSTER = 0,        /* Describe on the cluster */
     EVENT_SCOPE_CLUSTER_CONFIG = 1, /* DescribeConfigs on the cluster */
@@ -113,7 +113,7 @@ enum event_scope {
 };
 
 struct event {
-    /* Events with the same id are the same event, on whichever nodes they were found (E1). If only
+    /* Events with the same id are the same event, on whichever nodes they were found (EJ1). If only
      * one of the copies has a principal, a reader keeps that copy. */
     uint64_t id;
     /* Its place in this node's journal. It grows, also across restarts, and is below 2^63. */

@@ -1,4 +1,4 @@
-/* broker/events/event_log.h -- writes events to the node's log, at a bounded rate (E5).
+/* broker/events/event_log.h -- writes events to the node's log, at a bounded rate (EJ5).
  *
  * Each kind may log a burst of lines, and then earns one line for each interval. The events beyond
  * that are counted, and their names and principals go into one line as soon as the kind has earned

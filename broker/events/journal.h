@@ -1,7 +1,7 @@
 /* broker/events/journal.h -- the events that a node remembers.
  *
  * If the journal is full, it drops an event of the kind that takes the most memory. Within that
- * kind, a busy subject or principal loses its own oldest event first (E4).
+ * kind, a busy subject or principal loses its own oldest event first (EJ4).
  *
  * Thread: any. No call waits for the disk or the quorum.
  */

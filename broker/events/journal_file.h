@@ -6,7 +6,7 @@
  *
  * Numbers in a body are varints, and texts have their length in front. A batch is appended without
  * a sync. If the file is too large or an append has failed, the file is replaced by one batch.
- * Nothing depends on the file, so it may be lost or damaged (E7).
+ * Nothing depends on the file, so it may be lost or damaged (EJ7).
  *
  * Thread: one at a time. [pool] as in env.h.
  */

@@ -45,7 +45,7 @@ static void save_journal(struct job *j)
     journal_read(r->node->journal, &(struct journal_query){0}, &v);
 
     /* After a crash, the entries behind the mark give their events again. So later events must
-     * wait for the next save, or the timeline would have them twice (E2). */
+     * wait for the next save, or the timeline would have them twice (EJ2). */
     struct journal_view marked = v;
 
     marked.last_sequence = r->saved_sequence;

@@ -25,7 +25,8 @@ struct key {
     size_t latest; /* the highest entry that is in the output so far, plus 1 */
 };
 
-_Static_assert(sizeof(struct entry) + sizeof(struct key) == 48, "V3: the slots take up to 22 more");
+_Static_assert(sizeof(struct entry) + sizeof(struct key) == 48,
+               "LV3: the slots take up to 22 more");
 
 const char *anomaly_name(enum anomaly_kind kind)
 {
@@ -124,7 +125,7 @@ static bool forbids(const struct verdict_core *c, enum anomaly_kind kind)
     return (c->forbidden >> kind & 1) != 0;
 }
 
-/* V1 */
+/* LV1 */
 static bool is_provable(const struct verdict_core *c, enum anomaly_kind kind)
 {
     bool knows_output = !c->output.has_gaps && c->output.unreadable == 0;
@@ -334,7 +335,7 @@ static void explain_side(const struct verdict_side *side, const char *name, json
             side->first_unreadable.partition);
 }
 
-/* V2 */
+/* LV2 */
 static void explain_doubts(const struct verdict_core *c, json_t *doubts)
 {
     if (c->is_over_limit) {

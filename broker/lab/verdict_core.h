@@ -3,9 +3,9 @@
  * The caller passes the input, then the output, and then the input again if records are lost. Each
  * pass goes through one partition after the other, in the order of the offsets.
  *
- * V1  An anomaly is reported only if the records that could not be read cannot explain it.
- * V2  Whatever could hide an anomaly is a doubt.
- * V3  Memory is at most 70 bytes for each input record. The output and the anomalies take none.
+ * LV1  An anomaly is reported only if the records that could not be read cannot explain it.
+ * LV2  Whatever could hide an anomaly is a doubt.
+ * LV3  Memory is at most 70 bytes for each input record. The output and the anomalies take none.
  *
  * Thread: one; no I/O.
  */

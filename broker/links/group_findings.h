@@ -11,7 +11,7 @@
 void group_findings_on_stored(const struct round_offsets *c, struct round_report *out);
 /* Call it at the end of a round, with the copy that was stored last. */
 void group_findings_report(const struct round_offsets *c, struct round_report *out);
-/* N14: adds the groups that are ahead of their safe offsets. It needs neither a round nor the
+/* Y14: adds the groups that are ahead of their safe offsets. It needs neither a round nor the
  * source. False: the arena is used up. */
 MUST_USE bool group_findings_add_ahead(struct arena *a, const struct image *i, struct str link,
                                        struct link_notes *out);

@@ -1,4 +1,4 @@
-/* broker/links/link_metrics.h -- the gauges of what needs an operator on a link (N19).
+/* broker/links/link_metrics.h -- the gauges of what needs an operator on a link (Y19).
  *
  * Thread: any; no state.
  */

@@ -34,7 +34,7 @@ struct link_patterns {
 
 void link_patterns_init(struct link_patterns *p, struct env *env);
 void link_patterns_deinit(struct link_patterns *p);
-/* N18: whether a link for which this cluster is the standby would mirror a source topic with this
+/* Y18: whether a link for which this cluster is the standby would mirror a source topic with this
  * name. Such a name is not auto-created. */
 bool link_patterns_claim(struct link_patterns *p, const struct image *i, struct str topic);
 

@@ -29,7 +29,7 @@ struct reversal {
     const struct peer_link_call *call;
     struct peer_link_result *out;
     link_reverse_sender *send;
-    const struct image *image; /* from before the first inspection (V2) */
+    const struct image *image; /* from before the first inspection (RV2) */
     const struct link_image *link;
 
     struct link_client *clients[2];
@@ -98,7 +98,7 @@ static MetaReverseMirrors__Topic *add_step(struct reversal *x, int32_t k,
     return t;
 }
 
-/* N14 */
+/* Y14 */
 static void add_safe_offsets(struct reversal *x, int32_t k, MetaReverseMirrors__Topic *t)
 {
     const struct peer_link_result_peer_topic_log *log = &x->out->logs.v[k];
@@ -179,7 +179,7 @@ static void propose_or_send(struct reversal *x)
 
 /* ---- deciding ---- */
 
-/* V2: the logs were inspected after the image was taken, and in its leader epochs. */
+/* RV2: the logs were inspected after the image was taken, and in its leader epochs. */
 static bool has_same_epochs(const struct reversal *x, const struct link_log *here)
 {
     const struct topic_image *t = image_topic_by_id(x->image, &here->topic.topic_id);

@@ -4,19 +4,19 @@
  * protocol/schema/peer/link.msg gives the order of the calls. A node keeps nothing between two of
  * them. For each `reverse` it inspects the logs of both clusters, and proposes at most one command.
  *
- * V1  A topic is frozen only if the source has promoted a mirror of this very topic, later than
- *     this cluster's own last promotion. Freezing changes no record, offset or cut, and `unfreeze`
- *     undoes it.
- * V2  A topic becomes a mirror only if its logs were compared while they could not change: it was
- *     frozen, its transactions had ended, and each leader epoch is still the same.
- * V3  Records are truncated only above the source's cut, and only if the caller has named the exact
- *     ends up to which it has saved them.
- * V4  No replica leads or follows with truncated records, also if it was down at the time.
- * V5  A log that compaction has changed above the cut is never truncated and then used.
- * V6  The command truncates only after it has watched the topics and seen no new record. If one
- *     arrives before its topic is frozen, it unfreezes the topics
- *     (broker/commands/link/link_reverse.c).
- * V11 A tiered log is never truncated below its tiered end, nor while a transaction is open there.
+ * RV1  A topic is frozen only if the source has promoted a mirror of this very topic, later than
+ *      this cluster's own last promotion. Freezing changes no record, offset or cut, and `unfreeze`
+ *      undoes it.
+ * RV2  A topic becomes a mirror only if its logs were compared while they could not change: it was
+ *      frozen, its transactions had ended, and each leader epoch is still the same.
+ * RV3  Records are truncated only above the source's cut, and only if the caller has named the
+ *      exact ends up to which it has saved them.
+ * RV4  No replica leads or follows with truncated records, also if it was down at the time.
+ * RV5  A log that compaction has changed above the cut is never truncated and then used.
+ * RV6  The command truncates only after it has watched the topics and seen no new record. If one
+ *      arrives before its topic is frozen, it unfreezes the topics
+ *      (broker/commands/link/link_reverse.c).
+ * RV11 A tiered log is never truncated below its tiered end, nor while a transaction is open there.
  *
  * Thread: the request's worker.
  */

@@ -216,7 +216,7 @@ static int64_t find_start(struct inspected_log *l, int32_t partition)
     return is_tiered ? tier_view_start(&l->tier, l->local_start) : l->local_start;
 }
 
-/* N2 */
+/* Y2 */
 static int32_t source_epoch_before_cut(const struct mirror_partition *m)
 {
     if (m->cut < m->source_epoch_offset)

@@ -51,14 +51,14 @@ static const char *obstacle(const struct peer_link_result_peer_partition_log *he
     if (there->end_offset < there->cut ||
         (there->writable_epoch > 0 && there->batch_epoch >= there->writable_epoch))
         return "the source has lost records below the cut";
-    if (is_longer && here->touched_offset > there->cut) /* V5 */
+    if (is_longer && here->touched_offset > there->cut) /* RV5 */
         return "it has been compacted above the cut";
     if (is_longer && here->start_offset > there->cut)
         return "its log starts above the cut";
     /* The source no longer knows which transactions the failover aborted. */
     if (is_longer && there->start_offset > there->cut)
         return "the source's log starts above the cut";
-    if (here->end_offset < there->cut && there->touched_offset > here->end_offset) /* N9 */
+    if (here->end_offset < there->cut && there->touched_offset > here->end_offset) /* Y9 */
         return "it ends below the cut, and the source has compacted the records between";
     return difference(here, there, MIN(here->end_offset, there->cut), was_its_mirror);
 }
@@ -91,7 +91,7 @@ static enum reverse_verdict match_partition(const struct reverse_facts *f, int32
                    (long long)here->last_stable_offset);
         return REVERSE_WAITING;
     }
-    if (is_longer && (p >= f->saved_ends.n || f->saved_ends.v[p] != here->end_offset)) { /* V3 */
+    if (is_longer && (p >= f->saved_ends.n || f->saved_ends.v[p] != here->end_offset)) { /* RV3 */
         errmsg_set(why, "Partition %d ends at %lld, which is above its cut %lld.", p,
                    (long long)here->end_offset, (long long)there->cut);
         return REVERSE_LONGER;
@@ -105,7 +105,7 @@ static enum reverse_verdict say(struct errmsg *why, enum reverse_verdict v, cons
     return v;
 }
 
-/* V1 */
+/* RV1 */
 static enum reverse_verdict match_topic(const struct reverse_facts *f, struct errmsg *why)
 {
     const struct peer_link_result_peer_topic_log *there = &f->there->topic;
@@ -114,7 +114,7 @@ static enum reverse_verdict match_topic(const struct reverse_facts *f, struct er
         return say(why, REVERSE_WAITING, "The source's brokers have not described it alike.");
     if (there->error_code == ERR_TOPIC_AUTHORIZATION_FAILED)
         return say(why, REVERSE_REFUSED, "The link's principal lacks Read on it at the source.");
-    if (there->error_code == ERR_UNKNOWN_TOPIC_OR_PARTITION) /* N16 */
+    if (there->error_code == ERR_UNKNOWN_TOPIC_OR_PARTITION) /* Y16 */
         return say(why, REVERSE_UNRELATED,
                    "The source has no topic with this name. If it was deleted there, delete it "
                    "here too, or its old records return to service.");

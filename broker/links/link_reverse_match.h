@@ -25,7 +25,7 @@ struct reverse_facts {
     struct uuid topic_id;
     const struct mirror_image *mirror; /* this cluster's entry for the topic, or NULL */
     const struct link_log *here, *there;
-    struct int64_array saved_ends; /* by partition; the consent to truncate (V3) */
+    struct int64_array saved_ends; /* by partition; the consent to truncate (RV3) */
     const struct image *image;     /* for the topic's tiered storage; NULL: it has none */
 };
 

@@ -39,7 +39,7 @@ static const struct step {
     {round_sort_groups, ON_POOL},
     {round_find_coordinators, false},
     {round_fetch_offsets, false},
-    {round_ask_source_ends, false}, /* N7: after the offsets */
+    {round_ask_source_ends, false}, /* Y7: after the offsets */
     {round_confirm_topics, false},
     {round_take_ends, false},
 
@@ -63,7 +63,7 @@ static const struct step {
     {round_plan_offsets, ON_POOL},
     {round_store_offsets, false},
     {round_end_offsets, false},
-    {round_copy_share_configs, false}, /* N22: the offsets have created the groups */
+    {round_copy_share_configs, false}, /* Y22: the offsets have created the groups */
     {round_check_share_configs, false},
     {round_note_deletions, false},
     {round_promote, false},

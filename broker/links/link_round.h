@@ -57,7 +57,7 @@ struct round_deadline {
     bool is_proposed;
 };
 
-/* The command that stores a report's findings (N19). */
+/* The command that stores a report's findings (Y19). */
 struct round_store {
     struct round_command command;
     MetaLinkFindings body;

@@ -3,7 +3,7 @@
  * The coordinator of a link is the node that coordinates the group shard of the link's name. It
  * runs a round every link.sync.interval.ms. A round creates mirrors, follows partitions and
  * configs, copies group offsets and ACLs, and drives promotions. What the rounds have learnt is in
- * the coordinator's memory. A new coordinator begins with the part that the image holds (N19).
+ * the coordinator's memory. A new coordinator begins with the part that the image holds (Y19).
  *
  * Thread: the meta thread, except for link_rounds_describe(). The rounds run on a worker.
  */
@@ -20,8 +20,8 @@
 enum link_group_state {
     LINK_GROUP_WAITING, /* its offsets have not arrived yet */
     LINK_GROUP_COPIED,  /* its offsets are those that the source had at `copied_unix_ms` */
-    LINK_GROUP_LOWERED, /* likewise, but an offset is lower, because its mirror is behind (N7) */
-    LINK_GROUP_MOVED,   /* it has committed in this cluster, and that commit stays (N8) */
+    LINK_GROUP_LOWERED, /* likewise, but an offset is lower, because its mirror is behind (Y7) */
+    LINK_GROUP_MOVED,   /* it has committed in this cluster, and that commit stays (Y8) */
     LINK_GROUP_FAILED,  /* the source did not return its offsets */
 };
 /* "waiting", "copied", "lowered", "moved" or "failed". */
@@ -85,7 +85,7 @@ struct link_rounds_view {
 
     int64_t acls_unix_ms;   /* when the ACLs were last in step */
     int32_t acls_at_source; /* that concern the link's topics and groups */
-    int32_t acls_copied;    /* that the link has added, and would remove (N11) */
+    int32_t acls_copied;    /* that the link has added, and would remove (Y11) */
 };
 
 /* The kind of a view's list with this index. */

@@ -243,7 +243,7 @@ static void publish(struct mirror_task *t)
     t->counted = (struct mirror_counts){p->appended_bytes, p->appended_records, p->skipped_offsets};
 }
 
-/* N13. A log with records has a source epoch in the image, unless a disaster recovery or `link
+/* Y13. A log with records has a source epoch in the image, unless a disaster recovery or `link
  * reverse` has removed it. After a recovery, the log may know of a later promotion. */
 static bool needs_proof(struct mirror_task *t, const struct mirror_partition *m, bool is_empty)
 {
@@ -630,7 +630,7 @@ static void submit_job(struct mirror_task *t, const struct link_compare *compare
         log_dir_submit(log_directory(replica_log(t->replica)), JOB_CATCH_UP, &j->job);
 }
 
-/* N19: the image counts a loss before the log skips it, so that no crash can hide it. A first copy
+/* Y19: the image counts a loss before the log skips it, so that no crash can hide it. A first copy
  * that begins at the source's start offset loses nothing. */
 static bool must_report_skip(struct mirror_task *t)
 {
@@ -864,7 +864,7 @@ static void on_remove(struct message *m)
 {
     struct mirror_task *t = CONTAINER_OF(m, struct mirror_task, remove);
 
-    /* N12: no break would be noticed from now on, and the replica may learn of a pause only later.
+    /* Y12: no break would be noticed from now on, and the replica may learn of a pause only later.
      */
     if (t->replica != NULL)
         replica_link_set_proof(t->replica, t->leader_epoch, &(struct replica_link_proof){0});

@@ -28,7 +28,7 @@ struct mirror_status {
     uint64_t heard_ns;         /* when `source_end` was last confirmed; 0: never */
     char *problem;             /* or NULL */
     bool is_partial;           /* as in struct replica_link_proof */
-    /* N13: the mirror has been stopped since it was last equal. Below SAFE_LINKS_LEVEL, the image
+    /* Y13: the mirror has been stopped since it was last equal. Below SAFE_LINKS_LEVEL, the image
      * forgets that when it is resumed. */
     bool was_stopped;
 };

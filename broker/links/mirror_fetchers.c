@@ -69,7 +69,7 @@ static struct led_topic *find_topic(const struct mirror_fetchers *f, const struc
     return NULL;
 }
 
-/* ---- reports (N2, N3, N5) ---- */
+/* ---- reports (Y2, Y3, Y5) ---- */
 
 static void propose_reports(struct mirror_fetchers *f);
 
@@ -493,7 +493,7 @@ static void compute_lag(struct node *n, const struct image *i, const struct lag_
     uint64_t now_ns = env_now_ns(n->env);
     const bool is_heard = mirror_is_fetching(m) && !s->has_problem && s->status.heard_ns != 0 &&
                           elapsed_ns(now_ns, s->status.heard_ns) < SILENCE_NS;
-    /* N19: a round may have stored an end that this leader has not heard. */
+    /* Y19: a round may have stored an end that this leader has not heard. */
     const int64_t stored_end =
         is_heard ? 0 : link_table_partition(image_links(i), &s->topic_id, s->partition).source_end;
     const int64_t source_end =
@@ -642,7 +642,7 @@ static void collect(void *ctx, struct metric_lines *const *out)
         metric_count(out[BYTES], s->labels, (int64_t)s->counts.bytes);
         metric_count(out[RECORDS], s->labels, (int64_t)s->counts.records);
         metric_count(out[SKIPPED], s->labels, (int64_t)s->counts.skipped_offsets);
-        if (records > 0 || ms == 0) /* N19: unknown is not zero */
+        if (records > 0 || ms == 0) /* Y19: unknown is not zero */
             metric_count(out[LAG_RECORDS], s->labels, records);
         metric_line(out[LAG_SECONDS], (double)ms / 1000, "%s", s->labels);
         metric_count(out[FAILING], s->labels, failing);

@@ -23,7 +23,7 @@ struct mirror_lag {
     int64_t ms;
     int64_t complete_unix_ms; /* when this leader last had all records of the source; -1: never */
     int64_t source_start_offset; /* -1: unknown */
-    /* Offsets that the source deleted before they were copied, since this node leads (N5). */
+    /* Offsets that the source deleted before they were copied, since this node leads (Y5). */
     int64_t skipped_offsets;
     char problem[MIRROR_PROBLEM_BYTES_MAX]; /* why the partition cannot fetch; "": it can */
 };

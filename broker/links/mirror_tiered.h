@@ -1,4 +1,4 @@
-/* broker/links/mirror_tiered.h -- compares a tiered mirror with its source (N12).
+/* broker/links/mirror_tiered.h -- compares a tiered mirror with its source (Y12).
  *
  * Local retention may have deleted the mirror's last records, which are then only in the bucket.
  *

@@ -126,7 +126,7 @@ static bool is_drained(const struct promotion_input *in, const struct round_topi
         if (!partition_is_drained(t, p, why))
             return false;
 
-    int32_t unproven = round_topic_unproven(t, in->asked_ns); /* N12 */
+    int32_t unproven = round_topic_unproven(t, in->asked_ns); /* Y12 */
 
     if (unproven >= 0) {
         errmsg_set(why,

@@ -35,7 +35,7 @@ void promotion_observe(struct round_topic *t, uint64_t now_ns);
 enum promotion_step promotion_decide(const struct promotion_input *in, struct round_topic **topics,
                                      int32_t count, struct round_report *report,
                                      struct errmsg *why);
-/* Adds the lists `unchecked` and `source_writes`, which the plans of the commands need (N21). */
+/* Adds the lists `unchecked` and `source_writes`, which the plans of the commands need (Y21). */
 void promotion_report(const struct round_topics *l, uint64_t now_ns, struct round_report *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* broker/links/round_acl_changes.c -- which ACLs a round adds, removes or names (N11, N17). */
+/* broker/links/round_acl_changes.c -- which ACLs a round adds, removes or names (Y11, Y17). */
 #include "broker/links/round_acls_internal.h"
 
 /* What this cluster's ACLs allow one principal. */
@@ -213,7 +213,7 @@ static bool is_copy_of_any_link(const struct acl_planner *p, const struct acl *a
     return l != NULL;
 }
 
-/* N17: an ACL that the link has not added goes only if a user has deleted it at the source. */
+/* Y17: an ACL that the link has not added goes only if a user has deleted it at the source. */
 static void judge_local(struct changes *c, const struct acl *a)
 {
     struct acl_planner *p = c->planner;
@@ -239,7 +239,7 @@ static bool plan_removal(void *ctx, const struct acl *a)
 {
     struct changes *c = ctx;
     struct acl_planner *p = c->planner;
-    bool is_copy = acl_table_link(a) == p->in->link_id; /* N11 */
+    bool is_copy = acl_table_link(a) == p->in->link_id; /* Y11 */
 
     p->report->view.acls_copied += is_copy;
     if (acl_table_has(&p->plan->wanted, a))

@@ -77,7 +77,7 @@ static void find_local_topics(struct acl_planner *p)
     }
 }
 
-/* A promotion makes the copied offsets of its topics local ones (N8). */
+/* A promotion makes the copied offsets of its topics local ones (Y8). */
 static bool group_has_moved(const struct acl_planner *p, const struct group_image *g)
 {
     struct topic_partition at = TOPIC_PARTITION_FIRST;

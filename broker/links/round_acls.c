@@ -49,7 +49,7 @@ bool acl_planner_finds(struct acl_planner *p, const struct acl_table *t, const s
 #define REVOKED_TEXT                                                                               \
     "It was deleted in this cluster. Delete it at the source too, or create it here again."
 
-/* N17. A cluster that has only been a standby follows the source in everything. */
+/* Y17. A cluster that has only been a standby follows the source in everything. */
 static bool is_revoked_here(const struct acl_planner *p, const struct acl *a)
 {
     return p->has_served && a->permission == ACL_ALLOW && acl_table_has(p->revoked_here, a);
@@ -196,7 +196,7 @@ static void take(struct acl_planner *p, enum pass pass, const struct acl *a,
     }
     if (is_revoked)
         return;
-    /* N17: if the original is gone, its copy must not bring it back. */
+    /* Y17: if the original is gone, its copy must not bring it back. */
     if (!is_from_here || acl_table_has(p->local, a))
         consider(p, a);
     else if (!acl_planner_finds(p, p->local, a))

@@ -1,11 +1,11 @@
-/* broker/links/round_acls.h -- which of the source's ACLs a link copies (N11). This is a core.
+/* broker/links/round_acls.h -- which of the source's ACLs a link copies (Y11). This is a core.
  *
  * An ACL belongs to the link if it covers one of the link's topics or groups. An ACL for a
  * transactional id belongs to it if its principal may write to one of those topics. A prefix or a
  * wildcard is copied as it is, unless it would also cover a topic or group of this cluster that is
  * not the link's. Then it is copied as one literal ACL for each of the link's names.
  *
- * N17: a revoked right does not return. An ACL follows the cluster that serves what it covers. The
+ * Y17: a revoked right does not return. An ACL follows the cluster that serves what it covers. The
  * link adds no ACL that a user has deleted here, and removes a local ACL that a user has deleted at
  * the source. If both clusters may need an ACL, it stays and the report names it.
  *

@@ -29,7 +29,7 @@ struct acl_planner {
     struct arena arena;
     struct acl_scope topics, groups;
     bool has_level;         /* SAFE_LINKS_LEVEL */
-    bool is_active;         /* N18, and no mirror is about to be created */
+    bool is_active;         /* Y18, and no mirror is about to be created */
     bool was_source;        /* the source has copied from this cluster */
     bool has_served;        /* likewise, or this cluster has promoted a topic of any link */
     bool has_writing_group; /* a wanted ACL lets a Group: principal write to a topic */

@@ -1,4 +1,4 @@
-/* broker/links/round_backlog.h -- the source's ends as the rounds know them (N19). This is a core.
+/* broker/links/round_backlog.h -- the source's ends as the rounds know them (Y19). This is a core.
  *
  * A leader does not hear the source's end while its mirror is paused, or while a quota empties the
  * Fetch responses. So each report has the last known ends, and the image gets those of a backlog.

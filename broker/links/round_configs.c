@@ -1,4 +1,4 @@
-/* broker/links/round_configs.c -- the topic configs that a link copies (N10). */
+/* broker/links/round_configs.c -- the topic configs that a link copies (Y10). */
 #include "broker/config/config.h"
 #include "broker/config/config_share.h"
 #include "broker/links/round_topics.h"
@@ -78,7 +78,7 @@ void round_topic_take_configs(struct round_topics *l, struct round_topic *t, con
         if (!str_is_null(value))
             add_config(l, t, i, str_from(mirror_config_keys[k]), value);
     }
-    /* N22: copied share groups need their dead-letter topics. Other mirrors do not get the key. */
+    /* Y22: copied share groups need their dead-letter topics. Other mirrors do not get the key. */
     const struct str accepts = value_of(in, DEAD_LETTERS_KEY);
 
     if (link_copies_shares(i) && !str_is_null(accepts) &&

@@ -1,10 +1,10 @@
 /* broker/links/round_deletions.h -- the topics that a round must not bring back, and which of the
  * two clusters serves the clients. This is a core.
  *
- * N16  A topic that was promoted and then deleted is not mirrored again from its stale original.
+ * Y16  A topic that was promoted and then deleted is not mirrored again from its stale original.
  *      The link of the original's cluster names that original. If the original has records beyond
  *      the cuts, as after a drill, nobody has deleted those, and they count as missing.
- * N18  After the promotion or failover of a whole link, a topic that is new at the source gets no
+ * Y18  After the promotion or failover of a whole link, a topic that is new at the source gets no
  *      mirror, because that would take its name away from this cluster's clients.
  *
  * Thread: one at a time.

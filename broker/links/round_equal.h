@@ -1,4 +1,4 @@
-/* broker/links/round_equal.h -- whether the source that a round has read is the mirror's (N12).
+/* broker/links/round_equal.h -- whether the source that a round has read is the mirror's (Y12).
  *
  * A leader compares its log with the source's after each break. The result holds for as long as the
  * same connection answers. A round has connections of its own, so it may reach a restored source

@@ -1,4 +1,4 @@
-/* broker/links/round_findings.h -- what the source has and this cluster lacks (N19). This is a
+/* broker/links/round_findings.h -- what the source has and this cluster lacks (Y19). This is a
  * core.
  *
  * Each function adds the findings of one topic to the report. If the round could not check the

@@ -12,7 +12,7 @@
 #define GROUPS_PER_REQUEST 100
 #define ACLS_PER_COMMAND   500
 #define OFFSET_BYTES       64 /* in a command, at most, beside the texts */
-/* Offsets that are held back keep the mirrors from deleting records for this long (N5). */
+/* Offsets that are held back keep the mirrors from deleting records for this long (Y5). */
 #define DELETION_HOLD_MS 3600000
 
 /* ---- reading offsets ---- */
@@ -184,7 +184,7 @@ static void drop_copy(struct round_offsets **c)
     *c = NULL;
 }
 
-/* N15: after a break, the source may have other records below the ends of the copy. */
+/* Y15: after a break, the source may have other records below the ends of the copy. */
 void round_check_session(struct link_round *r)
 {
     r->session = link_client_session(r->source);
@@ -387,7 +387,7 @@ void round_ask_acls(struct link_round *r)
         r->report->view.acls_only_here.is_checked = r->report->view.acls_not_copied.is_checked =
             true;
     if (!r->link->settings.copies_acls && r->topics->is_reversed &&
-        acl_table_count(image_acls(r->image)) > 0) /* N17 */
+        acl_table_count(image_acls(r->image)) > 0) /* Y17 */
         round_report_note(r->report, &r->report->view.acls_only_here, STR_LIT("Any ACL"),
                           "The link does not compare ACLs, so a right that was revoked at the "
                           "source may still apply here. Run `fluxmq link alter` with --acls.");
@@ -411,7 +411,7 @@ void round_plan_acls(struct link_round *r)
                                                                              : r->stored_offsets};
     enum err e = (enum err)in.source->error_code;
 
-    if (e == ERR_NONE) /* N11 */
+    if (e == ERR_NONE) /* Y11 */
         r->are_acls_in_step = round_acls_plan(&r->acls, &in, r->report);
     else
         round_report_problem(r->report, "The source has not listed its ACLs (%s).%s", err_name(e),

@@ -1,5 +1,5 @@
-/* broker/links/round_guard.h -- the steps of a round that act on the leaders' comparisons (N12,
- * N13).
+/* broker/links/round_guard.h -- the steps of a round that act on the leaders' comparisons (Y12,
+ * Y13).
  *
  * Thread: the round's.
  */

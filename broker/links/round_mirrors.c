@@ -120,7 +120,7 @@ static void take_items(struct link_round *r, struct round_command *c, enum err w
 static int32_t size_of_creation(struct link_round *r, struct round_topic *t)
 {
     if (!round_topic_is_candidate(t) || !t->has_configs || !round_topic_is_confirmed(t))
-        return -1; /* N10: never without its configs */
+        return -1; /* Y10: never without its configs */
     if (str_eq(t->name, config_value(r->home->config, NULL, "offsets.export.topic"))) {
         round_topic_set_note(r->topics, t, "Its name is this cluster's offsets.export.topic.");
         return -1;
@@ -202,7 +202,7 @@ static bool config_differs(const struct link_round *r, const struct round_topic 
            !str_eq(value, t->configs[k].value);
 }
 
-/* The configs of a recreated topic could compact the mirror's records away (N3). */
+/* The configs of a recreated topic could compact the mirror's records away (Y3). */
 static int32_t size_of_configs(struct link_round *r, struct round_topic *t)
 {
     if (!mirror_is_running(t->mirror) || !t->has_configs || !round_topic_is_confirmed(t))
@@ -246,7 +246,7 @@ static void fill_configs(struct link_round *r, struct round_command *c, struct r
     c->command.set_configs = body;
 }
 
-/* ---- stopping (N3) ---- */
+/* ---- stopping (Y3) ---- */
 
 static int32_t size_of_stop(struct link_round *r, struct round_topic *t)
 {
@@ -282,7 +282,7 @@ static void take_stop(struct link_round *r, struct round_command *c, enum err e)
                  r->name, c->proposal.outcome->items[k]->name, c->command.move_mirrors->reason);
 }
 
-/* N18: every node decides from its image whether clients may auto-create topics. */
+/* Y18: every node decides from its image whether clients may auto-create topics. */
 static void note_direction(struct link_round *r)
 {
     bool mirrors_us = round_deletions_source_mirrors_us(r->topics, r->link->source_mirrors_us);
@@ -312,7 +312,7 @@ void round_follow_topics(struct link_round *r)
     note_direction(r);
 }
 
-/* ---- caught up (N9) ---- */
+/* ---- caught up (Y9) ---- */
 
 struct catch_up {
     int64_t unix_ms;
@@ -338,7 +338,7 @@ static void propose_caught_up(struct link_round *r, const struct catch_up *first
     round_propose(c);
 }
 
-/* N5: the leaders follow the source's start offsets when the image shows a later copy of offsets.
+/* Y5: the leaders follow the source's start offsets when the image shows a later copy of offsets.
  * A group that the link may not read must not keep every mirror from deleting records. */
 static void note_offsets(struct link_round *r, int64_t period_ms)
 {
@@ -384,7 +384,7 @@ void round_note_caught_up(struct link_round *r)
         is_fetching |= mirror_is_fetching(t->mirror);
         if (mirror_is_fetching(t->mirror))
             round_hurry(r, period_ms);
-        if (unix_ms != 0 && round_topic_unequal(t, asked_ns_of(r, unix_ms)) < 0) /* N12 */
+        if (unix_ms != 0 && round_topic_unequal(t, asked_ns_of(r, unix_ms)) < 0) /* Y12 */
             due[count++] = (struct catch_up){unix_ms, t->local->id};
     }
     if (is_fetching)

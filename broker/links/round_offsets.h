@@ -1,4 +1,4 @@
-/* broker/links/round_offsets.h -- one copy of the source's group offsets (N7, N8). This is a core.
+/* broker/links/round_offsets.h -- one copy of the source's group offsets (Y7, Y8). This is a core.
  *
  * A round reads the offsets, and then the source's ends. The copy is kept, over several rounds if
  * necessary, until the last stable offset of every mirror has reached those ends. Its ends do not
@@ -73,7 +73,7 @@ struct round_offsets {
     unsigned obstacles; /* bits of enum offsets_obstacle, by the last plan */
     bool is_planned;
     bool is_held;                /* an obstacle keeps an offset below the source's */
-    bool holds_deletion;         /* the source may have deleted the record at such an offset (N5) */
+    bool holds_deletion;         /* the source may have deleted the record at such an offset (Y5) */
     bool has_rewind;             /* a group has gone back at the source */
     bool has_reversed;           /* the link has a reversed mirror */
     bool may_lack_topic;         /* a topic may have been created since the round's listing */
@@ -117,7 +117,7 @@ bool round_offsets_take_ends(struct round_offsets *c, const struct round_topics 
 
 /* ---- round_offsets_wait.c ---- */
 
-/* N7: returns bits of enum offsets_obstacle. It names the topics in `report`, unless that is NULL.
+/* Y7: returns bits of enum offsets_obstacle. It names the topics in `report`, unless that is NULL.
  */
 unsigned round_offsets_obstacles(const struct round_offsets *c, const struct round_topics *l,
                                  const struct image *i, struct round_report *report);

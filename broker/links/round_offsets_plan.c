@@ -1,4 +1,4 @@
-/* broker/links/round_offsets_plan.c -- which offsets a copy stores and removes (N7, N8, N15). */
+/* broker/links/round_offsets_plan.c -- which offsets a copy stores and removes (Y7, Y8, Y15). */
 #include "broker/links/round_offsets.h"
 
 #include <stdlib.h>
@@ -51,7 +51,7 @@ static int64_t local_start(const struct round_topic *t, int32_t partition)
     return start < 0 && t->memory.has_same_starts ? source_start(t, partition) : start;
 }
 
-/* N15: whether the source's offsets count the records that the mirror has. */
+/* Y15: whether the source's offsets count the records that the mirror has. */
 static bool is_trusted(const struct round_offsets *c, const struct round_topic *t)
 {
     return t->memory.verified_session == c->session;
@@ -83,7 +83,7 @@ static int64_t choose_offset(const struct plan *p, const struct round_topic *t,
     int64_t offset = is_taken ? o->offset : held_offset(p, t, o, safe);
 
     c->has_rewind |= is_trusted(c, t) && o->offset < safe;
-    if (offset > stable && (is_taken || offset > safe) && !MUTANT(207)) /* N7 */
+    if (offset > stable && (is_taken || offset > safe) && !MUTANT(207)) /* Y7 */
         offset = stable;
     if (c->obstacles != OFFSETS_FREE)
         add_distance(&p->group->without_output, safe >= 0 || !is_taken ? safe : 0, offset);
@@ -103,7 +103,7 @@ static int64_t choose_offset(const struct plan *p, const struct round_topic *t,
     return offset;
 }
 
-/* N8: the local commit stays. The safe offset shows how far it is ahead of the source (N14). */
+/* Y8: the local commit stays. The safe offset shows how far it is ahead of the source (Y14). */
 static void plan_moved(const struct plan *p, const struct round_topic *t, struct source_offset o,
                        const struct committed_offset *old)
 {
@@ -151,7 +151,7 @@ static enum link_group_state plan_offset(const struct plan *p, const struct roun
         return LINK_GROUP_LOWERED;
     }
 
-    /* N14: a reversed offset may count output that a later reversal truncates. Whatever is stored
+    /* Y14: a reversed offset may count output that a later reversal truncates. Whatever is stored
      * becomes the safe offset, so a change must begin from the old safe offset. */
     bool changes =
         o.offset < old.offset || (o.offset == old.offset && !str_eq(o.metadata, old.metadata));
@@ -170,7 +170,7 @@ static enum link_group_state plan_offset(const struct plan *p, const struct roun
     return o.offset != at_source ? LINK_GROUP_LOWERED : LINK_GROUP_COPIED;
 }
 
-/* N15: an offset also vanishes if the source is restored, and a reversed topic has offsets that the
+/* Y15: an offset also vanishes if the source is restored, and a reversed topic has offsets that the
  * source never had. So it counts as deleted only if the source had it earlier in this session. */
 static bool was_deleted(const struct plan *p, const struct round_topic *t, int32_t partition)
 {
@@ -222,7 +222,7 @@ static void plan_missing(const struct plan *p)
     }
 }
 
-/* N20: a promotion seals its mirrors only when they have followed the source's deletions. */
+/* Y20: a promotion seals its mirrors only when they have followed the source's deletions. */
 static bool promotion_needs_deletion(const struct round_topics *l)
 {
     for (const struct round_topic *t = l->topics; t < l->topics + l->count; t++)
@@ -231,7 +231,7 @@ static bool promotion_needs_deletion(const struct round_topics *l)
     return false;
 }
 
-/* N5: a transaction may hold a group's first commit, which the copy does not show yet. One that has
+/* Y5: a transaction may hold a group's first commit, which the copy does not show yet. One that has
  * begun since the previous copy does not count, or a steady load would stop all deletion. */
 static bool has_old_transaction(const struct plan *p, const struct source_topic *s,
                                 const struct round_topic *t)

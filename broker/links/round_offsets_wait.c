@@ -1,4 +1,4 @@
-/* broker/links/round_offsets_wait.c -- what keeps a copy of group offsets from being stored (N7).
+/* broker/links/round_offsets_wait.c -- what keeps a copy of group offsets from being stored (Y7).
  *
  * The link cannot know which topics a group writes to. So every topic counts as its output.
  */
@@ -66,7 +66,7 @@ static enum offsets_obstacle check_mirror(const struct round_offsets *c,
     if (!has_reached(s, t, why))
         return is_first_copy && s->target.ends != NULL ? OFFSETS_HOLD : OFFSETS_WAIT;
 
-    int32_t p = mirror_is_fetching(t->mirror) ? round_topic_unequal(t, c->read_ns) : -1; /* N15 */
+    int32_t p = mirror_is_fetching(t->mirror) ? round_topic_unequal(t, c->read_ns) : -1; /* Y15 */
 
     if (p < 0)
         return OFFSETS_FREE;

@@ -113,7 +113,7 @@ struct link_note *round_report_count(struct round_report *r, struct link_notes *
     return note;
 }
 
-/* ---- from round to round (N19) ---- */
+/* ---- from round to round (Y19) ---- */
 
 const struct link_finding_kind *link_rounds_kind(int index)
 {

@@ -35,7 +35,7 @@ struct link_note *round_report_count(struct round_report *r, struct link_notes *
                                      struct str name, int64_t count, const char *fmt, ...)
     PRINTF(5, 6);
 
-/* N19: a finding of a stored kind ends only when a round has checked it. */
+/* Y19: a finding of a stored kind ends only when a round has checked it. */
 
 /* Sets `known` to the last report, which must outlive the round, or else to the stored findings. */
 void round_report_begin(struct round_report *r, const struct round_report *last,

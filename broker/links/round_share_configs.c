@@ -103,7 +103,7 @@ static void take_listing_error(struct link_round *r, enum err e)
         r->lists_configs_ns = after_ms(env_now_ns(r->home->env), DENIED_PAUSE_MS);
         return;
     }
-    r->share_configs_due++; /* so this round ends no finding (N19) */
+    r->share_configs_due++; /* so this round ends no finding (Y19) */
     round_report_problem(r->report, "the source has not listed the groups that have configs: %s",
                          err_name(e));
 }
@@ -181,7 +181,7 @@ void round_copy_share_configs(struct link_round *r)
         list_configured_groups(r);
 }
 
-/* N19: a finding ends only if this round has seen all groups and their configs. After the last
+/* Y19: a finding ends only if this round has seen all groups and their configs. After the last
  * promotion, the commands have already shown what is left. */
 void round_check_share_configs(struct link_round *r)
 {

@@ -1,4 +1,4 @@
-/* broker/links/round_shares.h -- the configs of the source's share groups (N22). This is a core.
+/* broker/links/round_shares.h -- the configs of the source's share groups (Y22). This is a core.
  *
  * Thread: one at a time.
  */

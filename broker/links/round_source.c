@@ -46,7 +46,7 @@ void round_check_cluster(struct link_round *r)
 {
     const struct link_call *call = &r->kept->call;
 
-    /* N3. One address that has passed to another cluster does not stop the mirrors, because the
+    /* Y3. One address that has passed to another cluster does not stop the mirrors, because the
      * client tries the next one. */
     if (call->failure != LINK_OTHER_CLUSTER)
         r->other_cluster_since_ns = 0;
@@ -212,7 +212,7 @@ static bool has_returned_offsets(const struct round_offsets *c, int32_t broker)
     return false;
 }
 
-/* N7: an isolated broker still names itself as the leader, and its end lacks the new leader's
+/* Y7: an isolated broker still names itself as the leader, and its end lacks the new leader's
  * records. A coordinator that has stored a later commit knows the new leader, so it is asked too.
  */
 static void ask_confirmation(struct link_round *r, const struct metadata_request *q, bool of_all)
@@ -224,7 +224,7 @@ static void ask_confirmation(struct link_round *r, const struct metadata_request
             round_ask(round_call_new(r, r->topics->brokers[k], API_METADATA, q, take_confirmation));
 }
 
-/* N19: only a request by name tells a deleted topic from one that the user may not describe. */
+/* Y19: only a request by name tells a deleted topic from one that the user may not describe. */
 static bool may_be_hidden(const struct round_topic *t)
 {
     return t->mirror->state == MIRROR_PROMOTED && !t->is_recreated && !t->is_unmatched;
@@ -264,7 +264,7 @@ static void take_second_listing(struct link_round *r, struct round_call *c)
         round_hurry(r, 0);
 }
 
-/* N7: an offset may count output in a topic that was created after the round's listing. */
+/* Y7: an offset may count output in a topic that was created after the round's listing. */
 static void list_again(struct link_round *r)
 {
     if (!r->is_reading_offsets ||
@@ -428,7 +428,7 @@ void round_ask_source_ends(struct link_round *r)
         int32_t count = 0;
 
         for (const struct round_topic *t = l->topics; t < l->topics + l->count; t++) {
-            /* An empty topic holds no group offsets back, even if it has no mirror (N7). */
+            /* An empty topic holds no group offsets back, even if it has no mirror (Y7). */
             if ((t->mirror == NULL &&
                  (t->mirrors_us || !(r->is_reading_offsets || t->was_deleted))) ||
                 !(t->is_listed || (t->is_recreated && kind == END_SOURCE)) ||

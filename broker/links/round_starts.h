@@ -1,11 +1,11 @@
 /* broker/links/round_starts.h -- whether the mirrors have deleted what the source has. This is a
  * core.
  *
- * Only the leaders move a log start offset, and only after a later copy of the group offsets (N5).
+ * Only the leaders move a log start offset, and only after a later copy of the group offsets (Y5).
  * A round compares the start offsets of both clusters. While a deletion is pending, it announces
  * each copy of offsets at once.
  *
- * N20: a promotion seals and confirms its mirrors only if they have followed the source's start
+ * Y20: a promotion seals and confirms its mirrors only if they have followed the source's start
  * offsets.
  *
  * Thread: one at a time.
@@ -27,7 +27,7 @@ bool round_starts_needs_local(const struct round_topic *t);
 void round_starts_take(struct round_topics *l);
 /* Whether a mirror that fetches still has records that the source has deleted. */
 bool round_starts_are_pending(const struct round_topics *l);
-/* Takes the step that a promotion would take otherwise, and returns the one that N20 allows. The
+/* Takes the step that a promotion would take otherwise, and returns the one that Y20 allows. The
  * other arguments are those of promotion_decide(). */
 enum promotion_step round_starts_allow(enum promotion_step step, struct round_topic **topics,
                                        int32_t count, struct round_report *report,

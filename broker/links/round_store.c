@@ -1,4 +1,4 @@
-/* broker/links/round_store.c -- puts the findings and backlogs of a round into the image (N19).
+/* broker/links/round_store.c -- puts the findings and backlogs of a round into the image (Y19).
  *
  * A finding that appears or ends is stored at once, unless it changes a large list.
  * When the source is lost or the link is paused, everything is stored at once. Other changes wait

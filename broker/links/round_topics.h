@@ -18,9 +18,9 @@
 #define ROUND_PARTITIONS_MAX 1000000 /* of those topics */
 #define ROUND_BROKERS_MAX    1000
 #define ROUND_CONFIGS_MAX    13
-/* N3: for this long, all brokers of the source must agree that a topic is gone. */
+/* Y3: for this long, all brokers of the source must agree that a topic is gone. */
 #define ROUND_EVIDENCE_MS  3000
-#define ROUND_CAUGHT_UP_MS 60000 /* N9 */
+#define ROUND_CAUGHT_UP_MS 60000 /* Y9 */
 
 enum round_end {
     END_SOURCE, /* the high watermark */
@@ -53,7 +53,7 @@ struct round_target {
     int32_t count;
 };
 
-/* N19: of a promoted topic. */
+/* Y19: of a promoted topic. */
 struct round_watch {
     int64_t checked_unix_ms; /* when all ends of its source were last read; 0: never */
     int64_t least_sum;       /* of those ends */
@@ -66,13 +66,13 @@ struct round_memory {
     uint64_t still_since_ns, still_hash; /* since when the source's ends have had this hash */
     uint64_t promotion, ready_since_ns;  /* since when that promotion needs only a last round */
     uint64_t offsets_ns;                 /* when the last exact copy of its offsets was read */
-    struct round_target target;          /* N9 */
+    struct round_target target;          /* Y9 */
     int64_t target_unix_ms;
-    uint64_t verified_session; /* N15: in which it last equalled its source */
-    int64_t complete_unix_ms;  /* N19: of the last target that the mirror has reached */
+    uint64_t verified_session; /* Y15: in which it last equalled its source */
+    int64_t complete_unix_ms;  /* Y19: of the last target that the mirror has reached */
     /* When the source's ends were last read, and the reading before their last change. */
     uint64_t observed_ns, grew_after_ns;
-    /* N20: the source's last known start offsets, and those that the promotion waits for. */
+    /* Y20: the source's last known start offsets, and those that the promotion waits for. */
     struct round_target starts, start_goal;
     int32_t start_tries;
     bool has_same_starts;
@@ -91,8 +91,8 @@ struct round_topic {
     bool is_recreated;
     bool is_unmatched; /* it is promoted, and the pattern leaves it out */
     bool mirrors_us;   /* at the source, it is a mirror of this cluster */
-    bool was_deleted;  /* N16: its mirror was promoted and then deleted */
-    bool is_late;      /* N18: it gets no mirror, because this cluster has taken over */
+    bool was_deleted;  /* Y16: its mirror was promoted and then deleted */
+    bool is_late;      /* Y18: it gets no mirror, because this cluster has taken over */
     struct round_partition *partitions;
     int32_t source_count, count; /* `count` also covers the mirror's partitions */
     const struct topic_image *local;
@@ -103,8 +103,8 @@ struct round_topic {
     bool had_cuts;      /* likewise: every leader had reported its cut */
 
     bool wants_configs, has_configs;
-    bool withholds_configs;       /* N13 */
-    struct config_entry *configs; /* N10; NULs follow the texts */
+    bool withholds_configs;       /* Y13 */
+    struct config_entry *configs; /* Y10; NULs follow the texts */
     int32_t config_count, source_min_isr;
 
     int32_t confirmations, denials; /* by brokers, of `source_id` */
@@ -157,7 +157,7 @@ static inline bool round_topic_is_candidate(const struct round_topic *t)
     return t->is_listed && t->local == NULL && !t->mirrors_us && !t->was_deleted && !t->is_late;
 }
 
-/* N16: a paused mirror counts too, or else a failover would bring a deleted topic back. */
+/* Y16: a paused mirror counts too, or else a failover would bring a deleted topic back. */
 static inline bool round_topic_may_be_gone(const struct round_topic *t)
 {
     return !t->is_listed &&
@@ -189,21 +189,21 @@ int32_t round_topic_behind(const struct round_topic *t, struct round_target targ
 
 /* Call each of these once in a round, after round_topics_confirm(). */
 
-/* N3: whether the mirror must stop, because its source topic is gone or has another id. */
+/* Y3: whether the mirror must stop, because its source topic is gone or has another id. */
 bool round_topic_is_gone(const struct round_topics *l, struct round_topic *t, uint64_t now_ns);
-/* N9: the time that the image should now note as `caught_up`, or 0. `read_unix_ms` is a time
+/* Y9: the time that the image should now note as `caught_up`, or 0. `read_unix_ms` is a time
  * before this round has asked for the source's ends. */
 int64_t round_topic_caught_up(struct round_topics *l, struct round_topic *t, int64_t read_unix_ms,
                               int64_t period_ms);
 
-/* ---- round_configs.c: N10 ---- */
+/* ---- round_configs.c: Y10 ---- */
 
 /* The keys to ask the source for. */
 struct str_array round_config_keys(struct arena *a);
 /* Keeps the values that this cluster accepts, and notes the others. */
 void round_topic_take_configs(struct round_topics *l, struct round_topic *t, const struct image *i,
                               const struct describe_configs_response_describe_configs_result *in);
-/* N9: how often the image must note that a compacted mirror has caught up. It is INT64_MAX for any
+/* Y9: how often the image must note that a compacted mirror has caught up. It is INT64_MAX for any
  * other mirror. */
 int64_t round_topic_caught_up_period_ms(const struct round_topic *t, const struct image *i);
 

@@ -1,5 +1,5 @@
 /* broker/links/safe_offsets.h -- hands the safe offsets of a promoted topic to the cluster that
- * reverses it (N14). This is a core.
+ * reverses it (Y14). This is a core.
  *
  * If a group is left out, for a limit or for lack of memory, a truncating reversal rewinds it to
  * the log's start. So it repeats more records, and skips none.

@@ -22,7 +22,7 @@ static void count(const struct authenticator *a, enum sasl_event event)
     sasl_listener_count(sasl_service_listener(a->worker->node, a->listener), event);
 }
 
-/* ---- failures (A5) ---- */
+/* ---- failures (AN5) ---- */
 
 /* A name that is not a user's is left out, because it may be a password in the wrong field. */
 static struct str claimed_user(const struct authenticator *a)
@@ -116,7 +116,7 @@ void authenticator_fail(struct authenticator *a, struct request *r, const char *
     request_park(r, after_ms(r->started_ns, delay_ms), end_failed);
 }
 
-/* ---- frames before the first authentication (A1 to A3) ---- */
+/* ---- frames before the first authentication (AN1 to AN3) ---- */
 
 static void release(struct authenticator *a)
 {
@@ -267,7 +267,7 @@ void authenticator_begin_exchange(struct authenticator *a, enum sasl_mechanism m
     a->mechanism = mechanism;
     a->exchange = sasl_server_new(mechanism);
     a->has_bare_tokens = has_bare_tokens;
-    if (a->has_authenticated) /* A2; the first deadline runs since the connection was opened */
+    if (a->has_authenticated) /* AN2; the first deadline runs since the connection was opened */
         start_deadline(a);
 }
 

@@ -3,16 +3,16 @@
  * handlers/cluster/sasl.c runs the exchange and moves the authenticator through its states.
  *
  * Rules
- *  A1  Until its first authentication has succeeded, a connection may send only ApiVersions and
- *      SASL frames. They are read one at a time, and their number and size are bounded.
- *  A2  A connection that has not authenticated in sasl.authentication.timeout.ms is closed. So is
- *      one that has not finished a re-authentication in that time.
- *  A3  The large frames of a worker's unauthenticated connections share a budget. If it is used
- *      up, the connection that has held its part the longest is closed. So these connections
- *      cannot take the memory that the requests of authenticated clients need.
- *  A4  After its session has expired, a connection may only authenticate again (KIP-368).
- *  A5  A failure is counted, audited and logged once. The connection is closed after
- *      connection.failed.authentication.delay.ms, and nothing that follows the failure is served.
+ *  AN1  Until its first authentication has succeeded, a connection may send only ApiVersions and
+ *       SASL frames. They are read one at a time, and their number and size are bounded.
+ *  AN2  A connection that has not authenticated in sasl.authentication.timeout.ms is closed. So is
+ *       one that has not finished a re-authentication in that time.
+ *  AN3  The large frames of a worker's unauthenticated connections share a budget. If it is used
+ *       up, the connection that has held its part the longest is closed. So these connections
+ *       cannot take the memory that the requests of authenticated clients need.
+ *  AN4  After its session has expired, a connection may only authenticate again (KIP-368).
+ *  AN5  A failure is counted, audited and logged once. The connection is closed after
+ *       connection.failed.authentication.delay.ms, and nothing that follows the failure is served.
  *
  * Thread: the connection's worker.
  */
@@ -58,7 +58,7 @@ struct authenticator *authenticator_new(struct conn *c, struct worker *w,
 /* `a` may be NULL. */
 void authenticator_free(struct authenticator *a);
 
-/* Whether A1 applies. `a` may be NULL. */
+/* Whether AN1 applies. `a` may be NULL. */
 static inline bool authenticator_is_pending(const struct authenticator *a)
 {
     return a != NULL && !a->has_authenticated;
@@ -66,14 +66,14 @@ static inline bool authenticator_is_pending(const struct authenticator *a)
 
 /* ---- for conn.c ---- */
 
-/* While A1 applies: a frame of `length` bytes begins. Returns false, after reporting it, if the
- * connection must not be read any further. It may close other connections (A3). */
+/* While AN1 applies: a frame of `length` bytes begins. Returns false, after reporting it, if the
+ * connection must not be read any further. It may close other connections (AN3). */
 MUST_USE bool authenticator_begin_frame(struct authenticator *a, size_t length);
 /* Whether the next frame is a bare token, which authenticator_token_frame() must receive. */
 bool authenticator_expects_token(const struct authenticator *a);
 /* A receive buffer that starts with *have bytes which make a SaslAuthenticate of the token. */
 struct iobuf *authenticator_token_frame(struct authenticator *a, size_t length, size_t *have);
-/* While A1 applies: takes over a whole frame, and returns the frame to parse. If it is a Kerberos
+/* While AN1 applies: takes over a whole frame, and returns the frame to parse. If it is a Kerberos
  * ticket in place of SaslHandshake, an exchange of bare tokens begins. */
 struct iobuf *authenticator_end_frame(struct authenticator *a, struct iobuf *frame);
 /* Counts and audits a failure that the caller logs. Returns false if one was recorded before. */

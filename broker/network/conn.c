@@ -421,7 +421,7 @@ static bool may_take_more(const struct conn *c)
     const struct config *config = c->worker->node->config;
 
     if (authenticator_is_pending(c->authenticator) && c->request_count > 0)
-        return false; /* A1: the outcome of one frame decides how the next is read */
+        return false; /* AN1: the outcome of one frame decides how the next is read */
     return !c->reading_over && c->muted_until_ns == 0 &&
            (c->request_count < config->connection_inflight_requests_max || may_exceed_default(c)) &&
            (c->request_count == 0 || c->inflight_bytes < config->connection_inflight_bytes_max) &&
@@ -617,7 +617,7 @@ static void refuse_length(struct conn *c, enum err e)
     conn_refuse(c, &why);
 }
 
-/* A1 to A3 of authenticator.h. A bare token may have any length, also 0. */
+/* AN1 to AN3 of authenticator.h. A bare token may have any length, also 0. */
 static bool unauthenticated_frame_begin(struct conn *c)
 {
     size_t length = load_be32(c->length);

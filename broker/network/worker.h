@@ -102,7 +102,7 @@ struct worker {
     struct stream_batch *batch;  /* or NULL */
     struct list readable;        /* connections that `batch` reads at the end of this turn */
     struct list starved;         /* connections that wait for inflight_bytes to fall */
-    struct list unauthenticated; /* authenticator.h, A3: those with a large frame, oldest first */
+    struct list unauthenticated; /* authenticator.h, AN3: those with a large frame, oldest first */
     int64_t unauthenticated_bytes;
     struct list token_checks; /* requests (job.node) whose OAuth token waits for the pool */
     bool is_checking_token;

@@ -110,9 +110,10 @@ static void on_check(uv_check_t *h)
 
 /* ---- messages ----
  *
- * M1  A loop never sleeps on its mail. It sets `is_asleep` and then reads `has_mail`, and a poster
- *     does the reverse, so at least one sees the other. Mail for a busy loop costs no system call.
- * M2  A loop is not freed while `wakers` counts a poster, for it may take the mail unwoken and end.
+ * ML1  A loop never sleeps on its mail. It sets `is_asleep` and then reads `has_mail`, and a poster
+ *      does the reverse, so at least one sees the other. Mail for a busy loop costs no system call.
+ * ML2  A loop is not freed while `wakers` counts a poster, for it may take the mail unwoken and
+ *      end.
  */
 
 /* uv_async_send() is not used. The thread that it wakes spins until the sender is back from its
@@ -200,7 +201,7 @@ static void on_prepare(uv_prepare_t *h)
             return;
         if (!atomic_load(&l->has_mail)) {
             atomic_store(&l->is_asleep, true);
-            if (!atomic_load(&l->has_mail)) /* M1 */
+            if (!atomic_load(&l->has_mail)) /* ML1 */
                 break;
         }
         if (until_ns != 0 && monotonic_ns() >= until_ns) {
@@ -350,7 +351,7 @@ static void uv_loop_stop(struct loop *loop)
     l->stop_message.run = on_stop_message;
     loop_post(loop, &l->stop_message);
     loop_threads_join(l);
-    while (atomic_load(&l->wakers) > 0) /* M2 */
+    while (atomic_load(&l->wakers) > 0) /* ML2 */
         uv_sleep(1);
     CHECK(uv_loop_close(&l->uv) == 0); /* fails when a stream or timer of its own was left open */
     close(l->wake_fd);

@@ -1,10 +1,10 @@
 /* broker/os/lines.h -- splits a stream of bytes into lines, as people's files have them.
  *
- * L1  A line ends at LF or CRLF. If the first line ends at a lone CR, every CR ends a line.
- * L2  The last line needs no line end. An empty line is a line.
- * L3  A byte order mark at the start is dropped. If it says UTF-16, the text becomes UTF-8.
- * L4  In raw mode, only LF ends a line, and no other byte is dropped or converted.
- * L5  The lines do not depend on the pieces in which the bytes arrive.
+ * LN1  A line ends at LF or CRLF. If the first line ends at a lone CR, every CR ends a line.
+ * LN2  The last line needs no line end. An empty line is a line.
+ * LN3  A byte order mark at the start is dropped. If it says UTF-16, the text becomes UTF-8.
+ * LN4  In raw mode, only LF ends a line, and no other byte is dropped or converted.
+ * LN5  The lines do not depend on the pieces in which the bytes arrive.
  *
  * Thread: one at a time; no I/O.
  */

@@ -18,7 +18,7 @@ static void erase(char *text, size_t size)
         explicit_bzero(text, size);
 }
 
-/* Fills `out` with up to `capacity` bytes. Returns the number of a line that breaks T2, or 0. */
+/* Fills `out` with up to `capacity` bytes. Returns the number of a line that breaks TF2, or 0. */
 static int64_t join_lines(struct lines *lines, char *out, size_t capacity, size_t *size)
 {
     *size = 0;

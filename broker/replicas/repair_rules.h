@@ -14,7 +14,7 @@ struct node;
 /* NULL unless the image assigns the partition to this node. */
 const struct partition_image *repair_rules_partition(const struct node *n, const struct image *i,
                                                      const struct log_identity *id);
-/* RP4: whether the image lists this node's replica as offline, for its present registration. */
+/* RR4: whether the image lists this node's replica as offline, for its present registration. */
 bool repair_rules_is_listed(const struct node *n, const struct image *i,
                             const struct log_identity *id);
 /* Whether this node would repair its replica of the partition. */
@@ -29,7 +29,7 @@ struct repair_search {
     bool has_silent;   /* a replica has not responded */
     int64_t waited_ms; /* since the replica went offline */
 };
-/* RP3: the node whose replica must be intact for this one to be truncated. -1: it must wait. */
+/* RR3: the node whose replica must be intact for this one to be truncated. -1: it must wait. */
 int32_t repair_rules_witness(const struct node *n, const struct image *i,
                              const struct partition_image *p, const struct repair_search *s);
 

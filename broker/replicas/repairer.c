@@ -451,7 +451,7 @@ static void search(struct repairer *r, struct repair *x, const struct image *i,
             "no other replica has supplied the damaged bytes, and the partition has no leader");
 }
 
-/* RP3 */
+/* RR3 */
 static void check(struct repairer *r, struct repair *x, const struct image *i,
                   const struct partition_image *p)
 {

@@ -31,7 +31,7 @@ static bool is_replaced(const struct image *i, const struct salvage_manifest *m)
                                   image_feature(i, "fluxmq.version") >= DIRECTORY_MOVES_LEVEL);
 }
 
-/* RP3: the leader after a later unclean election may lack what a repair has truncated. */
+/* RR3: the leader after a later unclean election may lack what a repair has truncated. */
 static bool may_have_more(const struct partition_image *p, const struct salvage_manifest *m)
 {
     return p == NULL || p->recovering_epoch > MAX(m->last_epoch, 0);

@@ -44,7 +44,7 @@ void topic_rules_read(const struct node *n, struct topic_settings_cache *cache,
 {
     out->settings = *topic_settings_cache_get(cache, i, t);
     if (mirror_is_read_only(link_table_mirror(image_links(i), &t->id)))
-        out->settings.log.retention_ms = out->settings.log.retention_bytes = -1; /* N5 */
+        out->settings.log.retention_ms = out->settings.log.retention_bytes = -1; /* Y5 */
     out->topic = t;
     out->node_id = n->config->node_id;
     out->tiers = NULL;

@@ -31,7 +31,7 @@ void transitions_push(struct transitions *t, const struct image_delta *delta);
  * the meta thread. */
 void transitions_retry(struct transitions *t, uint64_t now_ns);
 /* Gives the replica of this offline log a new log. It does nothing unless the image lists the
- * replica as offline (RP4). Any thread. */
+ * replica as offline (RR4). Any thread. */
 void transitions_reopen(struct transitions *t, struct log *l, const struct log_reopening *how);
 /* Gives the partition an empty log in this directory, if DM5 allows it. On the meta thread. */
 void transitions_remake(struct transitions *t, const struct log_identity *id,

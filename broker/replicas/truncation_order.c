@@ -32,7 +32,7 @@ bool truncation_order_is_due(const struct image *i, struct replica *r)
     return true;
 }
 
-/* V5: a cleaner may have removed values in favour of the surplus. Such a log is copied anew. */
+/* RV5: a cleaner may have removed values in favour of the surplus. Such a log is copied anew. */
 static bool must_restart(const struct log *l, int64_t offset)
 {
     return log_touched_offset(l) > offset || log_start_offset(l) > offset;

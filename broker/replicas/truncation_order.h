@@ -1,5 +1,5 @@
 /* broker/replicas/truncation_order.h -- carries out the truncations that `link reverse --truncate`
- * has ordered in the image (V4 in broker/links/link_reverse.h).
+ * has ordered in the image (RV4 in broker/links/link_reverse.h).
  *
  * A transition only holds such a replica back. The truncations follow in slices, between the other
  * transitions, so that thousands of them do not delay the leaders of other topics.

@@ -18,7 +18,7 @@
 /* Its value is the client's address, a space, and the user's name. If the user has groups, a
  * newline, the list of the groups and another newline replace the space. */
 #define DEAD_LETTER_USER_KEY "errors.deadletterqueue.configured.by"
-/* The value for settings that a cluster link has copied. It has no right (N22). */
+/* The value for settings that a cluster link has copied. It has no right (Y22). */
 #define DEAD_LETTER_USER_LINK "link"
 
 struct worker;

@@ -100,7 +100,7 @@ static enum err follow_replica(struct share_entry *e, struct worker *w, struct r
     if (!e->is_loaded)
         return ERR_NONE;
 
-    /* A tiered mirror's start offset passes its end just before a skip (N5). */
+    /* A tiered mirror's start offset passes its end just before a skip (Y5). */
     int64_t start = share_log_start(w, &e->place, view.log_start_offset);
 
     share_partition_on_log_start(&e->core, MIN(start, view.log_end_offset));

@@ -22,7 +22,7 @@ struct binding {
     struct conn_attachment attachment;
     struct share_sessions *table;
     struct list opened;         /* the sessions that end with it; under the table's lock */
-    struct share_session *last; /* a reference, or NULL (SS4) */
+    struct share_session *last; /* a reference, or NULL (SN4) */
 };
 
 struct share_session {
@@ -102,7 +102,7 @@ static void end_session(struct share_session *s) REQUIRES(s->lock)
     struct share_sessions *t = s->table;
 
     set_owner(s, NULL);
-    share_roster_release(s->roster); /* while the table still has the session (SS3) */
+    share_roster_release(s->roster); /* while the table still has the session (SN3) */
     t->partition_count -= s->roster->count;
     share_roster_unref(s->roster);
     s->roster = NULL;
@@ -198,7 +198,7 @@ static void on_connection_closed(struct conn_attachment *a)
 
     for (struct share_session *s = first_opened(b), *next; s != NULL; s = next) {
         mutex_lock(&s->lock);
-        if (s->owner == b) { /* another worker may have opened it just now (SS2) */
+        if (s->owner == b) { /* another worker may have opened it just now (SN2) */
             b->table->lost_count++;
             end_session(s);
         }

@@ -4,11 +4,11 @@
  * and the epoch of the member's next request.
  *
  * Invariants
- *  SS1  A refused request changes no session.
- *  SS2  Any connection may use a session, but it ends with the connection that last opened it. If a
+ *  SN1  A refused request changes no session.
+ *  SN2  Any connection may use a session, but it ends with the connection that last opened it. If a
  *       member opens its session again, it keeps its records.
- *  SS3  The end of a session releases the member's records before the member can open another one.
- *  SS4  A connection remembers the session that it last used, so a steady request takes only that
+ *  SN3  The end of a session releases the member's records before the member can open another one.
+ *  SN4  A connection remembers the session that it last used, so a steady request takes only that
  *       session's lock.
  *
  * Thread: any worker. A session's lock is taken before the table's and a share partition's.

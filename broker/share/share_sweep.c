@@ -63,7 +63,7 @@ static void discover_slice(struct share_owner *o)
     }
 }
 
-/* The plans of a link compare the base offsets of a mirror with the source's (N22). */
+/* The plans of a link compare the base offsets of a mirror with the source's (Y22). */
 static bool reads_mirror(struct share_entry *e) REQUIRES(e->lock)
 {
     const struct link_table *links = image_links(worker_image(e->owner->worker));

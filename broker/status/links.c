@@ -81,7 +81,7 @@ static int64_t age_ms(int64_t then_ms, int64_t now_ms)
     return then_ms > 0 && now_ms > then_ms ? now_ms - then_ms : 0;
 }
 
-/* N19: the states that may last until an operator acts. */
+/* Y19: the states that may last until an operator acts. */
 static void judge_step(struct link_findings *f, const struct peer_link_result_peer_link *l,
                        const struct peer_link_result_peer_mirror *m, int64_t now_ms)
 {
@@ -176,7 +176,7 @@ static bool has_unheard_mirror(const struct peer_link_result_peer_link *l)
     return false;
 }
 
-/* N19: what the rounds do not check. A source that is gone after the promotion is no fault. */
+/* Y19: what the rounds do not check. A source that is gone after the promotion is no fault. */
 static void judge_rounds(struct link_findings *f, const struct peer_link_result_peer_link *l,
                          int64_t now_ms)
 {
@@ -239,7 +239,7 @@ static struct link_findings judge(const struct peer_link_result_peer_link *l, in
 
 bool status_links_are_well(const struct cluster_status *s)
 {
-    bool is_well = !s->has_unread_links; /* N19 */
+    bool is_well = !s->has_unread_links; /* Y19 */
 
     for (int32_t i = 0; i < s->links.all.links.n; i++) {
         struct link_findings f = judge(&s->links.all.links.v[i], s->links.all.now_ms, 0);

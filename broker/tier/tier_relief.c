@@ -1,4 +1,4 @@
-/* broker/tier/tier_relief.c -- the keeper's part in freeing a disk that fills (B9).
+/* broker/tier/tier_relief.c -- the keeper's part in freeing a disk that fills (SP9).
  *
  * If the bucket may lack what the image says that it has, the local segments may be the only copy.
  * A node that has a reason to think so evicts nothing, in any of its replicas.

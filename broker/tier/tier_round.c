@@ -131,7 +131,7 @@ static void look(struct tier_round *r, struct situation *s)
     s->configs_sum = tier_configs_sum(s->image, s->topic->name, c->node_id);
     config_tier_settings(c, s->image, s->topic->name, &s->settings);
     if (tier_task_is_paused(t->node, s->image) ||
-        mirror_is_read_only(link_table_mirror(image_links(s->image), &t->topic_id))) /* N5 */
+        mirror_is_read_only(link_table_mirror(image_links(s->image), &t->topic_id))) /* Y5 */
         s->settings.retention_ms = s->settings.retention_bytes = -1;
     s->piece_count = log_upload_pieces(s->log, tier_partition_limit(&s->tiered), &s->pieces);
     log_tier_date_segments(s->log);

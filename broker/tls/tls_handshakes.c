@@ -1,7 +1,7 @@
 /* broker/tls/tls_handshakes.c -- the order in which the handshakes of one loop get memory and CPU.
  *
  * A handshake is a series of steps. The stream's loop reads what has arrived, a helper loop lets
- * OpenSSL work on it, and the stream's loop sends the result (T1).
+ * OpenSSL work on it, and the stream's loop sends the result (TT1).
  *
  * Handshakes that have begun go first, because they hold memory. Of the others the newest goes
  * first, so a client that arrives after a flood does not wait behind it. A handshake that this node
@@ -166,7 +166,7 @@ static void queue_next_step(struct tls_stream *t)
         list_push_back(&t->handshakes->continuing, &t->queue_node);
 }
 
-/* T4 */
+/* TT4 */
 static bool make_room(struct tls_handshakes *h, uint64_t now_ns)
 {
     if (h->begun_count < TLS_BEGUN_MAX)

@@ -4,11 +4,11 @@
  * they differ, new connections get a new context. If the new one is bad, the old one stays.
  *
  * Invariants
- *  T5  A node starts with the dynamic keys that it last had (tls_saved_keys.h), and serves no
- *      client before tls_listeners_settle() has compared them with the metadata.
- *  T6  A listener never falls back from a dynamic store to the one in the configuration file.
- *  T7  No connection that was verified before the node had the metadata outlasts the start, unless
- *      the metadata confirms the trust store.
+ *  TT5  A node starts with the dynamic keys that it last had (tls_saved_keys.h), and serves no
+ *       client before tls_listeners_settle() has compared them with the metadata.
+ *  TT6  A listener never falls back from a dynamic store to the one in the configuration file.
+ *  TT7  No connection that was verified before the node had the metadata outlasts the start, unless
+ *       the metadata confirms the trust store.
  *
  * Thread: any, unless a function says otherwise. A node without TLS has no struct tls_listeners,
  * and so none of its threads.
@@ -29,7 +29,7 @@ struct tls_failure;
 MUST_USE enum err tls_listeners_start(struct node *n, struct errmsg *why);
 /* Call it once, on the meta thread, when the node's image has caught up. It loads the stores that
  * the metadata names, and then calls `done` on the meta thread. ERR_CONFIG: a store cannot be
- * loaded. ERR_AGAIN: the process must start again (T7), and the reason has been logged. */
+ * loaded. ERR_AGAIN: the process must start again (TT7), and the reason has been logged. */
 void tls_listeners_settle(struct tls_listeners *all,
                           void (*done)(void *ctx, enum err e, const char *why), void *ctx);
 /* After all streams are closed, and before the loops that they were on are stopped. */

@@ -366,7 +366,7 @@ void tls_stores_on_timer(struct loop_timer *timer)
     if (all->is_settled)
         save_keys(all, image);
     for (struct tls_listener *l = all->listeners; l < all->listeners + all->count; l++) {
-        /* While the node catches up, its image is older than the saved keys (T5). */
+        /* While the node catches up, its image is older than the saved keys (TT5). */
         reload(l,
                all->is_settled ? (struct source){.listener = l, .image = image} : saved_source(l));
         warn_of_expiry(l);
@@ -478,7 +478,7 @@ static enum err load(struct tls_listener *l, struct source from, struct errmsg *
         e = tls_context_new(&s, &next, &reason);
     tls_settings_fingerprint(&s, l->fingerprint);
     tls_settings_deinit(&s);
-    if (e != ERR_NONE) { /* T6 */
+    if (e != ERR_NONE) { /* TT6 */
         errmsg_set(why, "listener %s: %.330s%s", l->name, reason.text,
                    has_dynamic_keys(from)
                        ? "; dynamic configs of this broker override the "

@@ -218,7 +218,7 @@ void tls_stream_enter(struct tls_stream *t, enum tls_state state)
     if (state == TLS_OPEN) {
         SSL_set_read_ahead(t->ssl, 1);
         SSL_set_default_read_buffer_len(t->ssl, READ_BUFFER_BYTES);
-        (void)SSL_free_buffers(t->ssl); /* T3 */
+        (void)SSL_free_buffers(t->ssl); /* TT3 */
     } else if (state == TLS_FAILED) {
         drop_buffers(t);
         if (t->failure.kind != NULL)
@@ -313,7 +313,7 @@ static void load(struct message *m)
     tls_stream_return(t, on_loaded);
 }
 
-/* Copies the first `size` bytes of a slice. Returns ERR_AGAIN if they are not in memory (T1). */
+/* Copies the first `size` bytes of a slice. Returns ERR_AGAIN if they are not in memory (TT1). */
 static enum err copy_slice(struct tls_stream *t, const struct ioslice *slice, uint8_t *to,
                            size_t size)
 {
@@ -372,7 +372,7 @@ static enum err send_records(struct tls_stream *t, struct ioqueue *q)
         if (e != ERR_NONE)
             return e;
         sent += t->sealed_bytes;
-        ioqueue_consume(q, MIN(t->sealed_bytes, q->bytes_total)); /* T2 */
+        ioqueue_consume(q, MIN(t->sealed_bytes, q->bytes_total)); /* TT2 */
         t->sealed_bytes = 0;
         if (q->bytes_total == 0)
             return ERR_NONE;

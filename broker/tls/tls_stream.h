@@ -1,13 +1,13 @@
 /* broker/tls/tls_stream.h -- TLS on a stream of the env, as protocol/base/stream_layer.h describes.
  *
  * Invariants
- *  T1  The stream's loop does no public-key operation and never waits for the disk. Both run on
- *      helper loops.
- *  T2  Bytes leave the caller's queue only when their ciphertext is with the kernel. So a caller
- *      that closes after its queue has emptied loses nothing.
- *  T3  An idle connection holds no buffer.
- *  T4  At most TLS_BEGUN_MAX accepted handshakes of one loop hold OpenSSL's state. The others wait
- *      with one byte read, and every handshake ends within TLS_HANDSHAKE_NS.
+ *  TT1  The stream's loop does no public-key operation and never waits for the disk. Both run on
+ *       helper loops.
+ *  TT2  Bytes leave the caller's queue only when their ciphertext is with the kernel. So a caller
+ *       that closes after its queue has emptied loses nothing.
+ *  TT3  An idle connection holds no buffer.
+ *  TT4  At most TLS_BEGUN_MAX accepted handshakes of one loop hold OpenSSL's state. The others wait
+ *       with one byte read, and every handshake ends within TLS_HANDSHAKE_NS.
  *
  * Thread: the stream's loop.
  */

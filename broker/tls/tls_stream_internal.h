@@ -45,7 +45,7 @@ struct tls_stream {
     struct tls_failure failure;
     struct ioslice cold; /* the range of a file that is being loaded */
 
-    size_t sealed_bytes; /* at the front of the caller's queue; their ciphertext is in `out` (T2) */
+    size_t sealed_bytes; /* at the front of the caller's queue; `out` has their ciphertext (TT2) */
     bool was_loaded;     /* the next read of a file goes ahead, even if it seems cold again */
     bool has_input;      /* a read would succeed without the socket */
     bool socket_ended;

@@ -114,7 +114,7 @@ class Handovers:
         return len(lost)
 
     def check_inputs(self, handover: Handover, operations: list[Operation]) -> None:
-        """N7: if the group's offset has passed a record, the cluster has all output of a transaction that polled it."""
+        """Y7: if the group's offset has passed a record, the cluster has all output of a transaction that polled it."""
         values = {(key, value) for key, _, value in handover.records}
         members = {op.process for op in operations if op.f == "subscribe"}
         polled_by: dict[tuple[int, int], list[Operation]] = defaultdict(list)

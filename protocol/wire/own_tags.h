@@ -44,15 +44,15 @@ enum own_tag {
      * image must have reached (int64), and its token (broker/replicas/follower_token.h). */
     OWN_TAG_NODE = 28031,
     /* Metadata for all topics, in the response to OWN_TAG_MIRROR_OF: the sorted source topic ids of
-     * the promoted topics that were deleted (N16). */
+     * the promoted topics that were deleted (Y16). */
     OWN_TAG_DELETED_MIRRORS = 28035,
-    /* DescribeAcls, with the cluster id of a link's own cluster (N17). An ACL of the response has
+    /* DescribeAcls, with the cluster id of a link's own cluster (Y17). An ACL of the response has
      * the tag too, without a value, if it was copied from that cluster. The response also lists the
      * revoked ACLs, each with OWN_TAG_ACL_REVOKED. */
     OWN_TAG_ACL_COPY_OF = 28036,
     OWN_TAG_ACL_REVOKED = 28037,
     /* A topic of Metadata, in the response to OWN_TAG_MIRROR_OF: if it was failed over, the id of
-       its source topic (N16). */
+       its source topic (Y16). */
     OWN_TAG_FAILED_OVER_FROM = 28038,
     /* A partition of the response to that ListOffsets: replica_link_proof_encode(). */
     OWN_TAG_LINK_PROOF = 28040,

@@ -181,7 +181,7 @@
 #define SHARE_DROPS_LEVEL 20
 /* The leaders of partitions serve the surveys of share groups (broker/share/share_survey.h). */
 #define SHARE_SURVEY_LEVEL 20
-/* Links copy the start offsets and the configs of share groups (N22). */
+/* Links copy the start offsets and the configs of share groups (Y22). */
 #define LINKED_SHARES_LEVEL 20
 /* A restored topic can borrow a folder, and sweeps commit how far they go (TS12). */
 #define TIER_LOANS_LEVEL 20

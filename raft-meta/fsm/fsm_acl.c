@@ -66,7 +66,7 @@ MetaOutcome *fsm_create_acls(struct fsm_step *s, const MetaCreateAcls *c)
             item_set(o->items[i], ERR_POLICY_VIOLATION,
                      "A cluster holds at most %d ACLs with %d MiB of text. Delete some ACLs first.",
                      ACL_TABLE_COUNT_MAX, (int)(ACL_TABLE_TEXT_BYTES_MAX >> 20));
-        else if (s->link == NULL || is_new) /* N11: a user's creation ends a link's ownership */
+        else if (s->link == NULL || is_new) /* Y11: a user's creation ends a link's ownership */
             acl_table_set_link(image_edit_acls(s->after), &a, s->link != NULL ? s->link->id : 0);
         if (o->items[i]->error == ERR_NONE)
             acl_table_remove(&image_edit_links(s->after)->deletions.acls, &a);
@@ -99,7 +99,7 @@ static bool add_match(void *ctx, const struct acl *a)
     struct deletion *d = ctx;
     MetaItemOutcome *item = d->item;
 
-    if (d->link != NULL && acl_table_link(a) != d->link->id) /* N11 */
+    if (d->link != NULL && acl_table_link(a) != d->link->id) /* Y11 */
         return true;
 
     MetaAcl *m = xmalloc(sizeof *m);

@@ -13,7 +13,7 @@ const char *fsm_kept_obstacle(const struct image *i, const struct topic_image *t
 
 bool fsm_kept_stores_lineage(const struct image *i);
 
-/* N6: the first writable epoch of a partition that was once a mirror, or 0. */
+/* Y6: the first writable epoch of a partition that was once a mirror, or 0. */
 int32_t fsm_kept_writable_epoch(const struct image *i, const struct uuid *id, int32_t partition);
 
 /* DeleteTopics calls the first two before it changes anything of the topic, and the third last. */

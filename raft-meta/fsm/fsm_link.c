@@ -126,7 +126,7 @@ MetaOutcome *fsm_put_link(struct fsm_step *s, const MetaPutLink *c)
 
     bool begins_schemas = settings.copies_schemas && !l.settings.copies_schemas;
 
-    /* N18: other topics are the next stage of a move. */
+    /* Y18: other topics are the next stage of a move. */
     if (!str_eq(settings.topics, l.settings.topics) ||
         !str_eq(settings.excluded_topics, l.settings.excluded_topics))
         l.is_taken_over = false;
@@ -135,7 +135,7 @@ MetaOutcome *fsm_put_link(struct fsm_step *s, const MetaPutLink *c)
     link_table_put_link(image_edit_links(s->after), &l);
     if (begins_schemas)
         fsm_reserve_schema_ids(s->after);
-    image_set_next_producer_id(s->after, /* N6 */
+    image_set_next_producer_id(s->after, /* Y6 */
                                MAX(image_next_producer_id(s->after), c->producer_id_floor));
     s->links_changed = true;
     o = outcome_new(ERR_NONE, NULL);
@@ -151,7 +151,7 @@ MetaOutcome *fsm_delete_link(struct fsm_step *s, const MetaDeleteLink *c)
     if (link_table_find(t, name) == NULL)
         return outcome_of_unknown_link(name);
     for (const struct mirror_image *m = NULL; (m = link_table_mirror_next(t, name, m)) != NULL;) {
-        if (mirror_is_read_only(m)) /* N3 */
+        if (mirror_is_read_only(m)) /* Y3 */
             return outcome_new(ERR_POLICY_VIOLATION,
                                "The topic '%.*s' is still a mirror of this link. Promote, fail "
                                "over or delete its mirrors first.",
@@ -179,7 +179,7 @@ MetaOutcome *fsm_link_round(struct fsm_step *s, const MetaLinkRound *c)
         return outcome_new(ERR_INVALID_REQUEST, "The round has no fence, or too long an id.");
     if (str_eq(id, image_cluster_id(s->after)))
         return outcome_new(ERR_INCONSISTENT_CLUSTER_ID, "The source has the id of this cluster.");
-    if (id.len > 0 && l->source_cluster_id.len > 0 && !str_eq(id, l->source_cluster_id)) /* N3 */
+    if (id.len > 0 && l->source_cluster_id.len > 0 && !str_eq(id, l->source_cluster_id)) /* Y3 */
         return outcome_new(ERR_INCONSISTENT_CLUSTER_ID, "The source has another cluster id.");
     if (id.len > 0 && l->source_cluster_id.len == 0) {
         struct link_image known = *l;
@@ -191,13 +191,13 @@ MetaOutcome *fsm_link_round(struct fsm_step *s, const MetaLinkRound *c)
     if (c->offsets_unix_ms != 0) {
         struct link_image noted = *fenced_link(s);
 
-        noted.offsets_unix_ms = c->offsets_unix_ms; /* N5 */
+        noted.offsets_unix_ms = c->offsets_unix_ms; /* Y5 */
         link_table_put_link(image_edit_links(s->after), &noted);
     }
     if (c->source_mirrors_us != 0) {
         struct link_image noted = *fenced_link(s);
 
-        noted.source_mirrors_us = c->source_mirrors_us > 0; /* N18 */
+        noted.source_mirrors_us = c->source_mirrors_us > 0; /* Y18 */
         link_table_put_link(image_edit_links(s->after), &noted);
     }
     for (size_t i = 0; i < c->n_caught_up; i++) {
@@ -211,7 +211,7 @@ MetaOutcome *fsm_link_round(struct fsm_step *s, const MetaLinkRound *c)
         struct mirror_image current = *m;
 
         current.has_caught_up = true;
-        current.caught_up_unix_ms = c->caught_up_unix_ms; /* N9 */
+        current.caught_up_unix_ms = c->caught_up_unix_ms; /* Y9 */
         link_table_put_mirror(image_edit_links(s->after), &current);
     }
     return outcome_new(ERR_NONE, NULL);
@@ -226,7 +226,7 @@ bool fsm_link_admits_topic(const struct fsm_step *s, const MetaCreateTopics__Top
     struct uuid source;
 
     if (l != NULL && proto_uuid(&t->source_topic_id, &source) &&
-        link_deletions_topic(&image_links(s->after)->deletions, &source) != NULL) { /* N16 */
+        link_deletions_topic(&image_links(s->after)->deletions, &source) != NULL) { /* Y16 */
         item_set(item, ERR_POLICY_VIOLATION, "The topic was deleted here after its promotion.");
         return false;
     }
@@ -268,7 +268,7 @@ bool fsm_link_admits_growth(const struct fsm_step *s, const struct topic_image *
         return admits_change_by_link(s, t, item);
     if (!mirror_is_read_only(m))
         return true;
-    item_set(item, ERR_POLICY_VIOLATION, /* N4 */
+    item_set(item, ERR_POLICY_VIOLATION, /* Y4 */
              "The topic is a read-only mirror of the link '%.*s'. Add partitions at the source.",
              STR_ARG(m->link));
     return false;

@@ -48,10 +48,10 @@ void fsm_store_mirror(struct fsm_step *s, const struct mirror_image *m);
  * without a leader keeps its epoch, because its next election raises it. */
 int32_t fsm_raise_leader_epoch(struct fsm_step *s, const struct uuid *topic, int32_t partition);
 /* After a disaster recovery, the image may have forgotten a promotion. So this stops the mirrors,
- * and makes their leaders compare their last batch with the source's before they go on (N2). */
+ * and makes their leaders compare their last batch with the source's before they go on (Y2). */
 void fsm_stop_recovered_mirrors(struct fsm_step *s);
 
-/* ---- fsm_link_offsets.c: the groups' offsets of mirrors (N8) ---- */
+/* ---- fsm_link_offsets.c: the groups' offsets of mirrors (Y8) ---- */
 
 MetaOutcome *fsm_link_offsets(struct fsm_step *s, const MetaLinkOffsets *c);
 /* Calls `change` for each group's position in these topics, and stores the position if that returns

@@ -26,13 +26,13 @@ static uint64_t sum_of_cuts(const struct link_table *links, const struct topic_i
     return sum;
 }
 
-/* N16 */
+/* Y16 */
 void fsm_link_on_topic_deletion(struct fsm_step *s, const struct topic_image *t)
 {
     const struct mirror_image *m = link_table_mirror(image_links(s->after), &t->id);
     const struct link_image *l = m != NULL ? link_table_find(image_links(s->after), m->link) : NULL;
 
-    /* N19: a paused link has no next round that would report the missing mirror. */
+    /* Y19: a paused link has no next round that would report the missing mirror. */
     s->links_changed |= l != NULL && l->is_paused;
     if (m == NULL || !has_left_source(m) || !has_level(s))
         return;
@@ -54,7 +54,7 @@ static bool copies_acls(const struct link_table *t)
     return l != NULL;
 }
 
-/* N17: a link also removes copies for other reasons than a revocation, so only a user's deletion
+/* Y17: a link also removes copies for other reasons than a revocation, so only a user's deletion
  * counts. */
 void fsm_link_on_acl_deletion(struct fsm_step *s, const struct acl *a)
 {
@@ -67,7 +67,7 @@ void fsm_link_on_acl_deletion(struct fsm_step *s, const struct acl *a)
         link_deletions_put_acl(&image_edit_links(s->after)->deletions, a, s->index);
 }
 
-/* N18 */
+/* Y18 */
 void fsm_link_set_taken_over(struct fsm_step *s, struct str link, bool is_taken_over)
 {
     struct link_image l = *link_table_find(image_links(s->after), link);

@@ -1,5 +1,5 @@
 /* raft-meta/fsm/fsm_link_deletions.h -- how the state machine keeps a link from undoing a deletion
- * (N16 to N18). Below SAFE_LINKS_LEVEL, nothing is stored.
+ * (Y16 to Y18). Below SAFE_LINKS_LEVEL, nothing is stored.
  */
 #ifndef FLUXMQ_RAFT_META_FSM_LINK_DELETIONS_H
 #define FLUXMQ_RAFT_META_FSM_LINK_DELETIONS_H

@@ -1,4 +1,4 @@
-/* raft-meta/fsm/fsm_link_findings.h -- stores what a link has found out about its source (N19).
+/* raft-meta/fsm/fsm_link_findings.h -- stores what a link has found out about its source (Y19).
  *
  * proto/meta_link.proto describes the commands, and raft-meta/image/link_notes.h the state.
  */

@@ -1,4 +1,4 @@
-/* raft-meta/fsm/fsm_link_offsets.c -- the groups' positions that a link copies (N8, N22). */
+/* raft-meta/fsm/fsm_link_offsets.c -- the groups' positions that a link copies (Y8, Y22). */
 #include <string.h>
 
 #include "protocol/base/mutant.h"
@@ -17,9 +17,9 @@ static bool copy_offset(struct fsm_step *s, struct str group, const struct topic
     const struct group_image *g = group_table_find(t, group);
     struct committed_offset old;
     bool has_old = g != NULL && group_image_offset(g, place, &old);
-    bool is_safe = image_feature(s->after, "fluxmq.version") >= SAFE_LINKS_LEVEL; /* N14 */
+    bool is_safe = image_feature(s->after, "fluxmq.version") >= SAFE_LINKS_LEVEL; /* Y14 */
 
-    if (has_old && !old.is_copied && !MUTANT(208)) { /* N8: a local commit wins */
+    if (has_old && !old.is_copied && !MUTANT(208)) { /* Y8: a local commit wins */
         if (!is_safe || offset < 0 || (!old.has_safe_offset && !fsm_group_may_grow(s, group)))
             return false;
         old.has_safe_offset = true;
@@ -35,7 +35,7 @@ static bool copy_offset(struct fsm_step *s, struct str group, const struct topic
     if (metadata.len > OFFSET_METADATA_MAX ||
         ((!has_old || metadata.len > old.metadata.len) && !fsm_group_may_grow(s, group)))
         return false;
-    /* N1: a foreign leader epoch would make consumers wait, or see a truncation. */
+    /* Y1: a foreign leader epoch would make consumers wait, or see a truncation. */
     group_table_put_offset(t, group_table_make(t, group), place,
                            &(struct committed_offset){.offset = offset,
                                                       .leader_epoch = -1,
@@ -85,9 +85,9 @@ static bool copy_start(struct fsm_step *s, struct str group, bool is_busy,
         return false;
     if (!fsm_is_share_group(s->after, group))
         fsm_put_empty_share_group(s, group);
-    if (!has_old || (o.is_copied && !is_busy) || MUTANT(382)) /* N8: local progress wins */
+    if (!has_old || (o.is_copied && !is_busy) || MUTANT(382)) /* Y8: local progress wins */
         o.offset = offset;
-    o.has_safe_offset = true; /* N14 */
+    o.has_safe_offset = true; /* Y14 */
     o.safe_offset = offset;
     (void)link_position_put(s, group_table_find(image_groups(s->after), group), place, &o);
     return true;

@@ -1,6 +1,6 @@
 /* raft-meta/fsm/fsm_mirror.c -- how mirrors move between their states (image/link_table.h).
  *
- * No step here changes a log (N3). A mirror becomes writable only in promote(), when every leader
+ * No step here changes a log (Y3). A mirror becomes writable only in promote(), when every leader
  * has reported a final cut and has ended the source's transactions.
  */
 #include <stdlib.h>
@@ -115,7 +115,7 @@ int32_t fsm_raise_leader_epoch(struct fsm_step *s, const struct uuid *topic, int
     return p.leader_epoch;
 }
 
-/* N13: a mirror that has stopped may be the only copy of its records. */
+/* Y13: a mirror that has stopped may be the only copy of its records. */
 static void demand_proof(struct fsm_step *s, const struct uuid *id)
 {
     if (image_feature(s->after, "fluxmq.version") < SAFE_LINKS_LEVEL)
@@ -217,8 +217,8 @@ static void promote(struct fsm_step *s, struct mirror_image *m)
         struct mirror_partition part = partition_of(s, &m->topic_id, p);
 
         reach_source_epoch(s, &m->topic_id, p, part.source_epoch);
-        part.writable_epoch = fsm_raise_leader_epoch(s, &m->topic_id, p); /* N6 */
-        if (m->is_failover && part.needs_proof) /* V10: only content can match these logs. */
+        part.writable_epoch = fsm_raise_leader_epoch(s, &m->topic_id, p); /* Y6 */
+        if (m->is_failover && part.needs_proof) /* RV10: only content can match these logs. */
             part.source_epoch = part.previous_source_epoch = -1;
         part.needs_proof = false;
         part.copied_below_epoch = 0;
@@ -232,8 +232,8 @@ static void promote(struct fsm_step *s, struct mirror_image *m)
     fsm_store_mirror(s, m);
 }
 
-/* New records reuse the offsets above the cut, so no group may stay there (N7). A copied offset
- * becomes an ordinary one, whose retention begins now (N8). */
+/* New records reuse the offsets above the cut, so no group may stay there (Y7). A copied offset
+ * becomes an ordinary one, whose retention begins now (Y8). */
 static bool settle_offset(const struct fsm_step *s, const struct topic_partition *p,
                           struct committed_offset *o)
 {
@@ -320,7 +320,7 @@ static MetaOutcome *choose_mirrors(const struct fsm_step *s, const MetaMoveMirro
     return NULL;
 }
 
-/* N16: a topic that was deleted at the source returns to service only if an operator names it. */
+/* Y16: a topic that was deleted at the source returns to service only if an operator names it. */
 static bool stays_deleted(const struct fsm_step *s, const MetaMoveMirrors *c,
                           const struct mirror_image *m)
 {
@@ -562,7 +562,7 @@ MetaOutcome *fsm_mirror_reports(struct fsm_step *s, int32_t node, const MetaMirr
 
 /* ---- disaster recovery ---- */
 
-/* N13: sealing and promoting each raise the leader epoch before a client can write. */
+/* Y13: sealing and promoting each raise the leader epoch before a client can write. */
 static int32_t copied_below_epoch(const struct fsm_step *s, const struct uuid *id,
                                   int32_t partition)
 {

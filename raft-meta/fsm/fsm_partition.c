@@ -213,7 +213,7 @@ MetaOutcome *fsm_replica_offline(struct fsm_step *s, const MetaReplicaOffline *c
     return o;
 }
 
-/* RP5: the repaired log may be shorter. A new leader epoch makes the leader forget the replica's
+/* RR5: the repaired log may be shorter. A new leader epoch makes the leader forget the replica's
  * last Fetch, and a last-known election needs a new report. */
 static void forget_log_end(struct partition_image *p, int32_t node, struct last_known_end *ends)
 {

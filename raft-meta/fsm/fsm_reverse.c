@@ -75,7 +75,7 @@ static void raise_leader_epochs(struct fsm_step *s, const struct uuid *id)
         (void)fsm_raise_leader_epoch(s, id, p);
 }
 
-/* V1: the entry keeps all that an earlier promotion has stored. */
+/* RV1: the entry keeps all that an earlier promotion has stored. */
 static void freeze(struct fsm_step *s, struct str link, const struct uuid *id,
                    MetaItemOutcome *item)
 {
@@ -150,7 +150,7 @@ static bool may_finish(const struct image *i, const struct topic_image *t,
 
         if (in->offsets[k] < 0 || in->offsets[k] > in->ends[k])
             item_set(item, ERR_INVALID_REQUEST, "Partition %d has a wrong offset.", k);
-        else if (p->leader < 0 || p->leader_epoch != in->leader_epochs[k]) /* V2 */
+        else if (p->leader < 0 || p->leader_epoch != in->leader_epochs[k]) /* RV2 */
             item_set(item, ERR_FENCED_LEADER_EPOCH, "The leader of partition %d has changed.", k);
         else if (obstacle != NULL)
             item_set(item, ERR_POLICY_VIOLATION, "Partition %d cannot be truncated, because %s.", k,
@@ -159,7 +159,7 @@ static bool may_finish(const struct image *i, const struct topic_image *t,
     return item->error == ERR_NONE;
 }
 
-/* V4: as after an unclean election, committed offsets will be written a second time. Only the
+/* RV4: as after an unclean election, committed offsets will be written a second time. Only the
  * leader's log was compared, so the followers must join the ISR again (F4, F12). */
 static int32_t begin_recovering_epoch(struct fsm_step *s, const struct uuid *id, int32_t partition)
 {
@@ -177,7 +177,7 @@ static void finish(struct fsm_step *s, const struct mirror_image *old,
     struct mirror_image m = {.topic_id = old->topic_id,
                              .link = old->link,
                              .state = MIRROR_MIRRORING,
-                             .caught_up_unix_ms = in->source_sealed_unix_ms, /* N9 */
+                             .caught_up_unix_ms = in->source_sealed_unix_ms, /* Y9 */
                              .reversed_unix_ms = in->source_sealed_unix_ms};
 
     CHECK(proto_uuid(&in->source_topic_id, &m.source_topic_id));
@@ -187,7 +187,7 @@ static void finish(struct fsm_step *s, const struct mirror_image *old,
 
         part.source_epoch = part.previous_source_epoch = -1;
         part.source_epoch_offset = 0;
-        part.source_end = part.skipped_end = 0; /* N19: they describe an earlier source */
+        part.source_end = part.skipped_end = 0; /* Y19: they describe an earlier source */
         part.cut = in->offsets[p];
         if (in->offsets[p] < in->ends[p]) {
             part.truncation_epoch = begin_recovering_epoch(s, &m.topic_id, p);
@@ -199,7 +199,7 @@ static void finish(struct fsm_step *s, const struct mirror_image *old,
     }
 }
 
-/* The link may replace the offset from now on (N8), and it is not ahead of the records (N7). */
+/* The link may replace the offset from now on (Y8), and it is not ahead of the records (Y7). */
 static bool flag_offset(const struct fsm_step *s, const struct topic_partition *p,
                         struct committed_offset *o)
 {

@@ -1,4 +1,4 @@
-/* raft-meta/fsm/fsm_rewind.h -- rewinds groups whose output a reversal truncates (N14). */
+/* raft-meta/fsm/fsm_rewind.h -- rewinds groups whose output a reversal truncates (Y14). */
 #ifndef FLUXMQ_RAFT_META_FSM_REWIND_H
 #define FLUXMQ_RAFT_META_FSM_REWIND_H
 

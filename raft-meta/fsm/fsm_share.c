@@ -174,7 +174,7 @@ static enum err create(struct fsm_step *s, const MetaShareBases__Item *item,
     /* SH4: all records of an added partition are newer than the group's start in the topic. */
     if (first_added >= 0 && share.place.partition >= first_added) {
         share.base_offset = 0;
-        /* N22: a link that follows the topic's other partitions may replace this one too. */
+        /* Y22: a link that follows the topic's other partitions may replace this one too. */
         share.copy.is_copied =
             share_table_next(t, group, &(struct topic_partition){share.place.topic, -1})
                 ->copy.is_copied;

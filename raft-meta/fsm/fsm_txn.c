@@ -342,7 +342,7 @@ static enum err check_enrolment(const struct change *c, const MetaTxnEnrol *enro
     int64_t partitions = 0, groups = 0;
 
     for (struct new_partitions at = {.txn = x}; next_new(c, enrol, &at); partitions++) {
-        if (mirror_is_read_only(link_table_mirror(links, &at.partition.topic))) /* N4 */
+        if (mirror_is_read_only(link_table_mirror(links, &at.partition.topic))) /* Y4 */
             return ERR_POLICY_VIOLATION;
         if (due_markers_count(txn_table_due(c->table, &at.partition)) >= DUE_MARKERS_MAX)
             return ERR_CONCURRENT_TRANSACTIONS;

@@ -1,8 +1,8 @@
-/* raft-meta/fsm/link_positions.h -- the positions of all kinds of group, as a link sees them (N22).
+/* raft-meta/fsm/link_positions.h -- the positions of all kinds of group, as a link sees them (Y22).
  *
  * The position of a consumer group is its committed offset. From LINKED_SHARES_LEVEL on, the
  * position of a share group is the base offset of its share partition, in the same form. So one set
- * of rules serves both (N7, N8, N14, N15).
+ * of rules serves both (Y7, Y8, Y14, Y15).
  *
  * Thread: any, but only the state machine changes a position.
  */
@@ -20,13 +20,13 @@ bool link_position(const struct image *i, const struct group_image *g,
 bool link_position_next(const struct image *i, const struct group_image *g,
                         struct topic_partition *at, struct committed_offset *out);
 
-/* N8: whether it is a share group with members here. A link then replaces none of its positions,
+/* Y8: whether it is a share group with members here. A link then replaces none of its positions,
  * because the quorum learns of their progress only later. `g` may be NULL. */
 bool link_group_is_busy(const struct group_image *g);
 bool link_group_has_had_members(const struct group_image *g);
-/* N22: whether that link may set the configs of the group. */
+/* Y22: whether that link may set the configs of the group. */
 bool link_owns_share_group(const struct image *i, struct str link, struct str group);
-/* N22: whether a link may give configs to a group that has not started. */
+/* Y22: whether a link may give configs to a group that has not started. */
 bool link_may_add_group_configs(const struct image *i, struct str group);
 
 /* ---- for the state machine alone ---- */
@@ -36,7 +36,7 @@ const struct group_image *link_position_put(struct fsm_step *s, const struct gro
                                             const struct topic_partition *place,
                                             const struct committed_offset *o);
 /* Call it after each change of a group. If a member has joined a share group, the group's positions
- * stop being copies (N8). */
+ * stop being copies (Y8). */
 void link_positions_follow_members(struct fsm_step *s, struct str group);
 
 #endif

@@ -1,4 +1,4 @@
-/* raft-meta/fsm/mirror_configs.h -- the topic configs that only the link sets on a mirror (N10).
+/* raft-meta/fsm/mirror_configs.h -- the topic configs that only the link sets on a mirror (Y10).
  *
  * Thread: any.
  */

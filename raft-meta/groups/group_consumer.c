@@ -30,7 +30,7 @@ void consumer_extend(struct group_consumer *g, struct member *m, uint64_t now_ns
     consumer_schedule(g, m);
 }
 
-/* ---- who holds which partition (G1) ---- */
+/* ---- who holds which partition (GR1) ---- */
 
 static uint64_t hash_partition(const struct group_consumer *g, const struct topic_partition *p)
 {

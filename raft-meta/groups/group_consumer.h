@@ -3,7 +3,7 @@
  * The group assigns, not a member: each change of members, subscriptions or topics begins a group
  * epoch, and for it the assignor makes every member's *target*. A member is led there step by step,
  * by its heartbeats: it gives up what is not in its target, and gets what nobody holds any more. So
- * a partition has at most one owner at any time (G1), and nobody stops for whom nothing changes.
+ * a partition has at most one owner at any time (GR1), and nobody stops for whom nothing changes.
  *
  * Targets are made at most once in `assignment_interval_ms` (KIP-1263), by the first heartbeat or
  * join after the interval. Until then the group is Assigning and members follow their last targets.
@@ -168,7 +168,7 @@ const struct consumer_member *consumer_member_next(const struct group_consumer *
                                                    const struct consumer_member *after);
 /* NULL: the group has no such member. */
 const struct consumer_member *consumer_member_by_id(const struct group_consumer *g, struct str id);
-/* G5. A member owns a partition until it has released it, also if it has been told to. The caller
+/* GR5. A member owns a partition until it has released it, also if it has been told to. The caller
  * clears the result. */
 struct partition_set consumer_member_owned(const struct consumer_member *m);
 bool consumer_subscribes(const struct group_consumer *g, struct str topic);

@@ -7,7 +7,7 @@
 static bool is_due(const struct committed_offset *o, int64_t since_ms, int64_t now_ms,
                    int64_t retention_ms)
 {
-    if (o->is_copied) /* N8: its retention begins with the mirror's promotion */
+    if (o->is_copied) /* Y8: its retention begins with the mirror's promotion */
         return false;
     if (o->expire_ms != 0)
         return o->expire_ms <= now_ms;

@@ -7,8 +7,8 @@
  *     bytes 4-7    the index of the subtopology, big-endian
  *     bytes 8-15   for a standby task, the hash of the process id, big-endian
  *
- * A partition has at most one holder (G1). So an active task has one holder in the group (ST1), and
- * a standby task has one holder in each process. This form is stored, so it must not change.
+ * A partition has at most one holder (GR1). So an active task has one holder in the group (ST1),
+ * and a standby task has one holder in each process. This form is stored, so it must not change.
  */
 #ifndef FLUXMQ_RAFT_META_STREAMS_TASK_H
 #define FLUXMQ_RAFT_META_STREAMS_TASK_H

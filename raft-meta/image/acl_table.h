@@ -36,7 +36,7 @@ bool acl_table_has(const struct acl_table *t, const struct acl *a);
 /* Lends the table's own copy of the ACL, or returns NULL. */
 const struct acl *acl_table_get(const struct acl_table *t, const struct acl *a);
 
-/* N11: an ACL remembers the id of the cluster link that has added it, or 0. The id of a deleted
+/* Y11: an ACL remembers the id of the cluster link that has added it, or 0. The id of a deleted
  * link is never used again, so its ACLs stay as ordinary ones. The table must have the ACL. */
 void acl_table_set_link(struct acl_table *t, const struct acl *a, uint64_t link_id);
 /* Of an ACL that a table has lent. */

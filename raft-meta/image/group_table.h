@@ -67,8 +67,8 @@ struct committed_offset {
     int64_t commit_ms;   /* by the time of the commands [H40] */
     int64_t expire_ms;   /* 0: by the broker's retention */
     struct str metadata; /* may be empty, never null */
-    bool is_copied;      /* a cluster link has stored it, and may replace it (N8) */
-    /* N14: the last offset from which a link knew that the group skips nothing. If an offset
+    bool is_copied;      /* a cluster link has stored it, and may replace it (Y8) */
+    /* Y14: the last offset from which a link knew that the group skips nothing. If an offset
      * without one is stored, the earlier safe offset stays. */
     bool has_safe_offset;
     int64_t safe_offset;

@@ -61,7 +61,7 @@ struct origin_partition {
     int64_t start_offset;   /* the records below it had been deleted */
     int64_t end_offset;     /* -1: a broker that may have more could not be asked */
     int32_t first_epoch;    /* all restored records have lower leader epochs */
-    int32_t writable_epoch; /* N6, if the source had been a mirror; otherwise 0 */
+    int32_t writable_epoch; /* Y6, if the source had been a mirror; otherwise 0 */
 };
 
 /* Where the logs of a restored topic come from. It lasts as long as the topic. */

@@ -1,5 +1,5 @@
 /* raft-meta/image/link_deletions.h -- what was deleted in this cluster, and may still exist in the
- * other cluster of a link (N16, N17). The entries belong to no link, so they outlive it.
+ * other cluster of a link (Y16, Y17). The entries belong to no link, so they outlive it.
  *
  * If a list exceeds a limit, it forgets its oldest quarter.
  *

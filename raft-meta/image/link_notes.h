@@ -1,4 +1,4 @@
-/* raft-meta/image/link_notes.h -- the stored findings of cluster links (N19).
+/* raft-meta/image/link_notes.h -- the stored findings of cluster links (Y19).
  *
  * A link has at most one list for each kind. The image does not interpret the kinds, which
  * broker/client/link_findings.h defines.

@@ -9,7 +9,7 @@
 #define LINK_BYTES      128
 #define MIRROR_BYTES    192
 #define PARTITION_BYTES 80
-#define FINDINGS_BYTES  36 /* more for a partition that has the fields of N19 */
+#define FINDINGS_BYTES  36 /* more for a partition that has the fields of Y19 */
 
 struct link_item {
     struct pmap_item item;

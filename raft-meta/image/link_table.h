@@ -2,14 +2,14 @@
  *
  * A mirror is a topic that a link fills from a topic of another cluster, the source. Its entry
  * stays after the promotion and after the deletion of the link, because every replica needs the
- * first writable epoch (N6). The entry goes with the topic.
+ * first writable epoch (Y6). The entry goes with the topic.
  *
  *   PAUSED <-> MIRRORING <-> DRAINING -> SEALING -> ABORTING -> PROMOTED
  *                 ^ |  ^                  |  ^                     |
  *                 | v  +---- abandon -----+  |                     v
  *               STOPPED ------ failover -----+                  FROZEN -> MIRRORING
  *
- * docs/internals/cluster-link.md has the invariants N1 to N11.
+ * docs/internals/cluster-link.md has the invariants Y1 to Y11.
  *
  * Thread:    as the image. Ownership: what is looked up is borrowed from the table.
  */
@@ -41,9 +41,9 @@ struct link_image {
     struct str source_cluster_id; /* empty until the first round has reached the source */
     bool is_paused;               /* its rounds do not run */
     /* The source's group offsets of this time are stored here. Mirrors delete records only if the
-     * source had deleted them before (N5). 0: none are stored yet. */
+     * source had deleted them before (Y5). 0: none are stored yet. */
     int64_t offsets_unix_ms;
-    /* N18: an operator has promoted the whole link or failed it over, or is doing so. */
+    /* Y18: an operator has promoted the whole link or failed it over, or is doing so. */
     bool is_taken_over;
     bool source_mirrors_us; /* when a round last reached it */
 };
@@ -69,8 +69,8 @@ struct mirror_image {
     uint64_t promotion;  /* shared by the mirrors of one `link promote`; 0: none runs */
     int64_t deadline_ms; /* of that promotion, in cluster time */
     bool is_failover;    /* it is or was sealed without the source's consent */
-    bool has_caught_up;  /* its first copy is over (N7) */
-    /* When it last had all records of the source. At first, this is its creation or its cut (N9).
+    bool has_caught_up;  /* its first copy is over (Y7) */
+    /* When it last had all records of the source. At first, this is its creation or its cut (Y9).
      */
     int64_t caught_up_unix_ms;
     int64_t sealed_unix_ms; /* 0: it has not been sealed */
@@ -80,25 +80,25 @@ struct mirror_image {
 };
 
 struct mirror_partition {
-    /* N2: the batches from `source_epoch_offset` on have `source_epoch` at the source, and the
+    /* Y2: the batches from `source_epoch_offset` on have `source_epoch` at the source, and the
      * batch before has `previous_source_epoch`. -1 means unknown. */
     int32_t source_epoch, previous_source_epoch;
     int64_t source_epoch_offset;
     int64_t cut;            /* the end of the copied records, from sealing on; -1: not reported */
     bool has_aborted;       /* while the mirror is aborting: this partition is done */
-    int32_t writable_epoch; /* N6: the leader epoch that the last promotion began; 0: none */
+    int32_t writable_epoch; /* Y6: the leader epoch that the last promotion began; 0: none */
     /* `link reverse --truncate`: records of leader epochs below `truncation_epoch` must not stay at
      * or above `truncation_offset`. The epoch 0 means that there is no such order. */
     int32_t truncation_epoch;
     int64_t truncation_offset;
-    /* N13: the mirror has stopped, and its last record has not been found at the source since. */
+    /* Y13: the mirror has stopped, and its last record has not been found at the source since. */
     bool needs_proof;
     /* If only a disaster recovery has stopped it, a log that ends in a leader epoch below this one
      * holds no local record, and needs no proof. Otherwise it is 0. */
     int32_t copied_below_epoch;
-    /* N19: an end offset that the source has had, which is stored only for a backlog. 0: none. */
+    /* Y19: an end offset that the source has had, which is stored only for a backlog. 0: none. */
     int64_t source_end;
-    /* N19: the offsets that the log has skipped since the last `link acknowledge`, and the end of
+    /* Y19: the offsets that the log has skipped since the last `link acknowledge`, and the end of
      * its last skip. */
     int64_t skipped_offsets, skipped_end;
 };
@@ -116,7 +116,7 @@ struct link_table {
     struct link_deletions deletions;
 };
 
-/* N4: only the link writes to such a topic. `m` may be NULL, for a topic that is no mirror. */
+/* Y4: only the link writes to such a topic. `m` may be NULL, for a topic that is no mirror. */
 static inline bool mirror_is_read_only(const struct mirror_image *m)
 {
     return m != NULL && m->state != MIRROR_PROMOTED;
@@ -136,7 +136,7 @@ static inline bool mirror_is_running(const struct mirror_image *m)
 
 /* The word that users see. An aborting mirror is "sealing", and a frozen one is "reversing". */
 const char *mirror_state_name(enum mirror_state state);
-/* Whether a stopped mirror's reason says that its source topic was deleted (N16). */
+/* Whether a stopped mirror's reason says that its source topic was deleted (Y16). */
 bool mirror_reason_is_deletion(struct str reason);
 /* 1 to LINK_NAME_BYTES_MAX letters, digits, '.', '_' and '-', and no '.' or '-' at the start. The
  * name of a file in link.config.dir follows the same rule. */
@@ -146,7 +146,7 @@ const struct link_image *link_table_find(const struct link_table *t, struct str 
 /* The link with the least name greater than `after`. Start with the null string. NULL ends. */
 const struct link_image *link_table_next(const struct link_table *t, struct str after);
 int32_t link_table_count(const struct link_table *t);
-/* N18: whether this cluster is the link's active site. All its mirrors are then promoted or
+/* Y18: whether this cluster is the link's active site. All its mirrors are then promoted or
  * stopped, and it has taken over from the source or the source mirrors it. This may look at every
  * mirror. */
 bool link_table_is_active(const struct link_table *t, const struct link_image *l);

@@ -21,7 +21,7 @@
 
 struct image;
 
-/* N22: what a cluster link knows of a share partition. The fields are as in committed_offset. */
+/* Y22: what a cluster link knows of a share partition. The fields are as in committed_offset. */
 struct share_copy {
     int64_t safe_offset;
     bool is_copied, has_safe_offset;

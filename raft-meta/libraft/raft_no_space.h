@@ -16,7 +16,7 @@
 #include <stdbool.h>
 
 /* The pause of a write that lacks space. It deletes the ballast only after several of them, because
- * the log directory first stops its appends and releases its own reserve (B6). */
+ * the log directory first stops its appends and releases its own reserve (SP6). */
 #define RAFT_SPACE_PAUSE_MS           10
 #define RAFT_SPACE_PAUSES_PER_RELEASE 20
 

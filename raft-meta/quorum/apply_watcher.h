@@ -3,7 +3,7 @@
  *
  * Watching never touches the step that makes the image. If an entry holds an administrative command
  * among others, the commands are applied once more to scratch images, so that each has its own
- * delta. All this happens after the image was published (E3).
+ * delta. All this happens after the image was published (EJ3).
  *
  * Thread: the meta thread.
  */

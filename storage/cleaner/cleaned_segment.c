@@ -70,7 +70,7 @@ static enum err sync_file(struct cleaned_segment *c, struct file *f, struct errm
     return e;
 }
 
-/* Appends to the file, within the space that the cleaner may use (B4). */
+/* Appends to the file, within the space that the cleaner may use (SP4). */
 static enum err write_end(struct cleaned_segment *c, struct file *f, const uint8_t *p, size_t size,
                           struct errmsg *why)
 {

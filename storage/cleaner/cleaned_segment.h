@@ -32,7 +32,7 @@ struct cleaned_segment {
 MUST_USE enum err cleaned_segment_open(struct cleaned_segment *c, struct log *l,
                                        int64_t base_offset, size_t buffer_size, struct errmsg *why);
 /* `aborted` is the entry of .txnindex that belongs with the batch, or NULL. Returns ERR_NO_SPACE if
- * the bytes do not fit on the disk (B4), and ERR_TOO_LARGE if the segment is full. */
+ * the bytes do not fit on the disk (SP4), and ERR_TOO_LARGE if the segment is full. */
 MUST_USE enum err cleaned_segment_add(struct cleaned_segment *c, const struct record_batch *b,
                                       const struct completed_transaction *aborted,
                                       struct errmsg *why);

@@ -146,7 +146,7 @@ static void take_inputs(struct round *r, struct log *l, struct cleanable *part) 
     f->delete_retention_ms = MAX(l->config->delete_retention_ms, (int64_t)0);
     r->merged_bytes_max = MIN((uint64_t)l->config->segment_bytes, MERGED_BYTES_MAX);
     r->merged_bytes_max =
-        MIN(r->merged_bytes_max, log_space_compacted_segment_bytes(l->dir->budget)); /* B5 */
+        MIN(r->merged_bytes_max, log_space_compacted_segment_bytes(l->dir->budget)); /* SP5 */
     r->merged_entries_max = (uint64_t)l->config->segment_index_bytes / 12;
 }
 

@@ -54,7 +54,7 @@ struct log_manager_options {
     /* What the quorum needs free on the file system of metadata.log.dir. It may change at any time,
      * and the reserve there grows to cover it. NULL: nothing. */
     const _Atomic uint64_t *quorum_reserve_bytes;
-    /* The size of the quorum's reserve file. The cleaner may borrow as much of that space (B4). */
+    /* The size of the quorum's reserve file. The cleaner may borrow as much of that space (SP4). */
     uint64_t quorum_ballast_bytes;
     /* A directory that stalls for this long at the start becomes late (log_late.h); 0: none does.
      */

@@ -11,7 +11,7 @@
 
 struct log_reopening {
     int64_t high_watermark;
-    /* RP3: the old directory becomes a salvage entry, and the new log has only what lies before
+    /* RR3: the old directory becomes a salvage entry, and the new log has only what lies before
      * `end`. With LOG_PLACE_FIRST, the caller must create the new log. */
     bool truncates;
     struct log_place end;

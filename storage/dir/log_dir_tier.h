@@ -2,7 +2,7 @@
  *
  * An eviction deletes a segment that the bucket has, although the local retention would keep it.
  * The oldest one of the file system goes first, on leaders and followers alike, and before any
- * salvage entry (B9). TS3 holds for it as for retention.
+ * salvage entry (SP9). TS3 holds for it as for retention.
  *
  * Thread: any, except for what is marked [pool].
  */

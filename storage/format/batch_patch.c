@@ -38,7 +38,7 @@ size_t batch_patch_size(const uint8_t *own, const uint8_t *theirs, size_t size, 
             b.last_offset_delta < 0 || b.partition_leader_epoch < epoch)
             return 0;
         if (is_valid(own + at, size - at, &mine) && mine.crc != b.crc)
-            return 0; /* RP1 */
+            return 0; /* RR1 */
         differs = differs || memcmp(own + at, theirs + at, (size_t)b.size_bytes) != 0;
         if (differs && (is_same_batch(own + at, &b, offset) || MUTANT(480)))
             return at + (size_t)b.size_bytes;

@@ -1,5 +1,5 @@
 /* storage/format/batch_patch.h -- decides whether another replica's batches are the ones that
- * damaged bytes once were (RP2 in docs/internals/repair.md).
+ * damaged bytes once were (RR2 in docs/internals/repair.md).
  *
  * Thread: any; no I/O.
  */

@@ -1,5 +1,5 @@
 /* storage/format/link_state.h -- the file fluxmq-link, which names the first leader epoch in which
- * clients could write to a promoted mirror (N6). Each mirror has the file before its first batch,
+ * clients could write to a promoted mirror (Y6). Each mirror has the file before its first batch,
  * with the epoch 0 until it is promoted. Recovery knows by it that the log is a mirror.
  *
  * The file is text, with the lines "version: 0", "writable_epoch: " and "crc: ". The last one holds

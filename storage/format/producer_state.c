@@ -443,7 +443,7 @@ bool producer_state_update(struct producer_state *s, const struct record_batch *
 {
     bool completed = false;
 
-    if (record_batch_is_skip(b)) { /* N5: the markers of open transactions may have been skipped */
+    if (record_batch_is_skip(b)) { /* Y5: the markers of open transactions may have been skipped */
         producer_state_clear(s);
         s->skip_end = record_batch_last_offset(b) + 1;
     } else if (record_batch_has_producer_id(b)) {

@@ -19,8 +19,8 @@
  * Four more sections may follow, which Kafka and earlier versions of fluxmq skip:
  *   "FMQ2", int32 count, and for each marker that may be unreplicated
  *   int64 producer id, int64 offset, int64 first offset of its transaction, int32 serial before it;
- *   "FMQ5", only in a mirror with a skip: int32 1, and the int64 offset after the last one (N5);
- *   "FMQ4", only in a promoted mirror: int32 1, and the int32 leader epoch that was reached (N6);
+ *   "FMQ5", only in a mirror with a skip: int32 1, and the int64 offset after the last one (Y5);
+ *   "FMQ4", only in a promoted mirror: int32 1, and the int32 leader epoch that was reached (Y6);
  *   "FMQ3", int32 count, and for each segment with aborted transactions
  *   int64 base offset, int32 entries of its .txnindex, uint32 CRC-32C of them.
  *
@@ -91,7 +91,7 @@ struct producer_state {
     struct txn_index_sum *index_sums;
     uint32_t index_sum_count;
     uint32_t open_count;
-    /* N6: the leader epoch that the state has reached. It is 0 until a promoted mirror has reached
+    /* Y6: the leader epoch that the state has reached. It is 0 until a promoted mirror has reached
      * a writable epoch, and in all other logs. */
     int32_t leader_epoch;
     int64_t skip_end; /* the offset after the last skip, or 0 */
@@ -128,7 +128,7 @@ struct missed_batches {
 bool producer_state_cannot_check(const struct producer_state *s, const struct record_batch *b,
                                  const struct missed_batches *missed);
 
-/* N6: call this with the epoch of each batch before producer_state_update(). If the state reaches
+/* Y6: call this with the epoch of each batch before producer_state_update(). If the state reaches
  * `writable_epoch`, it forgets all producers. Of a producer with an open transaction, it keeps the
  * start of that transaction. A `writable_epoch` of 0 is never reached. */
 void producer_state_enter_epoch(struct producer_state *s, int32_t leader_epoch,

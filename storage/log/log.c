@@ -390,7 +390,7 @@ static bool has_room(struct log *l, const struct record_batch *b, int64_t now_un
 
     if (l->gate != LOG_GATE_OPEN || l->roll_wanted || s == NULL || s->file == NULL ||
         log_cleaned_is_wanted(l) || log_write_back_blocks(l) ||
-        !log_link_is_stored(&l->link)) /* N6 */
+        !log_link_is_stored(&l->link)) /* Y6 */
         return false;
     if (must_roll(l, s, b, now_unix_ms)) {
         l->roll_wanted = true;
@@ -861,7 +861,7 @@ uint8_t *log_producers_before(const struct log *l, int64_t offset, size_t *size)
     mutex_lock(&w->lock);
     uint8_t *p = producer_state_encode_before(w->producers, offset, PRODUCERS_TOLD_MAX, size);
 
-    /* N6. If batches of the source lie ahead, the follower's epoch falls at the first of them. */
+    /* Y6. If batches of the source lie ahead, the follower's epoch falls at the first of them. */
     if (w->producers->leader_epoch > 0)
         p = producer_snapshot_add_epoch(p, size, w->producers->leader_epoch);
     mutex_unlock(&w->lock);

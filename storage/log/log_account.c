@@ -55,7 +55,7 @@ static uint64_t disposable_bytes(const struct log_dir *d)
         if (atomic_load(&x->offline) == NULL) {
             preallocated += atomic_load(&x->unused_preallocated_bytes);
             evictable += atomic_load(&x->evictable_bytes);
-            ballast += atomic_load(&x->quota.file_bytes); /* B8 */
+            ballast += atomic_load(&x->quota.file_bytes); /* SP8 */
         }
     }
     /* Both figures of the preallocation are upper bounds. The budget's falls at once at a release.
@@ -81,7 +81,7 @@ struct space_account log_account_of(const struct log_dir *d)
     uint64_t deficit = atomic_load(&b->deficit_bytes);
     struct space_account a = {.capacity_bytes = (int64_t)MIN(capacity, CAPACITY_BYTES_MAX)};
 
-    /* Under a used-up quota, the free space that the file system shows cannot be used (B7). */
+    /* Under a used-up quota, the free space that the file system shows cannot be used (SP7). */
     if (!atomic_load(&d->below_reserve) && !atomic_load(&d->quota.is_used_up))
         a.free_bytes = (int64_t)MIN(usable, (uint64_t)a.capacity_bytes);
     a.disposable_bytes = above_reserve(disposable_bytes(d), &deficit, space_of_replicas(&a));

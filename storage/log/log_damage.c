@@ -260,7 +260,7 @@ enum err log_read_piece(struct log *l, int64_t offset, uint8_t **bytes, size_t *
     return e;
 }
 
-/* RP1: only wrong bytes are written, so a crash cannot tear a valid batch. */
+/* RR1: only wrong bytes are written, so a crash cannot tear a valid batch. */
 static enum err write_difference(struct file *f, uint64_t position, const uint8_t *own,
                                  const uint8_t *piece, size_t end, struct errmsg *why)
 {

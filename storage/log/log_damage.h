@@ -1,5 +1,5 @@
 /* storage/log/log_damage.h -- finds the damage in an offline log, and patches it with another
- * replica's batches. docs/internals/repair.md has the invariants RP1 to RP5.
+ * replica's batches. docs/internals/repair.md has the invariants RR1 to RR5.
  *
  * An offline log's segments and indexes cannot be trusted, so scans and patches use the files.
  *

@@ -76,7 +76,7 @@ static void take_file(struct closing *c, struct file **place)
 static void take_unused_files(struct closing *c, const struct log *l, struct segment *s)
     REQUIRES(l->lock)
 {
-    if (is_in_use(l, s)) /* N1 */
+    if (is_in_use(l, s)) /* FD1 */
         return;
     take_file(c, &s->file);
     take_file(c, &s->offsets.file);

@@ -6,13 +6,13 @@
  * reported, and a read costs one store.
  *
  * Invariants
- *  N1  A file is closed only if it holds nothing unsynced, so its write errors reach a sync (S3).
- *  N2  The logs hold at most the share, or an eighth of it more than the files that cannot be
- *      closed. Those are the files that are being written, read or sent.
- *  N3  If written files take half of the share, a log syncs its rolled segments before it rolls
- *      again.
- *  N4  If unsent responses take three quarters of the share, older segments are not opened for
- *      further responses.
+ *  FD1  A file is closed only if it holds nothing unsynced, so its write errors reach a sync (S3).
+ *  FD2  The logs hold at most the share, or an eighth of it more than the files that cannot be
+ *       closed. Those are the files that are being written, read or sent.
+ *  FD3  If written files take half of the share, a log syncs its rolled segments before it rolls
+ *       again.
+ *  FD4  If unsent responses take three quarters of the share, older segments are not opened for
+ *       further responses.
  *
  * Thread: pool threads, without log.lock unless it says otherwise. The share's lock comes after
  * log.opening and before log.lock.
@@ -53,9 +53,9 @@ unsigned log_descriptors_open_flags(struct log *l);
 /* As descriptors_awaited(), but only while the log is being recovered or truncated. */
 bool log_descriptors_awaited(struct log *l, enum err e);
 
-/* Whether the log must be synced before it makes room (N3). */
+/* Whether the log must be synced before it makes room (FD3). */
 bool log_descriptors_need_sync(struct log *l);
-/* Whether the segment may be read for a response (N4). */
+/* Whether the segment may be read for a response (FD4). */
 bool log_descriptors_may_send(struct log *l, const struct segment *s);
 
 /* Closes the files of a rolled segment, as far as they are not in use. */

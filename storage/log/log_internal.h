@@ -292,7 +292,7 @@ struct log_dir_shared {
     _Atomic bool spans_file_systems;
     _Atomic bool needs_space; /* appends were refused since retention was last checked */
     _Atomic bool has_stamps;  /* see log_stamp.h; it is never cleared */
-    _Atomic bool may_evict;   /* B9; see storage/dir/log_dir_tier.h */
+    _Atomic bool may_evict;   /* SP9; see storage/dir/log_dir_tier.h */
     struct descriptor_share descriptors;
     struct log_configs configs;
     struct salvage_catalog *salvage;

@@ -130,7 +130,7 @@ static bool try_make_room(struct log *l)
 }
 
 /* Uploaded segments and salvage entries are deleted before an append is refused, but after all
- * preallocation is released (B9, SV3). A file system may report freed space late, so no more is
+ * preallocation is released (SP9, SV3). A file system may report freed space late, so no more is
  * deleted than the append can need. A copy evicts no last copy (SA1). Returns false if the append
  * still lacks space. */
 static bool make_room_by_deleting(struct log *l)

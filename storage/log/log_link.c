@@ -10,7 +10,7 @@ enum { AT_CRC = 17, AT_RECORD_COUNT = 57 };
 #define TAIL_BATCHES_MAX 16
 #define TAIL_BYTES       4096
 
-/* ---- the first writable epoch (N6) ---- */
+/* ---- the first writable epoch (Y6) ---- */
 
 void log_link_set(struct log *l, int32_t writable_epoch)
 {

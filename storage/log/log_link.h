@@ -5,7 +5,7 @@
  *
  *  - An *epoch start* is an empty batch. It precedes the first batch of a leader epoch if that one
  *    leaves a gap, so that every replica sees the epoch begin at the same offset (P3).
- *  - A *skip* is a control batch that says that the source has deleted everything up to it (N5).
+ *  - A *skip* is a control batch that says that the source has deleted everything up to it (Y5).
  *    The log forgets all producers there, and each replica moves its log start offset past the skip
  *    when its high watermark has passed it. So a skip is replicated and truncated like any batch.
  *
@@ -25,10 +25,10 @@
 
 /* Says that the log is or was a mirror. `writable_epoch` is 0 before the first promotion, and a
  * lower one than the log knows is ignored. Appends return ERR_AGAIN
- * until fluxmq-link holds the epoch, which log_wait_for_room() brings about (N6). */
+ * until fluxmq-link holds the epoch, which log_wait_for_room() brings about (Y6). */
 void log_link_set(struct log *l, int32_t writable_epoch);
 
-/* N6: a leader calls this before it looks at the producers. If `leader_epoch` is the log's first
+/* Y6: a leader calls this before it looks at the producers. If `leader_epoch` is the log's first
  * writable one, the source's producers are forgotten. False: call log_wait_for_room() and repeat.
  */
 MUST_USE bool log_link_enter_epoch(struct log *l, int32_t leader_epoch);

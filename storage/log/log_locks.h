@@ -8,7 +8,7 @@
  *  U2  Upkeep holds `upkeep` throughout. While it has paused, the log can only grow, roll and store
  *      indexes. No segment is removed, replaced or closed, and the directory keeps its name.
  *  U3  The job that makes space for appends never waits for `upkeep`, unless it has to delete an
- *      uploaded segment to avoid a refusal (B9).
+ *      uploaded segment to avoid a refusal (SP9).
  *  U4  While the pool extends the active segment, an append returns ERR_AGAIN. The kernel locks the
  *      inode until the disk has answered, so a write would block its thread.
  *  U5  The kernel can block any write, and any store into a mapping, so none is made under `lock`.

@@ -7,7 +7,7 @@
 
 #define MIB            (UINT64_C(1) << 20)
 #define FILE_BYTES_MIN (24 * MIB) /* what a quorum with little metadata needs */
-/* B9: the file is deleted below the first amount of usable space, and is created only if it leaves
+/* SP9: the file is deleted below the first amount of usable space, and is created only if it leaves
  * the second. */
 #define USABLE_BYTES_MIN       (64 * MIB)
 #define USABLE_BYTES_TO_CREATE (192 * MIB)
@@ -140,7 +140,7 @@ static void check(struct log_dir *d, const struct quota_need *need) REQUIRES(d->
     uint64_t spare_bytes = bytes - file_bytes + MAX(LOG_SPACE_RESUME_BYTES, q->refused_bytes);
 
     q->checked_bytes = file_bytes > 0 ? bytes : 0;
-    /* If the file system itself is nearly full, B1 takes over. */
+    /* If the file system itself is nearly full, SP1 takes over. */
     if (need->usable_bytes < LOG_SPACE_RESUME_BYTES ||
         fits(d, file_bytes, MIN(spare_bytes, need->usable_bytes))) {
         q->refused_bytes = q->retry_ns = 0;

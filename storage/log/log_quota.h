@@ -4,12 +4,12 @@
  * a running node holds the space for its own files in FILE_RESERVE.
  *
  * Invariants
- *  B6  If the disk refuses a write although it shows free space, the log directory is full and the
- *      file is deleted. Appends are refused first, so that records never get its bytes.
- *  B7  After that, and after a start, no space is claimed for records until the file and some more
- *      could be allocated.
- *  B8  On a file system that shows little free space, there is no such file, because B1 keeps the
- *      reserve there.
+ *  SP6  If the disk refuses a write although it shows free space, the log directory is full and the
+ *       file is deleted. Appends are refused first, so that records never get its bytes.
+ *  SP7  After that, and after a start, no space is claimed for records until the file and some more
+ *       could be allocated.
+ *  SP8  On a file system that shows little free space, there is no such file, because SP1 keeps the
+ *       reserve there.
  *
  * Thread: pool threads. `lock` is held across disk waits, and comes after a log's `structure`.
  */
@@ -46,10 +46,10 @@ void log_quota_close(struct log_dir *d);
 
 /* Whether a claim must call log_quota_check() first. It takes no lock. */
 bool log_quota_needs_check(const struct log_quota *q, uint64_t usable_bytes);
-/* Creates, extends or deletes the file as B7 and B8 require, and updates `is_used_up`. After a
+/* Creates, extends or deletes the file as SP7 and SP8 require, and updates `is_used_up`. After a
  * failure it pauses for a while, unless `space_was_freed`. */
 void log_quota_check(struct log_dir *d, const struct quota_need *need, bool space_was_freed);
-/* B6: the disk has refused `bytes`, or an unknown amount if that is 0. */
+/* SP6: the disk has refused `bytes`, or an unknown amount if that is 0. */
 void log_quota_exceeded(struct log_dir *d, uint64_t bytes);
 /* For a step that must not fail. If `e` is a lack of space and there is a file to delete, this does
  * the same and returns true, and the caller tries once more. */

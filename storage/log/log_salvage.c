@@ -28,7 +28,7 @@ static enum err copy_segment(struct log *l, const struct segment_view *v, uint64
     struct space_claim space;
     struct file *copy = NULL;
     struct errmsg ignored;
-    /* The truncation frees as many bytes, so the copy may borrow from the reserve (B4). */
+    /* The truncation frees as many bytes, so the copy may borrow from the reserve (SP4). */
     enum err e = log_space_claim_for_cleaner(l, 0, v->size_bytes - position, &space, why);
 
     if (e != ERR_NONE)

@@ -13,7 +13,7 @@
 #define SMALL_FILES_BYTES          (4 * BLOCK_BYTES)
 #define WARN_INTERVAL_MS           60000
 #define LOW_SPACE_PART             4
-#define COMPACTED_SEGMENT_PART_MIN 64 /* B5 */
+#define COMPACTED_SEGMENT_PART_MIN 64 /* SP5 */
 #define TIERED_SEGMENTS_PART       8  /* what the active segments of all logs may take (TS14) */
 
 /* ---- file systems ---- */
@@ -79,7 +79,7 @@ struct space_reading {
     uint64_t total_bytes, free_bytes, reserve_bytes;
     uint64_t usable_bytes;       /* free above the reserve */
     uint64_t own_bytes;          /* see own_need_bytes() */
-    uint64_t loan_bytes;         /* the part of the reserve that the cleaner may borrow (B4) */
+    uint64_t loan_bytes;         /* the part of the reserve that the cleaner may borrow (SP4) */
     uint64_t cleaner_room_bytes; /* free above the rest of the reserve */
 };
 
@@ -191,8 +191,8 @@ static uint64_t block_ceiling(uint64_t bytes)
     return (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
 }
 
-/* Adds at most `wanted` bytes to the log's preallocation, in whole blocks (B2). Returns how many. A
- * log gets no more than an equal share, so that the first busy logs leave some to later ones. */
+/* Adds at most `wanted` bytes to the log's preallocation, in whole blocks (SP2). Returns how many.
+ * A log gets no more than an equal share, so that the first busy logs leave some to later ones. */
 static uint64_t grant_preallocation(struct log *l, uint64_t wanted, uint64_t usable_bytes)
 {
     struct space_budget *b = l->dir->budget;
@@ -226,7 +226,7 @@ void log_space_lower_preallocation(struct log *l, uint64_t bytes)
 
 /* Registers a claim of `bytes`, and returns how much was usable before it. The claim is registered
  * before the free space is read. So of two concurrent claims the later one counts the earlier one,
- * either as a claim or as allocated space (B1). */
+ * either as a claim or as allocated space (SP1). */
 static uint64_t register_claim(struct log_dir *d, uint64_t bytes)
 {
     uint64_t others = atomic_fetch_add(&d->budget->claimed_bytes, bytes);
@@ -236,7 +236,7 @@ static uint64_t register_claim(struct log_dir *d, uint64_t bytes)
     if (log_quota_needs_check(&d->quota, space.usable_bytes))
         check_quota(d, &space, false);
     if (atomic_load(&d->quota.is_used_up))
-        return 0; /* B7 */
+        return 0; /* SP7 */
     return space.usable_bytes - MIN(space.usable_bytes, others);
 }
 
@@ -399,7 +399,7 @@ void log_space_refuse(struct log *l, uint64_t bytes)
         set_full(l->dir, &space);
     } else if (space.usable_bytes >=
                bytes + atomic_load(&b->claimed_bytes) + LOG_SPACE_RESUME_BYTES) {
-        log_quota_exceeded(l->dir, bytes); /* B1 cannot have refused it */
+        log_quota_exceeded(l->dir, bytes); /* SP1 cannot have refused it */
     } else if (now_ns >= atomic_load(&b->warn_after_ns)) {
         atomic_store(&b->warn_after_ns, after_ms(now_ns, WARN_INTERVAL_MS));
         log_name(l, name);
@@ -427,8 +427,8 @@ static void tick_quota(struct log_dir *d, struct space_reading *space, bool clie
         space->usable_bytes >= LOG_SPACE_RESUME_BYTES)
         log_quota_exceeded(d, 0);
     check_quota(d, space, false);
-    /* Uploaded segments and salvage entries give way (B9, SV3), once all preallocation is released.
-     * Freed space may count late, so a tick deletes little. */
+    /* Uploaded segments and salvage entries give way (SP9, SV3), once all preallocation is
+     * released. Freed space may count late, so a tick deletes little. */
     if (!atomic_load(&d->quota.is_used_up) || atomic_load(&d->budget->preallocated_bytes) > 0)
         return;
     mutex_lock(&d->shared->giving_way);
@@ -452,7 +452,7 @@ bool log_space_tick(struct log_dir *d, bool client_waits)
 
     uint64_t preallocated = atomic_load(&d->budget->preallocated_bytes);
 
-    /* B5. An eighth is left for the indexes, and for the small files that use the reserve. */
+    /* SP5. An eighth is left for the indexes, and for the small files that use the reserve. */
     atomic_store(&d->budget->compacted_segment_bytes,
                  MAX(space.loan_bytes / 8 * 7, space.total_bytes / COMPACTED_SEGMENT_PART_MIN));
     atomic_store(&d->budget->tiered_segment_bytes, space.total_bytes / TIERED_SEGMENTS_PART /
@@ -463,7 +463,7 @@ bool log_space_tick(struct log_dir *d, bool client_waits)
     uint64_t least = atomic_load(&d->space_epoch) == 1 ? LOG_SPACE_RESUME_BYTES : 1;
 
     /* A client's append releases the preallocation and deletes salvage entries before it is refused
-     * (B3, SV3). If that would restore the reserve, the directory is not full. */
+     * (SP3, SV3). If that would restore the reserve, the directory is not full. */
     uint64_t for_clients = space.free_bytes + log_account_entry_bytes(d);
 
     if (known && for_clients + preallocated < space.reserve_bytes + least)

@@ -5,19 +5,19 @@
  * the rules to operators.
  *
  * Invariants
- *  B1  A claim is granted only if the reserve stays free after it and after all claims in progress.
- *      B4 is the one exception.
- *  B2  Preallocation is granted only while the sum over all logs of the file system stays within
- *      log_space_preallocation_max().
- *  B3  Before an append is refused for lack of space, all logs of the file system release their
- *      preallocation and the claim is tried again.
- *  B4  The cleaner may borrow from the reserve for the copy of a segment, which then replaces that
- *      segment. It leaves what the node needs for its own files. The quorum's reserve file counts
- *      towards that, because the quorum deletes it when it lacks space.
- *  B5  A segment of a compacted log grows no larger than what the cleaner may borrow, so that it
+ *  SP1  A claim is granted only if the reserve stays free after it and after all claims in
+ *       progress. SP4 is the one exception.
+ *  SP2  Preallocation is granted only while the sum over all logs of the file system stays within
+ *       log_space_preallocation_max().
+ *  SP3  Before an append is refused for lack of space, all logs of the file system release their
+ *       preallocation and the claim is tried again.
+ *  SP4  The cleaner may borrow from the reserve for the copy of a segment, which then replaces that
+ *       segment. It leaves what the node needs for its own files. The quorum's reserve file counts
+ *       towards that, because the quorum deletes it when it lacks space.
+ *  SP5  A segment of a compacted log grows no larger than what the cleaner may borrow, so that it
  * can be cleaned on a full disk. That limit is never less than 1/64 of the file system.
- *  B9  Before an append is refused or a salvage entry is deleted for space, the tiered logs delete
- *      the segments that the bucket has (storage/dir/log_dir_tier.h).
+ *  SP9  Before an append is refused or a salvage entry is deleted for space, the tiered logs delete
+ *       the segments that the bucket has (storage/dir/log_dir_tier.h).
  *
  * log_account.h says which write may take the space of which files. log_quota.h adds the rules for
  * limits that the file system does not show.
@@ -45,7 +45,7 @@ struct space_budget {
     _Atomic int reclaims;                /* in progress; no preallocation is granted meanwhile */
     _Atomic bool refused;                /* an append was refused since the last tick */
     _Atomic uint64_t warn_after_ns;      /* limits the warnings about batches that do not fit */
-    _Atomic uint64_t compacted_segment_bytes; /* the limit of B5; 0: it is not known */
+    _Atomic uint64_t compacted_segment_bytes; /* the limit of SP5; 0: it is not known */
     _Atomic uint64_t tiered_segment_bytes;    /* a log's share for TS14; 0: it is not known */
     /* From the last reading, and without the reserve. The first is 0 if there has been none. */
     _Atomic uint64_t capacity_bytes, usable_bytes;
@@ -66,7 +66,7 @@ struct space_claim {
     uint64_t claimed_bytes;      /* this claim's part of space_budget.claimed_bytes */
 };
 
-/* The bound of B2, given how many bytes records may still take, preallocated ones included. */
+/* The bound of SP2, given how many bytes records may still take, preallocated ones included. */
 static inline uint64_t log_space_preallocation_max(uint64_t usable_bytes)
 {
     return MIN(usable_bytes / 8, UINT64_C(1) << 30);
@@ -78,8 +78,8 @@ void log_space_prepare(struct log_dir *d);
 void log_space_join(struct log_dir *d, int dir_count, const struct log_dir *metadata);
 
 /* Claims the space to extend a file of the log from `allocated_end` to at least `needed_end`, and
- * to at most `wanted_end`. Returns ERR_NO_SPACE if `needed_end` would break B1. After a success the
- * caller allocates and then calls log_space_end_claim(). Under `structure`, unless it wants no
+ * to at most `wanted_end`. Returns ERR_NO_SPACE if `needed_end` would break SP1. After a success
+ * the caller allocates and then calls log_space_end_claim(). Under `structure`, unless it wants no
  * preallocation. */
 MUST_USE enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
                                   uint64_t wanted_end, struct space_claim *out, struct errmsg *why);
@@ -87,7 +87,7 @@ MUST_USE enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_
 MUST_USE enum err log_space_claim_for_appends(struct log *l, uint64_t allocated_end,
                                               uint64_t needed_end, uint64_t wanted_end,
                                               struct space_claim *out, struct errmsg *why);
-/* The same for a file that the cleaner writes (B4). */
+/* The same for a file that the cleaner writes (SP4). */
 MUST_USE enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end,
                                               uint64_t needed_end, struct space_claim *out,
                                               struct errmsg *why);
@@ -106,7 +106,7 @@ uint64_t log_space_margin_shortfall_bytes(const struct log_dir *d, uint64_t coun
 /* The log now has at most `bytes` of preallocation. Under `structure`. */
 void log_space_lower_preallocation(struct log *l, uint64_t bytes);
 
-/* B3: calls release() for each log that has preallocation on the file system of `l`, and then
+/* SP3: calls release() for each log that has preallocation on the file system of `l`, and then
  * retry() for `l`, each under that log's `structure`. The caller holds no lock. */
 void log_space_reclaim(struct log *l, void (*release)(struct log *l), void (*retry)(struct log *l));
 /* An append of `bytes` was refused. The directory becomes full, unless smaller batches of clients

@@ -735,7 +735,7 @@ static enum err note_gaps(struct log *l, struct errmsg *why)
 }
 
 /* Returns false if there was no space and `may_refuse` is false. The waiters go on waiting then,
- * and the caller tries again after all preallocation was released (B3). */
+ * and the caller tries again after all preallocation was released (SP3). */
 bool log_make_room(struct log *l, bool may_refuse)
 {
     struct errmsg why = {""};

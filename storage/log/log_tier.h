@@ -38,7 +38,8 @@ struct log_evictable {
 MUST_USE bool log_tier_evictable(struct log *l, int64_t high_watermark, struct log_evictable *out);
 /* The size of all segments that could be evicted one after the other. */
 uint64_t log_tier_evictable_bytes(struct log *l);
-/* [pool] Deletes that segment, if there is one, although the local retention would keep it (B9). */
+/* [pool] Deletes that segment, if there is one, although the local retention would keep it
+ * (SP9). */
 void log_tier_evict(struct log *l, int64_t high_watermark);
 
 #endif

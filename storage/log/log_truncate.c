@@ -454,7 +454,7 @@ static enum err copy_prefix(struct log *l, struct cut *c, struct errmsg *why)
     segment_file_name(c->segment->base_offset, ".log.fluxmq-cut", name);
     log_path(l, name, path);
 
-    /* The copy is made of records, so it stays out of the reserve (B1). */
+    /* The copy is made of records, so it stays out of the reserve (SP1). */
     struct space_claim space;
     enum err e = log_space_claim(l, 0, c->position, c->position, &space, why);
 

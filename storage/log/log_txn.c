@@ -72,7 +72,7 @@ size_t log_producers(const struct log *l, struct producer_view **out)
     mutex_lock(&w->lock);
     *out = xmalloc(((size_t)producer_state_count(w->producers) + 1) * sizeof **out);
     for (const struct producer *p = w->producers->oldest; p != NULL; p = p->newer) {
-        /* N6: a follower forgets the source's producers only at the first local batch. */
+        /* Y6: a follower forgets the source's producers only at the first local batch. */
         if (w->producers->leader_epoch >= w->link.writable_epoch || p->txn_first_offset >= 0)
             (*out)[count++] = view_of(p);
     }

@@ -117,7 +117,7 @@ static void check_snapshot(struct walk *w, struct snapshot_file *file)
 
         bool same = j < m && b[j]->producer_id == a[i]->producer_id;
 
-        /* N6: of a producer that was in a transaction at a promotion, only that is kept. */
+        /* Y6: of a producer that was in a transaction at a promotion, only that is kept. */
         if (stored.leader_epoch > 0 && a[i]->producer_epoch < 0)
             continue;
         check_producer(w, path, file->offset, a[i], same ? b[j] : NULL);

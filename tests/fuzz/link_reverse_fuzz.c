@@ -26,7 +26,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(bytes <= SAFE_OFFSETS_BYTES_MAX);
         for (size_t k = 0; k < safe.count; k++)
             CHECK(meta_safe_offsets__get_packed_size(safe.groups[k]) <= bytes);
-        /* V3: without consent, a topic is ready only if nothing would be truncated. */
+        /* RV3: without consent, a topic is ready only if nothing would be truncated. */
         if (reverse_match(&f, &why) == REVERSE_READY)
             for (int32_t p = 0; p < here->partitions.n; p++)
                 CHECK(here->partitions.v[p].end_offset <= there->partitions.v[p].cut);

@@ -91,7 +91,7 @@ static void plan(const struct responses *in, const struct image *i, struct round
     mirror->partitions[0].ends[END_LOCAL_START] = 2;
     (void)round_offsets_obstacles(copy, l, i, report);
     (void)round_offsets_plan(copy, &(struct round_offsets_input){.list = l, .image = i});
-    for (int32_t k = 0; k < copy->change_count; k++) /* N7 */
+    for (int32_t k = 0; k < copy->change_count; k++) /* Y7 */
         CHECK(copy->changes[k].value.partition == 0 && copy->changes[k].value.offset <= 5);
     (void)round_acls_plan(&acls, &(struct round_acls_input){&in->acls, i, 1, l, all, all, copy},
                           report);

@@ -1,5 +1,5 @@
-/* Mail and timers of the real loops: M1 and M2 of broker/os/env_uv.c. The loops have no tick, so a
- * lost wake-up makes a test wait until it gives up. */
+/* Mail and timers of the real loops: ML1 and ML2 of broker/os/env_uv.c. The loops have no tick, so
+ * a lost wake-up makes a test wait until it gives up. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

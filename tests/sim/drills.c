@@ -262,7 +262,7 @@ void drills_run(struct run *r)
     net_set_least_window(sim_net(r->sim), 0);
 }
 
-/* ---- lost and late nodes (A6) ---- */
+/* ---- lost and late nodes (AV6) ---- */
 
 static int32_t voter_count(const struct run *r)
 {
@@ -283,7 +283,7 @@ static int64_t state_ms_of(const struct run *r, int node)
     return state_ms;
 }
 
-/* Returns how long it took until another node led the quorum. A2 bounds that. */
+/* Returns how long it took until another node led the quorum. AV2 bounds that. */
 static uint64_t await_controller(const struct outage *o)
 {
     const struct machine *other = run_machine(o->run, o->node == 1 ? 2 : 1);
@@ -311,7 +311,7 @@ static void lose_silently(struct drills *d, int node)
 
     if (took_ns > EARLY_FENCE_NS &&
         !excused(r->sim, EXCUSE_SLOW_ELECTION, took_ns <= elected_ns + AFTER_ELECTION_NS))
-        sim_violation(r->sim, "A6", "node %d was fenced only %llu ms after its loss", node,
+        sim_violation(r->sim, "AV6", "node %d was fenced only %llu ms after its loss", node,
                       (unsigned long long)(took_ns / SIM_MS(1)));
     outage_await_writes(&o);
     fiber_sleep(r->sim, SIM_MS(r->plan.session_ms));
@@ -352,7 +352,7 @@ static void make_late(struct drills *d, int node)
     else
         throttle(r, node);
     if (state_ms_of(r, node) != state_ms)
-        sim_violation(r->sim, "A6", "node %d was fenced although it was only late", node);
+        sim_violation(r->sim, "AV6", "node %d was fenced although it was only late", node);
     outage_await_recovery(r, sim_now(r->sim));
     faults_disturb(r->faults, false);
 }
@@ -374,7 +374,7 @@ void drills_run_silences(struct run *r)
         lose_silently(d, pick_node(d, round));
     }
     make_late(d, 1 + (int)below(d, (uint64_t)r->node_count));
-    sim_checked(r->sim, "A6");
+    sim_checked(r->sim, "AV6");
     d->committer++;
     set_distance(r, 0);
 }

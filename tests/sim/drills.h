@@ -23,7 +23,7 @@ const char *drills_segment_ms(const struct plan *p, const char *wanted);
 void drills_prepare_network(struct run *r);
 /* Runs on the driver, while clients work that do not move leaders or change the voters. */
 void drills_run(struct run *r);
-/* A6. It must come before all other faults, after which the voters may rest (silence_watch.h). */
+/* AV6. It must come before all other faults, after which the voters may rest (silence_watch.h). */
 void drills_run_silences(struct run *r);
 
 #endif

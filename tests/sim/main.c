@@ -142,9 +142,9 @@ static const char *const checked_of_clusters[] = {
     "H40",  "H48a", "H48b", "H48c", "H48d", "H48i", "H48j",
     "H48k", "H48m", "H48p", "P3",   "Q31",  "R2",   "R6",
 };
-static const char *const checked_later[] = {"A1",  "A2",  "A3",  "A6",  "B1",  "B2",  "G1", "G2",
-                                            "G3",  "KV2", "KV3", "KV5", "KV6", "KV7", "P6", "P7",
-                                            "R15", "T1",  "T2",  "T3",  "T4",  "T5",  "T6", "SR1",
+static const char *const checked_later[] = {"AV1", "AV2", "AV3", "AV6", "SP1", "SP2", "GR1", "GR2",
+                                            "GR3", "KV2", "KV3", "KV5", "KV6", "KV7", "P6",  "P7",
+                                            "R15", "TX1", "TX2", "TX3", "TX4", "TX5", "TX6", "SR1",
                                             "SR3", "SR4", "SR5", "SR6", "SR7", "SR8"};
 
 /* The same for the seeds with two clusters, if there are at least CHUNK of them. */
@@ -168,8 +168,8 @@ static const char *const expected_of_links[] = {
     "link: reversed",
     "link: reversed with a truncation",
 };
-static const char *const checked_of_links[] = {"N1",        "N2",       "N3",     "N4", "N5",
-                                               "N6",        "N7",       "N8",     "N9", "N10",
+static const char *const checked_of_links[] = {"Y1",        "Y2",       "Y3",     "Y4", "Y5",
+                                               "Y6",        "Y7",       "Y8",     "Y9", "Y10",
                                                "promotion", "reversal", "hanging"};
 
 /* The same for the seeds with disasters. */

@@ -79,12 +79,12 @@ void outage_await_fence(const struct outage *o)
 
     while (!availability_is_fenced(o->run->availability, o->node)) {
         if (sim_now(s) > o->began_ns + o->failover_ns)
-            sim_violation(s, "A2", "node %d is not fenced %llu ms after its outage began (%s)",
+            sim_violation(s, "AV2", "node %d is not fenced %llu ms after its outage began (%s)",
                           o->node, (unsigned long long)(o->failover_ns / SIM_MS(1)),
                           fault_name(o->kind));
         fiber_sleep(s, POLL_NS);
     }
-    sim_checked(s, "A2");
+    sim_checked(s, "AV2");
     count_allowance(o->run, o->began_ns + o->failover_ns);
 }
 
@@ -93,10 +93,10 @@ static void await_write(const struct outage *o, struct client *c, int topic, int
     struct run *r = o->run;
     int code = client_write_one(c, topic, partition, o->began_ns + o->failover_ns);
 
-    sim_checked(r->sim, "A2");
+    sim_checked(r->sim, "AV2");
     count_allowance(r, o->began_ns + o->failover_ns);
     if (code != ERR_NONE)
-        sim_violation(r->sim, "A2",
+        sim_violation(r->sim, "AV2",
                       "%s-%d accepts no write %llu ms after the outage of node %d began (%s): %s",
                       oracle_topic_name(r->oracle, topic), partition,
                       (unsigned long long)(o->failover_ns / SIM_MS(1)), o->node,
@@ -172,11 +172,11 @@ void outage_await_recovery(struct run *r, uint64_t since_ns)
 
     while ((missing = availability_missing(r->availability)) != NULL) {
         if (sim_now(r->sim) > since_ns + within_ns)
-            sim_violation(r->sim, "A3", "%llu s after the last fault ended: %s",
+            sim_violation(r->sim, "AV3", "%llu s after the last fault ended: %s",
                           (unsigned long long)(within_ns / SIM_S(1)), missing);
         fiber_sleep(r->sim, POLL_NS);
     }
-    sim_checked(r->sim, "A3");
+    sim_checked(r->sim, "AV3");
     count_allowance(r, since_ns + within_ns);
 }
 

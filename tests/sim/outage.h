@@ -1,6 +1,6 @@
 /* tests/sim/outage.h -- one node of a healthy cluster fails and returns, with no other fault.
  *
- * Each step must end within a bound: A2 and A3 of checkers/availability.h. All calls wait, on a
+ * Each step must end within a bound: AV2 and AV3 of checkers/availability.h. All calls wait, on a
  * fiber of the driver.
  */
 #ifndef FLUXMQ_TESTS_SIM_OUTAGE_H
@@ -17,14 +17,14 @@ struct outage {
 
 enum fault_kind outage_draw_kind(struct run *r);
 struct outage outage_begin(struct run *r, int node, enum fault_kind kind);
-/* A2: waits until the node is fenced. */
+/* AV2: waits until the node is fenced. */
 void outage_await_fence(const struct outage *o);
-/* A2: after the fence, writes to each partition of the first topics that can do without the node.
+/* AV2: after the fence, writes to each partition of the first topics that can do without the node.
  */
 void outage_await_writes(const struct outage *o);
-/* A3: ends the fault, and waits until the cluster has recovered. */
+/* AV3: ends the fault, and waits until the cluster has recovered. */
 void outage_end(const struct outage *o);
-/* A3 alone, for a cluster whose faults ended at `since_ns`. */
+/* AV3 alone, for a cluster whose faults ended at `since_ns`. */
 void outage_await_recovery(struct run *r, uint64_t since_ns);
 
 #endif

@@ -96,13 +96,13 @@ static void await_healed(struct run *r, int node)
 
         lag = watch_lag_of_moves(r->watch);
         if (!excused(r->sim, EXCUSE_LONG_MOVE, lag < before && (lag > 0 || before < INT64_MAX)))
-            sim_violation(r->sim, "A5", "%d partitions still move, or have a replica on node %d",
+            sim_violation(r->sim, "AV5", "%d partitions still move, or have a replica on node %d",
                           count_unhealed(r, node), node);
         r->producer_pause_ns = SIM_MS(200);
         deadline_ns += SIM_S(5);
     }
     r->producer_pause_ns = 0;
-    sim_checked(r->sim, "A5");
+    sim_checked(r->sim, "AV5");
 }
 
 static int quorum_leader(struct run *r)
@@ -114,7 +114,7 @@ static int quorum_leader(struct run *r)
     return leader;
 }
 
-/* A2 holds however long a plan takes. */
+/* AV2 holds however long a plan takes. */
 static void fail_during_plan(struct run *r)
 {
     holds_plans = r->sim;
@@ -236,9 +236,9 @@ static bool await_none_out_of_sync(struct run *r, int node, bool only_new, uint6
 
 static void require_replaced(struct run *r, bool is_replaced, int node, const char *fault)
 {
-    sim_checked(r->sim, "A5");
+    sim_checked(r->sim, "AV5");
     if (!is_replaced)
-        sim_violation(r->sim, "A5", "node %d keeps replicas that are out of sync, with %s", node,
+        sim_violation(r->sim, "AV5", "node %d keeps replicas that are out of sync, with %s", node,
                       fault);
 }
 
@@ -383,7 +383,7 @@ void self_healing_begin(struct run *r)
     }
     lose_one(r);
     if (voter_ids(r) != voters)
-        sim_violation(r->sim, "A5", "the voters have changed without an operator");
+        sim_violation(r->sim, "AV5", "the voters have changed without an operator");
     faults_disturb(r->faults, false);
 }
 

@@ -13,7 +13,7 @@
 #define POLL_NS      SIM_MS(20)
 #define STALLS       3
 #define SLOW_SYNC_NS SIM_MS(400)
-/* The bounds of A4. A stall has the session timeout on top. */
+/* The bounds of AV4. A stall has the session timeout on top. */
 #define STALL_FOUND_NS     SIM_S(10)
 #define SLOW_FOUND_NS      SIM_S(35)
 #define FULL_FOUND_NS      SIM_S(15)
@@ -53,7 +53,7 @@ static int state_of(const struct patient *p)
         sim_violation(p->run->sim, "Q46", "a healthy directory is demoted beside that of node %d",
                       p->node);
     if (b->fenced && p->directory > 0)
-        sim_violation(p->run->sim, "A4", "one directory has fenced node %d: %.*s", p->node,
+        sim_violation(p->run->sim, "AV4", "one directory has fenced node %d: %.*s", p->node,
                       STR_ARG(b->fence_cause));
     image_unref(image);
     return (int)state;
@@ -66,11 +66,12 @@ static void await_state(const struct patient *p, enum directory_state wanted, ui
 
     for (int state; (state = state_of(p)) != (int)wanted; fiber_sleep(s, POLL_NS)) {
         if (sim_now(s) > deadline_ns)
-            sim_violation(s, "A4", "directory %d of node %d has the state %d, not %d, after %llu s",
+            sim_violation(s, "AV4",
+                          "directory %d of node %d has the state %d, not %d, after %llu s",
                           p->directory, p->node, state, (int)wanted,
                           (unsigned long long)(within_ns / SIM_S(1)));
     }
-    sim_checked(s, "A4");
+    sim_checked(s, "AV4");
 }
 
 static void await_return(const struct patient *p, uint64_t least_ns, uint64_t most_ns)
@@ -106,7 +107,7 @@ static void expect_no_demotion(struct run *r, uint64_t for_ns)
     }
 }
 
-/* No node is better off than another, so A1 holds as if there were no fault. */
+/* No node is better off than another, so AV1 holds as if there were no fault. */
 static void stall_all(struct run *r)
 {
     availability_expect_calm(r->availability, true);
@@ -158,7 +159,7 @@ static void slow_down_quorum_leader(struct run *r)
     for (int leader; (leader = faults_quorum_leader(r->faults)) <= 0 || leader == p.node;
          fiber_sleep(r->sim, POLL_NS))
         if (sim_now(r->sim) > deadline_ns)
-            sim_violation(r->sim, "A4",
+            sim_violation(r->sim, "AV4",
                           "node %d has a slow disk, and no other node leads the quorum", p.node);
     speed->sync_ns = 0;
     await_return(&p, SIM_MS(MACHINE_DEMOTION_MS), SIM_MS(MACHINE_DEMOTION_MS) << STALLS);
@@ -206,9 +207,9 @@ static void expect_write(struct pair *x, const char *when)
     struct sim *s = x->run->sim;
     int code = client_write_one(&x->client, x->topic, 0, sim_now(s) + PAIR_WRITE_NS);
 
-    sim_checked(s, "A4");
+    sim_checked(s, "AV4");
     if (code != ERR_NONE)
-        sim_violation(s, "A4", "pair-0 accepts no write %s: %s", when, err_name((enum err)code));
+        sim_violation(s, "AV4", "pair-0 accepts no write %s: %s", when, err_name((enum err)code));
 }
 
 /* R27. The fault has only just begun, so a partition may still change a few times. */
@@ -291,10 +292,10 @@ static bool fill(struct pair *x, const struct patient *p)
             (void)client_write_one(&x->client, x->topic, 0, had_space_ns + SIM_MS(200));
         }
         if (sim_now(r->sim) > had_space_ns + FULL_FOUND_NS)
-            sim_violation(r->sim, "A4", "the full directory of node %d is not demoted", p->node);
+            sim_violation(r->sim, "AV4", "the full directory of node %d is not demoted", p->node);
         fiber_sleep(r->sim, POLL_NS);
     }
-    sim_checked(r->sim, "A4");
+    sim_checked(r->sim, "AV4");
     return true;
 }
 

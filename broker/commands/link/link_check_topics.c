@@ -203,7 +203,7 @@ static void check_own_config(struct link_check *c, struct str topic, struct str 
                        key->name);
 }
 
-/* N9 */
+/* Y9 */
 static void check_tombstone_time(struct link_check *c,
                                  const struct describe_configs_response_describe_configs_result *r)
 {

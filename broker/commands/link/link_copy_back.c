@@ -113,10 +113,10 @@ static bool send_batch(struct copy *c)
         return true;
     p->note.batch_end = c->batch_end;
     p->note.batch_count = count;
-    if (!copy_back_write_notes(x, p, 1)) /* V8 */
+    if (!copy_back_write_notes(x, p, 1)) /* RV8 */
         return false;
     c->batch.codec = x->codec;
-    c->batch.producer_id = p->topic->producer_id; /* V7 */
+    c->batch.producer_id = p->topic->producer_id; /* RV7 */
     c->batch.producer_epoch = 0;
     c->batch.base_sequence = copy_map_sequence(&p->map);
     if (record_batch_builder_finish(&c->batch, &batch) != ERR_NONE) {
@@ -263,7 +263,7 @@ static int copy_all(struct copy *c)
     arena_deinit(&c->responses);
     cli_print_table(x->cli, json_object_get(x->cli->result, "topics"),
                     "topic state copied_records");
-    if (done < x->count || !copy_back_check_again(x) || !copy_back_delete_records(x)) { /* V9 */
+    if (done < x->count || !copy_back_check_again(x) || !copy_back_delete_records(x)) { /* RV9 */
         admin_warn(x->here, "no group has been moved; run the command again, and it goes on "
                             "without repeating a record");
         return x->here->failure;

@@ -88,7 +88,7 @@ static void leave_out(const struct copy_back *x, struct str topic, const char *s
     cli_say(x->cli, "%.*s: %s", STR_ARG(topic), reason);
 }
 
-/* N7: only the operator knows whether a group has written to a topic that stays behind. */
+/* Y7: only the operator knows whether a group has written to a topic that stays behind. */
 static void name_groups_at_risk(const struct copy_back *x)
 {
     for (int32_t k = 0; k < x->group_count; k++) {

@@ -1,5 +1,5 @@
 /* broker/commands/link/link_copy_back_groups.c -- translates and commits the groups' offsets for
- * `fluxmq link copy-back` (V9). */
+ * `fluxmq link copy-back` (RV9). */
 #include <stdlib.h>
 
 #include "broker/cli/output.h"

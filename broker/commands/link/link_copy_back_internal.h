@@ -1,13 +1,14 @@
 /* broker/commands/link/link_copy_back_internal.h -- what the parts of `fluxmq link copy-back`
  * share. "Here" is the promoted cluster, and "there" is the link's source, to which the records go.
  *
- * V7  No record is copied twice. The producer id follows from the promotion, and each run
- *     continues the sequence that it finds there. So the old cluster itself drops a late batch of
- *     a killed run.
- * V8  No record is left out. Before a batch is sent, a note here names its offsets. Without the
- *     note, a run counts records, and only where none can have been removed.
- * V9  Group offsets are committed only after all records of all topics are stored. Each offset is
- *     translated once, and a group that has gone on there is neither moved back nor past a surplus.
+ * RV7  No record is copied twice. The producer id follows from the promotion, and each run
+ *      continues the sequence that it finds there. So the old cluster itself drops a late batch of
+ *      a killed run.
+ * RV8  No record is left out. Before a batch is sent, a note here names its offsets. Without the
+ *      note, a run counts records, and only where none can have been removed.
+ * RV9  Group offsets are committed only after all records of all topics are stored. Each offset is
+ *      translated once, and a group that has gone on there is neither moved back nor past a
+ *      surplus.
  *
  * A function that returns false has recorded a failure in `here`.
  *
@@ -52,7 +53,7 @@ struct copy_back_partition {
     struct copy_note note; /* its offset is the first one that is left to copy */
     bool has_note;         /* of an earlier run */
     int64_t resumed_at;    /* the first offset that this run copies */
-    int64_t counted_from;  /* V8: compaction must not have passed this offset */
+    int64_t counted_from;  /* RV8: compaction must not have passed this offset */
     struct copy_back_offset *offsets, start;
 };
 
@@ -105,8 +106,8 @@ MUST_USE bool copy_back_check_again(struct copy_back *x);
 
 /* ---- link_copy_back_match.c ---- */
 
-/* V10: compares the last batch below the cut, because a restored source has used its offsets again.
- * If that batch is gone, it refuses only a failover that knew no source epoch at the cut. */
+/* RV10: compares the last batch below the cut, because a restored source has used its offsets
+ * again. If that batch is gone, it refuses only a failover that knew no source epoch at the cut. */
 MUST_USE bool copy_back_match(struct copy_back *x, const struct copy_back_partition *p);
 
 /* ---- link_copy_back_target.c: what the old cluster would refuse ---- */

@@ -142,7 +142,7 @@ static bool check_unchanged(struct admin *a, const struct copy_back_topic *t,
                        (long long)MIN(before->partitions.v[i].end_offset, p->last_stable_offset));
             return false;
         }
-        if (p->touched_offset > t->partitions[i].counted_from) { /* V8 */
+        if (p->touched_offset > t->partitions[i].counted_from) { /* RV8 */
             admin_fail(a, EXIT_FINDING,
                        "%.*s-%d has been compacted, and group " COPY_BACK_GROUP
                        " has no note of the earlier run, so the copy cannot go on; name the other "
@@ -227,7 +227,7 @@ static void prepare_topic(struct copy_back *x, struct copy_back_topic *t)
     const struct peer_link_result_peer_topic_log *log = &t->log.topic;
     uint64_t hash = hash_bytes((uint64_t)log->sealed_ms, log->topic_id.b, sizeof log->topic_id.b);
 
-    /* V7. The id lies far above those that Kafka hands out. Later releases must compute the same.
+    /* RV7. The id lies far above those that Kafka hands out. Later releases must compute the same.
      */
     t->producer_id = (INT64_C(1) << 61) + (int64_t)(hash >> 4);
     t->timestamp_min = INT64_MAX;

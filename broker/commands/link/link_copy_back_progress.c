@@ -1,5 +1,5 @@
 /* broker/commands/link/link_copy_back_progress.c -- finds out how far earlier runs of `fluxmq link
- * copy-back` have come, and notes how far this one has (V7, V8). */
+ * copy-back` have come, and notes how far this one has (RV7, RV8). */
 #include "broker/commands/link/link_copy_back_internal.h"
 
 struct scan {

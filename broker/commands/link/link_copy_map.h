@@ -1,7 +1,7 @@
 /* broker/commands/link/link_copy_map.h -- where the records of `fluxmq link copy-back` lie in one
  * partition of the old cluster, and the note of a run's progress.
  *
- * All runs write with one producer id, and continue its sequence (V7). So the old cluster's log
+ * All runs write with one producer id, and continue its sequence (RV7). So the old cluster's log
  * shows which batches are copies. The *number* of a copy is its sequence without the wrap at 2^31.
  * All other batches beyond the cut are *surplus*.
  *

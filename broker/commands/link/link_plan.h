@@ -1,7 +1,7 @@
 /* broker/commands/link/link_plan.h -- what `link promote` or `link failover` would do, and what
  * this cluster lacks.
  *
- * N21: `link promote` exits with 0 only if a round that began after the command has found nothing
+ * Y21: `link promote` exits with 0 only if a round that began after the command has found nothing
  * missing. The command makes a plan before the promotion, and another one after it.
  */
 #ifndef FLUXMQ_BROKER_COMMANDS_LINK_PLAN_H
@@ -22,7 +22,7 @@ struct link_plan {
     struct peer_link_result_peer_link link; /* with only the mirrors that are not promoted yet */
 };
 
-/* N16: a failover brings back a topic that the source has deleted only if it is named. */
+/* Y16: a failover brings back a topic that the source has deleted only if it is named. */
 static inline bool link_plan_leaves(const struct link_plan *p,
                                     const struct peer_link_result_peer_mirror *m)
 {

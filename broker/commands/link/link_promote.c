@@ -74,7 +74,7 @@ static bool cluster_leaves_them(struct admin *a)
     return false;
 }
 
-/* A call without names also tells the cluster that it takes over from the source (N18). */
+/* A call without names also tells the cluster that it takes over from the source (Y18). */
 static bool takes_all(const struct promotion *p, int32_t count)
 {
     if (p->plan.describe.topics.n > 0)
@@ -406,7 +406,7 @@ static bool has_returned(const struct promotion *p)
     return false;
 }
 
-/* N21: checks the source again, and promotes the mirrors that have appeared meanwhile. */
+/* Y21: checks the source again, and promotes the mirrors that have appeared meanwhile. */
 static int run_later_waves(struct promotion *p)
 {
     struct link_plan *plan = &p->plan;

@@ -185,7 +185,7 @@ static struct int64_array copy_ends(struct run *x,
     return ends;
 }
 
-/* V3: the ends go to the nodes only when the file is synced. */
+/* RV3: the ends go to the nodes only when the file is synced. */
 static bool save_surplus(struct run *x, struct chosen_topic *t,
                          const struct peer_link_result_peer_topic_log *log)
 {
@@ -209,7 +209,7 @@ static bool save_surplus(struct run *x, struct chosen_topic *t,
 
 /* ---- calling ---- */
 
-/* V6: each result is compared with the first, also the one after the topic was frozen. */
+/* RV6: each result is compared with the first, also the one after the topic was frozen. */
 static bool look_for_writes(struct run *x, struct chosen_topic *t,
                             const struct peer_link_result_peer_topic_log *log)
 {
@@ -406,8 +406,8 @@ static bool look_again(struct run *x)
     return settle(x);
 }
 
-/* V6. Without a surplus, nothing has been written since the cuts, so a plain reverse does not wait.
- */
+/* RV6. Without a surplus, nothing has been written since the cuts, so a plain reverse does not
+ * wait. */
 static bool watch(struct run *x)
 {
     const struct chosen_topic *slowest = NULL;
@@ -483,7 +483,7 @@ static bool plan(struct run *x)
     return check_states(x);
 }
 
-/* N16, N17: only a round after the reversal knows what the two clusters disagree on. */
+/* Y16, Y17: only a round after the reversal knows what the two clusters disagree on. */
 static void print_differences(struct run *x)
 {
     const struct peer_link_call call = links_call("describe", x->link);

@@ -5,7 +5,7 @@
 
 #include "broker/cli/output.h"
 
-/* Adds to the plan each group that has offsets in the topics which stay writable (N14). Their names
+/* Adds to the plan each group that has offsets in the topics which stay writable (Y14). Their names
  * are the keys of `topics`. If the groups cannot be read, the plan says so. */
 void link_reverse_groups_print(struct cli *cli, const json_t *topics);
 

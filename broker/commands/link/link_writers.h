@@ -1,5 +1,5 @@
 /* broker/commands/link/link_writers.h -- finds out whether producers still write to a topic that
- * `fluxmq link reverse` would freeze (V6).
+ * `fluxmq link reverse` would freeze (RV6).
  *
  * Thread: one. It blocks.
  */

@@ -253,7 +253,7 @@ static int compare_acls(const void *x, const void *y)
     return c != 0 ? c : (int)a->permission - (int)b->permission;
 }
 
-/* What the link of another cluster learns beside the ACLs (N17). */
+/* What the link of another cluster learns beside the ACLs (Y17). */
 struct origins {
     const struct acl_table *revoked; /* NULL: the client is no link */
     uint64_t links[LINKS_MAX];       /* that copy from that cluster */

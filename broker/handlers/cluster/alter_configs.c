@@ -209,7 +209,7 @@ static MetaSetConfigs__Entry *entry_new(struct alteration *a, int8_t type,
     return e->key != NULL && e->value != NULL && e->default_value != NULL ? e : NULL;
 }
 
-/* N10. From SAFE_LINKS_LEVEL on, the state machine decides this, because its image is never stale.
+/* Y10. From SAFE_LINKS_LEVEL on, the state machine decides this, because its image is never stale.
  */
 static bool is_refused_by_link(struct request *r, struct change *c,
                                const MetaSetConfigs__Resource *m)

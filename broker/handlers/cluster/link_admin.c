@@ -20,7 +20,7 @@
 #define PROMOTION_MS_MAX INT64_C(86400000)
 #define RESULT_BYTES_MAX ((size_t)64 << 20)
 #define TOPIC_BYTES_MAX  249
-/* N6: a cluster that counts producer ids from 0 stays below this range, and two clusters that draw
+/* Y6: a cluster that counts producer ids from 0 stays below this range, and two clusters that draw
  * from it are very unlikely to meet. */
 #define PRODUCER_ID_FLOOR_MIN  (UINT64_C(1) << 48)
 #define PRODUCER_ID_FLOOR_SPAN ((uint64_t)LINK_PRODUCER_ID_FLOOR_MAX - PRODUCER_ID_FLOOR_MIN)

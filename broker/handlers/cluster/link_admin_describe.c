@@ -218,7 +218,7 @@ static bool add_notes(const struct description *d, const struct link_rounds_view
                                                              .is_harmless = n->is_harmless};
         shown->kind = str_from(kind->name);
         shown->total = all->total - (all->count - shown->items.n);
-        /* N21: a plan for the whole link must know of such topics, as it does of hidden mirrors. */
+        /* Y21: a plan for the whole link must know of such topics, as it does of hidden mirrors. */
         if (k == LINK_FINDING_not_mirrored && d->call->wants_round && d->call->topics.n <= 0)
             for (int32_t n = 0; n < all->count; n++)
                 shown->total +=
@@ -228,7 +228,7 @@ static bool add_notes(const struct description *d, const struct link_rounds_view
     return true;
 }
 
-/* N19: the leaders store their skips, so this list needs no round. */
+/* Y19: the leaders store their skips, so this list needs no round. */
 static bool find_skips(const struct description *d, struct str link, struct link_notes *out)
 {
     const struct link_table *table = image_links(d->image);

@@ -240,7 +240,7 @@ static bool fill_named(struct request *r, const struct image *i,
     return true;
 }
 
-/* N16: a link of the other cluster names its stale originals. */
+/* Y16: a link of the other cluster names its stale originals. */
 static bool tag_deleted_mirrors(struct request *r, const struct image *i,
                                 struct metadata_response *out)
 {

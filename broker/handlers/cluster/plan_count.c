@@ -139,7 +139,7 @@ static struct rules rules_of(const struct plan_call *c, const struct image *i,
         r.log.retention_bytes = tier.retention_bytes;
     }
     if (!r.log.cleanup_delete || borrows(i, t) ||
-        mirror_is_read_only(link_table_mirror(image_links(i), &t->id))) /* N5 */
+        mirror_is_read_only(link_table_mirror(image_links(i), &t->id))) /* Y5 */
         r.log.retention_ms = r.log.retention_bytes = -1;
     r.is_compacting = r.is_compacting && cleaner.threads > 0;
     return r;

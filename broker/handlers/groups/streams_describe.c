@@ -134,7 +134,7 @@ static bool describe_assignment(const struct description *d, const struct partit
                           &out->standby_tasks.n);
 }
 
-/* G5. A task that is to become a standby is shown as active until the member has released it. */
+/* GR5. A task that is to become a standby is shown as active until the member has released it. */
 static bool describe_owned(const struct description *d, const struct consumer_member *m,
                            struct streams_group_describe_response_assignment *out)
 {

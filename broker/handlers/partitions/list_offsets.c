@@ -73,7 +73,7 @@ static void release_replica(void *p)
     replica_unref(p);
 }
 
-/* N12. Without the tag, the coordinator would take this node for one that does not compare. */
+/* Y12. Without the tag, the coordinator would take this node for one that does not compare. */
 static void add_proof(struct request *r, struct replica *replica,
                       struct list_offsets_response_list_offsets_partition_response *out)
 {

@@ -578,7 +578,7 @@ static bool take_result(struct request *r, struct produce *s, struct append *a)
         a->out->error_message = STR_LIT("The transaction ended while the batch was verified");
         e = ERR_NOT_ENOUGH_REPLICAS;
     }
-    if (e == ERR_POLICY_VIOLATION) { /* N4: the replica and the image differ for a moment */
+    if (e == ERR_POLICY_VIOLATION) { /* Y4: the replica and the image differ for a moment */
         a->out->error_message = STR_LIT("A cluster link is changing the topic's state. Try again.");
         e = ERR_NOT_ENOUGH_REPLICAS;
     }

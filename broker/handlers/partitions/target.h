@@ -46,7 +46,7 @@ bool target_is_internal(struct str topic);
 /* The same for a topic that exists, which may also be offsets.export.topic. */
 bool target_topic_is_internal(const struct topic_image *t);
 
-/* N4: ERR_POLICY_VIOLATION if the topic is a mirror. If its promotion is final but not complete in
+/* Y4: ERR_POLICY_VIOLATION if the topic is a mirror. If its promotion is final but not complete in
  * this node's image, the error is `retriable`, because another node may have announced it already.
  * A topic that borrows its folder of the bucket is read-only too (TS12). With an error, `*message`
  * names the reason. `t` and `message` may be NULL. */

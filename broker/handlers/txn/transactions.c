@@ -374,7 +374,7 @@ static void on_partitions_added(struct group_ticket *t, enum err e)
     txn_wait_start(&a->call.request->worker->txns->waits, &a->wait, ENROL_WAIT_MS);
 }
 
-/* N4. If a promotion is final, another node may have announced it, so the client is to retry. */
+/* Y4. If a promotion is final, another node may have announced it, so the client is to retry. */
 static enum err check_writable(const struct image *i, const struct topic_image *t)
 {
     const struct mirror_image *m = t != NULL ? link_table_mirror(image_links(i), &t->id) : NULL;

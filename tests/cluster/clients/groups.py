@@ -53,16 +53,16 @@ class Member:
 
 
 def unrest(members, partitions):
-    """C14: each partition has one of these members, and each member has a partition."""
+    """CM14: each partition has one of these members, and each member has a partition."""
     owned = sorted(tp for m in members for tp in m.assigned())
     if owned == sorted(partitions) and all(m.assigned() for m in members):
         return None
-    return "C14: no rest: " + ", ".join(
+    return "CM14: no rest: " + ", ".join(
         f"{m.name} has {[f'{t[-1]}-{p}' for t, p in m.assigned()]}" for m in members)
 
 
 def verdict(sent, members):
-    """C15 and C16, or None. `sent` is the key of each (topic, partition, offset)."""
+    """CM15 and CM16, or None. `sent` is the key of each (topic, partition, offset)."""
     seen, settled = set(), {}
     for m in members:
         committed, last = {}, {}
@@ -71,21 +71,21 @@ def verdict(sent, members):
         for topic, partition, offset, key in m.noted("processed"):
             at, name = (topic, partition, offset), f"{topic} {partition}@{offset}"
             if at not in sent:
-                return f"C15: {m.name} processed {name}, which nobody sent"
+                return f"CM15: {m.name} processed {name}, which nobody sent"
             if sent[at] != key:
-                return f"C15: {m.name} processed {name} with key {key}, sent was {sent[at]}"
+                return f"CM15: {m.name} processed {name} with key {key}, sent was {sent[at]}"
             if offset <= last.get(at[:2], -1):
-                return f"C16: {m.name} processed {name} after {last[at[:2]]}"
+                return f"CM16: {m.name} processed {name} after {last[at[:2]]}"
             last[at[:2]] = offset
             seen.add(at)
             if m.killed and offset >= committed.get(at[:2], 0):
                 continue  # whether this was committed, nobody knows: it may be processed again
             if at in settled:
-                return f"C16: {settled[at]} and {m.name} processed {name}"
+                return f"CM16: {settled[at]} and {m.name} processed {name}"
             settled[at] = m.name
     lost = sorted(sent.keys() - seen)
     if lost:
-        return f"C15: {len(lost)} records were not processed, first {lost[0]}"
+        return f"CM15: {len(lost)} records were not processed, first {lost[0]}"
     return None
 
 
@@ -159,7 +159,7 @@ class Group:
                 member.follow()
                 if driver.has_answered():
                     driver.receive("join")
-                    return f"C14: {member.name} has left by itself after {text}"
+                    return f"CM14: {member.name} has left by itself after {text}"
             difference = unrest(members, partitions)
             seconds = time.monotonic() - began
             if not difference or seconds > REST_SECONDS_MAX:

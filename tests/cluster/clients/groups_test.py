@@ -25,21 +25,21 @@ class TestVerdict:
                                      member("c")]) is None
 
     def test_a_lost_record_is_seen(self):
-        self.expect("C15", member("a", range(4), 5), member("b", range(5, 10)))
+        self.expect("CM15", member("a", range(4), 5), member("b", range(5, 10)))
 
     def test_a_record_that_nobody_sent_is_seen(self):
-        self.expect("C15", member("a", range(11)))
+        self.expect("CM15", member("a", range(11)))
 
     def test_a_changed_key_is_seen(self):
         changed = member("a", range(10))
         changed.events[0]["processed"][3][3] = None
-        self.expect("C15", changed)
+        self.expect("CM15", changed)
 
     def test_twice_is_seen_though_it_was_not_committed(self):
-        self.expect("C16", member("a", range(5)), member("b", range(4, 10)))
+        self.expect("CM16", member("a", range(5)), member("b", range(4, 10)))
 
     def test_a_member_that_goes_back_is_seen(self):
-        self.expect("C16", member("a", range(5), range(3, 10)))
+        self.expect("CM16", member("a", range(5), range(3, 10)))
 
     def test_a_killed_member_excuses_what_it_had_not_committed(self):
         killed = member("a", range(4), 4, range(4, 7), killed=True)
@@ -51,11 +51,11 @@ class TestVerdict:
 
     def test_it_does_not_excuse_what_it_had_committed(self):
         killed = member("a", range(4), 4, range(4, 7), killed=True)
-        self.expect("C16", killed, member("b", range(3, 10)))
+        self.expect("CM16", killed, member("b", range(3, 10)))
 
     def test_it_does_not_excuse_two_others(self):
         killed = member("a", range(7), killed=True)
-        self.expect("C16", killed, member("b", range(5)), member("c", range(4, 10)))
+        self.expect("CM16", killed, member("b", range(5)), member("c", range(4, 10)))
 
 
 class TestRest:
@@ -73,4 +73,4 @@ class TestRest:
     def test_none_two_or_an_idle_member_is_no_rest(self):
         for members in ([self.having(0)], [self.having(0, 1), self.having(1)],
                         [self.having(0, 1), self.having()]):
-            assert groups.unrest(members, self.PARTITIONS).startswith("C14")
+            assert groups.unrest(members, self.PARTITIONS).startswith("CM14")

@@ -5,7 +5,7 @@
 
 history_writer.py writes the histories while the broker cleans and restarts. Then the broker restarts without its
 cleaner, so that the logs stand still. served_log.py compares them with what was written, and each client must deliver
-exactly what they hold. tests/cluster/README.md has the rules H1 to H7.
+exactly what they hold. tests/cluster/README.md has the rules CH1 to CH7.
 """
 
 import collections
@@ -158,7 +158,7 @@ class Reader:
             waiting = [(log, last) for log, last in waiting if not is_done(log, last)]
 
     def end(self, logs):
-        """Ends the read, and judges it by H5 to H7."""
+        """Ends the read, and judges it by CH5 to CH7."""
         Path(f"{self.out}.end").touch()
         self.driver.allow(Driver.CALL_SECONDS_MAX)
         try:
@@ -166,7 +166,7 @@ class Reader:
         except ClientError as error:
             with open(self.driver.log_path, errors="replace") as f:
                 panic = next((line.strip() for line in f if line.startswith("panic")), "")
-            self.failures.append(f"H5: {self.read}: {error} {panic}")
+            self.failures.append(f"CH5: {self.read}: {error} {panic}")
             return
         self.take_notes()
         # A repeated record ends the read early, so the other partitions then say nothing.
@@ -177,17 +177,17 @@ class Reader:
     def fault_in(self, log):
         """Returns a sentence and the offset that it is about, or None."""
         if repeat := self.repeats.get(log.name):
-            return f"H6: offset {repeat[0]} was delivered after {repeat[1]}", repeat[1]
+            return f"CH6: offset {repeat[0]} was delivered after {repeat[1]}", repeat[1]
         expected, excused = self.expected(log), self.excused(log)
         delivered = [line for line in self.lines[log.name] if line["offset"] not in excused]
         difference = records.compare([line_of(log.name, at, log.records[at]) for at in expected], delivered,
                                      "append" if log.history.topic == "stamped" else "create", self.cannot)
         if difference:
-            return f"H5: {difference}", min({line["offset"] for line in delivered} ^ set(expected), default=log.start)
+            return f"CH5: {difference}", min({line["offset"] for line in delivered} ^ set(expected), default=log.start)
         self.compared += len(delivered)
         if not self.is_at_end(log):
             limit = log.limit(self.read.committed)
-            return f"H7: the position stays at {self.positions.get(log.name)}, and the end is {limit}", limit
+            return f"CH7: the position stays at {self.positions.get(log.name)}, and the end is {limit}", limit
         return None
 
 
@@ -254,8 +254,8 @@ def check_logs(broker, histories, when, is_frozen=True):
         return log, [*log.differences(), *log.bad_responses(is_frozen)]
 
     logs, faults = zip(*in_each(broker, histories, examine), strict=True)
-    # Apache Kafka sends the shapes of H4 too, though seldom.
-    faults = [fault for found in faults for fault in found if not (broker.jars and fault.startswith("H4"))]
+    # Apache Kafka sends the shapes of CH4 too, though seldom.
+    faults = [fault for found in faults for fault in found if not (broker.jars and fault.startswith("CH4"))]
     report(faults, f"raw Fetch requests {when}")
     return logs
 

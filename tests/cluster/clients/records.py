@@ -3,7 +3,7 @@
 A record is a dict: partition, timestamp, key and value (hex or None), headers ([name, hex or None]
 in order). What a client has sent is the same with the offset and answered_timestamp that it was
 told; what it has read has the offset and timestamp_type. Each is one JSON line in a file. The
-numbers C1.. are explained in tests/cluster/README.md.
+numbers CM1.. are explained in tests/cluster/README.md.
 """
 import json
 import random
@@ -69,19 +69,19 @@ def place(r):
 
 
 def check_notes(planned, noted, ordered=True):
-    """C1 and C2: each planned record was answered, with the offsets of a fresh topic: each once
+    """CM1 and CM2: each planned record was answered, with the offsets of a fresh topic: each once
     and, for a client that keeps the order of its sends, in that order."""
     if len(noted) != len(planned):
-        return f"C1: {len(planned)} records to send, {len(noted)} noted"
+        return f"CM1: {len(planned)} records to send, {len(noted)} noted"
     for i, (p, n) in enumerate(zip(planned, noted)):
         for field in ("partition", "timestamp", "key", "value", "headers"):
             if p[field] != n[field]:
-                return f"C1: record {i}: {field} to send {p[field]!r:.80}, noted {n[field]!r:.80}"
+                return f"CM1: record {i}: {field} to send {p[field]!r:.80}, noted {n[field]!r:.80}"
     following = {}
     for i, n in enumerate(noted if ordered else sorted(noted, key=lambda n: n["offset"])):
         expected = following.get(n["partition"], 0)
         if n["offset"] != expected:
-            return (f"C2: record {i}, partition {n['partition']}: "
+            return (f"CM2: record {i}, partition {n['partition']}: "
                     f"offset {n['offset']} was answered, expected {expected}")
         following[n["partition"]] = expected + 1
     return None
@@ -93,7 +93,7 @@ def empty_as_null(r):
 
 
 def compare(noted, read, timestamp_type="create", lacks=()):
-    """C3 to C6: what was read is exactly what was noted, or a sentence on the first difference.
+    """CM3 to CM6: what was read is exactly what was noted, or a sentence on the first difference.
     `lacks` names what the reader's API cannot tell, which is then not compared."""
     expected = {place(r): empty_as_null(r) if "empty bytes" in lacks else r for r in noted}
     has_timestamps = timestamp_type == "create" or "read append time" not in lacks
@@ -102,21 +102,21 @@ def compare(noted, read, timestamp_type="create", lacks=()):
         at = place(r)
         name = f"{at[0]}@{at[1]}"
         if r["offset"] <= last.get(r["partition"], -1):
-            return f"C4: {name} was read after {last[r['partition']]}"
+            return f"CM4: {name} was read after {last[r['partition']]}"
         last[r["partition"]] = r["offset"]
         note = expected.pop(at, None)
         if note is None:
-            return f"C3: {name} was read, but nothing was noted there"
+            return f"CM3: {name} was read, but nothing was noted there"
         for field in ("key", "value", "headers"):
             if r[field] != note[field]:
-                return f"C5: {name}: {field} noted {note[field]!r:.80}, read {r[field]!r:.80}"
+                return f"CM5: {name}: {field} noted {note[field]!r:.80}, read {r[field]!r:.80}"
         if has_timestamps and r["timestamp"] != note["timestamp"]:
-            return f"C6: {name}: timestamp noted {note['timestamp']}, read {r['timestamp']}"
+            return f"CM6: {name}: timestamp noted {note['timestamp']}, read {r['timestamp']}"
         if "timestamp type" not in lacks and r["timestamp_type"] != timestamp_type:
-            return f"C6: {name}: timestamp type {timestamp_type}, read {r['timestamp_type']}"
+            return f"CM6: {name}: timestamp type {timestamp_type}, read {r['timestamp_type']}"
     if expected:
         lost = min(expected)
-        return f"C3: {len(expected)} noted records were not read, first {lost[0]}@{lost[1]}"
+        return f"CM3: {len(expected)} noted records were not read, first {lost[0]}@{lost[1]}"
     return None
 
 
@@ -125,7 +125,7 @@ def from_offset(noted, starts):
 
 
 def starts_at_time(noted, ms):
-    """C8: in each partition the first offset whose timestamp is at or after `ms`, else -1."""
+    """CM8: in each partition the first offset whose timestamp is at or after `ms`, else -1."""
     out = [-1] * PARTITIONS
     for r in noted:
         if r["timestamp"] >= ms and out[r["partition"]] < 0:

@@ -22,35 +22,35 @@ class TestComparison:
         assert records.compare(noted(), sorted(noted(), key=lambda r: r["partition"])) is None
 
     def test_a_lost_record_is_seen(self):
-        self.expect("C3", noted()[:-1])
+        self.expect("CM3", noted()[:-1])
 
     def test_a_record_that_nobody_sent_is_seen(self):
         extra = dict(noted()[-1], offset=1000)
-        self.expect("C3", noted() + [extra])
+        self.expect("CM3", noted() + [extra])
 
     def test_a_record_read_twice_is_seen(self):
-        self.expect("C4", noted() + noted()[-1:])
+        self.expect("CM4", noted() + noted()[-1:])
 
     def test_records_out_of_order_are_seen(self):
-        self.expect("C4", noted()[::-1])
+        self.expect("CM4", noted()[::-1])
 
     def test_the_order_of_headers_counts(self):
         read = noted()
         several = next(r for r in read if len(r["headers"]) > 1)
         several["headers"] = several["headers"][::-1] + [["more", None]]
-        self.expect("C5", read)
+        self.expect("CM5", read)
 
     def test_null_is_not_empty(self):
         for field in ("key", "value"):
             read = noted()
             next(r for r in read if r[field] is None)[field] = ""
-            self.expect("C5", read)
+            self.expect("CM5", read)
 
     def test_time_and_its_type_count(self):
         for field, value in (("timestamp", 1), ("timestamp_type", "append")):
             read = noted()
             read[7][field] = value
-            self.expect("C6", read)
+            self.expect("CM6", read)
 
 
 class TestNotes:
@@ -62,12 +62,12 @@ class TestNotes:
         assert records.check_notes(noted(), noted()) is None
 
     def test_a_missing_answer_is_seen(self):
-        self.expect("C1", noted()[1:])
+        self.expect("CM1", noted()[1:])
 
     def test_an_altered_note_is_seen(self):
         notes = copy.deepcopy(noted())
         notes[3]["value"] = "00"
-        self.expect("C1", notes)
+        self.expect("CM1", notes)
 
     def test_a_gap_or_a_duplicate_in_the_offsets_is_seen(self):
         for ordered in (True, False):
@@ -75,4 +75,4 @@ class TestNotes:
                 notes = noted()
                 for n in notes[30:]:
                     n["offset"] += delta
-                self.expect("C2", notes, ordered)
+                self.expect("CM2", notes, ordered)

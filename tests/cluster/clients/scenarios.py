@@ -2,7 +2,7 @@
 
 Each client produces and notes what it sent and which offset was answered, reads it back, and reads
 what others produced; this module compares. tests/cluster/README.md explains the commands and the
-rules C1.. that are checked.
+rules CM1.. that are checked.
 """
 import concurrent.futures
 import dataclasses
@@ -136,11 +136,11 @@ class Client:
         try:
             answer = self.call(do, **arguments)
         except ClientError as error:
-            must(str(error).startswith(errors), f"C13: {do}: {error}, expected {errors}")
+            must(str(error).startswith(errors), f"CM13: {do}: {error}, expected {errors}")
         else:
-            raise Failure(f"C13: {do}: {answer}, expected {errors}")
+            raise Failure(f"CM13: {do}: {answer}, expected {errors}")
 
-    def eventually(self, expected, do, key, rule="C13", **arguments):
+    def eventually(self, expected, do, key, rule="CM13", **arguments):
         """A change of metadata may take a moment to be seen."""
         deadline = time.monotonic() + Driver.CALL_SECONDS_MAX
         while True:
@@ -259,7 +259,7 @@ def compression(c, codec):
     for ms in (0, middle, notes[-1]["timestamp"] + 60_000):
         expected = records.starts_at_time(notes, ms)
         found = c.call("offsets", topic=topic, partitions=PARTITIONS, at=ms)["offsets"]
-        must(found == expected, f"C8: offsets at {ms}: {found}, expected {expected}")
+        must(found == expected, f"CM8: offsets at {ms}: {found}, expected {expected}")
     if "read" in c.cannot:
         return
 
@@ -273,7 +273,7 @@ def compression(c, codec):
         c.read_back(written, records.from_offset(notes, starts), bootstrap=through, offsets=starts)
     # Clients may leave a batch as it is where compression would not make it smaller.
     must(codec in watch.codecs and watch.codecs <= {codec, "none"},
-         f"C9: batches are stored as {sorted(watch.codecs)}")
+         f"CM9: batches are stored as {sorted(watch.codecs)}")
 
 
 def large(c):
@@ -294,7 +294,7 @@ def retries(c):
     with Proxy(c.run.bootstrap, cut) as through:
         notes = c.produce(topic, c.plan(topic, 900), bootstrap=through, idempotent=True,
                           in_flight=5, batch_bytes=2000)
-    must(not cut.moments, f"C10: not cut in {cut.seen} requests: {cut.moments}")
+    must(not cut.moments, f"CM10: not cut in {cut.seen} requests: {cut.moments}")
     c.keep(topic, notes)
 
 
@@ -306,7 +306,7 @@ def pipelining(c):
         notes = c.produce(topic, c.plan(topic, 1500), bootstrap=through, in_flight=5,
                           batch_bytes=2000, idempotent=idempotent,
                           ordered="ordered pipelining" not in c.cannot)
-    must(hold.peak >= 2, f"C11: never more than {hold.peak} Produce in flight")
+    must(hold.peak >= 2, f"CM11: never more than {hold.peak} Produce in flight")
     c.keep(topic, notes)
 
 
@@ -321,7 +321,7 @@ def append_time(c):
     for n in notes:
         n["timestamp"] = told.get(place(n), 0)
         must(before - 5 <= n["timestamp"] <= after + 5,
-             f"C6: append time {n['timestamp']} is not within {before}..{after}")
+             f"CM6: append time {n['timestamp']} is not within {before}..{after}")
     c.keep(topic, notes, "append")
 
 
@@ -338,7 +338,7 @@ def kcat(c):
                                    "-f", "%p %o %T %K %S\\n"])
             read = sorted(tuple(map(int, line.split())) for line in out.splitlines())
             must(read == sorted((*place(n), n["timestamp"], length(n["key"]), length(n["value"]))
-                                for n in notes), f"C3: kcat -o {where} reads {written.topic}")
+                                for n in notes), f"CM3: kcat -o {where} reads {written.topic}")
             c.compared += len(read)
 
     topic = c.create("kcat")
@@ -346,7 +346,7 @@ def kcat(c):
     output(common + [topic, "-P", "-p", "1", "-z", "lz4", "-K", ":", "-H", "h=1", "-H", "h=2"],
            input="".join(f"{k}:{v}\n" for k, v in lines))
     read = [(unhex(r["key"]), unhex(r["value"]), r["headers"]) for r in c.read(topic)]
-    must(read == [(k, v, [["h", "31"], ["h", "32"]]) for k, v in lines], "C5: kcat -P")
+    must(read == [(k, v, [["h", "31"], ["h", "32"]]) for k, v in lines], "CM5: kcat -P")
     c.compared += len(read)
 
 
@@ -383,7 +383,7 @@ class Feed:
             time.sleep(0.01)
 
     def keys(self):
-        """What was sent, by place, once it is certain that all was (C1 and C2)."""
+        """What was sent, by place, once it is certain that all was (CM1 and CM2)."""
         self.sending.result()
         for topic, planned in self.planned.items():
             refuse(records.check_notes(planned, self.notes[topic]))
@@ -410,7 +410,7 @@ def group(c, protocol, steps=groups.STEPS, ahead=0, rested=None):
         for topic in topics:
             ends = [ahead + sum(n["partition"] == p for n in feed.notes[topic])
                     for p in range(PARTITIONS)]
-            c.eventually(ends, "committed", "offsets", "C17", bootstrap=c.run.bootstrap,
+            c.eventually(ends, "committed", "offsets", "CM17", bootstrap=c.run.bootstrap,
                          group=name, topic=topic, partitions=PARTITIONS)
         members.leave_all()
     refuse(groups.verdict(sent, members.members))
@@ -470,7 +470,7 @@ def matrix(c):
 
 
 def cross(clients):
-    """C12: every topic is read by another client too; over its topics a client meets them all.
+    """CM12: every topic is read by another client too; over its topics a client meets them all.
     What a client wrote that cannot read is read by all. One reader serves one pair at a time."""
     readers = [c for c in clients if "read" not in c.cannot]
     pairs = {reader: [] for reader in readers}
@@ -520,7 +520,7 @@ def commits_ahead(c):
     try:
         group(c, GROUPS[c.name][0], groups.STEPS[:5], ahead=1)
     except Failure as error:
-        must(str(error).startswith(("C15", "C16")), f"the group failed, but with {error}")
+        must(str(error).startswith(("CM15", "CM16")), f"the group failed, but with {error}")
         print(f"  {c.name}: commits ahead: FAILS as it must: {error}")
     else:
         raise Failure("the group commits more than it processed and the comparison saw nothing")

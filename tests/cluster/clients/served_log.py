@@ -1,4 +1,7 @@
-"""A partition as raw Fetch requests show it, checked against its history. tests/cluster/README.md has the rules H1.."""
+"""A partition as raw Fetch requests show it, checked against its history.
+
+tests/cluster/README.md has the rules CH1 to CH7.
+"""
 
 import functools
 import itertools
@@ -74,28 +77,28 @@ class ServedLog:
                 " ".join(map(describe, self.batches[max(at - reach, 0):at + reach])))
 
     def differences(self):
-        """Yields what breaks H1 and H2."""
+        """Yields what breaks CH1 and CH2."""
         h = self.history
         expected = h.end, max(h.last_stable_offset, self.start)
         if (self.end, self.last_stable) != expected:
-            yield f"H1: {h.name}: the end and the last stable offset are {self.end, self.last_stable}, not {expected}"
+            yield f"CH1: {h.name}: the end and the last stable offset are {self.end, self.last_stable}, not {expected}"
         expired = all(r.timestamp < h.retention_edge_ms for at, r in h.written.items()
                       if h.deleted_before <= at < self.start and r.is_committed and self.is_last_value(at))
         if self.start < h.deleted_before or not expired:
-            yield f"H1: {h.name} starts at {self.start}, and DeleteRecords asked for {h.deleted_before}"
+            yield f"CH1: {h.name} starts at {self.start}, and DeleteRecords asked for {h.deleted_before}"
         for offset in self.markers & h.written.keys():
-            yield f"H1: a marker has the offset of a record. {self.around(offset)}"
+            yield f"CH1: a marker has the offset of a record. {self.around(offset)}"
         for offset, (timestamp, *content) in self.records.items():
             r = h.written.get(offset)
             if not r or content != [r.key, r.value, r.headers] or h.topic != "stamped" and timestamp != r.timestamp:
-                yield f"H1: {h.name}@{offset} is {(timestamp, *content)!r:.200}, but written was {r!r:.200}"
+                yield f"CH1: {h.name}@{offset} is {(timestamp, *content)!r:.200}, but written was {r!r:.200}"
         found = last_offsets(h, self.records)
         for key, offset in self.last_written.items():
             if offset >= self.start and found.get(key) != offset:
                 if h.written[offset].value is not None:
-                    yield f"H2: the last value of {key} is lost. {self.around(offset)}"
+                    yield f"CH2: the last value of {key} is lost. {self.around(offset)}"
                 elif key in found and h.written[found[key]].value is not None:
-                    yield f"H2: {key} was deleted at {offset} and has returned. {self.around(found[key])}"
+                    yield f"CH2: {key} was deleted at {offset} and has returned. {self.around(found[key])}"
 
     @functools.cached_property
     def last_written(self):
@@ -106,7 +109,7 @@ class ServedLog:
         return record.value is not None and self.last_written.get(record.key) == offset
 
     def bad_responses(self, is_frozen):
-        """Yields what breaks H3 and H4, in a walk batch by batch and at random offsets."""
+        """Yields what breaks CH3 and CH4, in a walk batch by batch and at random offsets."""
         rng = random.Random(self.name)
         requests = [(offset, 1, False) for offset in (self.start, *(b.last_offset + 1 for b in self.batches))]
         requests += [(self.start, LARGE_FETCH, committed) for committed in (False, True)]
@@ -121,22 +124,22 @@ class ServedLog:
 
     def fault_of(self, batches, offset, limit, is_frozen):
         if not batches or batches[-1].last_offset < offset:
-            return "H3: no progress"
+            return "CH3: no progress"
         if any(a.last_offset >= b.base_offset for a, b in itertools.pairwise(batches)):
-            return "H3: batches overlap"
+            return "CH3: batches overlap"
         if batches[-1].last_offset >= limit:
-            return "H3: a batch beyond the end"
+            return "CH3: a batch beyond the end"
         if any(b.producer_id == FILLER_PRODUCER_ID and b.last_offset != limit - 1 for b in batches) and is_frozen:
-            return "H3: a filler before the end"
+            return "CH3: a filler before the end"
         if is_frozen and data_records(batches, offset) != {
                 at: r for at, r in self.records.items() if offset <= at <= batches[-1].last_offset}:
-            return "H3: other records than in a read from the start"
+            return "CH3: other records than in a read from the start"
         if any(b.attributes & CONTROL and not b.count for b in batches):
-            return "H4: a control batch without its record"
+            return "CH4: a control batch without its record"
         if any(a.count == b.count == 0 for a, b in itertools.pairwise(batches)):
-            return "H4: two empty batches in a row"
+            return "CH4: two empty batches in a row"
         if not any(b.count for b in batches) and batches[-1].last_offset + 1 < limit:
-            return "H4: only empty batches before the end"
+            return "CH4: only empty batches before the end"
         return None
 
 

@@ -1,4 +1,4 @@
-"""The scenarios of the client matrix for share groups. tests/cluster/README.md has the rules C23 to C29."""
+"""The scenarios of the client matrix for share groups. tests/cluster/README.md has the rules CM23 to CM29."""
 
 import time
 from collections import namedtuple
@@ -100,9 +100,9 @@ def implicit(c, cluster):
     q = Queue(c, cluster, "implicit", partitions=3)
     q.open("implicit")
     for _ in range(3):
-        q.expect("C23", q.write(20), decide=None)
-    must(not q.poll(), "C23: a record came twice")
-    q.expect_nothing_left("C23")
+        q.expect("CM23", q.write(20), decide=None)
+    must(not q.poll(), "CM23: a record came twice")
+    q.expect_nothing_left("CM23")
 
 
 def explicit(c, cluster):
@@ -112,19 +112,19 @@ def explicit(c, cluster):
     q = Queue(c, cluster, "explicit", partitions=3)
     first = q.write(12)
     q.open()
-    q.expect("C24", first + again([d for d in first if d.offset % 4 >= 2], 2)
+    q.expect("CM24", first + again([d for d in first if d.offset % 4 >= 2], 2)
              + again([d for d in first if d.offset % 4 == 3], DELIVERY_LIMIT), decide)
-    q.expect_nothing_left("C24")
+    q.expect_nothing_left("CM24")
 
 
 def abandoned(c, cluster):
     q = Queue(c, cluster, "abandoned")
     first = q.write(5)
     q.open()
-    q.expect("C25", first, decide=None)
+    q.expect("CM25", first, decide=None)
     q.close()
     q.open()
-    q.expect("C25", again(first, 2))
+    q.expect("CM25", again(first, 2))
     q.close()
 
 
@@ -133,13 +133,13 @@ def record_limit(c, cluster):
     first = q.write(20)
     q.open(limit=3)
     held = q.take()
-    must(held == first[:3], f"C26: got {held}")
+    must(held == first[:3], f"CM26: got {held}")
     with share.Consumer(cluster, q.name, q.name) as other:
         taken = other.take(5)  # Without the limit, the first member would hold the whole batch.
-        must(other.acknowledge(taken) == {0}, "C26: the second member's acknowledgement failed")
-    must(q.acknowledge(["accept"] * 3), "C26: an acknowledgement failed")
-    sizes = q.expect("C26", [d for d in first[3:] if d.offset not in {r.offset for r in taken}])
-    must(max(sizes) <= 3, f"C26: the polls had {sizes} records")
+        must(other.acknowledge(taken) == {0}, "CM26: the second member's acknowledgement failed")
+    must(q.acknowledge(["accept"] * 3), "CM26: an acknowledgement failed")
+    sizes = q.expect("CM26", [d for d in first[3:] if d.offset not in {r.offset for r in taken}])
+    must(max(sizes) <= 3, f"CM26: the polls had {sizes} records")
     q.close()
 
 
@@ -160,7 +160,7 @@ def renewal(c, cluster, lock_ms=SHORT_LOCK_MS):
             q.close()
             renewal(c, cluster, 4 * lock_ms)
             return
-        must(is_confirmed, f"C27: {kind} failed before the lock's end")
+        must(is_confirmed, f"CM27: {kind} failed before the lock's end")
         locked = began
     q.close()
 
@@ -171,13 +171,13 @@ def compacted(c, cluster):
     batch = wire.encode_batch([(key, b"job", ()) for key in (b"a", b"b", b"b")])
     cluster.ask(lambda conn: wire.produce(conn, q.name, 0, batch))
     with share.Consumer(cluster, q.name, q.name) as other:
-        must(other.acknowledge(other.take(3)[::2]) == {0}, "C29: an acknowledgement failed")
+        must(other.acknowledge(other.take(3)[::2]) == {0}, "CM29: an acknowledgement failed")
     cluster.ask(lambda conn: wire.set_topic_configs(conn, q.name, keyed.EAGER_TOPIC))
     patiently(lambda: len(cluster.ask(lambda conn: keyed.read_log(conn, q.name), [cluster.leader(q.name)])) == 2,
               pause=0.1, what="compaction on the leader")
     q.open()
     while offsets.describe(cluster, q.name) != {(q.name, 0): (3, 0)}:
-        must(not q.poll(), "C29: a finished record came again")
+        must(not q.poll(), "CM29: a finished record came again")
     q.close()
 
 
@@ -186,22 +186,22 @@ def failover(c, cluster):
     q = Queue(c, cluster, "failover")
     first = q.write(9)
     q.open()
-    q.expect("C28", first, lambda d: "release" if d.offset == 4 else ("accept", "reject")[d.offset % 2])
-    q.expect("C28", again(first[4:5], 2), decide=None)
+    q.expect("CM28", first, lambda d: "release" if d.offset == 4 else ("accept", "reject")[d.offset % 2])
+    q.expect("CM28", again(first[4:5], 2), decide=None)
     cluster.wait_in_sync()
     leader = cluster.leader(q.name)
     cluster.kill(leader)
     try:
-        must(not q.acknowledge(["accept"]), "C28: an acknowledgement was confirmed although its lock was lost")
+        must(not q.acknowledge(["accept"]), "CM28: an acknowledgement was confirmed although its lock was lost")
         unfinished = {d.value for d in first[4:5] + q.write(5)}
         while unfinished:
             held = q.take()
-            must({d.value for d in held} <= unfinished, f"C28: got {held}, but only {unfinished} are unfinished")
+            must({d.value for d in held} <= unfinished, f"CM28: got {held}, but only {unfinished} are unfinished")
             if q.acknowledge(["accept"] * len(held)):
                 unfinished -= {d.value for d in held}
     finally:
         cluster.start([leader])
-    q.expect_nothing_left("C28")
+    q.expect_nothing_left("CM28")
 
 
 SCENARIOS = {"implicit": implicit, "explicit": explicit, "abandoned": abandoned, "record limit": record_limit,

@@ -2,7 +2,7 @@
 
 A record is [partition, text]. Each scenario ends with a committed record in every partition, so a
 reader that takes as many records as were committed shows any aborted one that it was given.
-tests/cluster/README.md explains the commands and the rules C18 to C22.
+tests/cluster/README.md explains the commands and the rules CM18 to CM22.
 """
 
 import contextlib
@@ -115,12 +115,12 @@ def commit_and_abort(c):
     topic = create(c, "txn")
     with contextlib.closing(Producer(c, topic, "a")) as producer:
         committed = producer.send(batch("first"))
-        expect("C18", latest_offsets(c, topic, committed=True), [0] * PARTITIONS)
+        expect("CM18", latest_offsets(c, topic, committed=True), [0] * PARTITIONS)
         producer.end(commit=True)
         for i in range(3):
             producer.write(batch(f"aborted{i}"), commit=False)
             committed += producer.write(batch(f"committed{i}"))
-    expect_read(c, "C19", topic, committed)
+    expect_read(c, "CM19", topic, committed)
 
 
 def fencing(c):
@@ -129,9 +129,9 @@ def fencing(c):
         committed = old.write(batch("before"))
         old.send(batch("zombie"))
         with contextlib.closing(Producer(c, topic, "new")) as new:
-            old.expect_refused_commit("C20", FENCED)
+            old.expect_refused_commit("CM20", FENCED)
             committed += new.write(batch("after"))
-    expect_read(c, "C20", topic, committed)
+    expect_read(c, "CM20", topic, committed)
 
 
 def transform(c):
@@ -141,12 +141,12 @@ def transform(c):
         producer.write(batch("aborted"), commit=False)
         records = producer.write(batch("input", 4))
     for count, commit in ((5, True), (4, False), (len(records) - 5, True)):
-        await_stable(c, "C22", sink)
+        await_stable(c, "CM22", sink)
         c.call("txn_transform", bootstrap=c.run.bootstrap, id=sink, timeout_ms=LONG_MS, group=sink, topic=source,
                sink=sink, count=count, commit=commit)
     with contextlib.closing(Producer(c, sink, "last")) as producer:
         last = producer.write(batch("last", 1))
-    expect_read(c, "C22", sink, [[p, text.upper()] for p, text in records] + last)
+    expect_read(c, "CM22", sink, [[p, text.upper()] for p, text in records] + last)
 
 
 def begin_timeout(c, waiting):
@@ -164,11 +164,11 @@ def begin_timeout(c, waiting):
 
 def end_timeout(c, slow):
     with contextlib.closing(slow):
-        await_stable(c, "C21", slow.topic)
-        slow.expect_refused_commit("C21", TIMED_OUT)
+        await_stable(c, "CM21", slow.topic)
+        slow.expect_refused_commit("CM21", TIMED_OUT)
     with contextlib.closing(Producer(c, slow.topic, "next")) as producer:
         committed = producer.write(batch("after"))
-    expect_read(c, "C21", slow.topic, committed)
+    expect_read(c, "CM21", slow.topic, committed)
 
 
 def run(c):

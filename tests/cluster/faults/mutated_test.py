@@ -8,20 +8,20 @@ place or several (bits, zeroed pages, cuts, garbage, exchanged blocks, missing f
 started on it, everything that it serves is read and compared with the truth, a record is written to
 each partition that takes one, and it is stopped.
 
-  M1  the server does not die of a signal and does not hang: it becomes ready, or it ends with 1 or 2
+  MF1  the server does not die of a signal and does not hang: it becomes ready, or it ends with 1 or 2
       and names the file, which then is the quorum's or the directory's own (for a raft file: with
       an offset);
-  M2  what is served at an offset are the bytes that were written there: a batch with a wrong CRC,
+  MF2  what is served at an offset are the bytes that were written there: a batch with a wrong CRC,
       another batch, or another offset is never served;
-  M3  a partition serves all that it held; or it is offline, which DescribeLogDirs and the log say;
+  MF3  a partition serves all that it held; or it is offline, which DescribeLogDirs and the log say;
       or records are missing that lay above its recovery point, and a line of the log names it;
       or its first segment was removed, which looks like a deletion, and a line says where it begins now;
-  M4  a partition none of whose files were changed serves all that it held;
-  M5  who asks for an offset or a time is answered as before the damage (a damaged log-start-offset-checkpoint,
+  MF4  a partition none of whose files were changed serves all that it held;
+  MF5  who asks for an offset or a time is answered as before the damage (a damaged log-start-offset-checkpoint,
       or a leader-epoch-checkpoint that contradicts it, may bring deleted records back: it must hide none but
       those of a DeleteRecords that the kill overtook);
-  M6  what is written to a partition afterwards is there;
-  M7  the stop after it ends with 0.
+  MF6  what is written to a partition afterwards is there;
+  MF7  the stop after it ends with 0.
 
 The seed fixes the choices, but not the two directories: their load runs for a time, their segments roll by the
 clock, and the kill comes during the load. So a failed run keeps them, and prints the command that repeats it.
@@ -299,7 +299,7 @@ class Survey:
         error, end = self.offset(partition, wire.LATEST)
         if error:
             if error != STORAGE_ERROR:
-                self.complain("M3", "%s: ListOffsets answers %s" % (name, wire.error_name(error)))
+                self.complain("MF3", "%s: ListOffsets answers %s" % (name, wire.error_name(error)))
             return Served("offline", -1)
         error, start = self.offset(partition, wire.EARLIEST)
         if error == STORAGE_ERROR:
@@ -307,7 +307,7 @@ class Survey:
         if start > truth.start and self.may_begin_at(name, truth, start):
             truth = truth.from_offset(start)
         if start > truth.start or end > truth.end:
-            self.complain("M3", "%s: is %d..%d, was %d..%d" % (name, start, end, truth.start, truth.end))
+            self.complain("MF3", "%s: is %d..%d, was %d..%d" % (name, start, end, truth.start, truth.end))
         position = truth.start
         while position < end:
             part = self.fetch(partition, position)
@@ -315,7 +315,7 @@ class Survey:
                 return Served("offline", -1)
             after = self.compare(name, truth, position, part)
             if after == position:
-                self.complain("M3", "%s: nothing served at %d, though it ends at %d" % (name, position, end))
+                self.complain("MF3", "%s: nothing served at %d, though it ends at %d" % (name, position, end))
                 break
             position = after
         served = Served("all" if end == truth.end else "short", end)
@@ -324,13 +324,13 @@ class Survey:
     def compare(self, name, truth, position, part):
         """-> the offset behind what was served; behind the batch there when that was wrong."""
         if part.error:
-            self.complain("M3", "%s: Fetch at %d answers %s" % (name, position, wire.error_name(part.error)))
+            self.complain("MF3", "%s: Fetch at %d answers %s" % (name, position, wire.error_name(part.error)))
             return position
         for number, (base, data) in enumerate(whole_batches(part.records)):
             self.batches += 1
             if data != truth.batches.get(base) or (
                     not base <= position < truth.next[base] if number == 0 else base != position):
-                self.complain("M2", "%s: at %d %s" % (name, position, what_it_is(data)))
+                self.complain("MF2", "%s: at %d %s" % (name, position, what_it_is(data)))
                 return truth.next.get(truth.holder(position), position)
             position = truth.next[base]
         return position
@@ -348,7 +348,7 @@ class Survey:
             self.lookups += 1
             if not part.records and not part.error:
                 again = self.fetch(partition, at, 1)
-                self.complain("M5", "%s: nothing served at %d, asked again: %s" % (name, at, "%d bytes" % len(
+                self.complain("MF5", "%s: nothing served at %d, asked again: %s" % (name, at, "%d bytes" % len(
                     again.records) if again.records else wire.error_name(again.error)))
             self.compare(name, truth, at, part)
         for time_, right in truth.times.items():
@@ -359,7 +359,7 @@ class Survey:
             if not error and self.start_damaged(name) and 0 <= offset < truth.start:
                 continue
             if error or (offset != right and (end == truth.end or 0 <= right < end)):
-                self.complain("M5", "%s: time %d is at %d (%s), was at %d" % (
+                self.complain("MF5", "%s: time %d is at %d (%s), was at %d" % (
                     name, time_, offset, wire.error_name(error), right))
         return None
 
@@ -529,11 +529,11 @@ class Mutated:
             if outcome == "served":
                 outcome = self.look(rng, done, originals.truth[name])
         except (OSError, wire.WireError, wire.KafkaError) as e:
-            self.complain("M1", "%r; the server %s" % (e, "runs" if self.broker.ended() is None else
+            self.complain("MF1", "%r; the server %s" % (e, "runs" if self.broker.ended() is None else
                                                        "ended with %d" % self.broker.ended()))
             outcome = "lost contact"
         if number == LAST_EPOCHS and outcome != "all served":
-            self.complain("M3", "the epochs were not corrected")
+            self.complain("MF3", "the epochs were not corrected")
         log = self.broker.log_since_start()
         if self.broker.process:
             self.stop()
@@ -563,7 +563,7 @@ class Mutated:
                 self.broker.kill()
                 return "refused"
             if time.monotonic() > deadline:
-                self.complain("M1", "not ready after %d s:\n%s" % (START_S, self.broker.log_tail(8)))
+                self.complain("MF1", "not ready after %d s:\n%s" % (START_S, self.broker.log_tail(8)))
                 self.broker.kill()
                 return "hung"
             time.sleep(0.005)
@@ -572,17 +572,17 @@ class Mutated:
     def check_refusal(self, code, done):
         log = self.broker.log_since_start()
         if code not in (1, 2):
-            self.complain("M1", "ended with %d:\n%s" % (code, log[-1500:]))
+            self.complain("MF1", "ended with %d:\n%s" % (code, log[-1500:]))
             return
         guilty = [d for d in done if d.kind in ("raft", "directory")]
         named = [d for d in guilty if os.path.basename(d.path) in log]
         if not guilty:
-            self.complain("M1", "refuses to start, with %d:\n%s" % (code, log[-1500:]))
+            self.complain("MF1", "refuses to start, with %d:\n%s" % (code, log[-1500:]))
         elif not named and not any(d.what == "removed" for d in guilty):
-            self.complain("M1", "refuses to start and does not name %s:\n%s" % (guilty[0].path, log[-1500:]))
+            self.complain("MF1", "refuses to start and does not name %s:\n%s" % (guilty[0].path, log[-1500:]))
         elif named and all(d.kind == "raft" and d.what != "removed" for d in guilty) and \
                 not re.search(r"\b(at|offset)\D{0,12}\d+", log):
-            self.complain("M1", "names no offset in %s:\n%s" % (named[0].path, log[-1500:]))
+            self.complain("MF1", "names no offset in %s:\n%s" % (named[0].path, log[-1500:]))
 
     def await_damaged_tails(self):
         """The server salvages such a tail by itself, unless it then finds other damage (S18)."""
@@ -591,7 +591,7 @@ class Mutated:
             while not re.search(r" %s (may have lost the end|is offline: (?!.*is no torn write))" % name,
                                 self.broker.log_since_start()):
                 if time.monotonic() > deadline:
-                    self.complain("M3", "%s: stays offline with a damaged tail" % name)
+                    self.complain("MF3", "%s: stays offline with a damaged tail" % name)
                     break
                 time.sleep(0.02)
 
@@ -623,19 +623,19 @@ class Mutated:
             said = [line for line in log.splitlines()
                     if re.search(r"\b%s\b" % name, line) and re.search(r" (WARN|ERROR) ", line)]
             if s.state == "offline" and not dir_offline and lags.get(partition, -1) != -1:
-                self.complain("M3", "%s: offline, which DescribeLogDirs does not say" % name)
+                self.complain("MF3", "%s: offline, which DescribeLogDirs does not say" % name)
             if s.state != "all" and not said:
-                self.complain("M3", "%s: is %s (ends at %d, was %d), and the log does not say it" % (
+                self.complain("MF3", "%s: is %s (ends at %d, was %d), and the log does not say it" % (
                     name, s.state, s.end, truth[partition].end))
             if s.state == "short" and s.end < truth[partition].recovery_point and not any(
                     os.path.basename(d.path) == "recovery-point-offset-checkpoint" for d in done):
-                self.complain("M3", "%s: ends at %d, below its recovery point %d, and is not offline: %s" % (
+                self.complain("MF3", "%s: ends at %d, below its recovery point %d, and is not offline: %s" % (
                     name, s.end, truth[partition].recovery_point, "; ".join(said)[:400]))
             # A recovery point beyond the records says that some are missing.
             whole = name not in touched and not any(
                 d.kind == "raft" or os.path.basename(d.path) == "recovery-point-offset-checkpoint" for d in done)
             if s.state != "all" and whole:
-                self.complain("M4", "%s: is %s (ends at %d, was %d), and its files are whole: %s" % (
+                self.complain("MF4", "%s: is %s (ends at %d, was %d), and its files are whole: %s" % (
                     name, s.state, s.end, truth[partition].end, "; ".join(said)[:300]))
             self.totals["partitions " + s.state] += 1
 
@@ -647,28 +647,28 @@ class Mutated:
         if answer.error or answer.base_offset != served.end:
             said = re.search(r"\b%s\b.*" % name, self.broker.log_since_start())
             if answer.error != STORAGE_ERROR or not said:
-                self.complain("M6", "%s: Produce answers %s at %d, the log ended at %d" % (
+                self.complain("MF6", "%s: Produce answers %s at %d, the log ended at %d" % (
                     name, wire.error_name(answer.error), answer.base_offset, served.end))
             return
         part = survey.fetch(partition, answer.base_offset)
         if not part.records or part.records[16:] != batch[16:]:
-            self.complain("M6", "%s: what was written at %d is not there" % (name, answer.base_offset))
+            self.complain("MF6", "%s: what was written at %d is not there" % (name, answer.base_offset))
 
     def stop(self):
         code = self.broker.ended()
         if code is not None:
-            self.complain("M1", "ended with %d while serving:\n%s" % (code, self.broker.log_tail(12)))
+            self.complain("MF1", "ended with %d while serving:\n%s" % (code, self.broker.log_tail(12)))
             self.broker.kill()
             return
         code = self.broker.stop(STOP_S)
         if code != 0:
-            self.complain("M7", "the stop ended with %s:\n%s" % (code, self.broker.log_tail(12)))
+            self.complain("MF7", "the stop ended with %s:\n%s" % (code, self.broker.log_tail(12)))
 
     def verify(self):
         run = subprocess.run([self.broker.binary, "verify", self.broker.log_dirs[0]],
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60)
         if run.returncode not in (0, 1):
-            self.complain("M1", "fluxmq verify ended with %d" % run.returncode)
+            self.complain("MF1", "fluxmq verify ended with %d" % run.returncode)
         self.totals["verify: " + ("clean", "findings")[min(run.returncode, 1)]] += 1
 
     def report(self):
@@ -684,11 +684,11 @@ class Mutated:
                                     self.totals["partitions offline"], self.totals["batches"],
                                     self.totals["lookups"], self.totals["written"]))
         rules = collections.Counter(rule for _, rule, _ in self.violations)
-        for rule, what in (("M1", "it starts, or says which file it cannot do without"),
-                           ("M2", "only bytes that were written are served"),
-                           ("M3", "nothing is lost in silence"), ("M4", "whole partitions are whole"),
-                           ("M5", "lookups find what they found"), ("M6", "what is written after it is there"),
-                           ("M7", "stops end with 0")):
+        for rule, what in (("MF1", "it starts, or says which file it cannot do without"),
+                           ("MF2", "only bytes that were written are served"),
+                           ("MF3", "nothing is lost in silence"), ("MF4", "whole partitions are whole"),
+                           ("MF5", "lookups find what they found"), ("MF6", "what is written after it is there"),
+                           ("MF7", "stops end with 0")):
             check(not rules[rule], "%s %s" % (rule, what), "%d violations" % rules[rule])
         bad = sorted({number for number, _, _ in self.violations})
         ran = sum(self.totals[o] for o in outcomes + ("hung", "lost contact"))

@@ -1,4 +1,4 @@
-"""Deleted topics and revoked ACLs stay so (N16, N17), exclusions, and topics in the active site (N18)."""
+"""Deleted topics and revoked ACLs stay so (Y16, Y17), exclusions, and topics in the active site (Y18)."""
 
 import json
 import subprocess

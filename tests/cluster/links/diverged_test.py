@@ -1,4 +1,4 @@
-"""The ways back to a source that was restored from a backup, and has other records below the cut (V10)."""
+"""The ways back to a source that was restored from a backup, and has other records below the cut (RV10)."""
 
 import shutil
 

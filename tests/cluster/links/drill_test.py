@@ -1,4 +1,4 @@
-"""A drill that is ended in part, in the wrong order or with both links in place (N7, N16, N19)."""
+"""A drill that is ended in part, in the wrong order or with both links in place (Y7, Y16, Y19)."""
 
 from tests.cluster.links.deletions_test import add_topics, delete_topic, names, settle, sites
 from tests.cluster.links.go_back_test import commit

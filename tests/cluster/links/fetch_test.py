@@ -119,7 +119,7 @@ def check_deletions(link, producer):
     delete_before(source, "skipped", 43)
     link.json("resume", "skipped")
     wait_start(target, "skipped", 43)
-    # The open transaction holds the group offsets back (N7), and with them the deletion.
+    # The open transaction holds the group offsets back (Y7), and with them the deletion.
     time.sleep(2)  # longer than the leader takes to follow a start that is due
     assert offset(target, "deleted", which=wire.EARLIEST) == 0
     with connect_to_coordinator(source) as conn:

@@ -1,4 +1,4 @@
-"""Unknown is not zero (N19): what a link reports, and that it outlasts the source, the coordinator and a restart."""
+"""Unknown is not zero (Y19): what a link reports, and that it outlasts the source, the coordinator and a restart."""
 
 import subprocess
 import time

@@ -1,4 +1,4 @@
-"""A group may repeat records, and never skips any (N7, N14, N15).
+"""A group may repeat records, and never skips any (Y7, Y14, Y15).
 
 The group "app" turns each record of the topic "in" into one of the topic "out". Site A is the first source.
 """

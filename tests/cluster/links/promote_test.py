@@ -1,4 +1,4 @@
-"""What the exit code of `link promote` promises (N20, N21), and how a promotion is cancelled."""
+"""What the exit code of `link promote` promises (Y20, Y21), and how a promotion is cancelled."""
 
 import contextlib
 import json

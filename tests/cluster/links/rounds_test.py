@@ -92,7 +92,7 @@ def topics_follow(link, source, target):
     link.wait(noted("not_mirrored", "secret", "DescribeConfigs"), "a topic without its configs is not mirrored")
     link.wait_caught_up(["input", "output", "doomed"])
     check(set(link.topics()) == {"input", "output", "doomed"}, "internal topics are not mirrored", link.topics())
-    check(config_of(target, "input", "retention.ms") == "123456789", "a default of the source's broker is copied (N10)")
+    check(config_of(target, "input", "retention.ms") == "123456789", "a default of the source's broker is copied (Y10)")
     check(len(target.partitions(["input"])["input", 0].replicas) == 3, "the replication factor is this cluster's")
 
     source.ask(lambda conn: wire.set_topic_configs(conn, "input", {"retention.ms": -1}))
@@ -125,7 +125,7 @@ def acls_follow(link, source, target):
     source.ask(lambda conn: acls.delete_acls(conn, [own, app]))
     commit(source, "unlisted", {("input", 0): 1})
     check_soon(lambda: committed(target, "unlisted") == {("input", 0): 1}, "the rest of a round goes on", PATIENCE)
-    check(has_acl(target, app), "without a listing, no ACL is removed (N11)")
+    check(has_acl(target, app), "without a listing, no ACL is removed (Y11)")
     with subprocess.Popen(link.command("promote", "spare", "--yes"), stdin=subprocess.DEVNULL,
                           stdout=subprocess.DEVNULL) as promote:
         link.wait(noted("promotion_waits", "spare", "ACLs"), "a promotion waits for the ACLs")
@@ -155,7 +155,7 @@ def offsets_wait_for_output(link, source, target):
         check(done.returncode == 1 and "waited for 'output'" in done.stdout + done.stderr,
               "a promotion is refused, and says what it has waited for", done)
         link.wait_state("output", "mirroring")
-        check(committed(target, "app") == {("input", 0): 0}, "an offset does not run ahead of the output (N7)")
+        check(committed(target, "app") == {("input", 0): 0}, "an offset does not run ahead of the output (Y7)")
     check_soon(lambda: committed(target, "app") == {("input", 0): 2}, "the offset follows the output", PATIENCE)
     check_soon(lambda: "app" in at_coordinator(target, "app", lambda conn: [groups.list_groups(conn)])[0],
                "the group is listed", PATIENCE)
@@ -165,7 +165,7 @@ def offsets_wait_for_output(link, source, target):
     source.ask(lambda conn: groups.delete(conn, "unlisted"))
     link.wait(lambda d: {g["name"]: g["state"] for g in d["groups"]} == {"app": "copied", "moved": "moved"},
               "a group has moved, and another is gone")
-    check(committed(target, "moved") == {("input", 0): 3}, "a local commit wins (N8)")
+    check(committed(target, "moved") == {("input", 0): 3}, "a local commit wins (Y8)")
     check_soon(lambda: committed(target, "unlisted") == {}, "the offsets of a deleted group are removed", PATIENCE)
 
 
@@ -174,7 +174,7 @@ def a_recreated_topic_stops(link, source, target):
     patiently(lambda: not source.partitions(["doomed"]), PATIENCE)
     source.add_topic("doomed", cleanup_policy="compact")
     link.wait_state("doomed", "stopped")
-    check(config_of(target, "doomed", "cleanup.policy") == "delete", "the new topic's configs are not copied (N3)")
+    check(config_of(target, "doomed", "cleanup.policy") == "delete", "the new topic's configs are not copied (Y3)")
     link.wait(noted("offsets_left_out", "local", "not mirrored"), "the copy of offsets leaves a local topic out")
 
 
@@ -248,4 +248,4 @@ def test_sources_that_must_not_be_copied(fluxmq):
               "a deleted topic does not come back from its mirror", back.describe())
 
         back.json("alter", "--source", first.bootstrap)
-        check("cluster id" in back.wait_state("own", "stopped")["reason"], "another cluster id stops a mirror (N3)")
+        check("cluster id" in back.wait_state("own", "stopped")["reason"], "another cluster id stops a mirror (Y3)")

@@ -1,4 +1,4 @@
-"""A share group follows its topics to another site and back, and skips no job (N22)."""
+"""A share group follows its topics to another site and back, and skips no job (Y22)."""
 
 import json
 

@@ -6,7 +6,7 @@ every replica is in sync. In each round one node, another each time, is killed i
 
 What must hold: no application is told of an error, but for those of a kill; none waits as long as
 for a node that falls silent (of the control that is only shown); every stop ends with exit code 0;
-and the logs are as acknowledged (rules L1 to L4 in tests/support/harness/load/noted.py).
+and the logs are as acknowledged (rules NL1 to NL4 in tests/support/harness/load/noted.py).
 The untimed form judges neither the waits nor the rate, and writes less.
 
 librdkafka doubles its pause with each connection to a node, up to 10 s, and nodes come back here

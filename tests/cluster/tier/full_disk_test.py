@@ -1,4 +1,4 @@
-"""B9: a disk that fills evicts the uploaded segments of tiered topics, and writing goes on."""
+"""SP9: a disk that fills evicts the uploaded segments of tiered topics, and writing goes on."""
 
 import contextlib
 import os

@@ -30,7 +30,7 @@ static int32_t term_of(const struct run *r, int node, int32_t *leader)
     return v.leader_epoch;
 }
 
-/* ---- A1 ---- */
+/* ---- AV1 ---- */
 
 static void check_term(struct availability *a)
 {
@@ -38,7 +38,7 @@ static void check_term(struct availability *a)
         int32_t leader, term = term_of(a->run, node, &leader);
 
         if (a->term > 0 && term > a->term)
-            sim_violation(a->run->sim, "A1",
+            sim_violation(a->run->sim, "AV1",
                           "node %d went from term %d to term %d of the quorum without a fault",
                           node, a->term, term);
         a->term = MAX(a->term, term);
@@ -54,7 +54,7 @@ static void check_brokers(const struct availability *a, const struct image *imag
         /* The time also reveals a fence that began and ended between two looks. */
         if (was != NULL && is != NULL && !was->fenced &&
             (is->fenced || is->state_ms != was->state_ms))
-            sim_violation(a->run->sim, "A1", "node %d was fenced without a fault: %.*s", node,
+            sim_violation(a->run->sim, "AV1", "node %d was fenced without a fault: %.*s", node,
                           STR_ARG(is->fence_cause));
     }
 }
@@ -77,11 +77,11 @@ static void check_partition(const struct availability *a, const struct topic_ima
 
     /* A reassignment may remove a replica, even the leader. */
     if ((left & replicas) != 0)
-        sim_violation(a->run->sim, "A1", "%.*s-%d: node %d left the ISR without a fault",
+        sim_violation(a->run->sim, "AV1", "%.*s-%d: node %d left the ISR without a fault",
                       STR_ARG(t->name), partition, __builtin_ctz(left & replicas));
     if (was->leader >= 0 && is->leader != was->leader && is->leader != is->replicas[0] &&
         (replicas & 1u << was->leader) != 0)
-        sim_violation(a->run->sim, "A1",
+        sim_violation(a->run->sim, "AV1",
                       "%.*s-%d: leadership moved from node %d to node %d without a fault",
                       STR_ARG(t->name), partition, was->leader, is->leader);
 }
@@ -123,7 +123,7 @@ static void look(struct availability *a)
         return;
     }
     if (a->last != NULL) {
-        sim_checked(r->sim, "A1");
+        sim_checked(r->sim, "AV1");
         check_brokers(a, image);
         if (!excused(r->sim, EXCUSE_HIDDEN_DAMAGE, may_be_damaged))
             check_partitions(a, image);
@@ -167,7 +167,7 @@ void availability_expect_calm(struct availability *a, bool on)
     a->expects_calm = on;
 }
 
-/* ---- for A2 and A3 ---- */
+/* ---- for AV2 and AV3 ---- */
 
 /* Whether `viewer` can be looked at, and shows `node` in that state. */
 static bool shows(const struct run *r, int viewer, int node, bool fenced)

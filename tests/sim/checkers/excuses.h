@@ -14,9 +14,9 @@
 
 #define EXCUSES(X)                                                                                 \
     X(CUT, PASSES, 12, "P1, P4, P5: a permitted loss took the record")                             \
-    X(AT_RISK, SKIPS, 19, "P1, R6, H48a, H48b, T2: a loss is permitted now")                       \
+    X(AT_RISK, SKIPS, 19, "P1, R6, H48a, H48b, TX2: a loss is permitted now")                      \
     X(WOUNDED, SKIPS, 39, "R6, H48a, H48b: the replica may lack records")                          \
-    X(DIVERGED, SKIPS, 8, "P2, P4, T2: the replica has not followed a loss")                       \
+    X(DIVERGED, SKIPS, 8, "P2, P4, TX2: the replica has not followed a loss")                      \
     X(RECORD_BACK, SKIPS, 3, "P1: a second loss may undo the first")                               \
     X(EARLIER_ATTEMPT, PASSES, 0, "H48d: a loss brought back an earlier attempt")                  \
     X(UNCLEAN_TOPIC, SKIPS, 20, "the topic allows unclean elections")                              \
@@ -34,36 +34,36 @@
     X(OLD_DUPLICATE, SKIPS, 42, "P5: the batch is more than five batches back")                    \
     X(SEQUENCE_AFTER_LOSS, PASSES, 7, "P5: a gap or a refusal after a permitted loss")             \
     X(TRIMMED, SKIPS, 70, "P5, H48i, TS3: records may have been deleted")                          \
-    X(UNDER_FAULTS, SKIPS, 100, "H48e, A1, KP1, TS8: a fault is active or recent")                 \
+    X(UNDER_FAULTS, SKIPS, 100, "H48e, AV1, KP1, TS8: a fault is active or recent")                \
     X(SLOW_READ, SKIPS, 2, "H48g: a Fetch may give up on a slow disk")                             \
-    X(SLOW_DISKS, PASSES, 4, "A2, A3: met only with the bound for slow disks")                     \
-    X(LONG_MOVE, PASSES, 1, "A5: a move ended only after the producers had paused")                \
-    X(SLOW_ELECTION, PASSES, 0, "A6: the fence waited for the quorum's election")                  \
-    X(VOTERS_CHANGE, SKIPS, 17, "A1: the run changes the voters")                                  \
+    X(SLOW_DISKS, PASSES, 4, "AV2, AV3: met only with the bound for slow disks")                   \
+    X(LONG_MOVE, PASSES, 1, "AV5: a move ended only after the producers had paused")               \
+    X(SLOW_ELECTION, PASSES, 0, "AV6: the fence waited for the quorum's election")                 \
+    X(VOTERS_CHANGE, SKIPS, 17, "AV1: the run changes the voters")                                 \
     X(LEVEL_TOO_LOW, PASSES, 5, "P9, SR4: refused before the upgrade")                             \
-    X(EVENT_GAP, SKIPS, 66, "E2: the timeline has a gap or a summary")                             \
+    X(EVENT_GAP, SKIPS, 66, "EJ2: the timeline has a gap or a summary")                            \
     X(EXIT_ON_EIO, PASSES, 4, "P10: the node ended after an I/O error")                            \
     X(EXIT_ON_FULL_DISK, PASSES, 0, "P10: the disk was filled during a write")                     \
     X(EXIT_ON_ROLLBACK, PASSES, 0, "P10: a change of voters was rolled back (G19)")                \
     X(DAMAGED_PARTITION, SKIPS, 19, "no replica is known to be intact")                            \
     X(GONE_WITH_DISK, PASSES, 5, "H48o: the only replica was on a lost disk")                      \
-    X(HIDDEN_DAMAGE, SKIPS, 14, "A1, B2, B9, H48o, T5: a read may find damage")                    \
+    X(HIDDEN_DAMAGE, SKIPS, 14, "AV1, SP2, SP9, H48o, TX5: a read may find damage")                \
     X(KEYED_DAMAGE, SKIPS, 3, "KV2 to KV7: a wrong base offset may have spread")                   \
     X(KEYED_UNREADABLE, PASSES, 0, "KV5: the scrubber reports a read that has failed")             \
-    X(KEYED_LOSS, SKIPS, 6, "KV2, KV3, T7: the log may have lost records")                         \
+    X(KEYED_LOSS, SKIPS, 6, "KV2, KV3, TX7: the log may have lost records")                        \
     X(KEYED_CLEANING, PASSES, 0, "KV3: the cleaner ran during the read")                           \
     X(KEYED_BEHIND, SKIPS, 0, "KV2 to KV4: cleaned above the high watermark")                      \
-    X(GROUP_FORGOTTEN, SKIPS, 15, "G1, G2, G4, ST3: the group may be a new one")                   \
-    X(SESSION_OVER, PASSES, 20, "G1, ST1: the owner's session may have ended")                     \
-    X(GROUP_REWOUND, SKIPS, 9, "P6, P7, N8: a loss has moved the offset back")                     \
+    X(GROUP_FORGOTTEN, SKIPS, 15, "GR1, GR2, GR4, ST3: the group may be a new one")                \
+    X(SESSION_OVER, PASSES, 20, "GR1, ST1: the owner's session may have ended")                    \
+    X(GROUP_REWOUND, SKIPS, 9, "P6, P7, Y8: a loss has moved the offset back")                     \
     X(BLIND_COMMIT, PASSES, 1, "no-skip: a commit without an epoch crossed a loss")                \
     X(BELOW_START, PASSES, 0, "no-skip: the log's start had passed the record")                    \
-    X(STRAY_REQUEST, SKIPS, 9, "T1, T4: a late request of the older protocol")                     \
-    X(TXN_AFTER_LOSS, SKIPS, 12, "T1 to T4: the log may have lost a marker")                       \
-    X(SERIAL_REPEATED, PASSES, 0, "T4: an abort after a loss repeats a serial")                    \
-    X(LOST_INIT, PASSES, 10, "T6: fenced by an unanswered InitProducerId")                         \
-    X(STABLE_AT_START, SKIPS, 2, "T2, T5: the log starts inside a transaction")                    \
-    X(STABLE_AFTER_RESTART, PASSES, 0, "T2: the node has restarted since the batch")               \
+    X(STRAY_REQUEST, SKIPS, 9, "TX1, TX4: a late request of the older protocol")                   \
+    X(TXN_AFTER_LOSS, SKIPS, 12, "TX1 to TX4: the log may have lost a marker")                     \
+    X(SERIAL_REPEATED, PASSES, 0, "TX4: an abort after a loss repeats a serial")                   \
+    X(LOST_INIT, PASSES, 10, "TX6: fenced by an unanswered InitProducerId")                        \
+    X(STABLE_AT_START, SKIPS, 2, "TX2, TX5: the log starts inside a transaction")                  \
+    X(STABLE_AFTER_RESTART, PASSES, 0, "TX2: the node has restarted since the batch")              \
     X(ID_STUCK, SKIPS, 1, "H48o: an id waits for a damaged partition")                             \
     X(STALE_SCHEMA, PASSES, 3, "SR4: a read without a barrier")                                    \
     X(SHARE_REPEATED, PASSES, 8, "SH1: after a reset or loss, or by a stale leader")               \
@@ -79,8 +79,8 @@
     X(ONLY_IN_BUCKET, PASSES, 0, "H48a, H48b: the bucket has what a replica lacks")                \
     X(BUCKET_MARKERS, PASSES, 0, "H48c: markers end the bucket's transactions")                    \
     X(BUCKET_PRODUCERS, SKIPS, 9, "H48i: a log may have restarted at the tiered end")              \
-    X(BUCKET_STABLE, PASSES, 0, "T2: the transaction begins in the bucket")                        \
-    X(BUCKET_ABORTED, PASSES, 0, "T3: the response has no record of the transaction")              \
+    X(BUCKET_STABLE, PASSES, 0, "TX2: the transaction begins in the bucket")                       \
+    X(BUCKET_ABORTED, PASSES, 0, "TX3: the response has no record of the transaction")             \
     X(BUCKET_GAP, SKIPS, 0, "TS2: records left before the topic was tiered")                       \
     X(BUCKET_UNAVAILABLE, PASSES, 1, "P9: ShareFetch below the local start")                       \
     X(KEY_UNSWEPT, PASSES, 2, "garbage: stored after the last commit or emptying")                 \
@@ -90,8 +90,8 @@
     X(KEPT_SOURCE_GONE, SKIPS, 7, "KP3: the source was purged, expired or restored")               \
     X(KEPT_ABORTED, PASSES, 1, "outcome: the commit was not promised")                             \
     X(KEPT_OFFSET_BACK, PASSES, 0, "offset: lower after a fault")                                  \
-    X(SITE_LOSS, SKIPS, 12, "N1, N7, N20, T1, promotion: a site may lose data")                    \
-    X(SITE_CHANGED, PASSES, 10, "N3, N6, P5, reversal: a site has lost records")                   \
+    X(SITE_LOSS, SKIPS, 12, "Y1, Y7, Y20, TX1, promotion: a site may lose data")                   \
+    X(SITE_CHANGED, PASSES, 10, "Y3, Y6, P5, reversal: a site has lost records")                   \
     X(MIRROR_BEHIND, PASSES, 0, "needless-stop: a compacted mirror was behind")                    \
     X(OFFSETS_HELD, PASSES, 2, "catch-up: offsets wait for a stopped topic")                       \
     X(REVERSAL_REFUSED, PASSES, 1, "reversal: a log may lack records")                             \

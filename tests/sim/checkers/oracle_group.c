@@ -10,7 +10,7 @@ struct commit {
     int32_t partition;
     uint64_t began_ns, ended_ns; /* UINT64_MAX: it has no answer */
     bool refused, deletes;
-    bool is_late; /* it must be refused (G4) */
+    bool is_late; /* it must be refused (GR4) */
     int32_t generation;
     /* Of a transaction, where `ended_ns` says since when it is known to be committed: */
     uint64_t stored_ns;      /* when it was acknowledged as pending; UINT64_MAX: it was not */
@@ -92,9 +92,9 @@ void group_oracle_generation(struct group_oracle *o, int group, int32_t generati
         return;
     o->kept_from[group] = MIN(o->kept_from[group], generation);
     if (least->at_ns < asked_ns && least->generation > 0)
-        sim_checked(o->sim, "G2");
+        sim_checked(o->sim, "GR2");
     if (least->at_ns < asked_ns && generation < least->generation)
-        sim_violation(o->sim, "G2", "group %d: generation %d is told after generation %d", group,
+        sim_violation(o->sim, "GR2", "group %d: generation %d is told after generation %d", group,
                       generation, least->generation);
     if (generation <= newest->generation)
         return;
@@ -114,9 +114,9 @@ void group_oracle_owned(struct group_oracle *o, int group, int32_t generation, u
         if (w->group != group || w->generation != generation || w->topic != topic ||
             w->partition != partition)
             continue;
-        sim_checked(o->sim, "G1");
+        sim_checked(o->sim, "GR1");
         if (w->member != member || w->life != life)
-            sim_violation(o->sim, "G1",
+            sim_violation(o->sim, "GR1",
                           "group %d, generation %d: partition %d of topic %d belongs to c%d (life "
                           "%d) and to c%d (life %d)",
                           group, generation, partition, topic, w->member, w->life, member, life);
@@ -158,11 +158,11 @@ void group_oracle_holds(struct group_oracle *o, int group, int topic, int32_t pa
     struct holding *h = holding_of(o, group, topic, partition);
 
     if (h->member != 0 && h->member != member)
-        sim_checked(o->sim, "G1");
+        sim_checked(o->sim, "GR1");
     if (h->member != 0 && h->member != member &&
         !excused(o->sim, EXCUSE_SESSION_OVER, sim_now(o->sim) >= o->alive_until_ns[h->member]))
         sim_violation(
-            o->sim, "G1",
+            o->sim, "GR1",
             "group %d: partition %d of topic %d is given to c%d, and c%d has it for %llu "
             "ms more",
             group, partition, topic, member, h->member,
@@ -214,10 +214,10 @@ static void check_not_late(struct group_oracle *o, int64_t offset, enum group_ou
                                           may_be_former(o, c->group, c->began_ns));
 
     if (is_late)
-        sim_checked(o->sim, "G4");
+        sim_checked(o->sim, "GR4");
     if (is_late && outcome == GROUP_COMMITTED)
         sim_violation(
-            o->sim, "G4",
+            o->sim, "GR4",
             "group %d: offset %lld of partition %d of topic %d is committed, though others "
             "had been told of a later generation or owner before it was sent",
             c->group, (long long)offset, c->partition, c->topic);

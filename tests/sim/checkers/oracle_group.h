@@ -1,12 +1,13 @@
 /* tests/sim/checkers/oracle_group.h -- what must be true of what members of groups are told.
  *
- *  G1  in one generation a partition belongs to one member; in a group of the consumer protocol at
- *      one time, as long as a member may count on its session
- *  G2  generations only grow: whoever asks after one was told is told no older one
- *  G3  where an instance has come back with another id, the one that it had before is refused
- *  G4  who sends a commit after others were told of a later generation, or after another member was
- *      given the partition, is refused
- *  G5  a description shows a member with each partition that it has not released (workload_group.c)
+ *  GR1  in one generation a partition belongs to one member; in a group of the consumer protocol at
+ *       one time, as long as a member may count on its session
+ *  GR2  generations only grow: whoever asks after one was told is told no older one
+ *  GR3  where an instance has come back with another id, the one that it had before is refused
+ *  GR4  who sends a commit after others were told of a later generation, or after another member
+ *       was given the partition, is refused
+ *  GR5  a description shows a member with each partition that it has not released
+ *       (workload_group.c)
  *  P6  an OffsetFetch that began after a commit was acknowledged answers that commit, or one that
  *      did not end before it began; never one that was refused, and never nothing
  *

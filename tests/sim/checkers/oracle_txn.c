@@ -1,4 +1,5 @@
-/* tests/sim/checkers/oracle_txn.c -- producer epochs and the outcomes of transactions (T1, T6). */
+/* tests/sim/checkers/oracle_txn.c -- producer epochs and the outcomes of transactions (TX1,
+ * TX6). */
 #include <inttypes.h>
 #include <string.h>
 
@@ -34,12 +35,12 @@ static void show_outcome(struct txn_oracle *o, int txn, enum outcome outcome, co
     struct transaction *t = &o->txns.v[txn];
 
     if (outcome == OUTCOME_COMMITTED && t->commit_ns == NEVER)
-        sim_violation(o->sim, "T1",
+        sim_violation(o->sim, "TX1",
                       "transaction %d (producer %" PRId64 ", epoch %d, v%d) is committed (%s), but "
                       "its producer has not asked for a commit",
                       txn, t->who.producer_id, t->who.producer_epoch, 1 + t->v2, shown_by);
     if (t->outcome != OUTCOME_UNKNOWN)
-        sim_violation(o->sim, "T1",
+        sim_violation(o->sim, "TX1",
                       "transaction %d (producer %" PRId64 ", epoch %d, v%d) is %s (%s) and %s (%s)",
                       txn, t->who.producer_id, t->who.producer_epoch, 1 + t->v2,
                       outcome_name(t->outcome), t->shown_by, outcome_name(outcome), shown_by);
@@ -53,7 +54,7 @@ static void show_outcome(struct txn_oracle *o, int txn, enum outcome outcome, co
 /* Counts a check. False means that the outcome is known already and agrees. */
 static bool is_news(struct txn_oracle *o, int txn, enum outcome outcome)
 {
-    sim_checked(o->sim, "T1");
+    sim_checked(o->sim, "TX1");
     return o->txns.v[txn].outcome != outcome;
 }
 
@@ -96,7 +97,7 @@ void txn_oracle_epoch(struct txn_oracle *o, const struct txn_identity *who)
 {
     bool is_new = true;
 
-    sim_checked(o->sim, "T6");
+    sim_checked(o->sim, "TX6");
     for (int i = 0; i < o->epochs.n; i++) {
         const struct txn_identity *other = &o->epochs.v[i];
 
@@ -104,7 +105,7 @@ void txn_oracle_epoch(struct txn_oracle *o, const struct txn_identity *who)
             continue;
         is_new = false;
         if (other->id != who->id || other->producer_epoch == who->producer_epoch)
-            sim_violation(o->sim, "T6",
+            sim_violation(o->sim, "TX6",
                           "instance %d of id %d gets producer %" PRId64 ", epoch %d, but instance "
                           "%d of id %d had epoch %d",
                           who->instance, who->id, who->producer_id, who->producer_epoch,
@@ -158,7 +159,7 @@ void txn_oracle_fenced(struct txn_oracle *o, int txn, const char *api, const cha
     struct txn_id *id = &o->ids[t->who.id];
     uint64_t open_ms = (sim_now(o->sim) - t->clock_ns) / SIM_MS(1);
 
-    sim_checked(o->sim, "T6");
+    sim_checked(o->sim, "TX6");
     if (has_successor(o, &t->who) || id->inits_in_flight > 0 || t->is_excused) {
         sim_count(o->sim, "producer fenced by a successor");
         return;
@@ -169,7 +170,7 @@ void txn_oracle_fenced(struct txn_oracle *o, int txn, const char *api, const cha
         return;
     }
     if (!excused(o->sim, EXCUSE_LOST_INIT, id->inits_lost > 0))
-        sim_violation(o->sim, "T6",
+        sim_violation(o->sim, "TX6",
                       "%s of transaction %d (producer %" PRId64 ", epoch %d, v%d) gets %s after "
                       "%" PRIu64 " of its %d ms, and the producer has no successor",
                       api, txn, t->who.producer_id, t->who.producer_epoch, 1 + t->v2, error,
@@ -325,8 +326,9 @@ void txn_batch_shown(struct txn_oracle *o, int batch, enum outcome outcome, int 
         return;
     }
     if (outcome == OUTCOME_COMMITTED && t->commit_ns != NEVER && t->commits_open == 0)
-        sim_violation(o->sim, "T1", "transaction %d is committed (%s), but each commit was refused",
-                      b->txn, shown_by);
+        sim_violation(o->sim, "TX1",
+                      "transaction %d is committed (%s), but each commit was refused", b->txn,
+                      shown_by);
     show_outcome(o, b->txn, outcome, shown_by);
 }
 

@@ -1,20 +1,20 @@
 /* tests/sim/checkers/oracle_txn.h -- what must be true of transactions (P7). It knows only what
  * clients sent and were told.
  *
- *  T1  A transaction has one outcome. An acknowledged EndTxn, a record that a read_committed
- *      consumer delivers or skips, a marker and a fetched offset each show that outcome, and they
- *      must all agree. No transaction commits before its producer has asked for it.
- *  T2  The last stable offset lies between the log start offset and the high watermark. It does not
- *      pass a transaction whose marker is not below the high watermark.
- *  T3  The aborted transactions of a Fetch response are those that a replay of the log finds for
- *      the batches of that response.
- *  T4  A partition has at most one marker for each serial of a producer. All records of a
- *      transaction end with the same serial.
- *  T5  Nothing hangs. Without faults, a decided transaction does not hold the last stable offset
- *      back. In the end, every transaction has its markers, and nothing is pending or due.
- *  T6  Two producer instances never get the same epoch, and a fenced instance commits nothing. An
- *      instance is fenced only by an InitProducerId or after its transaction timeout.
- *  T7  In a compacted topic, every replica ends with the last committed value of each key.
+ *  TX1  A transaction has one outcome. An acknowledged EndTxn, a record that a read_committed
+ *       consumer delivers or skips, a marker and a fetched offset each show that outcome, and they
+ *       must all agree. No transaction commits before its producer has asked for it.
+ *  TX2  The last stable offset lies between the log start offset and the high watermark. It does
+ *       not pass a transaction whose marker is not below the high watermark.
+ *  TX3  The aborted transactions of a Fetch response are those that a replay of the log finds for
+ *       the batches of that response.
+ *  TX4  A partition has at most one marker for each serial of a producer. All records of a
+ *       transaction end with the same serial.
+ *  TX5  Nothing hangs. Without faults, a decided transaction does not hold the last stable offset
+ *       back. In the end, every transaction has its markers, and nothing is pending or due.
+ *  TX6  Two producer instances never get the same epoch, and a fenced instance commits nothing. An
+ *       instance is fenced only by an InitProducerId or after its transaction timeout.
+ *  TX7  In a compacted topic, every replica ends with the last committed value of each key.
  *
  * Two things are excused:
  *  - In the older protocol, a Produce or TxnOffsetCommit that got no response may arrive during a

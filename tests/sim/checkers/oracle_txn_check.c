@@ -180,13 +180,13 @@ static void a_legal_history_passes(void **state)
 static void an_aborted_record_is_not_delivered(void **state)
 {
     transact(*state, false, 1);
-    assert_breaks((struct fixture *)*state, "T1", fetch(*state, -1));
+    assert_breaks((struct fixture *)*state, "TX1", fetch(*state, -1));
 }
 
 static void a_committed_record_is_not_skipped(void **state)
 {
     transact(*state, true, 1);
-    assert_breaks((struct fixture *)*state, "T1", fetch(*state, 0));
+    assert_breaks((struct fixture *)*state, "TX1", fetch(*state, 0));
 }
 
 /* A batch without a response may join the next transaction, but only in the older protocol. */
@@ -209,12 +209,12 @@ static void a_stray_batch_is_excused(void **state)
 static void the_newer_protocol_has_no_stray_batches(void **state)
 {
     write_stray(*state, true);
-    assert_breaks((struct fixture *)*state, "T1", replay(*state, -1));
+    assert_breaks((struct fixture *)*state, "TX1", replay(*state, -1));
 }
 
 static void the_stable_offset_is_not_below_the_log_start(void **state)
 {
-    assert_breaks((struct fixture *)*state, "T2", fetch_nothing(*state, 5, 4, 9));
+    assert_breaks((struct fixture *)*state, "TX2", fetch_nothing(*state, 5, 4, 9));
 }
 
 static void the_stable_offset_waits_for_a_replicated_marker(void **state)
@@ -223,7 +223,7 @@ static void the_stable_offset_waits_for_a_replicated_marker(void **state)
 
     transact(f, true, 1);
     fetch_nothing(f, 0, 1, 1);
-    assert_breaks(f, "T2", replay(f, -1));
+    assert_breaks(f, "TX2", replay(f, -1));
 }
 
 static void no_transaction_is_listed_beyond_the_response(void **state)
@@ -233,14 +233,14 @@ static void no_transaction_is_listed_beyond_the_response(void **state)
     transact(f, true, 1);
     fetch(f, 2);
     transact(f, false, 2);
-    assert_breaks(f, "T3", replay(f, 2));
+    assert_breaks(f, "TX3", replay(f, 2));
 }
 
 static void a_serial_has_one_marker(void **state)
 {
     transact(*state, true, 1);
     write_marker(*state, true, 1);
-    assert_breaks((struct fixture *)*state, "T4", replay(*state, -1));
+    assert_breaks((struct fixture *)*state, "TX4", replay(*state, -1));
 }
 
 static void a_transaction_is_not_torn(void **state)
@@ -253,7 +253,7 @@ static void a_transaction_is_not_torn(void **state)
     write_batch(f, txn, TXN_ACCEPTED);
     write_marker(f, true, 2);
     end(f, txn, true);
-    assert_breaks(f, "T4", replay(f, -1));
+    assert_breaks(f, "TX4", replay(f, -1));
 }
 
 static void every_batch_has_a_marker(void **state)
@@ -263,7 +263,7 @@ static void every_batch_has_a_marker(void **state)
 
     write_batch(f, txn, TXN_ACCEPTED);
     end(f, txn, true);
-    assert_breaks(f, "T5", replay(f, -1));
+    assert_breaks(f, "TX5", replay(f, -1));
 }
 
 static void a_decided_transaction_does_not_hold_readers(void **state)
@@ -273,7 +273,7 @@ static void a_decided_transaction_does_not_hold_readers(void **state)
     transact(f, true, 1);
     fetch_nothing(f, 0, 0, 1);
     pass_time(f, SIM_S(11));
-    assert_breaks(f, "T5", fetch_nothing(f, 0, 0, 1));
+    assert_breaks(f, "TX5", fetch_nothing(f, 0, 0, 1));
 }
 
 static void a_producer_is_not_fenced_before_its_timeout(void **state)
@@ -284,7 +284,7 @@ static void a_producer_is_not_fenced_before_its_timeout(void **state)
     pass_time(f, SIM_MS(TIMEOUT_MS));
     late = txn_oracle_begin(f->o, &f->who, true);
     assert_breaks(f, "", txn_oracle_fenced(f->o, early, "EndTxn", "PRODUCER_FENCED"));
-    assert_breaks(f, "T6", txn_oracle_fenced(f->o, late, "EndTxn", "PRODUCER_FENCED"));
+    assert_breaks(f, "TX6", txn_oracle_fenced(f->o, late, "EndTxn", "PRODUCER_FENCED"));
 }
 
 static void a_fenced_producer_commits_nothing(void **state)
@@ -294,7 +294,7 @@ static void a_fenced_producer_commits_nothing(void **state)
 
     txn_oracle_epoch(
         f->o, &(struct txn_identity){.instance = 1, .producer_id = PRODUCER, .producer_epoch = 1});
-    assert_breaks(f, "T1", end(f, txn, true));
+    assert_breaks(f, "TX1", end(f, txn, true));
 }
 
 static void compaction_keeps_the_last_committed_value(void **state)
@@ -308,7 +308,7 @@ static void compaction_keeps_the_last_committed_value(void **state)
     transact(f, true, 2);
     assert_breaks(f, "", replay(f, -1));
     f->log_size = kept;
-    assert_breaks(f, "T7", replay(f, -1));
+    assert_breaks(f, "TX7", replay(f, -1));
 }
 
 static int64_t store_offset(struct fixture *f, int txn)
@@ -326,7 +326,7 @@ static void a_pending_offset_is_not_fetched(void **state)
     struct fixture *f = *state;
     int64_t offset = store_offset(f, txn_oracle_begin(f->o, &f->who, true));
 
-    assert_breaks(f, "T1", txn_oracle_offset_fetched(f->o, offset));
+    assert_breaks(f, "TX1", txn_oracle_offset_fetched(f->o, offset));
 }
 
 static void a_pending_offset_is_not_stable(void **state)

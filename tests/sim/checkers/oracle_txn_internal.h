@@ -133,7 +133,7 @@ int txn_batch_find(const struct txn_oracle *o, int topic, int32_t partition, int
 /* Whether the place of the batch in the log says anything about its transaction. */
 bool txn_batch_is_telling(const struct txn_oracle *o, const struct txn_batch *b);
 bool txn_batch_is_stray(const struct txn_oracle *o, const struct txn_batch *b);
-/* T1: node `node` shows the batch at `offset` with this outcome. `how` is a literal. */
+/* TX1: node `node` shows the batch at `offset` with this outcome. `how` is a literal. */
 void txn_batch_shown(struct txn_oracle *o, int batch, enum outcome outcome, int node,
                      int64_t offset, const char *how);
 

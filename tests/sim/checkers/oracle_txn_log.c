@@ -1,4 +1,4 @@
-/* tests/sim/checkers/oracle_txn_log.c -- Fetch responses and whole logs (T2 to T5, T7).
+/* tests/sim/checkers/oracle_txn_log.c -- Fetch responses and whole logs (TX2 to TX5, TX7).
  *
  * A response is first read as a consumer reads it. It is also kept, and is compared at the end with
  * a replay of the log, which by then has every marker.
@@ -56,7 +56,7 @@ static struct logged read_marker(const struct txn_oracle *o, const struct place_
         record_iterator_init(&it, b, RECORDS_WHOLE, NULL, 1024) != ERR_NONE ||
         record_iterator_next(&it, &r) != ERR_NONE || r.key.len != 4 || r.value.len != 6 ||
         load_be32(r.key.ptr) > 1)
-        sim_violation(o->sim, "T4", "%s: the control batch at offset %" PRId64 " is no marker",
+        sim_violation(o->sim, "TX4", "%s: the control batch at offset %" PRId64 " is no marker",
                       at->name, b->base_offset);
     marker.kind = load_be32(r.key.ptr) == 1 ? LOGGED_COMMIT : LOGGED_ABORT;
     marker.number = (int32_t)load_be32(r.value.ptr + 2);
@@ -77,7 +77,7 @@ static void note_values(struct txn_oracle *o, const struct place_read *at,
 
         if (r.key.len != 1 || r.key.ptr[0] != key || r.value.len != (keys->tombstones ? -1 : 4) ||
             (!keys->tombstones && load_be32(r.value.ptr) != (uint32_t)batch))
-            sim_violation(o->sim, "T7", "%s: the record at offset %" PRId64 " has changed",
+            sim_violation(o->sim, "TX7", "%s: the record at offset %" PRId64 " has changed",
                           at->name, r.offset);
         o->replay.values[key] = keys->tombstones ? -1 : batch;
     }
@@ -156,7 +156,7 @@ static void read_batches(struct txn_oracle *o, const struct place_read *at,
             sight->first = b.base_offset;
         sight->last = record_batch_last_offset(&b);
         if (b.base_offset >= d->last_stable_offset)
-            sim_violation(o->sim, "T2",
+            sim_violation(o->sim, "TX2",
                           "%s: offset %" PRId64 " was read, and the last stable offset is %" PRId64,
                           at->name, b.base_offset, d->last_stable_offset);
         skipped_advance(&s, d, sight->last);
@@ -196,7 +196,7 @@ static bool may_be_open_below(const struct txn_oracle *o, const struct oracle_ma
     return false;
 }
 
-/* T5: on the leader, the batch at the last stable offset must belong to a transaction that may
+/* TX5: on the leader, the batch at the last stable offset must belong to a transaction that may
  * still be open. If retention has passed the first batch of an open transaction, that transaction
  * holds the last stable offset at the log start offset. A follower may be catching up. */
 static void check_not_held(struct txn_oracle *o, const struct oracle_mark *m,
@@ -213,13 +213,13 @@ static void check_not_held(struct txn_oracle *o, const struct oracle_mark *m,
     if ((last_stable_offset == log_start_offset || log_start_offset < 0) &&
         excused(o->sim, EXCUSE_STABLE_AT_START, may_be_open_below(o, m, p, last_stable_offset)))
         return;
-    sim_checked(o->sim, "T5");
+    sim_checked(o->sim, "TX5");
     for (int i = 0; i < p->batches.n; i++) {
         const struct txn_batch *b = &o->batches.v[p->batches.v[i]];
         uint64_t ended_ns = o->txns.v[b->txn].ended_ns;
 
         if (b->offset == last_stable_offset && b->cuts == m->cuts && ended_long_ago(o, m, b))
-            sim_violation(o->sim, "T5",
+            sim_violation(o->sim, "TX5",
                           "%s: transaction %d ended %" PRIu64 " ms ago, and still holds the last "
                           "stable offset at %" PRId64,
                           at->name, b->txn, (m->asked_ns - ended_ns) / SIM_MS(1), b->offset);
@@ -258,9 +258,9 @@ void txn_oracle_fetched(struct txn_oracle *o, const struct oracle_mark *m, int t
     if (!is_judged(o, topic, at.partition) ||
         oracle_may_mean_predecessor(o->records, topic, m->node, m->asked_ns))
         return;
-    sim_checked(o->sim, "T2");
+    sim_checked(o->sim, "TX2");
     if (d->last_stable_offset < d->log_start_offset || d->last_stable_offset > d->high_watermark)
-        sim_violation(o->sim, "T2",
+        sim_violation(o->sim, "TX2",
                       "%s: the last stable offset %" PRId64 " is outside [%" PRId64 ", %" PRId64
                       "]",
                       at.name, d->last_stable_offset, d->log_start_offset, d->high_watermark);
@@ -318,7 +318,7 @@ void txn_oracle_replay_begin(struct txn_oracle *o, int64_t log_start_offset)
         o->replay.values[key] = -1;
 }
 
-/* T1 and T4 for a batch and the marker that ends it. */
+/* TX1 and TX4 for a batch and the marker that ends it. */
 static void check_ended(struct txn_oracle *o, const struct place_read *at,
                         const struct logged *records, const struct logged *marker)
 {
@@ -331,9 +331,9 @@ static void check_ended(struct txn_oracle *o, const struct place_read *at,
     if (!txn_batch_is_telling(o, b) ||
         excused(o->sim, EXCUSE_STRAY_REQUEST, txn_batch_is_stray(o, b)))
         return;
-    sim_checked(o->sim, "T4");
+    sim_checked(o->sim, "TX4");
     if (t->serial >= 0 && t->serial != marker->number)
-        sim_violation(o->sim, "T4",
+        sim_violation(o->sim, "TX4",
                       "%s: the batch of transaction %d at offset %" PRId64 " ends with serial %d, "
                       "and another of its batches with serial %" PRId64,
                       at->name, b->txn, records->offset, marker->number, t->serial);
@@ -380,13 +380,13 @@ static struct span span_ending_at(struct txn_oracle *o, const struct place_read 
     span.may_begin_earlier = previous == NULL && o->replay.log_start_offset > 0;
     if (first != NULL)
         check_first_sequence(o, at, &span, first);
-    sim_checked(o->sim, "T4");
+    sim_checked(o->sim, "TX4");
     /* After a loss, the broker aborts what it no longer knows, and repeats the serial for that. */
     if (previous != NULL && marker->number <= previous->number &&
         !excused(o->sim, EXCUSE_SERIAL_REPEATED,
                  span.aborted && first != NULL &&
                      oracle_cuts(o->records, at->topic, at->partition) > 0))
-        sim_violation(o->sim, "T4",
+        sim_violation(o->sim, "TX4",
                       "%s: producer %" PRId64 " has serial %d at offset %" PRId64
                       " and serial %d at offset %" PRId64,
                       at->name, marker->producer_id, previous->number, previous->offset,
@@ -403,9 +403,9 @@ static void check_all_ended(const struct txn_oracle *o, const struct place_read 
 
         while (k >= 0 && spans->v[k].producer_id != e->producer_id)
             k--;
-        sim_checked(o->sim, "T5");
+        sim_checked(o->sim, "TX5");
         if (k < 0 || spans->v[k].marker < e->offset)
-            sim_violation(o->sim, "T5",
+            sim_violation(o->sim, "TX5",
                           "%s: the batch of producer %" PRId64 " at offset %" PRId64
                           " has no marker",
                           at->name, e->producer_id, e->offset);
@@ -430,7 +430,7 @@ static void check_stable(const struct txn_oracle *o, const struct place_read *at
     if (excused(o->sim, EXCUSE_BUCKET_STABLE, span->first < s->tiered_end))
         return;
     if (!excused(o->sim, EXCUSE_STABLE_AT_START, is_clamped))
-        sim_violation(o->sim, "T2",
+        sim_violation(o->sim, "TX2",
                       "%s-%d: m%d had the last stable offset %" PRId64 " and the high watermark "
                       "%" PRId64 ", but a transaction runs from %" PRId64 " to %" PRId64,
                       oracle_topic_name(o->records, at->topic), at->partition, s->node,
@@ -469,7 +469,7 @@ static void check_aborted(const struct txn_oracle *o, const struct place_read *a
     const struct aborted *list = s->aborted_count > 0 ? &o->aborted.v[s->aborted_at] : NULL;
     const char *name = oracle_topic_name(o->records, at->topic);
 
-    sim_checked(o->sim, "T3");
+    sim_checked(o->sim, "TX3");
     for (int k = 0; k < spans->n; k++) {
         const struct span *span = &spans->v[k];
         int64_t latest = latest_first(o, at, s, span);
@@ -480,7 +480,7 @@ static void check_aborted(const struct txn_oracle *o, const struct place_read *a
             is_fine = names_span(&list[i], span, latest);
         if (!is_fine &&
             !excused(o->sim, EXCUSE_BUCKET_ABORTED, latest == span->marker || latest > s->last))
-            sim_violation(o->sim, "T3",
+            sim_violation(o->sim, "TX3",
                           "%s-%d: m%d returned [%" PRId64 ", %" PRId64 "] without the aborted "
                           "transaction from %" PRId64 " to %" PRId64,
                           name, at->partition, s->node, s->first, s->last, span->first,
@@ -493,7 +493,7 @@ static void check_aborted(const struct txn_oracle *o, const struct place_read *a
             is_fine = names_span(&list[i], &spans->v[k], latest_first(o, at, s, &spans->v[k])) &&
                       overlaps(&spans->v[k], s);
         if (!is_fine)
-            sim_violation(o->sim, "T3",
+            sim_violation(o->sim, "TX3",
                           "%s-%d: m%d returned [%" PRId64 ", %" PRId64 "] with producer %" PRId64
                           " aborted from %" PRId64 ", which the log does not have there",
                           name, at->partition, s->node, s->first, s->last, list[i].producer_id,
@@ -538,7 +538,7 @@ static void check_last_value(struct txn_oracle *o, const struct place_read *at, 
             (last < 0 || b->offset > o->batches.v[last].offset))
             last = p->batches.v[i];
     }
-    sim_checked(o->sim, "T7");
+    sim_checked(o->sim, "TX7");
     if (found == (last < 0 || o->batches.v[last].keys.tombstones ? -1 : last))
         return;
     /* A batch that may have been committed later explains it as well. */
@@ -552,7 +552,7 @@ static void check_last_value(struct txn_oracle *o, const struct place_read *at, 
         if (has_key(b, key) && may_be_last && found == (b->keys.tombstones ? -1 : p->batches.v[i]))
             return;
     }
-    sim_violation(o->sim, "T7",
+    sim_violation(o->sim, "TX7",
                   "%s: key %d has the value of batch %d, but batch %d at offset %" PRId64
                   " was committed last (-1: none)",
                   at->name, key, found, last, last < 0 ? -1 : o->batches.v[last].offset);

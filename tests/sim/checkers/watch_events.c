@@ -37,7 +37,7 @@ static void check_topic_events(struct sim *sim, int32_t node, const struct journ
         for (size_t i = 0; i < v->count; i++)
             sim_trace(sim, "event at index %llu: %.*s", (unsigned long long)v->events[i]->index,
                       STR_ARG(v->events[i]->text));
-        sim_violation(sim, "E2", "the events of node %d disagree with its image of topic %.*s",
+        sim_violation(sim, "EJ2", "the events of node %d disagree with its image of topic %.*s",
                       node, STR_ARG(t->name));
     }
 }

@@ -1,4 +1,4 @@
-/* tests/sim/checkers/watch_events.h -- checks a node's journal against its image (E2).
+/* tests/sim/checkers/watch_events.h -- checks a node's journal against its image (EJ2).
  *
  * If the journal has a topic's whole history, its losses of a leader less its regains are the
  * topic's leaderless partitions. The same holds for the min ISR. An event that is missing without

@@ -48,10 +48,10 @@ void watch_await_markers_retired(struct run *r)
         const char *due;
         char text[80];
 
-        sim_checked(r->sim, "T5");
+        sim_checked(r->sim, "TX5");
         while ((due = what_is_due(r, node, text)) != NULL) {
             if (sim_now(r->sim) >= deadline)
-                sim_violation(r->sim, "T5", "m%d, long after the last transaction: %s", node, due);
+                sim_violation(r->sim, "TX5", "m%d, long after the last transaction: %s", node, due);
             fiber_sleep(r->sim, SIM_MS(100));
         }
     }

@@ -4,7 +4,7 @@
 
 #include "tests/sim/run.h"
 
-/* T5: no transaction is open any more. Waits until no marker is due for a partition that can be
+/* TX5: no transaction is open any more. Waits until no marker is due for a partition that can be
  * served, or for one that does not exist. */
 void watch_await_markers_retired(struct run *r);
 

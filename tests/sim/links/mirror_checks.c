@@ -21,7 +21,7 @@ static void read_up_to(struct site_client *a, int site, struct site_topic *t, in
     uint64_t since = sim_now(a->w->sim);
 
     while (!read_on(a, site, t, partition, out) || out->end < end)
-        sites_wait(a->w, since, out->high_watermark < end ? "N3" : "hanging",
+        sites_wait(a->w, since, out->high_watermark < end ? "Y3" : "hanging",
                    "%s-%d on site %d has the last stable offset %lld and the high watermark %lld, "
                    "but must reach %lld",
                    t->name, partition, site, (long long)out->end, (long long)out->high_watermark,
@@ -44,16 +44,16 @@ static void compare_keys(struct sites *w, const struct log_copy *source,
 
     fold_keys(source, wanted);
     fold_keys(mirror, found);
-    sim_checked(w->sim, "N9");
+    sim_checked(w->sim, "Y9");
     for (int key = 0; key < SITE_KEYS; key++)
         if (wanted[key] != found[key])
-            sim_violation(w->sim, "N9",
+            sim_violation(w->sim, "Y9",
                           "key %d has record %u at the source and %u in the mirror (0: deleted)",
                           key, wanted[key], found[key]);
 }
 
 /* Both copies end at the same offset. This holds also if the source has lost records, because a
- * mirror that has copied those must stop (N2). */
+ * mirror that has copied those must stop (Y2). */
 static void compare(struct sites *w, const struct site_topic *t, int32_t partition,
                     const struct log_copy *source, const struct log_copy *mirror)
 {
@@ -61,13 +61,13 @@ static void compare(struct sites *w, const struct site_topic *t, int32_t partiti
         compare_keys(w, source, mirror);
         return;
     }
-    sim_checked(w->sim, "N2");
+    sim_checked(w->sim, "Y2");
     for (int64_t offset = MAX(source->start, mirror->start); offset < source->end; offset++) {
         const struct read_entry *s = &source->v[offset - source->start];
         const struct read_entry *m = &mirror->v[offset - mirror->start];
 
         if (s->known.record != m->known.record || s->known.crc != m->known.crc)
-            sim_violation(w->sim, "N2",
+            sim_violation(w->sim, "Y2",
                           "%s-%d has record %d (CRC %x) at offset %lld, and its mirror has %d (%x)",
                           t->name, partition, (int)s->known.record, s->known.crc, (long long)offset,
                           (int)m->known.record, m->known.crc);
@@ -76,7 +76,7 @@ static void compare(struct sites *w, const struct site_topic *t, int32_t partiti
 
 /* ---- after a move ---- */
 
-/* N7: the application will not read the input below its offset again. */
+/* Y7: the application will not read the input below its offset again. */
 static void check_output(struct site_client *a, int32_t partition)
 {
     struct sites *w = a->w;
@@ -88,7 +88,7 @@ static void check_output(struct site_client *a, int32_t partition)
 
     if (site_committed(w, site, APPLICATION_GROUP, partition, &o) &&
         (o.is_copied || o.offset > in->cut))
-        sim_violation(w->sim, "N7", "events-%d is promoted at %lld with the %s offset %lld",
+        sim_violation(w->sim, "Y7", "events-%d is promoted at %lld with the %s offset %lld",
                       partition, (long long)in->cut, o.is_copied ? "copied" : "committed",
                       (long long)o.offset);
     if (!w->topics[EVENTS].is_failover &&
@@ -108,7 +108,7 @@ static void check_output(struct site_client *a, int32_t partition)
         uint32_t input = history_record_at(&in->known[w->source], offset);
 
         if (mirror_watch_needs_output(w, input) && !has_output[input])
-            sim_violation(w->sim, "N7",
+            sim_violation(w->sim, "Y7",
                           "the application resumes events-%d at %lld, but the output of "
                           "offset %lld is lost",
                           partition, (long long)o.offset, (long long)offset);
@@ -117,7 +117,7 @@ static void check_output(struct site_client *a, int32_t partition)
     free(copy.v);
 }
 
-/* N20. The clients have stopped before the promotion, so each deletion came before it. */
+/* Y20. The clients have stopped before the promotion, so each deletion came before it. */
 static void check_deletions(struct sites *w, const struct site_topic *t, int32_t partition,
                             int64_t start)
 {
@@ -126,9 +126,9 @@ static void check_deletions(struct sites *w, const struct site_topic *t, int32_t
     if (deleted == 0 || t->is_failover ||
         excused(w->sim, EXCUSE_SITE_LOSS, t->has_lost[0] || t->has_lost[1]))
         return;
-    sim_checked(w->sim, "N20");
+    sim_checked(w->sim, "Y20");
     if (start < deleted)
-        sim_violation(w->sim, "N20", "%s-%d is promoted with the start %lld instead of %lld",
+        sim_violation(w->sim, "Y20", "%s-%d is promoted with the start %lld instead of %lld",
                       t->name, partition, (long long)start, (long long)deleted);
 }
 
@@ -210,7 +210,7 @@ static void await_mirror(struct site_client *a, struct site_topic *t, int32_t pa
     free(mirror.v);
 }
 
-/* N5: a start offset waits for up to three notes that the mirror has caught up, a minute apart. */
+/* Y5: a start offset waits for up to three notes that the mirror has caught up, a minute apart. */
 static void await_start(struct site_client *a, struct site_topic *t, int32_t partition)
 {
     struct sites *w = a->w;
@@ -224,7 +224,7 @@ static void await_start(struct site_client *a, struct site_topic *t, int32_t par
     while (t->state == MIRROR_MIRRORING &&
            (!read_on(a, 1 - w->source, t, partition, &copy) || copy.start < start)) {
         fiber_sleep(w->sim, SIM_S(5));
-        sites_wait(w, due, "N5", "%s-%d starts at %lld, and its mirror at %lld", t->name, partition,
+        sites_wait(w, due, "Y5", "%s-%d starts at %lld, and its mirror at %lld", t->name, partition,
                    (long long)start, (long long)copy.start);
     }
     if (start > 0 && t->state == MIRROR_MIRRORING)
@@ -246,7 +246,7 @@ static void check_kept(struct site_client *a, struct site_topic *t, int32_t part
     if (t->is_promoted)
         read_settled(a, site, t, partition, &copy);
     while (!read_on(a, site, t, partition, &copy) || copy.high_watermark < end)
-        sites_wait(w, since, "N3", "the mirror %s-%d ends at %lld, but %lld was readable", t->name,
+        sites_wait(w, since, "Y3", "the mirror %s-%d ends at %lld, but %lld was readable", t->name,
                    partition, (long long)copy.high_watermark, (long long)end);
     free(copy.v);
 }
@@ -273,7 +273,7 @@ static bool has_configs(const struct sites *w, const struct site_topic *t)
     return t->number != EXPIRING || w->source == 1 || has_config(w, t, "retention.ms", EXPIRING_MS);
 }
 
-/* N7: a topic that is stopped or has stayed behind may hold the offsets back, if the link says so.
+/* Y7: a topic that is stopped or has stayed behind may hold the offsets back, if the link says so.
  */
 static bool are_offsets_held(struct site_client *a)
 {
@@ -311,7 +311,7 @@ static void await_offset(struct site_client *a, int32_t partition)
             found.offset == wanted.offset) {
             /* A reversal keeps the site's own offsets, with their own epochs. */
             if (found.leader_epoch != -1 && w->term == 1)
-                sim_violation(w->sim, "N1", "a copied offset has the source's leader epoch");
+                sim_violation(w->sim, "Y1", "a copied offset has the source's leader epoch");
             sites_count(w, "group offset caught up");
             return;
         }
@@ -330,12 +330,12 @@ static void check_topic_at_end(struct site_client *a, struct site_topic *t)
     uint64_t since = sim_now(w->sim);
 
     if (t->has_diverged && !t->has_lost[1 - w->source] && !t->is_promoted) {
-        sim_checked(w->sim, "N13");
+        sim_checked(w->sim, "Y13");
         while (t->state != MIRROR_STOPPED)
-            sites_wait(w, since, "N13", "%s has diverged, but goes on after a resume", t->name);
+            sites_wait(w, since, "Y13", "%s has diverged, but goes on after a resume", t->name);
     }
     while (t->is_recreated && !t->is_promoted && t->state != MIRROR_STOPPED)
-        sites_wait(w, since, "N3", "the mirror of the recreated topic has not stopped");
+        sites_wait(w, since, "Y3", "the mirror of the recreated topic has not stopped");
     for (int32_t i = 0; !t->is_promoted && i < site_partition_count(w, w->source, t); i++)
         await_mirror(a, t, i);
     /* This wait is long, so only some runs have it. */
@@ -343,9 +343,9 @@ static void check_topic_at_end(struct site_client *a, struct site_topic *t)
         await_start(a, t, 0);
     for (int32_t i = 0; i < site_partition_count(w, 1 - w->source, t); i++)
         check_kept(a, t, i);
-    sim_checked(w->sim, "N10");
+    sim_checked(w->sim, "Y10");
     while (t->state == MIRROR_MIRRORING && !has_configs(w, t))
-        sites_wait(w, since, "N10", "the mirror %s lacks a config of the source", t->name);
+        sites_wait(w, since, "Y10", "the mirror %s lacks a config of the source", t->name);
 }
 
 void mirror_checks_at_end(struct site_client *a)

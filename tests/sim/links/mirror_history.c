@@ -92,7 +92,7 @@ static void check_refusal(struct site_client *a, const struct site_batch *b, int
                           (code == ERR_INVALID_PRODUCER_EPOCH && a->transaction == 0);
 
     if (is_of_sequence && !excused(a->w->sim, EXCUSE_SITE_CHANGED, b->topic->has_lost[a->site]))
-        sim_violation(a->w->sim, "N6", "%s-%d on site %d refuses producer %lld with %s",
+        sim_violation(a->w->sim, "Y6", "%s-%d on site %d refuses producer %lld with %s",
                       b->topic->name, b->partition, a->site, (long long)a->producers[a->site].id,
                       err_name((enum err)code));
 }
@@ -103,12 +103,12 @@ static void check_local_write(struct site_client *a, const struct site_batch *b)
     struct site_partition *p = &b->topic->partitions[b->partition];
 
     if (!t->is_moving)
-        sim_violation(a->w->sim, "N4", "the mirror %s-%d has accepted a Produce at offset %lld",
+        sim_violation(a->w->sim, "Y4", "the mirror %s-%d has accepted a Produce at offset %lld",
                       t->name, b->partition, (long long)b->offset);
     p->first_local = MIN(p->first_local, b->offset);
-    sim_checked(a->w->sim, "N6");
+    sim_checked(a->w->sim, "Y6");
     if (t->is_promoted && b->offset < p->cut)
-        sim_violation(a->w->sim, "N6", "%s-%d acknowledges a batch at %lld, below its cut %lld",
+        sim_violation(a->w->sim, "Y6", "%s-%d acknowledges a batch at %lld, below its cut %lld",
                       t->name, b->partition, (long long)b->offset, (long long)p->cut);
 }
 
@@ -123,7 +123,7 @@ void history_produced(struct site_client *a, const struct site_batch *b,
     if (!b->topic->is_used || (!is_source && (attempt->term != w->term || attempt->was_reversing)))
         return;
     if (code == ERR_POLICY_VIOLATION)
-        sim_checked(w->sim, "N4");
+        sim_checked(w->sim, "Y4");
     if (code != ERR_NONE) {
         check_refusal(a, b, code);
         return;
@@ -136,7 +136,7 @@ void history_produced(struct site_client *a, const struct site_batch *b,
         struct known_entry e = {.record = attempt->first_record + (uint32_t)i};
         struct site_record *input = &w->records[b->inputs[i]];
 
-        remember(w, a->site, b->topic, b->partition, b->offset + i, e, "N6");
+        remember(w, a->site, b->topic, b->partition, b->offset + i, e, "Y6");
         if (b->inputs[i] != 0 && input->output != OUTPUT_WRITTEN) {
             input->output = OUTPUT_WRITTEN;
             input->output_offset = b->offset + i;
@@ -211,10 +211,10 @@ static void take_batch(struct reading *r, const struct record_batch *b)
     struct record record;
 
     if (!record_batch_crc_ok(b))
-        broken(r, "N1", b->base_offset, "the batch has a wrong CRC");
+        broken(r, "Y1", b->base_offset, "the batch has a wrong CRC");
     if (b->producer_id != LOG_FILLER_PRODUCER_ID) {
         if (b->partition_leader_epoch > r->leader_epoch)
-            broken(r, "N1", b->base_offset, "the batch's leader epoch is above the partition's");
+            broken(r, "Y1", b->base_offset, "the batch's leader epoch is above the partition's");
         CHECK(record_iterator_init(&it, b, RECORDS_WHOLE, NULL, 1 << 20) == ERR_NONE);
         while (record_iterator_next(&it, &record) == ERR_NONE)
             take_record(r, b, &record);
@@ -303,12 +303,12 @@ static void check_outcome(const struct reading *r, const struct read_entry *e, u
     /* A log that has lost a marker may give a batch the outcome of the next transaction. */
     if (!r->committed || excused(w->sim, EXCUSE_SITE_LOSS, r->topic->has_lost[x->site]))
         return;
-    sim_checked(w->sim, "T1");
+    sim_checked(w->sim, "TX1");
     if (!e->is_aborted && !x->may_commit)
-        broken(r, r->topic->number == KEYED ? "N9" : "T1", e->offset,
+        broken(r, r->topic->number == KEYED ? "Y9" : "TX1", e->offset,
                "an aborted record is visible");
     if (e->is_aborted && x->must_commit && (r->a->site == x->site || !r->topic->is_moving))
-        broken(r, "T1", e->offset, "a committed record counts as aborted");
+        broken(r, "TX1", e->offset, "a committed record counts as aborted");
 }
 
 static void check_record(const struct reading *r, const struct read_entry *e, bool *is_seen)
@@ -318,7 +318,7 @@ static void check_record(const struct reading *r, const struct read_entry *e, bo
 
     if (number == 0 || number >= w->record_count || w->records[number].topic != r->topic->number ||
         w->records[number].partition != r->partition)
-        broken(r, "N3", e->offset, "the record was written to another topic or partition");
+        broken(r, "Y3", e->offset, "the record was written to another topic or partition");
     if (is_seen[number] &&
         !excused(w->sim, EXCUSE_SITE_CHANGED, r->topic->has_lost[0] || r->topic->has_lost[1]))
         broken(r, "P5", e->offset, "the record is stored twice");
@@ -350,17 +350,17 @@ static void check_copy(const struct reading *r)
         const struct read_entry *e = &c->v[i];
 
         if (r->topic->number != KEYED && e->offset != c->start + (int64_t)i)
-            broken(r, "N3", c->start + (int64_t)i, "the offset is missing");
+            broken(r, "Y3", c->start + (int64_t)i, "the offset is missing");
         if (e->known.record < ABORT_MARKER)
             check_record(r, e, is_seen);
         if (e->offset < copied && differs(source, e->offset, e->known))
-            broken(r, "N1", e->offset, "the source has another record or batch");
-        remember(w, r->a->site, r->topic, r->partition, e->offset, e->known, "N3");
+            broken(r, "Y1", e->offset, "the source has another record or batch");
+        remember(w, r->a->site, r->topic, r->partition, e->offset, e->known, "Y3");
     }
     if (r->topic->number != KEYED && c->start + (int64_t)c->count < c->end)
-        broken(r, "N3", c->start + (int64_t)c->count, "the offset is missing");
+        broken(r, "Y3", c->start + (int64_t)c->count, "the offset is missing");
     if (copied > 0 && c->count > 0)
-        sim_checked(w->sim, "N1");
+        sim_checked(w->sim, "Y1");
     free(is_seen);
 }
 

@@ -81,7 +81,7 @@ static bool take_images(struct sites *w, int site)
 
 /* ---- the states of a mirror ---- */
 
-/* N9 lets a compacted mirror stop if it may have been behind for its delete.retention.ms. */
+/* Y9 lets a compacted mirror stop if it may have been behind for its delete.retention.ms. */
 static bool may_stop(const struct sites *w, const struct site_topic *t,
                      const struct mirror_image *m)
 {
@@ -100,7 +100,7 @@ static void check_cut(struct sites *w, struct site_topic *t, int32_t partition)
 
     p->cut = MAX(cut_of(w, t, partition), 0);
     if (p->first_local < p->cut)
-        sim_violation(w->sim, "N4", "%s-%d acknowledged a local write at %lld, below its cut %lld",
+        sim_violation(w->sim, "Y4", "%s-%d acknowledged a local write at %lld, below its cut %lld",
                       t->name, partition, (long long)p->first_local, (long long)p->cut);
     if (t->is_failover || excused(w->sim, EXCUSE_SITE_LOSS, t->has_lost[w->source]))
         return;
@@ -130,9 +130,9 @@ static void on_new_state(struct sites *w, struct site_topic *t, const struct mir
     }
     if (m->state == MIRROR_PROMOTED && !t->is_reversing) {
         if (!t->is_moving)
-            sim_violation(w->sim, "N4", "%s is promoted without an order", t->name);
+            sim_violation(w->sim, "Y4", "%s is promoted without an order", t->name);
         if (t->has_diverged && !t->has_lost[1 - w->source] && !m->is_failover)
-            sim_violation(w->sim, "N12", "%s is promoted although it has diverged", t->name);
+            sim_violation(w->sim, "Y12", "%s is promoted although it has diverged", t->name);
         t->is_promoted = true;
         t->is_failover = m->is_failover;
         for (int32_t i = 0; i < SITE_PARTITIONS_MAX; i++)
@@ -168,14 +168,14 @@ static void follow_mirror(struct sites *w, struct site_topic *t, bool has_all_im
         t->id[site] = topic->id;
     if (uuid_is_zero(&t->id[site]) || (t->is_recreated && t->is_reversing))
         return;
-    sim_checked(w->sim, "N3");
+    sim_checked(w->sim, "Y3");
     if (topic == NULL || !uuid_eq(&topic->id, &t->id[site]))
-        sim_violation(w->sim, "N3", "the mirror %s has been deleted", t->name);
+        sim_violation(w->sim, "Y3", "the mirror %s has been deleted", t->name);
 
     const struct mirror_image *m = mirror_in(w, i, t);
 
     if (m == NULL && !t->is_reversing)
-        sim_violation(w->sim, "N4", "%s has been created on site %d, but is no mirror", t->name,
+        sim_violation(w->sim, "Y4", "%s has been created on site %d, but is no mirror", t->name,
                       site);
     if (m != NULL && (int)m->state != t->state)
         on_new_state(w, t, m);
@@ -235,9 +235,9 @@ static void check_start(struct sites *w, struct site_topic *t, int32_t partition
     if (!knows_source)
         return;
     if (start > 0)
-        sim_checked(w->sim, "N5");
+        sim_checked(w->sim, "Y5");
     if (start > p->start_bound)
-        sim_violation(w->sim, "N5",
+        sim_violation(w->sim, "Y5",
                       "the mirror %s-%d starts at %lld, and the source at most at %lld", t->name,
                       partition, (long long)start, (long long)p->start_bound);
 }
@@ -269,14 +269,14 @@ static void check_copied_offset(struct sites *w, int32_t partition)
     if (!mirror_watch_needs_output(w, input) || w->topics[OUTPUT].is_reversing)
         return;
     if (w->records[input].output == OUTPUT_LOST)
-        sim_violation(w->sim, "N7", "offset %lld of events-%d counts output that was truncated",
+        sim_violation(w->sim, "Y7", "offset %lld of events-%d counts output that was truncated",
                       (long long)o.offset, partition);
 
     int64_t end = extent_of(w, 1 - w->source, &w->topics[OUTPUT], partition % 2).end;
 
-    sim_checked(w->sim, "N7");
+    sim_checked(w->sim, "Y7");
     if (end <= w->records[input].output_offset)
-        sim_violation(w->sim, "N7",
+        sim_violation(w->sim, "Y7",
                       "offset %lld of events-%d is copied, but the mirror of the output ends at "
                       "%lld and needs offset %lld",
                       (long long)o.offset, partition, (long long)end,
@@ -290,13 +290,13 @@ static void check_local_commit(struct sites *w, int32_t partition)
 
     if (index == 0 || image_index(w->sites[1 - w->source].image) < index)
         return;
-    sim_checked(w->sim, "N8");
+    sim_checked(w->sim, "Y8");
     if (!site_committed(w, 1 - w->source, MOVED_GROUP, partition, &o) || o.is_copied ||
         !(str_eq_lit(o.metadata, "local") ||
           (o.metadata.len == 0 &&
            excused(w->sim, EXCUSE_GROUP_REWOUND,
                    rewinds_have_given(str_from(w->topics[EVENTS].name), partition, o.offset)))))
-        sim_violation(w->sim, "N8", "the local commit in events-%d is gone", partition);
+        sim_violation(w->sim, "Y8", "the local commit in events-%d is gone", partition);
 }
 
 void mirror_watch_look(struct sites *w)

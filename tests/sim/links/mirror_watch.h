@@ -14,7 +14,7 @@ void mirror_watch_begin(struct sites *w);
 void mirror_watch_look(struct sites *w);
 /* Forgets what held only for the last direction of the link. */
 void mirror_watch_begin_term(struct site_topic *t);
-/* N7: whether the output of this input must be in the mirror before a higher offset is copied. */
+/* Y7: whether the output of this input must be in the mirror before a higher offset is copied. */
 bool mirror_watch_needs_output(const struct sites *w, uint32_t input);
 
 #endif

@@ -6,7 +6,7 @@
 #include "tests/sim/links/mirror_history.h"
 
 /* Some clients send this epoch with every commit, so each loss may move theirs back (Q48). A link
- * must not copy it (N1). */
+ * must not copy it (Y1). */
 #define COMMITTED_EPOCH 0
 
 #define RETRY_NS               SIM_S(5)

@@ -162,7 +162,7 @@ static bool step_forgotten(struct site_client *a)
     return true;
 }
 
-/* N4. A Produce may succeed once the mirror is promoted, and history_produced() judges that. */
+/* Y4. A Produce may succeed once the mirror is promoted, and history_produced() judges that. */
 static bool step_stray(struct site_client *a)
 {
     struct sites *w = a->w;
@@ -180,12 +180,12 @@ static bool step_stray(struct site_client *a)
     code = kind == 0 ? site_delete_records(a, b.topic, b.partition, 0)
                      : site_create_partitions(a, b.topic, SITE_PARTITIONS_MAX);
     if (code == ERR_NONE && term == w->term && !b.topic->is_moving)
-        sim_violation(w->sim, "N4", "the mirror %s has accepted %s", b.topic->name,
+        sim_violation(w->sim, "Y4", "the mirror %s has accepted %s", b.topic->name,
                       kind == 0 ? "DeleteRecords" : "CreatePartitions");
     return true;
 }
 
-/* N8: one instance of the group has moved to the mirror, and another still commits at the source.
+/* Y8: one instance of the group has moved to the mirror, and another still commits at the source.
  */
 static bool step_commit(struct site_client *a)
 {
@@ -264,7 +264,7 @@ static struct site_client *add(struct crew *c, void (*run)(void *arg),
 }
 
 /* Each producer takes an id from both sites before the link moves new ids up. On site 1, a producer
- * gets its own id of site 0 or that of its neighbour (N6). */
+ * gets its own id of site 0 or that of its neighbour (Y6). */
 static void take_producer_ids(struct crew *c)
 {
     int shift = sim_chance(c->w->sim, DICE_CLIENTS, 0.5);

@@ -21,7 +21,7 @@
 #define EXPIRING_MS         6000 /* log.retention.ms of site 0 */
 
 #define APPLICATION_GROUP "application"
-#define MOVED_GROUP       "moved" /* commits on both sites (N8) */
+#define MOVED_GROUP       "moved" /* commits on both sites (Y8) */
 
 enum site_topic_number {
     EVENTS,   /* the application's input */
@@ -58,12 +58,12 @@ struct known_log {
 
 struct site_partition {
     struct known_log known[2]; /* by site */
-    int64_t start_bound;       /* the highest start offset that a writable copy has had (N5) */
+    int64_t start_bound;       /* the highest start offset that a writable copy has had (Y5) */
     int64_t acked_end;         /* at the source, in this term */
-    int64_t deleted_below[2];  /* by site: the highest acknowledged DeleteRecords (N20) */
+    int64_t deleted_below[2];  /* by site: the highest acknowledged DeleteRecords (Y20) */
     int64_t uncut_end;         /* `acked_end` when the mirror was last seen without all its cuts */
     int64_t cut;               /* once the mirror is promoted */
-    int64_t first_local;       /* the lowest offset that the mirror's site acknowledged (N4) */
+    int64_t first_local;       /* the lowest offset that the mirror's site acknowledged (Y4) */
     int64_t committed;         /* the application's last acknowledged commit at the source */
     int64_t committed_at_move; /* the same when the operator first asked for the promotion */
     uint64_t local_index;      /* of an image that has a local commit of MOVED_GROUP; 0: none */
@@ -82,7 +82,7 @@ struct site_topic {
     bool has_diverged;     /* it has stopped with records that the source has lost for good */
     bool is_reversing;     /* the mirror's site may still hold records of the last term */
     int state;             /* enum mirror_state, as last seen; -1: there is no mirror */
-    int32_t message_bytes; /* max.message.bytes, if the source has set it in this term (N10) */
+    int32_t message_bytes; /* max.message.bytes, if the source has set it in this term (Y10) */
     struct site_partition partitions[SITE_PARTITIONS_MAX];
 };
 

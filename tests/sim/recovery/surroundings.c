@@ -6,7 +6,7 @@
 #include "tests/sim/world/disk_sim.h"
 #include "tests/sim/world/name_server.h"
 
-/* As A2, and shorter than a lookup at a silent name server. */
+/* As AV2, and shorter than a lookup at a silent name server. */
 #define FAILOVER_NS SIM_S(3)
 
 /* A node dies while no name resolves. Each partition with three replicas must accept a write. */

@@ -262,7 +262,7 @@ static void check_response(struct member *m, const struct streams_group_heartbea
         sim_violation(sim, "P9", "%s, at epoch %d, gets %d of the three lists of tasks",
                       m->view->id, m->view->epoch, lists);
     if (r->member_epoch < MAX(m->view->epoch, 1))
-        sim_violation(sim, "G2", "%s goes from epoch %d to %d", m->view->id, m->view->epoch,
+        sim_violation(sim, "GR2", "%s goes from epoch %d to %d", m->view->id, m->view->epoch,
                       r->member_epoch);
 }
 

@@ -4,7 +4,7 @@
  *  ST2  no process holds a task twice, as an active task and a standby or as two standbys
  *  ST3  an endpoint epoch stands for one endpoint map; streams_audit.c checks the rest of ST3
  *
- * As for G1, a member counts only while its *lease* lasts, which is as long as neither its session
+ * As for GR1, a member counts only while its *lease* lasts, which is as long as neither its session
  * nor its rebalance timeout can have expired.
  */
 #ifndef FLUXMQ_TESTS_SIM_STREAMS_ORACLE_H

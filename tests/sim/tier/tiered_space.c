@@ -70,11 +70,11 @@ void tiered_space_check(struct tiered_space *s, struct run *r, int node, bool is
         s->has_evicted = true;
         tiered_count(r->tiered, "segment evicted");
     }
-    sim_checked(r->sim, "B9");
+    sim_checked(r->sim, "SP9");
     if (sum == 0 || sum < s->ends_sum || s->since_ns == 0)
         s->since_ns = sum != 0 ? sim_now(r->sim) : 0;
     s->ends_sum = sum;
     if (s->since_ns != 0 && sim_now(r->sim) - s->since_ns > EVICTED_WITHIN_NS)
-        sim_violation(r->sim, "B9", "the disk of node %d stays full, and has uploaded segments",
+        sim_violation(r->sim, "SP9", "the disk of node %d stays full, and has uploaded segments",
                       node);
 }

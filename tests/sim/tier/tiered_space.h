@@ -1,6 +1,6 @@
 /* tests/sim/tier/tiered_space.h -- checks a node whose small disk is filled by tiered topics.
  *
- *  B9  A log directory does not stay full while a log has a segment that it may evict.
+ *  SP9  A log directory does not stay full while a log has a segment that it may evict.
  *
  * tiered.h checks that an eviction keeps TS3.
  */

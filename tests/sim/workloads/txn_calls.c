@@ -244,7 +244,7 @@ static void take_epoch(struct txn_producer *p, int64_t producer_id, int16_t prod
 {
     if (producer_id < 0 || producer_epoch < 0 ||
         (producer_id == p->who.producer_id && producer_epoch <= p->who.producer_epoch))
-        sim_violation(p->c->run->sim, "T6",
+        sim_violation(p->c->run->sim, "TX6",
                       "producer %" PRId64 " with epoch %d is given producer %" PRId64 ", epoch %d",
                       p->who.producer_id, p->who.producer_epoch, producer_id, producer_epoch);
     p->who.producer_id = producer_id;

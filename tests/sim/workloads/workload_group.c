@@ -423,8 +423,8 @@ static bool beat(struct member *m)
     if (a->error_code != ERR_NONE)
         return false;
     if (m->generation > a->member_epoch)
-        sim_violation(m->c->run->sim, "G2", "group %d: c%d goes from epoch %d back to %d", m->group,
-                      m->c->number, m->generation, a->member_epoch);
+        sim_violation(m->c->run->sim, "GR2", "group %d: c%d goes from epoch %d back to %d",
+                      m->group, m->c->number, m->generation, a->member_epoch);
     m->has_said = true;
     m->generation = a->member_epoch;
     /* It is given so long to give up what it must, whatever it says meanwhile; the time may have
@@ -453,7 +453,7 @@ static bool is_described(const struct consumer_group_describe_response_assignmen
     return false;
 }
 
-/* G5. The member may have been removed since its heartbeat, and is then not described. */
+/* GR5. The member may have been removed since its heartbeat, and is then not described. */
 static void check_description(struct member *m)
 {
     const struct run *run = m->c->run;
@@ -473,12 +473,12 @@ static void check_description(struct member *m)
 
         if (!str_eq_lit(d->member_id, m->id) || d->member_epoch != m->generation)
             continue;
-        sim_checked(run->sim, "G5");
+        sim_checked(run->sim, "GR5");
         for (int i = 0; i < m->share_count; i++) {
             if (!is_described(&d->assignment, oracle_topic_id(run->oracle, m->share[i].topic),
                               m->share[i].partition))
                 sim_violation(
-                    run->sim, "G5",
+                    run->sim, "GR5",
                     "group %d: %s still owns partition %d of topic %d, but is described without it",
                     m->group, m->id, m->share[i].partition, m->share[i].topic);
         }
@@ -695,7 +695,7 @@ static void die(struct member *m)
     forget(m);
 }
 
-/* G3: it has come back, and who it was before is heard no more. */
+/* GR3: it has come back, and who it was before is heard no more. */
 static void check_fenced(struct member *m)
 {
     struct member former = *m;
@@ -705,9 +705,9 @@ static void check_fenced(struct member *m)
     (void)snprintf(former.id, sizeof former.id, "%s", m->former_id);
     former.generation = m->former_generation;
     m->former_id[0] = '\0';
-    sim_checked(m->c->run->sim, "G3");
+    sim_checked(m->c->run->sim, "GR3");
     if (commit(&former, 0, 0))
-        sim_violation(m->c->run->sim, "G3",
+        sim_violation(m->c->run->sim, "GR3",
                       "group %d: %s is %s now, and %s could commit all the same", m->group,
                       m->instance, m->id, former.id);
     sim_count(m->c->run->sim, "static member replaced");

@@ -16,7 +16,7 @@ void workload_transactions(struct client *c);
 /* Follows the partitions that transactions write to with read_committed, on any replica. */
 void workload_committed_reader(struct client *c);
 
-/* T5: the producers have finished. Waits until no transaction is open. */
+/* TX5: the producers have finished. Waits until no transaction is open. */
 void txn_await_all_ended(struct client *c);
 /* Replays every replica that transactions wrote to, and fetches every offset of every group. */
 void txn_read_everything(struct client *c);

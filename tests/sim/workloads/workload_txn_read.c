@@ -158,10 +158,10 @@ void txn_await_all_ended(struct client *c)
     for (int node = 1; node <= c->run->node_count; node++) {
         const char *why;
 
-        sim_checked(s, "T5");
+        sim_checked(s, "TX5");
         while ((why = why_not_ended(c, node)) != NULL) {
             if (sim_now(s) >= deadline)
-                sim_violation(s, "T5", "ListTransactions on m%d, after every timeout: %s", node,
+                sim_violation(s, "TX5", "ListTransactions on m%d, after every timeout: %s", node,
                               why);
             fiber_sleep(s, 3 * RETRY_NS);
         }
@@ -191,7 +191,7 @@ static void check_listed_end(struct client *c, const struct reading *at)
         return;
     r = &((const struct list_offsets_response *)answer)->topics.v[0].partitions.v[0];
     if (r->error_code == ERR_NONE && r->offset < at->last_stable_offset)
-        sim_violation(c->run->sim, "T2",
+        sim_violation(c->run->sim, "TX2",
                       "%s-%d: ListOffsets returns %" PRId64
                       " after the last stable offset %" PRId64,
                       oracle_topic_name(c->run->oracle, at->topic), at->partition, r->offset,
@@ -227,7 +227,7 @@ static void replay_partition(struct client *c, int topic, int32_t partition)
 
         while ((nodes & 1u << node) != 0 && !replay_once(c, &at)) {
             if (sim_now(s) >= deadline)
-                sim_violation(s, "T5",
+                sim_violation(s, "TX5",
                               "%s-%d on m%d: no transaction is open, but the last stable offset is "
                               "%" PRId64 " and the high watermark %" PRId64 " (%s)",
                               oracle_topic_name(c->run->oracle, topic), partition, node,
@@ -250,7 +250,7 @@ static void fetch_stable_offsets(struct client *c, int group)
 
             while ((code = member_fetch_offset(m, topic, i, true)) != ERR_NONE) {
                 if (sim_now(s) >= deadline)
-                    sim_violation(s, "T5", "group %d: no transaction is open, but t%d-%d gets %s",
+                    sim_violation(s, "TX5", "group %d: no transaction is open, but t%d-%d gets %s",
                                   group, topic, i, err_name((enum err)code));
                 fiber_sleep(s, RETRY_NS);
             }

@@ -212,7 +212,7 @@ void disk_set_quota(struct disk *d, uint64_t spare_bytes)
     d->volume.quota = d->volume.used + MAX(spare_bytes, UINT64_C(1));
 }
 
-/* A node deletes this file long before a disk is full (B8). Our faults fill the disk at once, so
+/* A node deletes this file long before a disk is full (SP8). Our faults fill the disk at once, so
  * they take the file's space too. */
 static void take_reserve_file(struct disk *d)
 {

@@ -101,9 +101,9 @@ void small_disk_check_reserve(struct small_disk *s, const char *path, uint64_t b
     /* An append that was granted its space may allocate it after the cleaner has borrowed. */
     if (strstr(path, ".log.cleaned") != NULL)
         s->lent_bytes = MIN(s->lent_bytes + bytes, BALLAST_BYTES);
-    sim_checked(s->volume->sim, "B1");
+    sim_checked(s->volume->sim, "SP1");
     if (usable_bytes(s) + (int64_t)s->lent_bytes < 0)
-        sim_violation(s->volume->sim, "B1", "%s grew, and segments take %lld bytes of the reserve",
+        sim_violation(s->volume->sim, "SP1", "%s grew, and segments take %lld bytes of the reserve",
                       path, (long long)-usable_bytes(s));
 }
 
@@ -117,10 +117,10 @@ void small_disk_check_node(struct small_disk *s, const struct node *n, uint64_t 
     if (n != NULL && atomic_load(&n->logs->dirs[0].below_reserve))
         sim_count(sim, "small disk filled by records");
     if (n != NULL && undisturbed)
-        sim_checked(sim, "B2");
+        sim_checked(sim, "SP2");
     if (n == NULL || !undisturbed || preallocated_bytes <= bound)
         s->within_bound_ns = sim_now(sim);
     if (sim_now(sim) - s->within_bound_ns > RELEASED_WITHIN_NS)
-        sim_violation(sim, "B2", "%llu bytes stay preallocated, and the bound is %llu",
+        sim_violation(sim, "SP2", "%llu bytes stay preallocated, and the bound is %llu",
                       (unsigned long long)preallocated_bytes, (unsigned long long)bound);
 }

@@ -13,8 +13,8 @@ struct small_disk {
     struct volume *volume;    /* NULL: the disk has its usual size, and nothing is checked */
     uint64_t usual_bytes;     /* that size */
     uint64_t other_bytes_min; /* the least that files other than segments have taken */
-    uint64_t lent_bytes;      /* what the cleaner may have borrowed of the reserve so far (B4) */
-    uint64_t within_bound_ns; /* when B2 last held, or could not be judged */
+    uint64_t lent_bytes;      /* what the cleaner may have borrowed of the reserve so far (SP4) */
+    uint64_t within_bound_ns; /* when SP2 last held, or could not be judged */
 };
 
 bool small_disk_is_segment(const char *path);
@@ -27,10 +27,10 @@ void small_disk_end(struct small_disk *s);
 
 /* The node reads the free space. */
 void small_disk_observe(struct small_disk *s);
-/* B1 and B4: the segment at `path` has just grown by `bytes`. */
+/* SP1 and SP4: the segment at `path` has just grown by `bytes`. */
 void small_disk_check_reserve(struct small_disk *s, const char *path, uint64_t bytes);
-/* B2, several times a second. `n` is NULL while the node is not ready. `undisturbed`: nothing keeps
- * it from releasing preallocation. */
+/* SP2, several times a second. `n` is NULL while the node is not ready. `undisturbed`: nothing
+ * keeps it from releasing preallocation. */
 void small_disk_check_node(struct small_disk *s, const struct node *n, uint64_t preallocated_bytes,
                            bool undisturbed);
 

@@ -350,7 +350,7 @@ static inline void mirror_append(struct world *w, struct mirror_part *m,
         return;
     }
     if (m->lacks_room) {
-        record_batch_patch(a->records, (int64_t)load_be64(a->records), 999); /* as N1 does */
+        record_batch_patch(a->records, (int64_t)load_be64(a->records), 999); /* as Y1 does */
         m->awaited = *a;
         link_partition_on_appended(&m->core, 0, ERR_AGAIN, w->now);
         return;
@@ -359,7 +359,7 @@ static inline void mirror_append(struct world *w, struct mirror_part *m,
         CHECK(record_batch_next(&it, &b) == ERR_NONE && record_batch_crc_ok(&b));
         CHECK(b.base_offset >= m->log.view.log_end_offset);
         CHECK(b.partition_leader_epoch < 0 || b.partition_leader_epoch == 999 ||
-              b.partition_leader_epoch == m->log.epoch.epoch); /* N2 */
+              b.partition_leader_epoch == m->log.epoch.epoch); /* Y2 */
         b.ptr = memcpy(xmalloc((size_t)b.size_bytes), b.ptr, (size_t)b.size_bytes);
         m->batches = xrealloc(m->batches, (size_t)(m->count + 1) * sizeof b);
         m->batches[m->count++] = b;

@@ -226,7 +226,7 @@ class Link:
         self.wait(has_arrived, f"the mirrors reach {goals}", timeout)
 
     def differences(self, topic: str) -> list[str]:
-        """Compares all batches of both sides, apart from their leader epochs (N1). Equal logs give no line."""
+        """Compares all batches of both sides, apart from their leader epochs (Y1). Equal logs give no line."""
         ours, theirs = (sorted(p for _, p in c.partitions([topic])) for c in (self.target, self.source))
         if ours != theirs or not ours:
             return [f"{topic} has {len(theirs)} partitions at the source, and {len(ours)} in the mirror"]

@@ -173,7 +173,7 @@ static void times_and_sizes_are_parsed(void **state)
 
 /* ---- lines ---- */
 
-/* The input arrives in one piece, and then byte by byte (L5). */
+/* The input arrives in one piece, and then byte by byte (LN5). */
 static void assert_lines(struct str input, bool is_raw, const char *expected)
 {
     for (int32_t piece = MAX(input.len, 1), pass = 0; pass < 2; pass++, piece = 1) {

@@ -96,7 +96,7 @@ static void eager_strategies_assign_every_partition(void **state)
     assert_assignment(STRATEGY_STICKY, 0, "a0 a2 |a1 a3 b0 |");
 }
 
-/* A2 */
+/* AS2 */
 static void an_owned_partition_moves_only_after_it_was_given_up(void **state)
 {
     (void)state;

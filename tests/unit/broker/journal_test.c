@@ -415,7 +415,7 @@ static void run_until_a_crash(struct fixture *f, struct node *n, uint8_t incarna
     commit_watch_end(&w);
 }
 
-/* E8. The snapshot hides earlier entries, so the journal has a gap before the event. */
+/* EJ8. The snapshot hides earlier entries, so the journal has a gap before the event. */
 static void a_crash_before_the_registration_repeats_no_event(void **state)
 {
     struct fixture *f = *state;

@@ -229,7 +229,7 @@ static void a_repeated_identity_hides_nothing(UNUSED void **state)
     assert_string_equal(verdict(strict(), "122'3", "13"), "invalid");
 }
 
-/* V1 and V2 */
+/* LV1 and LV2 */
 static void what_is_not_known_is_neither_valid_nor_lost(UNUSED void **state)
 {
     struct verdict_core c[] = {strict(), strict(), strict(), strict(), strict()};

@@ -1,4 +1,4 @@
-/* N19: unknown is not zero. The link has the mirror "a", with one partition. */
+/* Y19: unknown is not zero. The link has the mirror "a", with one partition. */
 #include "broker/client/links_json.h"
 #include "broker/links/round_backlog.h"
 #include "broker/status/links.h"
@@ -204,7 +204,7 @@ static void a_repeated_skip_counts_once(void **state)
     assert_int_equal(mirror_partition_of(f->m, "a", 0).skipped_offsets, 35);
 }
 
-/* N7 */
+/* Y7 */
 static void a_failover_leaves_no_offset_below_a_skip(void **state)
 {
     struct fixture *f = *state;
@@ -219,7 +219,7 @@ static void a_failover_leaves_no_offset_below_a_skip(void **state)
     assert_true(group_image_offset(group_table_find(image_groups(f->m->image), STR_LIT("g")),
                                    &(struct topic_partition){*id_of(f->m, "a"), 0}, &o));
     assert_int_equal(o.offset, 30);
-    assert_true(o.has_safe_offset && o.safe_offset == 7); /* N14: a snapshot keeps it. */
+    assert_true(o.has_safe_offset && o.safe_offset == 7); /* Y14: a snapshot keeps it. */
 }
 
 static void stored_lists_are_bounded_and_fenced_and_go_with_the_link(void **state)

@@ -174,7 +174,7 @@ static bool is_gone_after_seconds(struct fixture *f, enum err error, int answers
     return is_gone;
 }
 
-/* N3 */
+/* Y3 */
 static void a_mirror_stops_only_if_all_brokers_keep_denying_its_topic(void **state)
 {
     struct fixture *f = *state;
@@ -194,7 +194,7 @@ static void a_mirror_stops_only_if_all_brokers_keep_denying_its_topic(void **sta
     assert_false(round_topic_is_gone(f->list, topic(f, "in"), f->now_ns));
 }
 
-/* N10 */
+/* Y10 */
 static void configs_that_this_cluster_refuses_are_reported(void **state)
 {
     struct fixture *f = *state;
@@ -224,7 +224,7 @@ static void configs_that_this_cluster_refuses_are_reported(void **state)
     assert_says(f->view->topic_warnings, 0, "segment.bytes is not copied");
 }
 
-/* N9 */
+/* Y9 */
 static void a_lagging_mirror_has_caught_up_with_an_earlier_time(void **state)
 {
     struct fixture *f = *state;
@@ -271,7 +271,7 @@ static int64_t planned(struct fixture *f)
     return f->copy->change_count == 1 ? f->copy->changes[0].value.offset : -2;
 }
 
-/* N7 */
+/* Y7 */
 static void an_input_offset_waits_for_the_output_of_its_time(void **state)
 {
     struct fixture *f = *state;
@@ -343,7 +343,7 @@ static void a_paused_output_holds_offsets_and_for_a_while_deletions(void **state
     assert_true(round_topics_lacks(f->list, &f->source, f->all));
 }
 
-/* N8 */
+/* Y8 */
 static void a_copied_offset_stays_until_its_coordinator_says_that_it_is_gone(void **state)
 {
     struct fixture *f = *state;
@@ -359,7 +359,7 @@ static void a_copied_offset_stays_until_its_coordinator_says_that_it_is_gone(voi
     assert_int_equal(planned(f), -2);
     assert_int_equal(f->copy->groups[0].state, LINK_GROUP_COPIED);
     read_offset(f, "in", -1);
-    f->copy->session++; /* N15: the source may have been restored. */
+    f->copy->session++; /* Y15: the source may have been restored. */
     assert_int_equal(planned(f), -2);
     f->copy->session--;
     f->copy->read_ns--; /* A copy that has waited may be older than the offset. */
@@ -407,7 +407,7 @@ static void read_start(struct fixture *f, const char *name, int64_t offset)
     assert_true(round_offsets_take_ends(f->copy, f->list));
 }
 
-/* N22 */
+/* Y22 */
 static void a_share_group_follows_the_rules_of_offsets(void **state)
 {
     struct fixture *f = *state;
@@ -477,7 +477,7 @@ static enum promotion_step with_starts(struct fixture *f, enum promotion_step st
     return round_starts_allow(step, &t, 1, f->report, &why);
 }
 
-/* N20 */
+/* Y20 */
 static void a_promotion_follows_deletions_but_not_forever(void **state)
 {
     struct fixture *f = *state;
@@ -542,7 +542,7 @@ static void cuts_are_confirmed_only_where_the_source_ends(void **state)
     assert_int_equal(decide(f, ""), PROMOTION_ABANDON);
 }
 
-/* ---- ACLs (N11) ---- */
+/* ---- ACLs (Y11) ---- */
 
 /* A name that ends in '+' is a prefix. */
 static struct acl acl_of(enum acl_permission permission, const char *principal,

@@ -1,4 +1,4 @@
-/* What a link does to share groups (N22). Each test starts with the mirror "m" and the ordinary
+/* What a link does to share groups (Y22). Each test starts with the mirror "m" and the ordinary
  * topic "t", which have two partitions. The group is "q". */
 #include "broker/config/config_sources.h"
 #include "broker/links/round_shares.h"
@@ -160,7 +160,7 @@ static void a_copy_is_a_reset_and_goes_with_its_source(void **state)
     assert_done(m, c);
 }
 
-/* N8 */
+/* Y8 */
 static void local_progress_is_never_replaced(void **state)
 {
     struct meta *m = *state;

@@ -1,4 +1,4 @@
-/* The invariants T1, T2 and T4 of broker/tls/tls_stream.h, on sockets and a clock that the test
+/* The invariants TT1, TT2 and TT4 of broker/tls/tls_stream.h, on sockets and a clock that the test
  * moves. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -245,7 +245,7 @@ static void hang_up(struct connection *c)
 
 /* ---- tests ---- */
 
-/* T2 */
+/* TT2 */
 static void closing_after_the_queue_has_emptied_loses_nothing(void **state)
 {
     enum { SIZE = 300001 };
@@ -332,7 +332,7 @@ static enum err cold_read(struct file *file, uint64_t offset, void *p, size_t si
     return ERR_NONE;
 }
 
-/* T1 */
+/* TT1 */
 static void a_cold_range_is_loaded_on_another_loop(void **state)
 {
     static const struct file_ops ops = {
@@ -422,7 +422,7 @@ static void a_stream_may_be_closed_during_a_step(void **state)
     assert_int_equal(f->failures, 0);
 }
 
-/* T4 */
+/* TT4 */
 static void stalled_handshakes_give_way_and_time_out(void **state)
 {
     struct fixture *f = *state;

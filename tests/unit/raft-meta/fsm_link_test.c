@@ -134,7 +134,7 @@ static void a_former_coordinator_changes_nothing(void **state)
     assert_done(m, fence(m, 1));
     assert_done(m, unfence(m, 1));
     assert_refused(m, late, ERR_NOT_COORDINATOR);
-    assert_refused(m, by_link(m, delete_topic("a")), ERR_INVALID_REQUEST); /* N3 */
+    assert_refused(m, by_link(m, delete_topic("a")), ERR_INVALID_REQUEST); /* Y3 */
     assert_refused(m, move_mirrors(STEP(STOP), "a"), ERR_INVALID_REQUEST);
 }
 

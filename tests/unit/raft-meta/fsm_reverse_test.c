@@ -124,7 +124,7 @@ static enum err finish_tiered(struct meta *m, struct tier_partition tiered, int6
     return meta_do(m, reverse(m, "t", GO(FINISH), offset));
 }
 
-/* V11. The second partition needs no truncation, so its bucket is no obstacle. */
+/* RV11. The second partition needs no truncation, so its bucket is no obstacle. */
 static void tiered_records_are_never_truncated(void **state)
 {
     struct meta *m = *state;
@@ -219,7 +219,7 @@ static void logs_must_be_proven_equal_below_the_cut(void **state)
     assert_verdict(READY, NO_EPOCH);
     assert_verdict(REFUSED, NO_EPOCH, COMPACTED);
     assert_verdict(READY, NO_EPOCH, COMPACTED, WAS_A_MIRROR);
-    assert_verdict(REFUSED, WAS_A_MIRROR, s.mirror.reversed_unix_ms = 77); /* V1 */
+    assert_verdict(REFUSED, WAS_A_MIRROR, s.mirror.reversed_unix_ms = 77); /* RV1 */
     assert_verdict(READY, SHORTER_LOG);
     assert_verdict(REFUSED, SHORTER_LOG, s.here.batch_crc = 2);
     assert_verdict(REFUSED, SHORTER_LOG, s.there.touched_offset = 11);
@@ -234,7 +234,7 @@ static void a_surplus_goes_only_if_exactly_that_was_saved(void **state)
     assert_verdict(LONGER, LONGER_LOG, s.saved_end = 14);
     assert_verdict(READY, LONGER_LOG, s.saved_end = 15);
     assert_verdict(WAITING, LONGER_LOG, s.saved_end = 15, s.here.last_stable_offset = 12);
-    assert_verdict(REFUSED, LONGER_LOG, s.saved_end = 15, s.here.touched_offset = 11); /* V5 */
+    assert_verdict(REFUSED, LONGER_LOG, s.saved_end = 15, s.here.touched_offset = 11); /* RV5 */
     assert_verdict(REFUSED, LONGER_LOG, s.saved_end = 15, s.here.start_offset = 11);
     assert_verdict(REFUSED, LONGER_LOG, s.saved_end = 15, s.there.start_offset = 11);
 }

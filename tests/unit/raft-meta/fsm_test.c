@@ -796,7 +796,7 @@ static void offline_replica_leaves(void **state)
     assert_ids(p, isr, 2, 3); /* with an empty claim */
 }
 
-/* RP5: the leader must not admit a truncated replica for its last Fetch. */
+/* RR5: the leader must not admit a truncated replica for its last Fetch. */
 static void a_repaired_replica_returns_in_a_new_leader_epoch(void **state)
 {
     struct meta *m = *state;

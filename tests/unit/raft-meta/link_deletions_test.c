@@ -1,4 +1,4 @@
-/* What the image remembers of deleted mirrors and revoked ACLs (N16 to N18). */
+/* What the image remembers of deleted mirrors and revoked ACLs (Y16 to Y18). */
 #include <stdio.h>
 
 #include "raft-meta/image/image_edit.h"

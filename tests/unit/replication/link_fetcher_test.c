@@ -48,7 +48,7 @@ static void assert_healthy(const struct world *w)
     }
 }
 
-/* N3: the mirror has stopped, and has kept exactly its records. */
+/* Y3: the mirror has stopped, and has kept exactly its records. */
 static void assert_stopped(const struct world *w, const char *reason)
 {
     assert_non_null(strstr(w->mirrors[0].stop, reason));

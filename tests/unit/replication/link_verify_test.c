@@ -1,4 +1,4 @@
-/* A mirror equals its source, or it stops (N9, N12 and N13). */
+/* A mirror equals its source, or it stops (Y9, Y12 and Y13). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Mirrors on real logs (replication/replica_link.h, storage/log/log_link.h): N1, N4, N5 and N6.
+/* Mirrors on real logs (replication/replica_link.h, storage/log/log_link.h): Y1, Y4, Y5 and Y6.
  * Node 1 leads, and node 2 follows where a test adds it. */
 #include "replication/replica_link.h"
 
@@ -402,7 +402,7 @@ static void clients_cannot_write_to_a_mirror(void **state)
     assert_string_equal(cleaner_fixture_text(f->leader.c), "0:a=1 T");
 }
 
-/* ---- the start (N5) ---- */
+/* ---- the start (Y5) ---- */
 
 static void a_skip_moves_the_start_when_it_is_replicated(void **state)
 {
@@ -466,7 +466,7 @@ static void a_tombstone_outlives_the_horizon_of_the_source(void **state)
 
 /* ---- sealing ---- */
 
-/* N20: otherwise the next leader would serve the deleted records again. */
+/* Y20: otherwise the next leader would serve the deleted records again. */
 static void a_promotion_waits_until_the_isr_has_stored_the_start(void **state)
 {
     struct fixture *f = *state;
@@ -514,7 +514,7 @@ static void sealing_waits_for_the_isr_and_aborts_what_is_open(void **state)
     assert_string_equal(cleaner_fixture_text(f->follower.c), "0:a=1 T | 1:abort");
 }
 
-/* ---- the promotion (N6) ---- */
+/* ---- the promotion (Y6) ---- */
 
 /* Producers 7 and 8 have written at the source, and a local producer 7 writes at offset 3. */
 static void promote_and_collide(struct fixture *f)

@@ -1,4 +1,4 @@
-/* Which of another replica's batches may replace damaged bytes (RP1 and RP2). */
+/* Which of another replica's batches may replace damaged bytes (RR1 and RR2). */
 #include "storage/format/batch_patch.h"
 
 #include <setjmp.h>

@@ -166,7 +166,7 @@ static void the_segment_that_is_read_most_stays_open(void **state)
     assert_null(f->log.log->segments[1]->file);
 }
 
-/* The clock stands still, so no background sync helps. A follower that catches up writes so (N3).
+/* The clock stands still, so no background sync helps. A follower that catches up writes so (FD3).
  */
 static void a_writer_that_outruns_the_syncs_stays_within_the_share(void **state)
 {
@@ -174,7 +174,7 @@ static void a_writer_that_outruns_the_syncs_stays_within_the_share(void **state)
 
     write_segments(f, SEGMENTS);
     assert_within_share(f);
-    for (int i = 0; i < SEGMENTS; i++) { /* N1 */
+    for (int i = 0; i < SEGMENTS; i++) { /* FD1 */
         const struct segment *s = f->log.log->segments[i];
 
         assert_true(s->file != NULL || s->next_offset <= log_durable_end_offset(f->log.log));
@@ -195,7 +195,7 @@ static void recovery_of_many_unsynced_segments_stays_within_the_share(void **sta
     assert_int_equal(log_fixture_read(&f->log, 0, INT64_MAX, 4096), end);
 }
 
-/* N4: a consumer that never takes its responses stops only further reads of old segments. */
+/* FD4: a consumer that never takes its responses stops only further reads of old segments. */
 static void unsent_responses_stay_within_the_share(void **state)
 {
     struct fixture *f = *state;

@@ -269,7 +269,7 @@ static void appends_pass_the_trim_of_a_rolled_segment(void **state)
     end(c, 1, 3);
 }
 
-/* B3: no append is refused while a rolled segment still holds preallocation. */
+/* SP3: no append is refused while a rolled segment still holds preallocation. */
 static void a_lack_of_space_trims_a_rolled_segment_at_once(void **state)
 {
     struct cleaner_fixture *c = *state;

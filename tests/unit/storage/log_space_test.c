@@ -185,7 +185,7 @@ static void burst_preallocates_less_than_it_wrote(void **state)
     assert_in_range(preallocated_bytes(f), 1, 5 * LOG_COUNT * BATCH_BYTES);
 }
 
-/* B2: the two directories are on one file system, so they have one bound. */
+/* SP2: the two directories are on one file system, so they have one bound. */
 static void preallocation_is_bounded_per_file_system(void **state)
 {
     struct fixture *f = *state;
@@ -201,7 +201,7 @@ static void preallocation_is_bounded_per_file_system(void **state)
     assert_int_equal(atomic_load(&f->logs[0]->dir->budget->preallocating_logs), 0);
 }
 
-/* B1, B3: no tick comes in between, and the records get all the space above the reserve. */
+/* SP1, SP3: no tick comes in between, and the records get all the space above the reserve. */
 static void records_fill_the_disk_up_to_the_reserve(void **state)
 {
     struct fixture *f = *state;
@@ -217,7 +217,7 @@ static void records_fill_the_disk_up_to_the_reserve(void **state)
     assert_int_equal(append(f, refused, BATCH_BYTES), ERR_NONE);
 }
 
-/* B3 */
+/* SP3 */
 static void preallocation_of_other_logs_is_released_for_an_append(void **state)
 {
     struct fixture *f = *state;
@@ -585,7 +585,7 @@ static void kept_records_count_once_the_log_has_given_their_files_up(void **stat
     assert_about(account(f).last_copy_bytes, 8 * MIB);
 }
 
-/* ---- compacted logs (B4, B5) ---- */
+/* ---- compacted logs (SP4, SP5) ---- */
 
 static void set_policy(struct fixture *f, bool compact)
 {

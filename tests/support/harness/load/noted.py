@@ -8,13 +8,13 @@ partition was served, and whether the logs hold what was acknowledged.
 
 What must hold of the logs, once every replica is in sync:
 
-  L1  an acknowledged record is at the offset that was answered, once (librdkafka tells no offset where
+  NL1  an acknowledged record is at the offset that was answered, once (librdkafka tells no offset where
       only the answer to a later batch implies that an earlier one arrived);
-  L2  no record is there twice, and none that was not sent;
-  L3  each partition holds its records in the order in which they were sent, unless the application
+  NL2  no record is there twice, and none that was not sent;
+  NL3  each partition holds its records in the order in which they were sent, unless the application
       was told of an error;
-  L4  all replicas hold the same bytes up to the high watermark, and readers get those;
-  L5  what any node gave a reader at any time is still there, at its offset.
+  NL4  all replicas hold the same bytes up to the high watermark, and readers get those;
+  NL5  what any node gave a reader at any time is still there, at its offset.
 """
 
 import glob
@@ -180,7 +180,7 @@ class NotedReader:
                     self.news[f.index] = time.monotonic()
                 crc, node = self.given.setdefault((f.index, b.base_offset), (b.crc, i))
                 if crc != b.crc:
-                    self.wrong.append("L5: %s-%d: nodes %d and %d gave different batches at %d" % (
+                    self.wrong.append("NL5: %s-%d: nodes %d and %d gave different batches at %d" % (
                         self.topic, f.index, node, i, b.base_offset))
                 position[f.index] = b.last_offset + 1
                 count += 1
@@ -234,16 +234,16 @@ def _held(node, topic, partition, size):
 
 
 def _compare_replicas(cluster, replicas, topic, partition, data, wrong):
-    """L4: each replica's files begin with what the leader served; behind that they may hold room."""
+    """NL4: each replica's files begin with what the leader served; behind that they may hold room."""
     for i in replicas:
         held = _held(cluster.nodes[i], topic, partition, len(data))
         if held != data:
-            wrong.append("L4: %s-%d: node %d holds %s than are served" % (
+            wrong.append("NL4: %s-%d: node %d holds %s than are served" % (
                 topic, partition, i, "other bytes" if len(held) == len(data) else "fewer bytes"))
 
 
 def _check_partition(load, partition, acks, batches, wrong):
-    """L1 to L3. Returns the number of records."""
+    """NL1 to NL3. Returns the number of records."""
     told = any(e[1] == partition for e in load.errors)
     checker = Checker("%s-%d" % (load.topic, partition), wrong.append, ordered=not told, first_sequence=0)
     for _, _, offset, first, count in acks:
@@ -266,7 +266,7 @@ def _check_partition(load, partition, acks, batches, wrong):
 
 
 def _compare_given(reader, got, wrong):
-    """L5. A batch's key is its partition and its offset."""
+    """NL5. A batch's key is its partition and its offset."""
     for node in sorted({node for _, node in reader.given.values()}):
         checker = Checker("%s, as node %d gave it" % (reader.topic, node), wrong.append, ordered=False)
         for (p, offset), (crc, giver) in reader.given.items():
@@ -293,7 +293,7 @@ def check_logs(cluster, load, reader=None):
         data = b"".join(b.data for b in batches)
         _compare_replicas(cluster, replicas[p], load.topic, p, data, wrong)
         if records != end[p]:
-            wrong.append("L1: %s-%d: %d records below the high watermark %d" % (
+            wrong.append("NL1: %s-%d: %d records below the high watermark %d" % (
                 load.topic, p, records, end[p]))
     if reader:
         _compare_given(reader, got, wrong)
