@@ -8,6 +8,7 @@
   * No mutable file-scope or function-static data but in main.c: several nodes live in one process.
   * Layout: 100 columns, no tabs, no trailing space; clang-format decides the rest.
   * TODO needs an issue number.
+  * A rule's tag has one definition (tags.py).
 
 Prints what it counted; exits 1 when something is found.
 """
@@ -19,6 +20,7 @@ import subprocess
 import sys
 
 import layers
+import tags
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
@@ -170,6 +172,7 @@ def main():
         check_file(room, path)
     check_format(paths)
     findings.extend(layers.findings(*sys.argv[1:2]))
+    findings.extend(tags.findings(tags.sources()))
     for line in sorted(set(findings)):
         print(line)
     print("tidy: %d files, %d findings" % (len(paths), len(set(findings))))

@@ -1,6 +1,6 @@
 /* broker/links/links.h -- the parts of a node that run cluster links.
  *
- * docs/internals/cluster-link.md has the design and the invariants Y1 to Y11. A cluster without
+ * docs/internals/cluster-link.md has the design and the invariants. A cluster without
  * links pays for no thread, timer or connection.
  *
  * Thread: the meta thread. The pointers to the parts do not change, so any thread may read them.

@@ -3,7 +3,7 @@
  * Every node has a registry. The listener of `schema.registry.listener`, the tagged field that
  * `fluxmq schema` and the console use, and the simulator all give it the same calls. The caller has
  * authenticated the client. The registry authorizes, and writes the audit log.
- * docs/internals/schema-registry.md has the design and the invariants SR1 to SR6.
+ * docs/internals/schema-registry.md has the design and the invariants.
  *
  * Thread: any. The registry keeps its state on the meta thread, and runs the routes on the pool.
  */

@@ -1,6 +1,6 @@
 /* broker/tier/tier.h -- the parts of tiered storage on one node.
  *
- * docs/internals/tiered-storage.md explains the design, and has the invariants TS1 to TS11.
+ * docs/internals/tiered-storage.md explains the design, and has the invariants.
  *
  * Thread: the meta thread. Any thread may read the fields, and the pointers do not change.
  */

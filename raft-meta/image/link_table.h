@@ -9,7 +9,7 @@
  *                 | v  +---- abandon -----+  |                     v
  *               STOPPED ------ failover -----+                  FROZEN -> MIRRORING
  *
- * docs/internals/cluster-link.md has the invariants Y1 to Y11.
+ * docs/internals/cluster-link.md has the invariants.
  *
  * Thread:    as the image. Ownership: what is looked up is borrowed from the table.
  */
