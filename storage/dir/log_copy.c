@@ -184,8 +184,13 @@ enum err log_copy_begin_pass(struct log_copy *c, bool is_last, struct errmsg *wh
     c->count = x.count;
     c->is_last_pass = is_last;
     c->left_bytes = 0;
-    for (size_t i = 0; i < c->count; i++)
-        c->left_bytes += c->files[i].size_bytes - c->files[i].copied_bytes;
+    c->changed_count = 0;
+    for (size_t i = 0; i < c->count; i++) {
+        const struct copied_file *f = &c->files[i];
+
+        c->left_bytes += f->size_bytes - f->copied_bytes;
+        c->changed_count += !f->is_volatile && (!f->exists || f->copied_bytes < f->size_bytes);
+    }
     return ERR_NONE;
 }
 

@@ -19,6 +19,7 @@ struct log_copy {
     size_t count, next;
     uint64_t left_bytes;    /* of this pass */
     uint64_t written_bytes; /* of all passes */
+    size_t changed_count; /* the files of this pass to sync, apart from those of every last pass */
     bool is_last_pass;
 };
 

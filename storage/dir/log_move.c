@@ -13,6 +13,9 @@
 
 /* The most that is copied while appends wait. An active segment's indexes may be half of it. */
 #define LAST_PASS_BYTES_MAX ((uint64_t)64 << 20)
+/* Each file costs a sync, however small it is. A segment has four or five. */
+#define LAST_PASS_FILES_MAX  48
+#define SHORT_PASS_FILES_MAX 32
 
 struct log_move {
     struct log *log; /* a reference */
@@ -151,7 +154,8 @@ static enum err begin_pass(struct log_move *v, struct errmsg *why)
     if (e == ERR_NONE)
         e = log_copy_begin_pass(&v->copy, false, why);
     mutex_unlock(&v->log->upkeep);
-    v->is_short_pass = v->copy.left_bytes <= LOG_MOVE_STEP_BYTES;
+    v->is_short_pass = v->copy.left_bytes <= LOG_MOVE_STEP_BYTES &&
+                       (v->copy.changed_count <= SHORT_PASS_FILES_MAX || MUTANT(732));
     return e;
 }
 
@@ -208,6 +212,12 @@ static enum err mark_copy(struct log_move *v, struct errmsg *why)
     return e == ERR_EXISTS ? ERR_NONE : e;
 }
 
+static bool is_too_long_to_wait_for(const struct log_copy *c)
+{
+    return c->left_bytes > LAST_PASS_BYTES_MAX ||
+           (c->changed_count > LAST_PASS_FILES_MAX && !MUTANT(733));
+}
+
 static enum err complete_copy(struct log_move *v, struct errmsg *why)
 {
     enum err e = check_ends(v, why);
@@ -215,7 +225,7 @@ static enum err complete_copy(struct log_move *v, struct errmsg *why)
     if (e == ERR_NONE && !MUTANT(490))
         e = log_copy_begin_pass(&v->copy, true, why);
     if (e == ERR_NONE)
-        e = v->copy.left_bytes > LAST_PASS_BYTES_MAX ? ERR_AGAIN : copy_rest(v, why);
+        e = is_too_long_to_wait_for(&v->copy) ? ERR_AGAIN : copy_rest(v, why);
     if (e == ERR_NONE)
         e = ask_for_write_errors(v->log, why);
     if (e == ERR_NONE && !MUTANT(722))

@@ -1,4 +1,5 @@
-/* A move whose source cannot be renamed leaves two copies, which the next start settles (DM3). */
+/* The switch of a move between log directories: what appends wait for, and what a failure leaves.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -33,19 +34,23 @@ static bool is_assigned_to(void *ctx, UNUSED const struct log_identity *id, stru
 }
 
 /* Returns the index of the target. */
-static int move_log(struct log_fixture *f, char second[512], bool refuses_renames)
+static int open_log(struct log_fixture *f, char second[512])
 {
-    struct log_move *move;
-    struct log_move_progress progress;
-    struct errmsg why = {""};
-
     log_fixture_init(f);
     f->dirs[1] = test_env_path(&f->t, second, "second");
     f->dir_count = 2;
     log_fixture_open(f);
     assert_int_equal(log_fixture_append(f, .records = 3), ERR_NONE);
+    return 1 - log_directory_index(log_directory(f->log));
+}
 
-    int target = 1 - log_directory_index(log_directory(f->log));
+/* Returns the index of the target. */
+static int move_log(struct log_fixture *f, char second[512], bool refuses_renames)
+{
+    struct log_move *move;
+    struct log_move_progress progress;
+    struct errmsg why = {""};
+    int target = open_log(f, second);
 
     assert_int_equal(log_move_begin(f->log, target, true, &move, &why), ERR_NONE);
     assert_int_equal(log_move_copy(move, 1 << 20, &progress, &why), ERR_NONE);
@@ -86,11 +91,58 @@ static void a_finished_move_leaves_no_marker(UNUSED void **state)
     log_fixture_deinit(&f);
 }
 
+static void add_tiny_segments(struct log_fixture *f, int count)
+{
+    for (int k = 0; k < count; k++)
+        assert_int_equal(log_fixture_append(f, .value_bytes = (int)f->config.segment_bytes * 2 / 3),
+                         ERR_NONE);
+}
+
+/* Returns the number of passes. */
+static int catch_up(struct log_move *move)
+{
+    struct log_move_progress progress = {.has_caught_up = false};
+    struct errmsg why = {""};
+    int count = 0;
+
+    for (; !progress.has_caught_up; count++) {
+        assert_true(count < 10);
+        assert_int_equal(log_move_copy(move, UINT64_MAX, &progress, &why), ERR_NONE);
+    }
+    return count;
+}
+
+/* The segments are far below the limits in bytes, but each of their files needs a sync. */
+static void appends_do_not_wait_for_the_syncs_of_many_files(UNUSED void **state)
+{
+    struct log_fixture f;
+    struct log_move *move;
+    struct errmsg why = {""};
+    char second[512];
+    int target = open_log(&f, second);
+
+    add_tiny_segments(&f, 20);
+    assert_int_equal(log_move_begin(f.log, target, true, &move, &why), ERR_NONE);
+    assert_int_equal(catch_up(move), 2);
+    add_tiny_segments(&f, 120); /* a switch copies 256 files before it stops the appends */
+    assert_int_equal(log_move_switch(move, &why), ERR_AGAIN);
+    add_tiny_segments(&f, 1);
+    (void)catch_up(move);
+    assert_int_equal(log_move_switch(move, &why), ERR_NONE);
+    log_move_free(move);
+    assert_int_equal(log_directory_index(log_directory(f.log)), target);
+    assert_int_equal(log_end_offset(f.log), 144);
+    for (int64_t offset = 3; offset < 144; offset++)
+        assert_int_equal(log_fixture_read(&f, offset, offset + 1, 1 << 20), 1);
+    log_fixture_deinit(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_single_replica_is_found_after_two_refused_renames),
         cmocka_unit_test(a_finished_move_leaves_no_marker),
+        cmocka_unit_test(appends_do_not_wait_for_the_syncs_of_many_files),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
