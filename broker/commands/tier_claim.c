@@ -153,7 +153,7 @@ static json_t *adopted_rows(struct admin *a, const struct tier_rows *plan)
     EACH_ROW (p, plan) {
         if (!p->adopts)
             continue;
-        rows_add(rows, "{so si so so so so so so so so so so so so so}", "topic",
+        rows_add(rows, "{so si so so so so so so so so so so so so so so}", "topic",
                  json_of_text(p->topic), "partition", p->partition, "outcome",
                  json_of_text(p->outcome), "start_offset", json_of_count(p->image_start_offset),
                  "new_start_offset", json_of_count(p->start_offset), "bucket_start_offset",
@@ -164,7 +164,8 @@ static json_t *adopted_rows(struct admin *a, const struct tier_rows *plan)
                  json_of_count(p->log_end_offset), "dropped", json_of_text(local_fate(a, p)),
                  "differs_offset", json_of_count(p->differs_offset), "deleted_count",
                  json_of_count(p->deleted_count), "lost_count", json_of_count(p->lost_count),
-                 "copied_count", json_of_count(p->copied_count));
+                 "copied_count", json_of_count(p->copied_count), "unchecked_count",
+                 json_of_count(p->unchecked_count));
     }
     return rows;
 }
@@ -237,6 +238,12 @@ static void say_partition(struct cli *cli, const struct peer_tier_result_peer_ti
                 "  The other cluster has deleted the records below offset %" PRId64
                 ". They stay readable from offset %" PRId64 " on.",
                 p->bucket_start_offset, p->start_offset);
+    if (p->unchecked_count > 0)
+        cli_say(cli,
+                "  The offsets %" PRId64 " to %" PRId64 " cannot be checked, because the bucket no "
+                "longer has this cluster's last upload. If the other cluster has written its own "
+                "records there, this cluster's are gone, and no group is moved back to them.",
+                p->unchecked_offset, p->unchecked_offset + p->unchecked_count - 1);
     if (p->lost_count > 0)
         cli_say(cli,
                 "  %" PRId64 " uploaded offset%s are neither in the bucket nor %s disk, and would "
@@ -384,23 +391,30 @@ static void await_brokers(struct admin *a, const struct metadata_response *m)
 
 static void say_result(struct cli *cli, const struct tier_rows *done)
 {
-    int64_t count = 0;
+    int64_t count = 0, unchecked_count = 0;
     bool has_salvage = false;
 
     EACH_ROW (p, done) {
         count += p->adopts;
+        unchecked_count += p->unchecked_count;
         has_salvage = has_salvage || p->copied_count > 0 ||
                       (p->adopts && !str_eq_lit(local_fate(cli->admin, p), "none"));
     }
     json_object_set_new(cli->result, "claimed", json_true());
     json_object_set_new(cli->result, "adopted_count", json_integer(count));
     json_object_set_new(cli->result, "lost_count", json_integer(count_lost(done)));
+    json_object_set_new(cli->result, "unchecked_count", json_integer(unchecked_count));
     json_object_set_new(cli->result, "pauses_cleanup", json_boolean(pauses_cleanup(done)));
     cli_say(cli, "This cluster now owns the prefix.");
     if (count > 0)
         cli_say(cli, "The claim has changed %" PRId64 " partition%s.", count, words_plural(count));
     if (count_lost(done) > 0)
         cli_say(cli, "Up to %" PRId64 " offsets were given up.", count_lost(done));
+    if (unchecked_count > 0)
+        cli_say(cli,
+                "%" PRId64
+                " offset%s could not be checked, and may now have the other cluster's records.",
+                unchecked_count, words_plural(unchecked_count));
     if (has_salvage)
         cli_say(cli, "`fluxmq salvage list` shows the records that have left their partitions.");
     if (pauses_cleanup(done)) {

@@ -14,6 +14,7 @@ struct walk {
     struct log *log;
     int64_t from, to;
     int64_t differs_offset;
+    bool has_equal_batch;
     enum s3_status status;
     struct s3_failure *failure;
 };
@@ -38,6 +39,8 @@ static void compare_batch(struct walk *w, const struct record_batch *theirs)
              ours.partition_leader_epoch != theirs->partition_leader_epoch ||
              (ours.crc != theirs->crc && !MUTANT(420)))
         w->differs_offset = offset;
+    else
+        w->has_equal_batch = true;
 }
 
 static void compare_block(struct walk *w, const struct tier_footer *footer, int32_t block)
@@ -100,6 +103,7 @@ enum s3_status tier_compare(struct tier_bucket *b, const struct tier_manifest *m
         w.from < w.to ? tier_bucket_walk(b, m, w.from, compare_object, &w, f) : S3_OK;
 
     out->differs_offset = w.differs_offset;
+    out->has_equal_batch = w.has_equal_batch;
     out->continues = w.differs_offset < 0 && w.to == m->end_offset &&
                      replica_tier_needs(r, &facts).mismatch == TIER_MISMATCH_NONE;
     return status != S3_OK ? status : w.status;

@@ -13,6 +13,7 @@
 
 struct tier_comparison {
     int64_t log_start_offset, log_end_offset;
+    bool has_equal_batch;   /* then the histories are also the same below it */
     int64_t differs_offset; /* where the first different batch was found; -1: nowhere */
     bool continues;         /* the log reaches the manifest's end, with the same records */
 };

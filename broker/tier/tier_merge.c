@@ -378,8 +378,25 @@ static void find_losers(struct tier_merge *m)
         add_losers_of_head(m, m->rivals[n]);
 }
 
+/* The other cluster's sweeps delete this cluster's manifest, and the objects that it has replaced.
+ */
+static int64_t first_unknown_offset(struct tier_merge *m)
+{
+    const struct tier_entries *own = &m->own_manifest.objects;
+    const int64_t start = MAX(m->manifest.start_offset, m->own.start_offset);
+
+    if (m->own_manifest.name.generation == 0)
+        return start;
+    for (int32_t i = tier_entries_find(own, start); i < own->count; i++) {
+        if (!has_object(&m->manifest.objects, &own->v[i]) && !is_stored(m, &own->v[i]))
+            return MAX(own->v[i].base_offset, start);
+    }
+    return INT64_MAX;
+}
+
 bool tier_merge_plan(struct tier_merge *m)
 {
+    m->unknown_offset = INT64_MAX;
     choose(m);
     if (has_failed(m) || m->manifest.topic == NULL)
         return !has_failed(m);
@@ -389,6 +406,8 @@ bool tier_merge_plan(struct tier_merge *m)
     if (m->outcome == TIER_TAKES_BUCKET && !MUTANT(730))
         note_foreign_gap(m);
     find_losers(m);
+    if (m->outcome == TIER_TAKES_BUCKET)
+        m->unknown_offset = first_unknown_offset(m);
     return !has_failed(m);
 }
 

@@ -40,6 +40,8 @@ struct tier_merge {
     bool must_store;               /* the bucket has no such manifest that could be adopted */
     int64_t fork_offset;           /* the records below it are the same in both histories */
     int64_t hole_offset, hole_end_offset; /* above the start offset, and without objects */
+    /* From here on, the store may lack what this cluster has uploaded; INT64_MAX: it has all. */
+    int64_t unknown_offset;
     struct tier_entries losers[TIER_MERGE_LOSERS_MAX]; /* the first are the image's */
     int loser_count;
     struct s3_failure failure;

@@ -96,6 +96,40 @@ static void count_offsets(struct work *w)
     }
 }
 
+/* After a recovery or a restore, the epochs have jumped, and the bucket's older ones are those of
+ * the original cluster. One epoch of one cluster has only one record at each offset. */
+static bool epochs_show_own_upload(const struct work *w)
+{
+    const struct tier_merge *m = &w->merge;
+    const struct leader_epochs *epochs = &m->manifest.epochs;
+
+    for (int32_t k = 0; k < epochs->count; k++) {
+        int64_t end =
+            k + 1 < epochs->count ? epochs->v[k + 1].start_offset : m->manifest.end_offset;
+
+        if (epochs->v[k].epoch == m->own.end_epoch && end >= m->own.end_offset)
+            return tier_compare_trusts_epochs(w->partition, &m->manifest);
+    }
+    return false;
+}
+
+/* TS9: if this cluster's records are neither in the store nor in its log, nothing can be compared
+ * with the manifest's. The plan says so, unless something later is shared. */
+static void count_unchecked(struct work *w)
+{
+    const struct tier_merge *m = &w->merge;
+    struct tier_adoption *out = w->out;
+    int64_t end = MIN(m->own.end_offset, m->manifest.end_offset);
+
+    if (w->leads)
+        end = MIN(end, out->log.log_start_offset);
+    if (m->unknown_offset >= end || out->log.has_equal_batch || epochs_show_own_upload(w) ||
+        MUTANT(738))
+        return;
+    out->unchecked_offset = m->unknown_offset;
+    out->unchecked_count = end - m->unknown_offset;
+}
+
 static bool plan(struct work *w)
 {
     struct tier_merge *m = &w->merge;
@@ -114,6 +148,7 @@ static bool plan(struct work *w)
     if (m->outcome != TIER_UNCHANGED && w->replica != NULL && (!w->leads || keeps_log(w)))
         find_local_losers(w);
     count_offsets(w);
+    count_unchecked(w);
     return true;
 }
 

@@ -17,6 +17,8 @@ struct tier_adoption {
     /* These count offsets. The other cluster has deleted the first, and the second are this
      * cluster's uploads that neither the store nor the leader's disk has. */
     int64_t deleted_count, lost_count;
+    /* The manifest has records at these offsets, which may be others than this cluster had. */
+    int64_t unchecked_offset, unchecked_count;
     /* What is copied into salvage entries, apart from a log that restarts. */
     int64_t copied_count, copied_bytes;
     struct tier_fork fork;

@@ -241,6 +241,8 @@ static void show_adoption(const struct tier_adoption *a,
     row->drops_log = !a->log.continues;
     row->deleted_count = a->deleted_count;
     row->lost_count = a->lost_count;
+    row->unchecked_offset = a->unchecked_offset;
+    row->unchecked_count = a->unchecked_count;
 }
 
 static void send_page(struct tier_call *c)

@@ -103,6 +103,8 @@ data PeerTierResult 0 flexible 0+
         CopiedCount        int64   0+  tag 9
         CopiedBytes        int64   0+  tag 10
         PausesCleanup      bool    0+  tag 11
+        UncheckedOffset    int64   0+  tag 12
+        UncheckedCount     int64   0+  tag 13
     Configs  []PeerTierConfig  0+                # restore
         Key        string  0+
         Value      string  0+

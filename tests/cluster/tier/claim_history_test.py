@@ -129,6 +129,31 @@ def test_writes_that_slip_in_are_salvaged_on_every_replica(start_tiered: Start, 
     c.check_readable("t")
 
 
+def test_a_claim_names_the_offsets_that_it_cannot_check(tiered: TieredCluster, bucket: FaultyStore,
+                                                        tmp_path: Path) -> None:
+    """The copy has other records than the original from `shared_end` on, and the bucket has only the original's."""
+    c = tiered
+    c.create_tiered("t", configs={"segment.ms": 1})
+    shared_end = upload_all(c, "t", 0.1)
+    back_up(c, tmp_path)
+    shared = dict(bucket.objects)
+    c.start()
+    for _ in range(4):
+        upload_all(c, "t", 0.5)
+    restore_copy(c, tmp_path)
+    theirs, bucket.objects = bucket.objects, shared
+    c.start()
+    upload_all(c, "t", 1.5)
+    c.wait_offloaded("t", above=shared_end)
+    c.stop(1)
+    bucket.objects = theirs
+    c.start()
+
+    assert "cannot be checked, because the bucket no longer has" in out(c, "tier", "claim", "--dry-run")
+    claim = result(c, "tier", "claim", "--yes")
+    assert claim["unchecked_count"] == claim["adopted"][0]["unchecked_count"] > shared_end
+
+
 @pytest.mark.parametrize("is_swept", [False, True])
 def test_a_claim_back_keeps_the_start_offset(start_tiered: Start, bucket: FaultyStore, is_swept: bool) -> None:
     production = start_tiered()
@@ -175,6 +200,7 @@ def test_records_that_only_older_manifests_list_stay_readable(tiered: TieredClus
     c.start()
     (plan,) = result(c, "tier", "claim", "--yes")["adopted"]
     assert (plan["bucket_start_offset"], plan["new_start_offset"]) == (end, 0)
+    assert plan["unchecked_count"] == 0
     inherit(c, "t", c.written["t", 0], end)
     assert status(c, "--verify")["well"]
 

@@ -68,7 +68,7 @@ enum outcome {
     COPIES_TO_SALVAGE,
     RIVAL_HEADS,
     LOSS_IS_ANNOUNCED,
-    REPLACEMENT_IS_UNSEEN,
+    REPLACEMENT_IS_ANNOUNCED,
     CLAIM_IS_OVERTAKEN,
     NOT_OWNER,
     FOREIGN_HEAD,
@@ -86,7 +86,7 @@ static const char *const OUTCOMES[] = {
     [COPIES_TO_SALVAGE] = "a claim copies records to salvage",
     [RIVAL_HEADS] = "a claim finds two heads of one generation",
     [LOSS_IS_ANNOUNCED] = "records are gone, as the plan has said",
-    [REPLACEMENT_IS_UNSEEN] = "a claim without its own manifest cannot see a replacement",
+    [REPLACEMENT_IS_ANNOUNCED] = "records are replaced that the plan could not check",
     [CLAIM_IS_OVERTAKEN] = "another claim has come between",
     [NOT_OWNER] = "a round finds another owner",
     [FOREIGN_HEAD] = "a round finds another cluster's head",
@@ -162,7 +162,7 @@ static void must_apply(MetaCommand *c)
 struct reading {
     records at[MODEL_RECORDS], all;
     records in_bucket[MODEL_RECORDS];
-    bool has_manifest, has_head;
+    bool has_head;
 };
 
 static const struct model_object *find_object(enum tier_kind kind, struct tier_name name)
@@ -178,7 +178,6 @@ static void read_bucket(const struct tier_partition *p, struct reading *out)
 
     if (stored == NULL)
         return;
-    out->has_manifest = true;
     out->has_head = find_object(TIER_HEAD, name) != NULL;
     CHECK(tier_manifest_decode((struct bytes){stored->bytes, (int32_t)stored->size}, &m));
     for (int32_t k = 0; k < m.objects.count; k++) {
@@ -226,14 +225,14 @@ static void oracle_on_read(struct truth *t, const struct reading *r, records sal
     }
 }
 
-/* TS9 has this exception. If the bucket has lost the cluster's manifest, nothing says which records
- * the cluster had below its log. So the claim cannot tell that the bucket has others there. */
-static void oracle_on_lost_manifest(struct truth *t, const struct reading *r, int log_start)
+/* The plan has said that the bucket may have other records at these offsets. */
+static void oracle_on_unchecked(struct truth *t, const struct reading *r, int64_t from,
+                                int64_t count)
 {
-    for (int offset = 0; offset < log_start; offset++) {
+    for (int64_t offset = from; offset < from + count; offset++) {
         if (r->at[offset] != 0 && (t->at[offset] & t->owed & ~r->all) != 0) {
             t->owed &= (records)~t->at[offset];
-            model_note(REPLACEMENT_IS_UNSEEN);
+            model_note(REPLACEMENT_IS_ANNOUNCED);
         }
     }
 }
@@ -623,7 +622,9 @@ static bool adopt(void *state, int cluster)
     const struct reading old = read_all(own);
 
     if (make_call(&x, tier_admin_adopt)) {
-        note_adoption(x.call.out.partitions.v);
+        const struct peer_tier_result_peer_tier_partition *row = x.call.out.partitions.v;
+
+        note_adoption(row);
         lead();
 
         const struct reading r = read_all(own);
@@ -631,8 +632,9 @@ static bool adopt(void *state, int cluster)
 
         oracle_on_replacement(&before.clusters[cluster].node, &old, present,
                               tier_state_of(meta(), 0).start_offset);
-        if (!old.has_manifest)
-            oracle_on_lost_manifest(&own->truth, &r, before.clusters[cluster].node.start);
+        model_require(row->unchecked_count == 0 || old.at[row->unchecked_offset] == 0,
+                      "the claim has not checked a record that it could read");
+        oracle_on_unchecked(&own->truth, &r, row->unchecked_offset, row->unchecked_count);
         oracle_on_adoption(&own->truth, present, foreign,
                            (own->truth.owed & ~present) != 0 ? announced_count(before, cluster)
                                                              : 0);
