@@ -321,11 +321,14 @@ static void count_missing(const struct peer_kept_result_peer_kept_topic *t, int3
     bool may_lack_newest =
         is_open(out) || out->lack == KEPT_LACKS_ALL || out->lack == KEPT_LACKS_NEWEST;
 
-    out->missing_count =
-        may_lack_newest && was->end_offset < 0 ? -1 : add_within_range(oldest, newest);
+    out->missing_count = out->may_differ || (may_lack_newest && was->end_offset < 0)
+                             ? -1
+                             : add_within_range(oldest, newest);
     if (is_open(out))
         return;
-    if (newest > 0 && !may_lack_newest)
+    if (out->may_differ)
+        out->lack = KEPT_LACKS_HISTORY;
+    else if (newest > 0 && !may_lack_newest)
         out->lack = KEPT_LACKS_NEWEST;
     else if (newest == 0 && may_lack_newest && was->end_offset >= 0)
         out->lack = oldest > 0 ? KEPT_LACKS_BUCKET : KEPT_LACKS_NOTHING;
@@ -344,6 +347,73 @@ static bool start_counts(const struct planning *x, const struct kept_holding *h)
     return x->was == NULL || kept_ids_have(x->was->complete, h->node) || MUTANT(728) ||
            (h->entry->last_epoch >= x->best->entry->last_epoch &&
             !awaits_broker(x, x->was->complete));
+}
+
+/* A single replica has the partition's only history, even if a crash has taken it out of the ISR.
+ */
+static struct int32_array in_sync_replicas(const struct planning *x)
+{
+    return x->was->replicas.n == 1 ? x->was->replicas : x->was->complete;
+}
+
+/* Whether a former replica outside `trusted` has not listed its entries. It may return with one,
+ * and the trusted brokers without theirs. */
+static bool awaits_other(const struct planning *x, struct int32_array trusted)
+{
+    for (int32_t k = 0; k < x->was->replicas.n; k++) {
+        int32_t node = x->was->replicas.v[k];
+
+        if (!kept_ids_have(trusted, node) && awaits_broker(x, (struct int32_array){&node, 1}))
+            return true;
+    }
+    return false;
+}
+
+/* KP4: until its report, only the former leader's entry is sure to have the start offset. A member
+ * of the ELR may have missed a DeleteRecords too. An entry that has lost its manifest is doubtful,
+ * and begins with its first segment. */
+static bool may_revive(const struct planning *x, int64_t start_offset)
+{
+    int32_t leader = x->was->leader;
+    const struct int32_array trusted =
+        leader >= 0 ? (struct int32_array){&leader, 1} : in_sync_replicas(x);
+    bool has_records = false;
+
+    if (x->was->end_offset >= 0 || x->source->deleted->is_tiered || MUTANT(734))
+        return false;
+    for (const struct kept_holding *h = x->holdings; h < x->holdings + x->holding_count; h++) {
+        if (kept_ids_have(trusted, h->node) && (!h->entry->is_doubtful || MUTANT(735)))
+            return false;
+        has_records =
+            has_records || h->entry->end_offset < 0 || h->entry->end_offset > start_offset;
+    }
+    return has_records || awaits_other(x, trusted);
+}
+
+/* Without a record of the last leader epoch, an entry may be from before an unclean election. */
+static bool may_be_outdated(const struct peer_kept_result_peer_kept_entry *e,
+                            const struct peer_kept_result_peer_kept_partition *was)
+{
+    return was->leader_epoch < 0 || e->last_epoch < was->leader_epoch;
+}
+
+/* KP8: offsets can be counted only if the entry that wins is of the last leader's history. */
+static bool may_differ(const struct planning *x, const struct kept_partition_plan *p)
+{
+    const struct peer_kept_result_peer_kept_topic *t = x->source->deleted;
+
+    if (x->was->end_offset >= 0 &&
+        MAX(deleted_end(t, x->was), p->end_offset) == deleted_start(t, x->was))
+        return false; /* it had no records, and none come back */
+    if (x->best == NULL)
+        return awaits_other(x, in_sync_replicas(x));
+    for (const struct kept_holding *h = x->holdings; h < x->holdings + x->holding_count; h++) {
+        if (kept_ids_have(in_sync_replicas(x), h->node) &&
+            h->entry->last_epoch >= x->best->entry->last_epoch)
+            return false;
+    }
+    return (x->best->entry->end_offset != 0 && may_be_outdated(x->best->entry, x->was)) ||
+           awaits_other(x, in_sync_replicas(x));
 }
 
 /* KP4: a replica that was behind may still have deleted records, so the highest start counts. */
@@ -367,6 +437,7 @@ static void plan_replica(struct planning *x, struct peer_kept_call_peer_kept_pla
     out->end_offset = MAX(x->best != NULL ? x->best->entry->end_offset : 0, out->start_offset);
     place->end_offset = is_open(out) ? -1 : out->end_offset;
     if (x->was == NULL) {
+        out->may_revive = x->best != NULL; /* nothing says what a stray has missed */
         out->missing_count = out->lack == KEPT_LACKS_NOTHING ? 0 : -1;
         return;
     }
@@ -377,6 +448,8 @@ static void plan_replica(struct planning *x, struct peer_kept_call_peer_kept_pla
         out->end_offset = MAX(MAX(out->end_offset, out->start_offset),
                               x->source->deleted->has_folder ? x->was->tiered_end_offset : 0);
     }
+    out->may_revive = may_revive(x, place->start_offset);
+    out->may_differ = may_differ(x, out) && !MUTANT(736);
     count_missing(x->source->deleted, x->partition, out);
     if (is_open(out) && out->missing_count > 0)
         out->missing_count = -1;
@@ -411,6 +484,45 @@ static bool may_lack_records(const struct planning *x, int64_t end_offset)
            end_offset < live_start_of(x);
 }
 
+/* Returns the entry of `node` that the planned range would be taken from, or NULL. With the node
+ * -1, it returns the one that would win the election. */
+static const struct peer_kept_result_peer_kept_entry *entry_of_range(
+    const struct planning *x, const struct kept_partition_plan *p, int32_t node)
+{
+    const struct peer_kept_result_peer_kept_entry *best = NULL;
+
+    for (const struct kept_holding *h = x->holdings; h < x->holdings + x->holding_count; h++) {
+        if ((node < 0 || h->node == node) && h->entry->start_offset <= p->start_offset &&
+            h->entry->end_offset >= p->end_offset &&
+            (best == NULL || kept_entry_is_longer(h->entry, best)))
+            best = h->entry;
+    }
+    return best;
+}
+
+/* KP8: after an unclean election, other records may have been written and deleted at the same
+ * offsets. The image forgets the elections of a deleted topic. But if all its replicas had deleted
+ * these records, no later leader has used their offsets again. */
+static bool range_may_differ(const struct planning *x, const struct kept_partition_plan *p)
+{
+    const struct peer_kept_result_peer_kept_entry *e = entry_of_range(x, p, -1);
+
+    if (x->source->deleted == NULL)
+        return e->reused_offset >= 0 && e->reused_offset < p->end_offset;
+
+    const struct peer_kept_result_peer_kept_partition *was =
+        &x->source->deleted->partitions.v[x->partition];
+
+    for (int32_t k = 0; may_be_outdated(e, was) && k < was->replicas.n; k++) {
+        const struct peer_kept_result_peer_kept_entry *own =
+            entry_of_range(x, p, was->replicas.v[k]);
+
+        if (own == NULL || own->last_epoch != e->last_epoch)
+            return true;
+    }
+    return false;
+}
+
 /* The latest deletion is undone first. */
 static void plan_range(struct planning *x, struct peer_kept_call_peer_kept_placement *place,
                        struct kept_partition_plan *out)
@@ -430,10 +542,12 @@ static void plan_range(struct planning *x, struct peer_kept_call_peer_kept_place
             *out = (struct kept_partition_plan){.start_offset = start, .end_offset = end};
         }
     }
-    out->missing_count = may_lack_records(x, out->end_offset) ? -1 : 0;
-    out->lack = lowest < out->start_offset ? KEPT_LACKS_OLDER
-                : out->missing_count != 0  ? KEPT_LACKS_RECORDS
-                                           : KEPT_LACKS_NOTHING;
+    out->may_differ = x->best != NULL && range_may_differ(x, out) && !MUTANT(737);
+    out->missing_count = out->may_differ || may_lack_records(x, out->end_offset) ? -1 : 0;
+    out->lack = out->may_differ              ? KEPT_LACKS_HISTORY
+                : lowest < out->start_offset ? KEPT_LACKS_OLDER
+                : out->missing_count != 0    ? KEPT_LACKS_RECORDS
+                                             : KEPT_LACKS_NOTHING;
     place->start_offset = out->start_offset;
     place->end_offset = out->end_offset;
 }

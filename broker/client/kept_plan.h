@@ -51,6 +51,7 @@ enum kept_lack {
     KEPT_LACKS_MARKERS, /* a committed transaction may come back as aborted */
     KEPT_LACKS_OLDER,   /* an earlier deletion has an entry of its own */
     KEPT_LACKS_RECORDS, /* no broker keeps the records just below the source's start offset */
+    KEPT_LACKS_HISTORY, /* the entry may be from before an unclean election */
 };
 
 struct kept_partition_plan {
@@ -58,6 +59,8 @@ struct kept_partition_plan {
     int64_t size_bytes;               /* of the entry */
     int64_t missing_count;            /* KP8: the deleted offsets that do not; -1: not known */
     enum kept_lack lack;
+    bool may_revive; /* KP4: records that were deleted before the topic may come back */
+    bool may_differ; /* KP8: the records may be others than the last leader had at these offsets */
 };
 
 struct kept_plan {

@@ -27,6 +27,8 @@ static const char *const LACKS[] = {
     [KEPT_LACKS_OLDER] = "the records of an earlier deletion need another restore",
     [KEPT_LACKS_RECORDS] = "no broker keeps the deleted records from END on; they have expired, "
                            "were purged or restored, or their copies are lost or out of reach",
+    [KEPT_LACKS_HISTORY] =
+        "the copy that is left may be outdated, so it may lack the newest records",
 };
 
 /* ---- what can be restored ---- */
@@ -306,10 +308,11 @@ static json_t *partition_rows(struct admin *a, const struct restorable *r,
             lack = lack == NULL ? objects : admin_printf(a, "%s; %s", objects, lack).ptr;
         if (r->source.kind == KEPT_STRAYS && x->lack == KEPT_LACKS_ALL)
             lack = "no broker has a stray of it";
-        rows_add(rows, "{si so so so so ss?}", "partition", p, "start_offset",
+        rows_add(rows, "{si so so so so ss? sb sb}", "partition", p, "start_offset",
                  json_of_count(x->start_offset), "end_offset", json_of_count(x->end_offset),
                  "missing_offsets", json_of_count(kept_count_add(x->missing_count, lost_count)),
-                 "replicas", json_of_ids(r->plan.call.partitions.v[p].replicas), "lacking", lack);
+                 "replicas", json_of_ids(r->plan.call.partitions.v[p].replicas), "lacking", lack,
+                 "may_revive", x->may_revive, "may_differ", x->may_differ);
     }
     return rows;
 }
@@ -384,6 +387,34 @@ static const char *what_is_missing(struct admin *a, int64_t count)
                            .ptr;
 }
 
+/* KP4 and KP8: says what no broker can know. */
+static void say_doubts(struct cli *cli, const struct restorable *r)
+{
+    const struct kept_plan *plan = &r->plan;
+    int32_t revive_count = 0, differ_count = 0;
+
+    for (int32_t p = 0; p < plan->call.partitions.n; p++) {
+        revive_count += plan->partitions[p].may_revive;
+        differ_count += plan->partitions[p].may_differ;
+    }
+    json_object_set_new(cli->result, "may_revive", json_boolean(revive_count > 0));
+    json_object_set_new(cli->result, "may_differ", json_boolean(differ_count > 0));
+    if (revive_count > 0 && r->source.kind == KEPT_STRAYS)
+        cli_say(cli, "A stray may have records that were deleted or replaced after its broker had "
+                     "left the partition.");
+    else if (revive_count > 0)
+        cli_say(
+            cli,
+            "The last start offset of %d partition%s is not known, so records that were deleted "
+            "before the topic may come back. If you had deleted records, delete them again.",
+            revive_count, words_plural(revive_count));
+    if (differ_count > 0)
+        cli_say(cli,
+                "The copy of %d partition%s may be from before an unclean election. It then has "
+                "other records than the last leader had at the same offsets.",
+                differ_count, words_plural(differ_count));
+}
+
 static int fail_without_copies(struct admin *a, const struct restorable *r, int64_t missing)
 {
     if (missing > 0)
@@ -427,6 +458,7 @@ static struct bucket_loss print_plan(struct cli *cli, const struct restorable *r
                      "those that were deleted from it earlier come back.");
     if (missing_count(r, &loss) != 0)
         cli_say(cli, "In this plan, %s.", what_is_missing(cli->admin, missing_count(r, &loss)));
+    say_doubts(cli, r);
     say_rest(cli, r, checked);
     return loss;
 }
@@ -477,6 +509,7 @@ static int report_result(struct cli *cli, const struct restorable *r, struct str
     cli_say(cli, "Restored %lld offset%s as topic %.*s%s%s.", (long long)count, words_plural(count),
             STR_ARG(name), missing != 0 ? ", but " : "",
             missing != 0 ? what_is_missing(a, missing) : "");
+    say_doubts(cli, r);
     return EXIT_OK;
 }
 

@@ -135,6 +135,21 @@ int64_t salvage_rules_unpurged_start(const struct image *i, const struct salvage
     return start;
 }
 
+/* Two logs that end in the same leader epoch are equal up to the end of the shorter one. */
+int64_t salvage_rules_reused_offset(const struct image *i, const struct salvage_manifest *m)
+{
+    const struct partition_image *p = partition_of(i, m);
+    int64_t offset = INT64_MAX;
+
+    for (int16_t k = 0; p != NULL && k < p->loss_count; k++) {
+        const struct log_loss *l = &p->losses[k];
+
+        if (l->leader_epoch > m->last_epoch)
+            offset = MIN(offset, l->last_epoch == m->last_epoch ? l->end_offset : l->shared_offset);
+    }
+    return offset < m->end_offset ? MAX(offset, INT64_C(0)) : -1;
+}
+
 enum salvage_review salvage_rules_review(const struct image *before, const struct image *after,
                                          const struct salvage_manifest *m)
 {

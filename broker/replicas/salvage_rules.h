@@ -25,5 +25,8 @@ bool salvage_rules_missed_purge(const struct image *i, int32_t node_id,
 /* KP4: the entry's first offset that is not below the floor of a purge. A restored replica drops
  * the records below it, so no plan may promise them. */
 int64_t salvage_rules_unpurged_start(const struct image *i, const struct salvage_manifest *m);
+/* If the topic exists, and a later leader may have written other records at the entry's offsets,
+ * returns the first such offset. Otherwise it returns -1. */
+int64_t salvage_rules_reused_offset(const struct image *i, const struct salvage_manifest *m);
 
 #endif

@@ -197,7 +197,9 @@ static bool show_topic(struct kept_call *c, const struct kept_topic *t,
             .adding = {p->adding, (int32_t)p->n_adding},
             .removing = {p->removing, (int32_t)p->n_removing},
             .start_offset = p->start_offset,
-            .end_offset = p->is_measured ? p->end_offset : -1};
+            .end_offset = p->is_measured ? p->end_offset : -1,
+            .leader = kept_state_former_leader(p),
+            .leader_epoch = p->leader_epoch};
     }
     return true;
 }
@@ -266,7 +268,8 @@ static bool add_entry(struct kept_call *c, const struct salvage_entry *e)
         .is_range = m->cause == SALVAGE_KEPT_RECORDS,
         .is_kept = salvage_cause_is_kept(m->cause),
         .is_void = is_void,
-        .is_doubtful = m->is_doubtful,
+        .is_doubtful = m->is_doubtful || m->cause == SALVAGE_FOUND,
+        .reused_offset = salvage_rules_reused_offset(c->image, m),
         .purge_count = m->purge_count,
         .last_epoch = m->last_epoch,
         .start_offset = uncopied_start(c, m, salvage_rules_unpurged_start(c->image, m)),

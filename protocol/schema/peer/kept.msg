@@ -48,6 +48,9 @@ data PeerKeptResult 0 flexible 0+
             Removing           []int32  0+  tag 1
             StartOffset        int64    0+  tag 2
             EndOffset          int64    0+  tag 3  = -1    # -1: not known
+            # At the deletion. Release 0.4.0 sends neither.
+            Leader             int32    0+  tag 4  = -1    # or the replica that would have been elected
+            LeaderEpoch        int32    0+  tag 5  = -1
         IsDeletedCopy  bool  0+  tag 0           # remains: the restored topic is deleted too, and kept
     Entries  []PeerKeptEntry  0+                 # list: this node's salvage entries that can be restored
         Topic        string  0+
@@ -64,6 +67,7 @@ data PeerKeptResult 0 flexible 0+
         SizeBytes    int64   0+
         CreatedMs    int64   0+
         ExpiresMs    int64   0+
+        ReusedOffset int64   0+  tag 0  = -1     # from here on, the topic may have had other records since; -1: none
     Floors  []PeerKeptFloor  0+                  # purge: this node leads these, and the image has their start offsets
         Partition    int32  0+
         StartOffset  int64  0+

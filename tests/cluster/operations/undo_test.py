@@ -509,6 +509,7 @@ def test_a_restore_says_what_is_missing(site):
     plan = t.json("topic", "restore", "half", "--dry-run")
     assert (plan["complete"], plan["deleted_offsets"], plan["missing_offsets"]) == (False, 12, 7)
     assert [p["missing_offsets"] for p in plan["partitions"]] == [0, 7]
+    assert not plan["may_revive"] and not plan["may_differ"]
     assert b"Restored 5 offsets as topic half, but 7 of the deleted offsets are missing." in t.out(
         "topic", "restore", "half", "--yes")
 
@@ -524,6 +525,28 @@ def test_a_restore_says_what_is_missing(site):
     t.refuses(1, "had 1 offset, but no copy", "topic", "restore", "lost", "--topic-id", newer, "--yes")
     assert "lost" not in topic_names(c)
     assert t.json("topic", "restore", "empty", "--yes")["complete"]
+
+
+@pytest.mark.parametrize("replicas", [[2], [2, 3]], ids=["lost manifest", "stale replica"])
+def test_a_restore_says_if_the_start_offset_is_lost(site, replicas):
+    c, t = site
+    c.create("t", replicas=[replicas], configs={"min.insync.replicas": "1"})
+    t.out("produce", "t", given=numbered(1, 5))
+    stop(c, 3)
+    t.out("topic", "delete-records", "t", "--before-offset", "3", "--yes")
+    stop(c, 2)
+    delete_topic(c, "t")
+    log = Path(c.nodes[2].log_dirs[0], "t-0")
+    if replicas == [2]:  # The disk has refused the manifest, and the node has crashed before its next try.
+        log.rename(log.with_name(f"t-0.{'0' * 32}-stray"))
+    else:
+        shutil.rmtree(log)
+    c.start([2, 3])
+    patiently(lambda: ("t", "topic", 5) in kept(t), pause=0.1, what="the entry has the deleted records")
+    plan = t.json("topic", "restore", "t", "--dry-run")
+    assert (plan["may_revive"], plan["may_differ"]) == (True, replicas != [2])
+    result = t.out("topic", "restore", "t", "--yes").partition(b"Restored 5 offsets")[2]
+    assert b"records that were deleted before the topic may come back" in result
 
 
 def test_a_topic_whose_leader_never_reports_does_not_count_as_empty(site):

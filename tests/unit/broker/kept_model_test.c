@@ -1,7 +1,8 @@
 /* Every order of deletions, restores, purges, expiries, crashes and evictions, up to a bound.
  *
  * The rules are KP3, KP4, KP8 and KP9: no leader serves a deleted or purged record unless a restore
- * has asked for it, and no last copy goes without a plan or a warning that says so.
+ * has asked for it or its plan has warned of it. No last copy goes without a plan or a warning that
+ * says so.
  *
  * The product supplies the state machine, the controller's elections, the rules for entries and
  * origins (salvage_rules.h, kept_rules.h, log_dir_kept.h), the plan of a restore (kept_plan.h) and
@@ -23,12 +24,11 @@
 #include "tests/support/c/model_images.h"
 #include "tests/support/c/tier_commands.h"
 
-#define NODES     2
-#define ALL_NODES 3 /* as bits */
-#define TOPICS    3 /* the first one, and two that are restored */
-#define RECORDS   3
-#define ENTRIES   (2 * TOPICS + 2)
-#define KEEP_MS   5000
+#define NODES   2
+#define TOPICS  3 /* the first one, and two that are restored */
+#define RECORDS 3
+#define ENTRIES (2 * TOPICS + 2)
+#define KEEP_MS 5000
 
 /* A record is one bit, so a set of records is a byte. */
 typedef uint8_t records;
@@ -56,18 +56,17 @@ struct truth {
     records disputed;       /* such an election has lost them or brought them back */
     records last_deleted;   /* a restore of records undoes the latest deletion, and perhaps more */
     records promised_count; /* by the plan of a restore of records */
-    uint8_t exists, has_led, was_reported, was_unclean, purge_count;
-    uint8_t parent;         /* one more than the topic that a purge of this one includes */
-    uint8_t reuses_offsets; /* of kept records, which a plan cannot tell from the new ones */
-    uint8_t copy_of;        /* one more than the topic of which this one is a copy */
-    uint8_t out_of_sync;    /* a bit for each broker that was outside the ISR at the deletion */
+    uint8_t exists, has_led, was_unclean, purge_count;
+    uint8_t parent;      /* one more than the topic that a purge of this one includes */
+    uint8_t out_of_sync; /* a bit for each broker that was outside the ISR at the deletion */
 };
 
 struct world {
     uint32_t image;
     struct broker brokers[NODES];
     struct truth truths[TOPICS];
-    uint8_t topic_count, record_count, eviction_count, unused;
+    uint8_t topic_count, record_count, eviction_count;
+    uint8_t has_fault; /* a broker has crashed, or has lost its entries */
 };
 
 enum outcome {
@@ -76,6 +75,8 @@ enum outcome {
     RANGE_RESTORE,
     STRAY_RESTORE,
     RESTORE_WAITS,
+    MAY_REVIVE,
+    MAY_DIFFER,
     NOTHING_IS_LEFT,
     LATE_ENTRY,
     VOID_ENTRY,
@@ -90,6 +91,8 @@ static const char *const OUTCOMES[] = {
     [RANGE_RESTORE] = "deleted records come back",
     [STRAY_RESTORE] = "a stray of a forgotten topic is restored",
     [RESTORE_WAITS] = "a restore waits for a broker",
+    [MAY_REVIVE] = "a plan says that deleted records may come back",
+    [MAY_DIFFER] = "a plan says that the records may be of another history",
     [NOTHING_IS_LEFT] = "a restore says that nothing is left",
     [LATE_ENTRY] = "a broker takes its entry after the first election",
     [VOID_ENTRY] = "a review deletes an entry",
@@ -130,37 +133,8 @@ static void oracle_on_delete_records(struct truth *t, records r)
     t->range_owed |= r;
 }
 
-/* KP4 and KP8 have an exception if `t` can get only a replica of `from` that was out of sync.
- * Before the leader's report, nothing knows the start offset. After an unclean election, that
- * replica can have other records at the same offsets. */
-static void oracle_allow_stale_replica(struct truth *t, const struct truth *from)
+static void oracle_on_deletion(struct truth *t, int out_of_sync)
 {
-    if (from->out_of_sync != 0 && !from->was_reported)
-        t->allowed |= from->deleted & (records)~t->purged;
-    if (from->out_of_sync != 0 && from->was_unclean) {
-        t->allowed = (records)~t->purged;
-        t->owed = 0;
-    }
-}
-
-/* `gone` has a bit for each broker whose entry is gone. */
-static void oracle_on_lost_entries(struct truth *all, int topic, int gone)
-{
-    const struct truth *from = &all[topic];
-
-    if (from->exists || (from->out_of_sync | gone) != ALL_NODES)
-        return;
-    for (struct truth *t = all; t < all + TOPICS; t++) {
-        if (t == from || (t->copy_of == topic + 1 && !t->has_led))
-            oracle_allow_stale_replica(t, from);
-    }
-}
-
-/* If a restore still waits for a broker, that broker's replica never becomes this topic's. */
-static void oracle_on_deletion(struct truth *all, struct truth *t, int out_of_sync)
-{
-    if (!t->has_led && t->parent + t->copy_of > 0)
-        oracle_allow_stale_replica(t, &all[t->parent + t->copy_of - 1]);
     t->exists = false;
     t->out_of_sync = (uint8_t)out_of_sync;
 }
@@ -168,7 +142,6 @@ static void oracle_on_deletion(struct truth *all, struct truth *t, int out_of_sy
 static void oracle_on_purge(struct truth *all, int topic)
 {
     for (struct truth *t = &all[topic]; t != NULL; t = t->parent > 0 ? &all[t->parent - 1] : NULL) {
-        oracle_on_lost_entries(all, (int)(t - all), ALL_NODES);
         t->purge_count++;
         t->purged |= t->deleted | (t->exists ? 0 : t->allowed);
         t->range_allowed = t->range_owed = 0;
@@ -179,14 +152,14 @@ static void oracle_on_purge(struct truth *all, int topic)
 
 static void oracle_on_expiry(struct truth *all, int topic)
 {
-    oracle_on_lost_entries(all, topic, ALL_NODES);
     all[topic].owed = all[topic].range_owed = 0;
 }
 
 struct restore {
     int source;
     bool is_range, is_copy, is_stray;
-    bool says_less; /* the plan says that records are missing, or may be */
+    bool says_less;                  /* the plan says that records are missing, or may be */
+    bool says_revives, says_differs; /* it says that deleted or replaced records may come back */
     int64_t offset_count;
 };
 
@@ -197,18 +170,22 @@ static void oracle_on_restore(struct truth *all, struct truth *t, const struct r
     *t = (struct truth){.exists = true, .purged = from->purged};
     if (r->is_range) {
         t->allowed = from->range_allowed;
-        t->owed = r->says_less || from->reuses_offsets ? 0 : from->range_owed & from->last_deleted;
+        t->owed = r->says_less ? 0 : from->range_owed & from->last_deleted;
         t->promised_count = (records)r->offset_count;
         from->range_owed = r->is_copy ? from->range_owed : 0;
         return;
     }
     /* The cluster has forgotten the topic of a stray, so the operator asks for all that it has. */
     t->deleted = r->is_stray ? 0 : from->deleted;
-    t->allowed = (records)(from->allowed | (from->deleted & ~t->deleted)) & (records)~t->purged;
+    t->allowed = from->allowed & (records)~t->purged;
     t->owed = r->says_less ? 0 : from->owed;
+    if (r->says_revives)
+        t->allowed |= from->deleted & (records)~t->purged;
+    if ((r->says_differs || (r->is_stray && r->says_revives)) && from->was_unclean)
+        t->allowed = (records)~t->purged;
+    t->was_unclean = from->was_unclean;
     t->disputed = from->disputed;
     t->parent = r->is_copy ? 0 : (uint8_t)(r->source + 1);
-    t->copy_of = r->is_copy ? (uint8_t)(r->source + 1) : 0;
     from->owed = r->is_copy ? from->owed : 0;
 }
 
@@ -219,7 +196,6 @@ static void oracle_on_unclean_election(struct truth *t)
     t->allowed = (records)~t->purged;
     t->owed = t->range_owed = 0;
     t->was_unclean = true;
-    t->reuses_offsets = t->range_allowed != 0;
 }
 
 static void oracle_on_read(struct truth *t, int topic, records served)
@@ -465,21 +441,25 @@ static void advance_start(struct copy *log, int64_t offset)
 
 static void take_entry(struct broker *b, const struct log_origin *o, struct copy *log)
 {
+    struct copy *best = NULL;
+
     for (struct copy *e = b->entries; e < b->entries + ENTRIES; e++) {
         const struct salvage_manifest m = manifest_of_entry(e);
 
-        if (!e->exists || !log_origin_matches(o, &m))
-            continue;
-        memcpy(log, e, sizeof *log);
-        log->topic = log->cause = 0;
-        log->purge_count = log->last_epoch = 0;
-        log->end = o->is_range ? (uint8_t)o->end_offset : log->end;
-        if (!o->is_copy && log->end < e->end)
-            e->start = log->end;
-        else if (!o->is_copy)
-            clear(e);
-        return;
+        if (e->exists && log_origin_matches(o, &m) &&
+            (best == NULL || e->last_epoch > best->last_epoch))
+            best = e;
     }
+    if (best == NULL)
+        return;
+    memcpy(log, best, sizeof *log);
+    log->topic = log->cause = 0;
+    log->purge_count = log->last_epoch = 0;
+    log->end = o->is_range ? (uint8_t)o->end_offset : log->end;
+    if (!o->is_copy && log->end < best->end)
+        best->start = log->end;
+    else if (!o->is_copy)
+        clear(best);
 }
 
 static void make_log(struct world *w, int node, int topic)
@@ -632,7 +612,9 @@ static void list_topic(const struct image *i, const struct kept_topic *t, struct
         .replicas = {p->replicas, (int32_t)p->n_replicas},
         .complete = {p->complete, (int32_t)p->n_complete},
         .start_offset = p->start_offset,
-        .end_offset = p->is_measured ? p->end_offset : -1};
+        .end_offset = p->is_measured ? p->end_offset : -1,
+        .leader = kept_state_former_leader(p),
+        .leader_epoch = p->leader_epoch};
     l->topics[k] = (struct peer_kept_result_peer_kept_topic){
         .topic = t->name,
         .topic_id = t->id,
@@ -662,6 +644,7 @@ static void list_broker(const struct world *w, int node, struct listing *l)
             .topic_id = m.topic_id,
             .is_range = m.cause == SALVAGE_KEPT_RECORDS,
             .purge_count = m.purge_count,
+            .reused_offset = salvage_rules_reused_offset(image_of(w), &m),
             .last_epoch = m.last_epoch,
             .start_offset = salvage_rules_unpurged_start(image_of(w), &m),
             .end_offset = m.end_offset};
@@ -754,7 +737,7 @@ static bool delete_as(struct world *w, int topic, bool purges)
     c->delete_topics->keep_ms = KEEP_MS;
     c->delete_topics->purges = purges;
     must_apply(w, c);
-    oracle_on_deletion(w->truths, &w->truths[topic], !is_in_isr(p, 0) | !is_in_isr(p, 1) << 1);
+    oracle_on_deletion(&w->truths[topic], !is_in_isr(p, 0) | !is_in_isr(p, 1) << 1);
     if (purges)
         oracle_on_purge(w->truths, topic);
     return settle(w, before);
@@ -847,7 +830,6 @@ static bool report_kept(void *state, int node)
         c->measure_kept->items = (MetaMeasureKept__Item **)tier_list_of(item);
         c->measure_kept->n_items = 1;
         must_apply(w, c);
-        w->truths[e->topic].was_reported = true;
     }
     return image_of(w) != before && settle(w, before);
 }
@@ -896,7 +878,15 @@ static bool plan_and_restore(struct world *w, struct listing *l, struct restore 
                          partition(w, r.source) != NULL ? &live : NULL, 0, &plan));
     r.is_stray = source->kind == KEPT_STRAYS;
     r.says_less = plan.missing_count != 0;
+    r.says_revives = plan.partitions[0].may_revive;
+    r.says_differs = plan.partitions[0].may_differ;
     r.offset_count = plan.offset_count;
+    model_require(w->has_fault || !(r.says_revives || r.says_differs),
+                  "the plan has doubts without a fault");
+    if (r.says_revives)
+        model_note(MAY_REVIVE);
+    if (r.says_differs)
+        model_note(MAY_DIFFER);
     if (plan.offset_count == 0 && (r.is_range || (r.says_less && !kept_plan_is_open(&plan)))) {
         model_note(NOTHING_IS_LEFT);
         return false;
@@ -948,7 +938,7 @@ static bool crash(void *state, int node)
 
     if (w->brokers[node].is_down)
         return false;
-    w->brokers[node].is_down = true;
+    w->brokers[node].is_down = w->has_fault = true;
     must_apply(w, fence(&m, node + 1));
     return settle(w, m.image);
 }
@@ -996,10 +986,9 @@ static bool evict(void *state, int node)
 
     for (struct copy *e = b->entries; e < b->entries + ENTRIES; e++) {
         has_entries = has_entries || e->exists;
-        if (e->exists)
-            oracle_on_lost_entries(w->truths, e->topic, 1 << node);
         clear(e);
     }
+    w->has_fault = true;
     return has_entries && !b->is_down && w->eviction_count++ == 0;
 }
 

@@ -534,6 +534,26 @@ static void a_kept_topic_has_its_start_although_its_manifest_was_refused(void **
     assert_int_equal(only_kept_entry(f).manifest.start_offset, 1);
 }
 
+static enum salvage_review keep_found(UNUSED void *ctx, const struct salvage_manifest *m)
+{
+    return m->cause == SALVAGE_FOUND ? SALVAGE_IS_KEPT_TOPIC : SALVAGE_UNCHANGED;
+}
+
+/* KP4: the start offset was only in memory. The plan of a restore does not trust a doubtful one. */
+static void a_crash_after_a_refused_manifest_leaves_a_doubtful_entry(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+
+    assert_int_equal(log_advance_start(f->log, 1), ERR_NONE);
+    assert_int_equal(mkdir(log_fixture_path(f, path, FILE_SALVAGE ".tmp"), 0700), 0);
+    log_manager_keep_deleted(f->manager, f->log, RECORDS);
+    crash_and_open(f);
+    log_manager_salvage_review(f->manager, true, &(struct salvage_reviewer){.review = keep_found});
+    assert_int_equal(only_kept_entry(f).manifest.start_offset, 0);
+    assert_true(only_kept_entry(f).manifest.is_doubtful);
+}
+
 /* Records below 1 are deleted. The deletion of those below 2 has begun, and is not stored. */
 static void begin_a_second_deletion(struct log_fixture *f)
 {
@@ -746,6 +766,7 @@ int main(void)
         TEST(a_stray_can_be_taken_back),
         TEST(a_superseded_stray_stays_an_entry),
         TEST(a_kept_topic_has_its_start_although_its_manifest_was_refused),
+        TEST(a_crash_after_a_refused_manifest_leaves_a_doubtful_entry),
         TEST(a_kept_topic_has_a_start_that_was_not_stored_yet),
         TEST(a_kept_topic_that_was_offline_has_its_stored_start),
         TEST(a_restored_log_keeps_its_start_in_a_crash),
