@@ -198,7 +198,7 @@ static bool has_reached_all(const struct search *s)
 
 void model_search(const struct model *m)
 {
-    const char *extra = getenv("FLUXMQ_MODEL_EXTRA_STEPS");
+    const char *extra = getenv("FLUXMQ_MODEL_DEPTH");
     const int extra_steps = extra != NULL ? (int)strtol(extra, NULL, 10) : 0;
     struct search *s = &running;
     bool is_sound = true;

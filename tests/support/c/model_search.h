@@ -41,7 +41,7 @@ struct model {
 };
 
 /* Fails the cmocka test if a rule is broken, or if a kind of step or an outcome was never reached.
- * The variable FLUXMQ_MODEL_EXTRA_STEPS raises the depth of each root. */
+ * The variable FLUXMQ_MODEL_DEPTH raises the depth of each root. */
 void model_search(const struct model *m);
 /* For steps and checks. The search ends when that function has returned. */
 void model_require(bool holds, const char *format, ...) PRINTF(2, 3);
