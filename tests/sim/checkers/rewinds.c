@@ -27,6 +27,7 @@ static int given_count;
 static struct whole_log {
     struct topic_partition place;
     int32_t leader_epoch;
+    struct uuid incarnation; /* of the leader, because a copy of the cluster has the same epochs */
     int64_t last_epoch, end_offset;
 } whole[GIVEN_MAX];
 static int whole_count;
@@ -187,10 +188,12 @@ static void check_offset(const struct topic_image *t, const MetaPartitionChange_
         give(t, in->partition, o->offset);
 }
 
-static const struct whole_log *find_whole(const struct topic_partition *place, int32_t epoch)
+static const struct whole_log *find_whole(const struct topic_partition *place, int32_t epoch,
+                                          const struct broker_image *leader)
 {
     for (const struct whole_log *w = whole; w < whole + whole_count; w++)
-        if (w->leader_epoch == epoch && topic_partition_cmp(&w->place, place) == 0)
+        if (w->leader_epoch == epoch && uuid_eq(&w->incarnation, &leader->incarnation) &&
+            topic_partition_cmp(&w->place, place) == 0)
             return w;
     return NULL;
 }
@@ -202,11 +205,12 @@ static void note_election(const struct image *i, const MetaPartitionChange__Item
     const struct topic_image *t =
         proto_uuid(&in->topic_id, &place.topic) ? image_topic_by_id(i, &place.topic) : NULL;
     const struct partition_image *p = t != NULL ? topic_partition(t, in->partition) : NULL;
+    const struct broker_image *leader = image_broker(i, in->leader);
 
     if (p == NULL || !partition_is_lost(p) || p->partition_epoch != in->expected_partition_epoch ||
         p->recovering_epoch != 0 || p->leader_recovery != LEADER_RECOVERED ||
-        image_feature(i, "fluxmq.version") < CONFIRMED_LOG_LEVEL ||
-        find_whole(&place, p->leader_epoch + 1) != NULL || whole_count == GIVEN_MAX)
+        image_feature(i, "fluxmq.version") < CONFIRMED_LOG_LEVEL || leader == NULL ||
+        find_whole(&place, p->leader_epoch + 1, leader) != NULL || whole_count == GIVEN_MAX)
         return;
 
     const struct last_known_end *ends = p->last_known_ends;
@@ -215,15 +219,17 @@ static void note_election(const struct image *i, const MetaPartitionChange__Item
         if (last_known_told(i, p, k) == NULL || ends[k].last_epoch != ends[0].last_epoch ||
             ends[k].end_offset != ends[0].end_offset)
             return;
-    whole[whole_count++] =
-        (struct whole_log){place, p->leader_epoch + 1, ends[0].last_epoch, ends[0].end_offset};
+    whole[whole_count++] = (struct whole_log){place, p->leader_epoch + 1, leader->incarnation,
+                                              ends[0].last_epoch, ends[0].end_offset};
 }
 
-static void check_whole(const struct topic_image *t, const struct topic_partition *place)
+static void check_whole(const struct image *i, const struct topic_image *t,
+                        const struct topic_partition *place)
 {
     const struct partition_image *p = topic_partition(t, place->partition);
     const struct log_loss *l = &p->losses[p->loss_count - 1];
-    const struct whole_log *w = find_whole(place, (int32_t)l->leader_epoch);
+    const struct whole_log *w =
+        find_whole(place, (int32_t)l->leader_epoch, image_broker(i, p->leader));
 
     if (w == NULL || w->last_epoch < 0 || w->last_epoch != l->last_epoch)
         return;
@@ -246,7 +252,7 @@ static void check_groups(const struct image *i, const MetaPartitionChange__Item 
     const struct topic_image *t = image_topic_by_id(i, &place.topic);
 
     note_loss(i, &place, in->log_report->high_watermark, in->log_report->end_offset);
-    check_whole(t, &place);
+    check_whole(i, t, &place);
     for (const struct group_image *g = group_table_next(groups, STR_NULL); g != NULL;
          g = group_table_next(groups, group_image_id(g))) {
         if (group_image_offset(g, &place, &o))
