@@ -15,6 +15,7 @@
 #define SLOW_CALM_NS      SIM_S(20) /* the first calm on slow disks; it spans background syncs */
 #define EARLY_FENCE_NS    SIM_S(2)
 #define AFTER_ELECTION_NS SIM_MS(300) /* two rounds of an election can take 2 s themselves */
+#define SLOW_SYNC_NS      SIM_MS(200)
 #define MEASURE_NS        SIM_S(5)
 #define BANDWIDTH_LEAST   (UINT64_C(256) << 10) /* so that no single batch takes long */
 /* A connection carries one window in a round trip. With 4 KiB in 30 ms, a follower would be slower
@@ -299,10 +300,27 @@ static uint64_t await_controller(const struct outage *o)
     }
 }
 
+/* A healthy disk has rare syncs of 90 times the usual length. A voter applies the fence only after
+ * its own sync, so such a one delays it. Returns 0 if there was none since the last call. */
+static uint64_t take_slow_sync_ns(const struct run *r)
+{
+    uint64_t ns = 0;
+
+    for (int node = 1; node <= r->node_count; node++) {
+        uint64_t longest_ns = disk_take_longest_raft_wait_ns(machine_disk(run_machine(r, node)));
+
+        ns = MAX(ns, longest_ns);
+    }
+    return ns > SLOW_SYNC_NS ? ns : 0;
+}
+
 static void lose_silently(struct drills *d, int node)
 {
     struct run *r = d->run;
     struct outage o = outage_begin(r, node, below(d, 2) == 0 ? FAULT_PAUSE : FAULT_NODE_CUT);
+
+    (void)take_slow_sync_ns(r);
+
     uint64_t elected_ns = await_controller(&o);
 
     outage_await_fence(&o);
@@ -310,7 +328,8 @@ static void lose_silently(struct drills *d, int node)
     uint64_t took_ns = sim_now(r->sim) - o.began_ns;
 
     if (took_ns > EARLY_FENCE_NS &&
-        !excused(r->sim, EXCUSE_SLOW_ELECTION, took_ns <= elected_ns + AFTER_ELECTION_NS))
+        !excused(r->sim, EXCUSE_SLOW_ELECTION, took_ns <= elected_ns + AFTER_ELECTION_NS) &&
+        !excused(r->sim, EXCUSE_SLOW_SYNC, took_ns <= EARLY_FENCE_NS + take_slow_sync_ns(r)))
         sim_violation(r->sim, "AV6", "node %d was fenced only %llu ms after its loss", node,
                       (unsigned long long)(took_ns / SIM_MS(1)));
     outage_await_writes(&o);

@@ -39,6 +39,7 @@ struct disk {
     struct sim *sim;
     int machine;
     uint64_t sync_ns; /* typical, of this disk */
+    uint64_t longest_raft_wait_ns;
     struct disk_speed speed;
     struct volume volume;
     uint64_t power_failures; /* each ends a page cache, and begins another */
@@ -113,8 +114,18 @@ static void wait_for_disk(struct env *env, const char *path, const char *what, u
     ns = sim_delay_ns(d->sim, DICE_DISK, typical_ns);
     if (delays(d, DISK_FAULT_SLOW, path))
         ns += d->faults[DISK_FAULT_SLOW].ns;
+    if (strstr(path, "/fluxmq-raft/") != NULL)
+        d->longest_raft_wait_ns = MAX(d->longest_raft_wait_ns, ns);
     env_sim_wait_for_disk(env, ns);
     wait_while_stalled(d, path);
+}
+
+uint64_t disk_take_longest_raft_wait_ns(struct disk *d)
+{
+    uint64_t ns = d->longest_raft_wait_ns;
+
+    d->longest_raft_wait_ns = 0;
+    return ns;
 }
 
 static void switch_point(struct env *env)

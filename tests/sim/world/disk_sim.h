@@ -23,6 +23,8 @@ extern const struct disk_ops disk_sim_ops;
 
 /* A sync takes up to `sync_ns_max`. */
 struct disk *disk_new(struct sim *s, int machine, int64_t bytes, uint64_t sync_ns_max);
+/* The longest wait for a file of the Raft log that has begun since the last call. */
+uint64_t disk_take_longest_raft_wait_ns(struct disk *d);
 void disk_free(struct disk *d);
 struct volume *disk_volume(struct disk *d);
 struct disk_speed *disk_speed(struct disk *d);
