@@ -191,6 +191,7 @@
     X(426, "n=1,w=1,f=1,s=1000,b=101", "a claim does not pause the cleanup")                       \
     X(427, "d=3,n=1,o=5281f,b=3", "a claim leaves groups behind the records that it replaces")     \
     X(428, "d=3,n=1,o=5281f,b=3", "a claim ignores the epochs that the backup does not know")      \
+    X(739, "n=3,w=40407,f=180017,s=15000,b=1ff", "a node without a replica refuses a claim")       \
     X(429, "n=3,w=1,e=10000", "a replica that has missed a purge keeps the records")               \
     X(430, "n=1,w=5,f=1,b=409", "a sweep deletes what a borrower needs")                           \
     X(431, "n=1,w=5,f=1,b=421", "a retired folder is emptied although it is borrowed")             \

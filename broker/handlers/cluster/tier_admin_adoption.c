@@ -267,7 +267,12 @@ void tier_adoption_prepare(struct tier_call *c, struct tier_item *t, bool acts,
                   .rivals = t->rivals,
                   .rival_count = t->rival_count}};
 
-    if (t->heads.count > 0 && t->heads.v[0].generation < w.merge.own.generation)
+    int32_t adopter = tier_adoption_node(c->image, w.partition);
+
+    /* Right after an adoption, the newest head is the loser's. Its records were salvaged then, and
+     * a node without a replica must not refuse the claim for them. */
+    if (t->heads.count > 0 && t->heads.v[0].generation < w.merge.own.generation &&
+        (w.replica != NULL || adopter < 0 || adopter == n->config->node_id || MUTANT(739)))
         w.merge.older_head = t->heads.v[0];
     w.leads = w.replica != NULL && w.partition->leader == n->config->node_id;
     *out = (struct tier_adoption){
