@@ -7,6 +7,7 @@
 #ifndef FLUXMQ_TESTS_MODEL_NODE_H
 #define FLUXMQ_TESTS_MODEL_NODE_H
 
+#include "broker/context/node_context.h"
 #include "broker/network/request.h"
 #include "replication/replica_internal.h"
 #include "replication/replica_tier.h"
