@@ -1,6 +1,7 @@
 """remote.log.cache.bytes bounds the memory of all readers together, and none of them starves."""
 
 import socket
+import time
 from collections.abc import Callable
 from contextlib import ExitStack
 
@@ -13,6 +14,7 @@ from tests.support.harness.wire import schema
 Start = Callable[..., TieredCluster]
 CACHE_BYTES = "fluxmq_tier_cache_bytes"
 BATCH_OFFSETS, BLOCK_OFFSETS = 4, 60
+LEASE_IDLE_S = 1  # TIER_LEASE_IDLE_NS
 
 
 def test_a_hundred_readers_share_a_small_cache(start_tiered: Start) -> None:
@@ -22,10 +24,13 @@ def test_a_hundred_readers_share_a_small_cache(start_tiered: Start) -> None:
     ends = [c.fill("t", mib=3 / 16, partition=i) for i in range(readers)]
     patiently(lambda: all(c.offset("t", -4, i) == ends[i] for i in range(readers)), pause=0.2)
     objects, node, offsets = len(c.store.keys(DATA)), c.nodes[1], [0] * readers
+    asked_at: dict[int, float] = {}  # when the request with the reader's last batch was sent
+    paused = []
     with ExitStack() as stack:
         conns = [stack.enter_context(node.connect()) for _ in range(readers)]
 
         def one_batch_for_each() -> bool:
+            began = time.monotonic()
             behind = [i for i in range(readers) if offsets[i] < ends[i]]
             for i in behind:
                 schema.send(conns[i], "Fetch", 12, fetch_request({("t", i): offsets[i]}, {"PartitionMaxBytes": 1}))
@@ -34,11 +39,15 @@ def test_a_hundred_readers_share_a_small_cache(start_tiered: Start) -> None:
                 for batch in partitions_of(schema.receive(conns[i]))["t", i]["Batches"]:
                     assert (batch.base_offset, batch.crc) == (offsets[i], c.written["t", i][offsets[i]])
                     offsets[i] += BATCH_OFFSETS
+                    if time.monotonic() - asked_at.get(i, time.monotonic()) >= LEASE_IDLE_S:
+                        paused.append(i)
+                    asked_at[i] = began
             return not behind
 
         patiently(one_batch_for_each, timeout=120)
     assert node.metric(CACHE_BYTES) > 0
-    assert c.store.count("GET", DATA) <= 3 * objects  # a footer and a range of each, and a few repetitions
+    # A footer and a range of each, and a few repetitions. On a busy machine, a reader may also lose its range's lease.
+    assert c.store.count("GET", DATA) <= 3 * objects + len(paused)
 
 
 def test_a_client_that_does_not_read_loses_its_connection(start_tiered: Start) -> None:
