@@ -55,15 +55,29 @@ static bool may_predate_recovery(const struct image *i, const struct partition_i
            log_loss_is_cautious(i) && image_is_recently_recovered(i) && !MUTANT(783);
 }
 
+/* Whether `l` is the last loss, or the last reported log has a record from after it. */
+static bool is_followed_by_log(const struct partition_image *p, const struct log_loss *l)
+{
+    const struct log_loss *last = &p->losses[p->loss_count - 1];
+
+    return l == last || last->last_epoch >= l->leader_epoch;
+}
+
 static void follow_recent_losses(const struct image *i, const struct partition_image *p,
                                  int32_t epoch, bool predates_recovery, struct committed_offset *o)
 {
     for (int16_t k = 0; k < p->loss_count && epoch >= 0 && !MUTANT(390); k++) {
         const struct log_loss *l = &p->losses[k];
 
-        if (epoch >= l->leader_epoch || !log_loss_is_recent(i, l) ||
-            (l->shared_offset == SHARED_UNKNOWN && !predates_recovery && !MUTANT(796)))
+        if (epoch >= l->leader_epoch || !log_loss_is_recent(i, l))
             continue;
+        /* The consumer seems to have begun after the recovery. The records of older epochs still
+         * end with the reported log, unless another log has replaced it, as after a claim. */
+        if (l->shared_offset == SHARED_UNKNOWN && !predates_recovery && !MUTANT(796)) {
+            if (is_followed_by_log(p, l) && !MUTANT(797))
+                (void)log_loss_move_back(o, l->last_epoch, l->end_offset);
+            continue;
+        }
         /* If the log has a later epoch, only an earlier loss can have taken the records. */
         if (epoch == l->last_epoch)
             (void)log_loss_move_back(o, l->last_epoch, l->end_offset);

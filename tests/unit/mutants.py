@@ -136,6 +136,8 @@ MUTANTS = {
     793: ("a merged loss moves no late commit", "fsm_log_loss", "a_merged_loss_still_moves_a_late_commit"),
     794: ("a member's commit rises before the first report", "rewind_model", "added_partitions"),
     796: ("a recovery holds back the commits of members", "rewind_model", "claims"),
+    797: ("a fetch of offsets excuses a commit beyond the log", "fsm_log_loss",
+          "only_a_consumer_that_has_outlived_a_recovery_is_held"),
     795: ("the local start hides the bucket's unknown part", "rewind_model", "added_partitions"),
 }
 

@@ -485,6 +485,8 @@ static void only_a_consumer_that_has_outlived_a_recovery_is_held(void **state)
     assert_int_equal(stored(m, "assigned", 0).offset, 55);
     assert_int_equal(commit(m, "assigned", 60, UNKNOWN), 60); /* as the operator's reset does */
     assert_int_equal(commit(m, "assigned", 150, 4), 150);
+    commit_as(m, "assigned", 0, 250, 5, true); /* It may have fetched another partition's offset. */
+    assert_int_equal(stored(m, "assigned", 0).offset, 200);
     m->now_ms += LATE_COMMIT_MS + 1;
     assert_int_equal(commit(m, "assigned", 160, 2), 160);
 }
