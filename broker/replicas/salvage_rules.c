@@ -43,7 +43,7 @@ static bool is_kept(const struct image *i, const struct salvage_manifest *m)
 }
 
 /* An older backup can bring a deleted topic back, and a newer one can then delete it again. The
- * records that were written in between are later than the deletion, so nobody has given them up. */
+ * records that were written in between are later than the deletion, so it does not cover them. */
 static bool is_later_than_deletion(const struct image *i, const struct salvage_manifest *m)
 {
     const struct kept_topic *t = kept_table_topic(image_kept(i), &m->topic_id);
