@@ -146,7 +146,7 @@ static json_t *judge(struct lab *lab, const struct verdict_options *v, bool has_
                              o->command_text,
                              o->repeat_text,
                              text_or_null(&lab->failure),
-                             text_or_null(&lab->doubt)};
+                             .doubt = text_or_null(&lab->doubt)};
     bool wants_faults = !o->is_run || o->faults == NULL || o->fault_count > 0;
     json_t *check = NULL;
 

@@ -17,16 +17,22 @@ static bool add_reasons(json_t *reasons, const char *of_run, json_t *of_check)
     return json_array_size(reasons) > 0;
 }
 
+static json_t *copy_of(const json_t *rows)
+{
+    return rows != NULL ? json_deep_copy(rows) : json_array();
+}
+
 json_t *report_new(const struct report_run *run, struct lab_timeline *t, json_t *check)
 {
     json_t *reasons = json_array();
     bool is_invalid = add_reasons(reasons, run->failure, json_object_get(check, "failures"));
     bool is_valid = !add_reasons(reasons, run->doubt, json_object_get(check, "doubts"));
     const char *otherwise = is_invalid ? "invalid" : "unknown";
-    json_t *report = json_pack("{ss so sI si so so so?}", "verdict", is_valid ? "valid" : otherwise,
-                               "reasons", reasons, "seed", (json_int_t)run->seed, "nodes",
-                               run->nodes, "command", json_of_text(str_from(run->command)),
-                               "repeat", json_of_text(str_from(run->repeat)), "check", check);
+    json_t *report = json_pack(
+        "{ss so sI si so so so? so so}", "verdict", is_valid ? "valid" : otherwise, "reasons",
+        reasons, "seed", (json_int_t)run->seed, "nodes", run->nodes, "command",
+        json_of_text(str_from(run->command)), "repeat", json_of_text(str_from(run->repeat)),
+        "check", check, "tried", copy_of(run->tried), "not_tried", copy_of(run->not_tried));
 
     CHECK(json_object_update_new(report, lab_timeline_json(t)) == 0);
     return report;

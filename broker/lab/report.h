@@ -20,6 +20,9 @@ struct report_run {
     const char *repeat;  /* the command line that repeats the schedule */
     const char *failure; /* makes the run invalid, as in "the command exited with 1" */
     const char *doubt;   /* makes it unknown, unless it is invalid */
+    /* Arrays of texts, and of {name, text, reason, important}. They are copied, and may be NULL. A
+     * row is shown as "Not tried: TEXT, because REASON." */
+    json_t *tried, *not_tried;
 };
 
 /* Returns what --json prints, to which the caller may add fields. It takes over `check`, which is

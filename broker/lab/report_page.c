@@ -199,6 +199,23 @@ static void put_risks(const struct report_writer *w)
     fputs("</table></section>\n", w->out);
 }
 
+static void put_coverage(const struct report_writer *w)
+{
+    const json_t *rows = part(w, "not_tried");
+
+    fputs("<section id=tried><h2>Faults that were tried</h2>", w->out);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+
+        report_put(w, row,
+                   json_is_true(json_object_get(row, "important"))
+                       ? "<p><b>Not tried: {text}</b>, because {reason}.</p>\n"
+                       : "<p>Not tried: {text}, because {reason}.</p>\n");
+    }
+    report_put_tried(w, "<p>Tried: ", ".</p>");
+    fputs("</section>\n", w->out);
+}
+
 static void put_anomalies(const struct report_writer *w, const json_t *check)
 {
     const json_t *rows = json_object_get(check, "anomalies");
@@ -274,6 +291,8 @@ void report_page(const json_t *report, FILE *out)
     put_header(&w);
     if (json_is_object(check))
         put_counts(&w, check);
+    if (json_array_size(part(&w, "tried")) + json_array_size(part(&w, "not_tried")) > 0)
+        put_coverage(&w);
     put_chart(&w);
     if (json_array_size(json_object_get(check, "anomalies")) > 0)
         put_anomalies(&w, check);

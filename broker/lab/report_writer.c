@@ -117,6 +117,18 @@ static void put_anomalies(const struct report_writer *w, const json_t *check, co
                 (long long)(count - shown), kind);
 }
 
+void report_put_tried(const struct report_writer *w, const char *start, const char *end)
+{
+    const json_t *tried = json_object_get(w->report, "tried");
+
+    for (size_t i = 0; i < json_array_size(tried); i++) {
+        fputs(i == 0 ? start : ", ", w->out);
+        report_put(w, json_array_get(tried, i), "{}");
+    }
+    if (json_array_size(tried) > 0)
+        fputs(end, w->out);
+}
+
 void report_put_text(const struct report_writer *w, int64_t limit)
 {
     const json_t *check = json_object_get(w->report, "check");
@@ -131,10 +143,18 @@ void report_put_text(const struct report_writer *w, int64_t limit)
             report_put(w, check,
                        "Tombstones, which have no JSON to check: {skipped_tombstones}.\n");
         for (enum anomaly_kind kind = 0; kind < ANOMALY_KINDS; kind++)
-            put_anomalies(w, check, anomaly_name(kind), limit);
+            if (kind != ANOMALY_ABORTED) /* one reason says it all */
+                put_anomalies(w, check, anomaly_name(kind), limit);
+        if (report_number(check, "excused_reorderings") > 0)
+            report_put(w, check,
+                       "Reordered by a Produce error that no application can prevent, and so not "
+                       "counted: {excused_reorderings}.\n");
     }
     report_put_each(w, json_object_get(w->report, "risks"),
                     "Risky setting {setting} of client \"{client_id}\": {text}\n");
+    report_put_each(w, json_object_get(w->report, "not_tried"),
+                    "Not tried: {text}, because {reason}.\n");
+    report_put_tried(w, "Tried: ", ".\n");
     if (row_text(w->report, "repeat").len > 0)
         report_put(w, w->report, "To repeat the schedule: {repeat}\n");
     report_put(w, w->report, "Verdict: {verdict}\n");

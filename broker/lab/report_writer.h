@@ -26,6 +26,8 @@ void report_put(const struct report_writer *w, const json_t *row, const char *pa
 void report_put_each(const struct report_writer *w, const json_t *rows, const char *pattern);
 /* Where an anomaly is, as in "from orders-0 offset 7, at paid-1 offset 9". */
 void report_put_places(const struct report_writer *w, const json_t *anomaly);
+/* The faults that were tried, between `start` and `end`. Without any, it writes nothing. */
+void report_put_tried(const struct report_writer *w, const char *start, const char *end);
 /* The whole report as lines, with up to `limit` anomalies of each kind. */
 void report_put_text(const struct report_writer *w, int64_t limit);
 

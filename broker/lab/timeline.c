@@ -32,6 +32,7 @@ struct lab_timeline {
     json_t *faults, *events, *risks;
     int32_t fault_count, range_count;
     uint8_t weights[LAB_TIMELINE_EVENTS_MAX + 1];
+    bool excuses_order[LAB_TIMELINE_EVENTS_MAX + 1];
     struct hmap traces;
     int64_t step_ms, traffic[2][STEPS];
 };
@@ -150,6 +151,24 @@ void lab_timeline_end(struct lab_timeline *t, int32_t fault)
     if (json_is_null(json_object_get(row, "end_ms")))
         json_object_set_new(row, "end_ms", json_integer(elapsed_ms(t)));
     pthread_mutex_unlock(&t->lock);
+}
+
+void lab_timeline_excuse_order(struct lab_timeline *t, int32_t fault)
+{
+    pthread_mutex_lock(&t->lock);
+    if (fault > 0 && fault <= LAB_TIMELINE_EVENTS_MAX)
+        t->excuses_order[fault] = true;
+    pthread_mutex_unlock(&t->lock);
+}
+
+bool lab_timeline_excuses_order(struct lab_timeline *t, int32_t period)
+{
+    pthread_mutex_lock(&t->lock);
+
+    bool excuses = period > 0 && period <= LAB_TIMELINE_EVENTS_MAX && t->excuses_order[period];
+
+    pthread_mutex_unlock(&t->lock);
+    return excuses;
 }
 
 void lab_timeline_event(struct lab_timeline *t, const char *name, const char *fmt, ...)

@@ -31,6 +31,10 @@ int32_t lab_timeline_fault(struct lab_timeline *t, const char *name, const char 
     PRINTF(3, 4);
 /* A fault that lasts has ended. Without this call, the fault is shown as a moment. */
 void lab_timeline_end(struct lab_timeline *t, int32_t fault);
+/* The fault has failed a batch for good, so later batches overtake it whatever the application
+ * does. A record that is written in the fault's period may then overtake earlier ones. */
+void lab_timeline_excuse_order(struct lab_timeline *t, int32_t fault);
+bool lab_timeline_excuses_order(struct lab_timeline *t, int32_t period);
 /* Something that is no fault. `name` is "application" for its starts and exits, or "lab". */
 void lab_timeline_event(struct lab_timeline *t, const char *name, const char *fmt, ...)
     PRINTF(3, 4);

@@ -125,21 +125,54 @@ static json_t *describe(const struct verdict_options *o, const struct verdict_co
                      "anomalies_omitted", (json_int_t)l->omitted);
 }
 
-json_t *verdict_run(struct admin *a, const struct verdict_options *o, struct lab_timeline *t,
-                    bool has_caught_up, const char *report_dir)
+static struct verdict_list *list_new(const struct verdict_options *o, struct lab_timeline *t)
 {
     struct verdict_list *list = xcalloc(1, sizeof *list);
-    struct verdict_core core = {.identity = o->identity,
-                                .forbidden = o->forbidden,
-                                .has_caught_up = has_caught_up,
-                                .on_anomaly = verdict_list_add,
-                                .ctx = list};
-    json_t *failures = json_array(), *doubts = json_array();
-    struct errmsg why;
 
     list->timeline = t;
     list->input = str_from(o->input);
     list->output = str_from(o->output);
+    return list;
+}
+
+static struct verdict_core core_for(const struct verdict_options *o, struct verdict_list *list,
+                                    bool has_caught_up)
+{
+    return (struct verdict_core){.identity = o->identity,
+                                 .forbidden = o->forbidden,
+                                 .has_caught_up = has_caught_up,
+                                 .needs_successor = o->needs_successor,
+                                 .on_anomaly = verdict_list_add,
+                                 .excuses_order = verdict_list_excuses_order,
+                                 .ctx = list};
+}
+
+struct verdict_state verdict_probe(struct admin *a, const struct verdict_options *o,
+                                   struct lab_timeline *t)
+{
+    struct verdict_list *list = list_new(o, t);
+    struct verdict_core core = core_for(o, list, false);
+
+    verdict_core_init(&core);
+
+    bool has_read = read_topics(a, o, &core);
+    struct verdict_state state = {verdict_core_is_broken(&core), has_read ? core.missing : -1,
+                                  has_read ? core.overtaken : -1, core.counts[ANOMALY_ABORTED],
+                                  has_read ? (uint64_t)core.output.records + 1 : 0};
+
+    verdict_core_deinit(&core);
+    free(list);
+    return state;
+}
+
+json_t *verdict_run(struct admin *a, const struct verdict_options *o, struct lab_timeline *t,
+                    bool has_caught_up, const char *report_dir)
+{
+    struct verdict_list *list = list_new(o, t);
+    struct verdict_core core = core_for(o, list, has_caught_up);
+    json_t *failures = json_array(), *doubts = json_array();
+    struct errmsg why;
+
     list->kinds = o->forbidden | 1U << ANOMALY_UNEXPECTED;
     list->rows = json_array();
     list->file = report_dir != NULL ? report_file_open(report_dir, ANOMALIES_FILE, &why) : NULL;
@@ -162,6 +195,7 @@ json_t *verdict_run(struct admin *a, const struct verdict_options *o, struct lab
     json_t *check = describe(o, &core, list);
 
     json_object_set_new(check, "missing", json_of_count(has_read ? core.missing : -1));
+    json_object_set_new(check, "excused_reorderings", json_integer(core.excused));
     json_object_set_new(check, "failures", failures);
     json_object_set_new(check, "doubts", doubts);
     verdict_core_deinit(&core);

@@ -211,6 +211,8 @@ static void check_order(struct verdict_core *c, struct entry *e, struct anomaly 
         key->latest = index_of(c, e) + 1;
     } else if (e->inputs > 1) {
         e->content = UNLIKE; /* it may stem from a later copy in the input */
+    } else if (c->excuses_order != NULL && c->excuses_order(c->ctx, output_of(latest))) {
+        c->excused++;
     } else {
         a->before = output_of(latest);
         report(c, ANOMALY_REORDERED, a);
@@ -256,15 +258,21 @@ void verdict_core_on_output(struct verdict_core *c, int32_t partition, const str
 
 bool verdict_core_end_output(struct verdict_core *c)
 {
-    for (size_t i = 0; i < c->entries.count; i++) {
-        const struct entry *e = item_at(&c->entries, i);
+    int32_t passed = -1; /* the input partition of the nearest later entry that is in the output */
 
-        c->missing += e->inputs > 0 && e->outputs == 0;
+    for (size_t i = c->entries.count; i-- > 0;) {
+        const struct entry *e = item_at(&c->entries, i);
+        bool is_missing = e->inputs > 0 && e->outputs == 0;
+
+        c->missing += is_missing;
+        c->overtaken += is_missing && passed == e->input_partition;
+        if (e->outputs > 0)
+            passed = e->input_partition;
         /* A repeat of one record could hide the loss of another with its identity. If the records
          * are equal and the output has fewer, the application may have removed duplicates. */
         c->ambiguous += e->outputs > 0 && (e->content == UNLIKE || e->outputs < e->inputs);
     }
-    return c->missing > 0 && is_provable(c, ANOMALY_LOST);
+    return (c->needs_successor ? c->overtaken : c->missing) > 0 && is_provable(c, ANOMALY_LOST);
 }
 
 /* Moves `*index` by `step` to the next entry of its input partition that is in the output. */
@@ -297,6 +305,8 @@ void verdict_core_on_input_again(struct verdict_core *c, int32_t partition, cons
         c->gap_before = find_neighbour(c, &index, -1);
         c->gap_after = find_neighbour(c, &c->gap_end, 1);
     }
+    if (c->needs_successor && c->gap_after.partition < 0)
+        return;
     report(c, ANOMALY_LOST,
            &(struct anomaly){.id = id,
                              .input = {partition, r->offset},
@@ -351,6 +361,11 @@ static void explain_doubts(const struct verdict_core *c, json_t *doubts)
     else if (!c->has_caught_up)
         say(doubts, "the application had not caught up, and the output lacks %lld record%s so far",
             RECORDS(c->missing));
+    else if (c->needs_successor && c->missing > c->overtaken)
+        say(doubts,
+            "the output lacks %lld record%s that may still come, because it has no later record of "
+            "the same input partition",
+            RECORDS(c->missing - c->overtaken));
     if (c->matched == 0 && c->input.records > 0 && c->output.records > 0)
         say(doubts, "no output record has the identity of an input record; check --id");
     else if (c->counts[ANOMALY_UNEXPECTED] > 0)
@@ -368,14 +383,25 @@ static void explain_doubts(const struct verdict_core *c, json_t *doubts)
         say(doubts, "no two records have the same input key, so there is no order to check");
 }
 
+bool verdict_core_is_broken(const struct verdict_core *c)
+{
+    for (enum anomaly_kind kind = 0; kind < ANOMALY_KINDS; kind++)
+        if (kind != ANOMALY_ABORTED && forbids(c, kind) && c->counts[kind] > 0)
+            return true;
+    return false;
+}
+
 void verdict_core_explain(const struct verdict_core *c, json_t *failures, json_t *doubts)
 {
-    static const char *const deeds[] = {"lost", "repeated", "reordered",
-                                        "taken from an aborted transaction"};
-
-    for (enum anomaly_kind kind = 0; kind < ARRAY_COUNT(deeds); kind++)
+    for (enum anomaly_kind kind = 0; kind < ANOMALY_ABORTED; kind++)
         if (forbids(c, kind) && c->counts[kind] > 0)
             say(failures, "%lld record%s %s %s", RECORDS(c->counts[kind]),
-                c->counts[kind] == 1 ? "was" : "were", deeds[kind]);
+                c->counts[kind] == 1 ? "was" : "were", anomaly_name(kind));
+    if (forbids(c, ANOMALY_ABORTED) && c->counts[ANOMALY_ABORTED] > 0)
+        say(failures,
+            "the application has read %lld record%s from an aborted transaction; set "
+            "isolation.level=read_committed in its consumer, or pass --skip-faults aborted-input "
+            "if its input never has transactions",
+            RECORDS(c->counts[ANOMALY_ABORTED]));
     explain_doubts(c, doubts);
 }

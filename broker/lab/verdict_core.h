@@ -59,14 +59,19 @@ struct verdict_table {
 struct verdict_core {
     struct identity identity;
     void (*on_anomaly)(void *ctx, const struct anomaly *a); /* also those that are allowed */
+    /* Whether the output record at `place` may overtake earlier ones. May be NULL. */
+    bool (*excuses_order)(void *ctx, struct record_place place);
     void *ctx;
     unsigned forbidden; /* a bit for each enum anomaly_kind */
     bool has_caught_up;
+    bool needs_successor; /* only a record that is overtaken can be lost */
 
     bool is_over_limit;
     struct verdict_side input, output;
     int64_t counts[ANOMALY_KINDS];
     int64_t matched, missing, ambiguous, ordered_pairs, scattered;
+    int64_t overtaken; /* missing, while a later record of its input partition is in the output */
+    int64_t excused;   /* reordered, but `excuses_order` allows it */
     struct verdict_table entries, keys;
     struct buffer scratch;
     size_t gap_end; /* the entry after the current run of lost records */
@@ -81,6 +86,8 @@ typedef void verdict_pass(struct verdict_core *c, int32_t partition, const struc
 verdict_pass verdict_core_on_input, verdict_core_on_output, verdict_core_on_input_again;
 /* Call it after the output. Returns whether records are lost, which the third pass then names. */
 bool verdict_core_end_output(struct verdict_core *c);
+/* Whether an anomaly other than `aborted` breaks the promise. */
+bool verdict_core_is_broken(const struct verdict_core *c);
 /* Appends a sentence for each way in which the promise is broken, and for each doubt. */
 void verdict_core_explain(const struct verdict_core *c, json_t *failures, json_t *doubts);
 

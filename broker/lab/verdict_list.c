@@ -58,6 +58,13 @@ static int32_t fault_of(const struct verdict_list *l, const struct anomaly *a)
     return lab_timeline_suspect(l->timeline, MIN(written, other), MAX(written, other));
 }
 
+bool verdict_list_excuses_order(void *ctx, struct record_place place)
+{
+    const struct verdict_list *l = ctx;
+
+    return lab_timeline_excuses_order(l->timeline, written_in(l, place));
+}
+
 static void add_place(struct buffer *line, const char *key, struct record_place p)
 {
     if (p.partition < 0)

@@ -28,5 +28,6 @@ struct verdict_list {
 
 /* `ctx` is the list. */
 void verdict_list_add(void *ctx, const struct anomaly *a);
+bool verdict_list_excuses_order(void *ctx, struct record_place place);
 
 #endif

@@ -188,7 +188,9 @@ def test_input_and_aborted_input(fluxmq, tmp_path, identity, source):
         subprocess.run([fluxmq, "produce", "out", "-b", lab.info["bootstrap_servers"], "--input", "json"],
                        input="\n".join(map(json.dumps, records)), text=True, check=True)
         result = lab.check("--id", identity, "--promise", "exactly-once")
-        assert result["reasons"] == ["2 records were taken from an aborted transaction"]
+        [reason] = result["reasons"]
+        assert reason.startswith("the application has read 2 records from an aborted transaction; ")
+        assert "isolation.level=read_committed" in reason and "--skip-faults aborted-input" in reason
         assert result["check"]["by_fault"] == [0, 2]
 
 

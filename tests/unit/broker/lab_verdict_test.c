@@ -252,6 +252,42 @@ static void what_is_not_known_is_neither_valid_nor_lost(UNUSED void **state)
     assert_string_equal(verdict(strict(), "1?3", "13"), "unknown");
 }
 
+static void without_commits_only_an_overtaken_record_is_lost(UNUSED void **state)
+{
+    struct verdict_core c = strict();
+
+    c.needs_successor = true;
+    assert_string_equal(verdict(c, "123|45", "12345"), "valid");
+    assert_string_equal(verdict(c, "123|45", "1245"), "unknown");
+    assert_string_equal(verdict(c, "123|45", "1345"), "invalid");
+
+    struct outcome o = check(c, topic_of("1234"), topic_of("13"));
+
+    assert_true(o.named[ANOMALY_LOST][1] && !o.named[ANOMALY_LOST][3]);
+}
+
+/* Output offsets 1 and 2 are written after the first fault, and later ones after the second. */
+static void only_a_write_in_an_excused_period_may_overtake(UNUSED void **state)
+{
+    struct lab_timeline *t = lab_timeline_new();
+    struct verdict_list list = {t, STR_LIT("in"), STR_LIT("out"), EVERYTHING, json_array()};
+    struct verdict_core c = strict();
+
+    lab_timeline_offsets(t, LAB_PRODUCED, list.output, 0, 0, 1);
+    lab_timeline_excuse_order(t, lab_timeline_fault(t, "error", "a fault"));
+    lab_timeline_offsets(t, LAB_PRODUCED, list.output, 0, 1, 3);
+    lab_timeline_fault(t, "error", "a fault");
+    lab_timeline_offsets(t, LAB_PRODUCED, list.output, 0, 3, 5);
+    c.on_anomaly = verdict_list_add;
+    c.excuses_order = verdict_list_excuses_order;
+    c.ctx = &list;
+    assert_string_equal(verdict(c, "12345", "13425"), "valid");
+    assert_string_equal(verdict(c, "12345", "21345"), "invalid");
+    assert_string_equal(verdict(c, "12345", "12354"), "invalid");
+    json_decref(list.rows);
+    lab_timeline_free(t);
+}
+
 /* The consumer has fetched everything before the first fault, so only the output can place a loss.
  */
 static void an_anomaly_names_the_fault_that_explains_it(UNUSED void **state)
@@ -392,6 +428,8 @@ int main(void)
         cmocka_unit_test(a_replay_is_in_order),
         cmocka_unit_test(a_repeated_identity_hides_nothing),
         cmocka_unit_test(what_is_not_known_is_neither_valid_nor_lost),
+        cmocka_unit_test(without_commits_only_an_overtaken_record_is_lost),
+        cmocka_unit_test(only_a_write_in_an_excused_period_may_overtake),
         cmocka_unit_test(an_anomaly_names_the_fault_that_explains_it),
         cmocka_unit_test(a_loss_among_the_last_writes_belongs_to_the_next_fault),
         cmocka_unit_test(the_timeline_is_bounded),
