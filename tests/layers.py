@@ -24,7 +24,7 @@ ARROWS = {
         "commands/schema": ["cli", "client", "tls", "schemas", "config", "text", "os"],
         ".": ["tls", "handlers", "healing", "links", "cluster", "txn", "share", "groups", "registry",
               "replicas", "tier", *BELOW_NETWORK, "text", "os"],
-        "lab": ["cli", "client", "config", "text", "os"],
+        "lab": ["cli", "client", "schemas", "config", "text", "os"],
         "moves": ["cli", "client", "planner", "config", "text", "os"],
         "http": ["console", "registry", "tls", *BELOW_NETWORK],
         "console": ["status", "client", "tls", "schemas", "security", "context", "config", "text"],

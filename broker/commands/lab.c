@@ -128,7 +128,7 @@ static int run_down(struct cli *cli)
 #define VERDICT_FLAGS \
     {"--input", "TOPIC", .help = "the topic that the application reads"}, \
     {"--output", "TOPIC", .help = "the topic that the application writes"}, \
-    {"--id", "WHAT", .help = "what identifies a record: key (default), header:NAME or json:FIELD"},\
+    {"--id", "WHAT", .help = "what identifies a record: key (default), header:NAME or field:NAME"},\
     {"--promise", "LIST", .help = "at-least-once (default), exactly-once or ordered"}, \
     {"--report", "DIR", .help = "write the page with the timeline, and JUnit XML, there"}
 #define START_FLAGS \

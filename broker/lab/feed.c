@@ -31,7 +31,7 @@ struct feed {
     struct producer *producer;
     struct arena arena;
     uint32_t aborted, next_partition;
-    struct record_batch_builder batch; /* during feed_abort() */
+    struct record_batch_builder batch; /* during feed_abort() and feed_spoil() */
 };
 
 /* ---- the input ---- */
@@ -184,15 +184,22 @@ bool feed_write(struct feed *f, struct admin *a, int64_t count)
     return !f->has_failed;
 }
 
-/* ---- aborted input ---- */
+/* ---- aborted input, and the record that cannot be parsed ---- */
+
+static void add_to_batch(struct feed *f)
+{
+    const struct outgoing_record *made = &f->maker.record;
+
+    record_batch_builder_add(&f->batch, clock_unix_ms(), made->key, made->value, made->headers,
+                             made->header_count);
+}
 
 static void on_sample(void *ctx, UNUSED int32_t partition, const struct record *r, bool is_aborted)
 {
     struct feed *f = ctx;
-    const struct outgoing_record *made = &f->maker.record;
     uint32_t number = FIRST_ABORTED_NUMBER + f->aborted;
 
-    if (is_aborted || f->batch.record_count == ABORTED_RECORDS ||
+    if (is_aborted || identity_is_spoiled(r) || f->batch.record_count == ABORTED_RECORDS ||
         (f->batch.record_count > 0 &&
          f->batch.records_size + (size_t)r->size_bytes > ABORTED_BATCH_BYTES))
         return;
@@ -201,8 +208,7 @@ static void on_sample(void *ctx, UNUSED int32_t partition, const struct record *
     else if (!feed_record_imitate(&f->maker, r, number))
         return;
     f->aborted++;
-    record_batch_builder_add(&f->batch, clock_unix_ms(), made->key, made->value, made->headers,
-                             made->header_count);
+    add_to_batch(f);
 }
 
 static void *call(struct admin *a, struct admin_route to, int16_t api_key, const void *request)
@@ -211,7 +217,7 @@ static void *call(struct admin *a, struct admin_route to, int16_t api_key, const
     void *response;
 
     do
-        response = admin_call(a, to, api_key, request, "write aborted input");
+        response = admin_call(a, to, api_key, request, "write a fault's input");
     while (response == NULL &&
            (a->error_code == ERR_CONCURRENT_TRANSACTIONS ||
             a->error_code == ERR_NOT_ENOUGH_REPLICAS ||
@@ -245,7 +251,7 @@ static bool produce_batch(struct feed *f, struct admin *a, int32_t partition)
     return ok;
 }
 
-static bool write_and_abort(struct feed *f, struct admin *a, int32_t partition)
+static bool write_transaction(struct feed *f, struct admin *a, int32_t partition, bool commits)
 {
     struct admin_route coordinator = TO_TRANSACTION(TRANSACTIONAL_ID);
     struct init_producer_id_request init = {.transactional_id = TRANSACTIONAL_ID,
@@ -267,18 +273,18 @@ static bool write_and_abort(struct feed *f, struct admin *a, int32_t partition)
                                                 .v3_and_below_topics = {&topic, 1}};
     struct end_txn_request end = {.transactional_id = TRANSACTIONAL_ID,
                                   .producer_id = id->producer_id,
-                                  .producer_epoch = id->producer_epoch,
-                                  .committed = false};
+                                  .producer_epoch = id->producer_epoch};
 
     if (call(a, coordinator, API_ADD_PARTITIONS_TO_TXN, &add) == NULL)
         return false;
 
     bool is_written = produce_batch(f, a, partition);
 
+    end.committed = commits && is_written;
     return call(a, coordinator, API_END_TXN, &end) != NULL && is_written;
 }
 
-static int32_t abort_in_next_partition(struct feed *f, struct admin *a)
+static int32_t disturb_next_partition(struct feed *f, struct admin *a, bool spoils)
 {
     struct topic_scan scan;
 
@@ -286,30 +292,45 @@ static int32_t abort_in_next_partition(struct feed *f, struct admin *a)
         return admin_topic_was_unknown(a) ? 0 : -1;
     for (int32_t tried = 0; tried < scan.partitions.n; tried++) {
         int32_t partition = (int32_t)(f->next_partition++ % (uint32_t)scan.partitions.n);
+        int64_t end = scan.ends[partition];
 
-        if (!topic_scan_read(&scan, a, partition, scan.ends[partition] - SAMPLED_OFFSETS, on_sample,
-                             f))
+        /* An empty partition may stay empty, and then no record would wait behind the bad one. */
+        if (spoils && end > 0) {
+            feed_record_spoil(&f->maker);
+            add_to_batch(f);
+        } else if (!topic_scan_read(&scan, a, partition, end - SAMPLED_OFFSETS, on_sample, f)) {
             return -1;
+        }
 
         int32_t count = f->batch.record_count;
 
         if (count > 0)
-            return write_and_abort(f, a, partition) ? count : -1;
+            return write_transaction(f, a, partition, spoils) ? count : -1;
     }
     return 0;
 }
 
-int32_t feed_abort(struct feed *f, struct admin *a)
+static int32_t disturb(struct feed *f, struct admin *a, bool spoils)
 {
     struct arena *outer = a->arena;
 
     a->arena = &f->arena;
     record_batch_builder_init(&f->batch, 0);
 
-    int32_t count = abort_in_next_partition(f, a);
+    int32_t count = disturb_next_partition(f, a, spoils);
 
     record_batch_builder_deinit(&f->batch);
     arena_reset(&f->arena);
     a->arena = outer;
     return count;
+}
+
+int32_t feed_abort(struct feed *f, struct admin *a)
+{
+    return disturb(f, a, false);
+}
+
+int32_t feed_spoil(struct feed *f, struct admin *a)
+{
+    return disturb(f, a, true);
 }

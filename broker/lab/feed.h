@@ -24,5 +24,8 @@ MUST_USE bool feed_write(struct feed *f, struct admin *a, int64_t count);
 /* Copies some of the topic's latest records with new identities, in a transaction that it aborts.
  * Returns their number, 0 if there is no record to copy yet, or -1 after a failure. */
 int32_t feed_abort(struct feed *f, struct admin *a);
+/* Commits one record whose value is no JSON, no UTF-8 and has no framing, after the records of a
+ * partition. identity_is_spoiled() recognizes it. The result is as that of feed_abort(). */
+int32_t feed_spoil(struct feed *f, struct admin *a);
 
 #endif

@@ -102,3 +102,11 @@ bool feed_record_imitate(struct feed_record *f, const struct record *r, uint32_t
     *holder = buffer_bytes(&f->text);
     return true;
 }
+
+void feed_record_spoil(struct feed_record *f)
+{
+    begin(f, 0);
+    f->record.key = f->headers[0].value = bytes_of(STR_LIT(IDENTITY_SPOILED));
+    /* UTF-8 never has these bytes, and they are no byte order mark, so no parser guesses UTF-16. */
+    f->record.value = bytes_of(STR_LIT("\xff\xff" IDENTITY_SPOILED "\xff"));
+}

@@ -29,5 +29,7 @@ void feed_record_make(struct feed_record *f, int64_t number);
 MUST_USE bool feed_record_parse(struct feed_record *f, struct str line, int64_t number);
 /* Copies a record with a new identity. Returns false if it has none, or too many headers. */
 MUST_USE bool feed_record_imitate(struct feed_record *f, const struct record *r, uint32_t number);
+/* Makes the record that cannot be parsed. */
+void feed_record_spoil(struct feed_record *f);
 
 #endif

@@ -18,23 +18,24 @@ struct feeder {
     uv_mutex_t lock; /* for the rest */
     uv_cond_t has_work;
     int64_t wanted;
-    bool aborts, stops;
+    int32_t (*fault)(struct feed *f, struct admin *a); /* NULL, or the one that is wanted */
+    bool stops;
     struct feeder_state state;
 };
 
 static void work(struct feeder *f)
 {
-    bool aborts = f->aborts;
-    int64_t count = aborts ? 0 : MIN(f->wanted, CHUNK_RECORDS);
+    int32_t (*fault)(struct feed * f, struct admin * a) = f->fault;
+    int64_t count = fault != NULL ? 0 : MIN(f->wanted, CHUNK_RECORDS);
 
     uv_mutex_unlock(&f->lock);
 
-    int32_t aborted = aborts ? feed_abort(f->feed, &f->admin) : 0;
-    bool has_failed = !aborts && !feed_write(f->feed, &f->admin, count);
+    int32_t aborted = fault != NULL ? fault(f->feed, &f->admin) : 0;
+    bool has_failed = fault == NULL && !feed_write(f->feed, &f->admin, count);
 
     uv_mutex_lock(&f->lock);
-    if (aborts) {
-        f->aborts = false;
+    if (fault != NULL) {
+        f->fault = NULL;
         f->state.aborted = aborted;
     }
     if (!f->state.has_failed)
@@ -50,7 +51,7 @@ static void run(void *arg)
 
     uv_mutex_lock(&f->lock);
     while (!f->stops) {
-        if (f->aborts || f->wanted > 0)
+        if (f->fault != NULL || f->wanted > 0)
             work(f);
         else
             uv_cond_wait(&f->has_work, &f->lock);
@@ -104,7 +105,14 @@ void feeder_write(struct feeder *f, int64_t count)
 void feeder_abort(struct feeder *f)
 {
     uv_mutex_lock(&f->lock);
-    f->aborts = true;
+    f->fault = feed_abort;
+    wake_and_unlock(f);
+}
+
+void feeder_spoil(struct feeder *f)
+{
+    uv_mutex_lock(&f->lock);
+    f->fault = feed_spoil;
     wake_and_unlock(f);
 }
 
@@ -114,8 +122,8 @@ struct feeder_state feeder_state(struct feeder *f)
 
     struct feeder_state state = f->state;
 
-    state.is_busy = f->aborts || f->wanted > 0;
-    state.is_aborting = f->aborts;
+    state.is_busy = f->fault != NULL || f->wanted > 0;
+    state.is_aborting = f->fault != NULL;
     uv_mutex_unlock(&f->lock);
     return state;
 }

@@ -11,8 +11,9 @@ struct feeder;
 
 struct feeder_state {
     int64_t remaining; /* records that have not been acknowledged */
-    bool is_busy, is_aborting, has_failed;
-    int32_t aborted; /* the result of the last feed_abort() */
+    bool is_busy, has_failed;
+    bool is_aborting; /* feeder_abort() or feeder_spoil() has not ended */
+    int32_t aborted;  /* the result of the last feed_abort() or feed_spoil() */
     struct errmsg why;
 };
 
@@ -23,7 +24,9 @@ void feeder_free(struct feeder *f);
 
 /* These return at once. */
 void feeder_write(struct feeder *f, int64_t count);
+/* Call neither of these two while `is_aborting`. */
 void feeder_abort(struct feeder *f);
+void feeder_spoil(struct feeder *f);
 struct feeder_state feeder_state(struct feeder *f);
 
 #endif

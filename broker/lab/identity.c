@@ -3,6 +3,7 @@
 #include <ctype.h>
 
 #include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 #define FRAMING_SIZE     5 /* a zero and the id of a schema */
 #define EXACT_DOUBLE_MAX 0x1p53
@@ -16,10 +17,10 @@ bool identity_parse(const char *text, struct identity *out, struct errmsg *why)
         *out = (struct identity){IDENTITY_KEY, ""};
     } else if (str_eq_lit(kind, "header")) {
         *out = (struct identity){IDENTITY_HEADER, text + kind.len + 1};
-    } else if (str_eq_lit(kind, "json")) {
+    } else if (kind.len > 0 && words_have("field json avro protobuf", kind)) {
         *out = (struct identity){IDENTITY_JSON, text + kind.len + 1};
     } else {
-        errmsg_set(why, "--id must be key, header:NAME or json:FIELD, not \"%s\"", text);
+        errmsg_set(why, "--id must be key, header:NAME or field:NAME, not \"%s\"", text);
         return false;
     }
     return true;
@@ -108,21 +109,75 @@ static struct str unquote(struct str token, struct buffer *scratch)
     return buffer_str(scratch);
 }
 
-/* A member's own name may have dots too. */
-static struct str find_field(struct scanner s, struct str path, struct buffer *scratch)
+/* Takes the next character of a name. If `is_loose`, "_x" is read as "X". */
+static int take_letter(struct str name, int32_t *at, bool is_loose)
 {
+    int c = (unsigned char)name.ptr[(*at)++];
+
+    if (is_loose && c == '_' && *at < name.len && isalnum((unsigned char)name.ptr[*at]))
+        return toupper((unsigned char)name.ptr[(*at)++]);
+    return c;
+}
+
+/* Returns how much of the path a member's name covers, or -1. The name may have dots too. */
+static int32_t match_name(struct str name, struct str path, bool is_loose)
+{
+    int32_t covered = 0;
+
+    for (int32_t at = 0; at < name.len;)
+        if (covered == path.len ||
+            take_letter(name, &at, is_loose) != take_letter(path, &covered, is_loose))
+            return -1;
+    return covered == path.len || path.ptr[covered] == '.' ? covered : -1;
+}
+
+/* In Avro's own JSON, the value of a union is the only member of an object, under the name of its
+ * type. Returns the value of a primitive branch, or else the token. */
+static struct str unwrap_primitive(struct str token, struct buffer *scratch)
+{
+    if (token.len <= 0)
+        return token;
+
+    struct scanner s = {token.ptr, token.ptr + token.len};
+    struct str name = take(&s, '{') ? unquote(take_value(&s), scratch) : STR_NULL;
+
+    if (name.len <= 0 || !words_have("int long float double string bytes", name) || !take(&s, ':'))
+        return token;
+
+    struct str value = take_value(&s);
+
+    return take(&s, '}') ? value : token;
+}
+
+static struct str find_field(struct scanner s, struct str path, bool is_loose,
+                             struct buffer *scratch)
+{
+    bool may_be_wrapper = false; /* the member is the first of a nested object */
+
     for (bool has_more = take(&s, '{'); has_more;) {
         struct str name = unquote(take_value(&s), scratch);
 
         if (str_is_null(name) || !take(&s, ':'))
             break;
-        if (str_eq(name, path))
-            return take_value(&s);
-        if (name.len < path.len && path.ptr[name.len] == '.' &&
-            str_eq(name, (struct str){path.ptr, name.len}) && take(&s, '{'))
-            path = (struct str){path.ptr + name.len + 1, path.len - name.len - 1};
-        else
-            has_more = take_value(&s).len > 0 && take(&s, ',');
+
+        int32_t covered = match_name(name, path, is_loose);
+
+        if (covered == path.len)
+            return unwrap_primitive(take_value(&s), scratch);
+        if (covered >= 0 && take(&s, '{')) {
+            path = (struct str){path.ptr + covered + 1, path.len - covered - 1};
+            may_be_wrapper = is_loose;
+            continue;
+        }
+
+        struct scanner inside = s;
+
+        has_more = take_value(&s).len > 0 && take(&s, ',');
+        if (may_be_wrapper && !has_more && take(&inside, '{')) {
+            s = inside;
+            has_more = true;
+        }
+        may_be_wrapper = false;
     }
     return STR_NULL;
 }
@@ -139,8 +194,10 @@ static struct str locate_field(struct bytes value, const char *path)
         s.at += FRAMING_SIZE;
     buffer_init(&scratch, INT32_MAX);
 
-    struct str token = find_field(s, str_from(path), &scratch);
+    struct str token = find_field(s, str_from(path), false, &scratch);
 
+    if (str_is_null(token))
+        token = find_field(s, str_from(path), true, &scratch);
     buffer_deinit(&scratch);
     return is_string(token) || is_number(token) ? token : STR_NULL;
 }
@@ -204,6 +261,8 @@ void identity_invent(const struct identity *id, struct str old, uint32_t number,
         old = (struct str){old.ptr + 1, old.len - 2};
         buffer_add_char(out, '"');
     }
+    if (is_quoted && old.len > 1 && old.ptr[0] == '-') /* Protobuf's JSON quotes an int64 */
+        old = (struct str){old.ptr + 1, old.len - 1};
     if (is_digits(old) || (is_json && !is_quoted)) {
         buffer_printf(out, "%u", number);
     } else if (is_uuid(old)) {
@@ -218,4 +277,15 @@ void identity_invent(const struct identity *id, struct str old, uint32_t number,
     }
     if (is_quoted)
         buffer_add_char(out, '"');
+}
+
+static bool has_mark(struct bytes b)
+{
+    return b.len > 0 &&
+           memmem(b.ptr, (size_t)b.len, IDENTITY_SPOILED, sizeof IDENTITY_SPOILED - 1) != NULL;
+}
+
+bool identity_is_spoiled(const struct record *r)
+{
+    return has_mark(r->key) || has_mark(r->value) || has_mark(r->headers);
 }

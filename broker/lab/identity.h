@@ -1,4 +1,6 @@
-/* broker/lab/identity.h -- what identifies a record: its key, a header or a field of its JSON.
+/* broker/lab/identity.h -- what identifies a record: its key, a header or a field of its value.
+ *
+ * Only JSON is read here. The caller turns Avro and Protobuf into that, with decoder.h.
  *
  * Thread: any; no state and no I/O.
  */
@@ -13,11 +15,17 @@ struct identity {
     const char *name; /* of the header or the field; it points into the parsed text */
 };
 
-/* Parses "key", "header:NAME" or "json:FIELD". Dots in FIELD lead into nested objects. */
+/* The key of the record that cannot be parsed. Its value contains this too. */
+#define IDENTITY_SPOILED "fluxmq-lab-bad-input"
+
+/* Parses "key", "header:NAME" or "field:NAME". Dots in a field's name lead into nested objects.
+ * "json:", "avro:" and "protobuf:" mean the same as "field:". */
 MUST_USE bool identity_parse(const char *text, struct identity *out, struct errmsg *why);
 
 /* The bytes of the record that hold its identity, or null. A JSON string has its quotes. The value
- * may have Confluent's framing, and is not validated beyond what leads to the field. */
+ * may have Confluent's framing, and is not validated beyond what leads to the field. If the
+ * value lacks the field, order_id and orderId stand for each other, as in Protobuf's JSON, and the
+ * wrappers of Avro's unions are skipped. */
 struct str identity_locate(const struct identity *id, const struct record *r);
 /* The identity in the form that is compared, or null. In JSON, 7, 7.0, "7" and "\u0037" are equal,
  * because an application may encode the record again. It points into the record or `scratch`. */
@@ -26,5 +34,8 @@ struct str identity_read(const struct identity *id, const struct record *r, stru
  * the same shape: a number, a UUID, binary or text. */
 void identity_invent(const struct identity *id, struct str old, uint32_t number,
                      struct buffer *out);
+
+/* Whether this is the record that cannot be parsed, or has its key or its value somewhere. */
+bool identity_is_spoiled(const struct record *r);
 
 #endif

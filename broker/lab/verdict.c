@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/lab/decoder.h"
 #include "broker/lab/report_file.h"
 #include "broker/lab/topic_scan.h"
 #include "broker/lab/verdict_list.h"
@@ -46,7 +47,7 @@ bool verdict_options_parse(struct verdict_options *o, struct errmsg *why)
         errmsg_set(why, "--input and --output must be different topics");
     else if ((o->forbidden & 1U << ANOMALY_REORDERED) != 0 && o->identity.kind == IDENTITY_KEY)
         errmsg_set(why, "--promise ordered compares records that have the same key, so it needs "
-                        "--id header:NAME or --id json:FIELD");
+                        "--id header:NAME or --id field:NAME");
     else
         return true;
     return false;
@@ -57,14 +58,19 @@ struct pass {
     struct verdict_side *side;
     struct topic_scan *scan;
     verdict_pass *take;
+    const struct verdict_options *o;
 };
 
 static void on_record(void *ctx, int32_t partition, const struct record *r, bool is_aborted)
 {
     struct pass *p = ctx;
+    struct record decoded = *r;
 
     p->side->has_gaps = p->scan->has_gaps;
-    p->take(p->core, partition, r, is_aborted);
+    if (p->o->identity.kind == IDENTITY_JSON)
+        decoded.value = decoder_read(p->o->decoder, p->scan->partitions.v->topic, r, false);
+    if (!identity_is_spoiled(r))
+        p->take(p->core, partition, &decoded, is_aborted);
 }
 
 static bool run_pass(struct admin *a, struct pass p)
@@ -74,26 +80,29 @@ static bool run_pass(struct admin *a, struct pass p)
         if (!topic_scan_read(p.scan, a, i, 0, on_record, &p))
             return false;
     p.side->has_gaps = p.scan->has_gaps;
-    return true;
+    return decoder_was_served(p.o->decoder);
 }
 
 static bool read_topics(struct admin *a, const struct verdict_options *o, struct verdict_core *c)
 {
     struct arena arena, *outer = a->arena;
     struct topic_scan input, output;
+    struct verdict_options own = *o;
     int64_t wait_ms = c->has_caught_up ? MIN(a->timeout_ms, (int64_t)MARKERS_WAIT_MS) : 0;
 
     arena_init(&arena, ADMIN_ARENA_BYTES_MAX);
     a->arena = &arena;
+    own.decoder = decoder_new(a);
 
     /* The input's end is fixed first, so a record that arrives later cannot seem lost. */
     bool ok = topic_scan_init(&input, a, o->input, wait_ms) &&
               topic_scan_init(&output, a, o->output, wait_ms) &&
-              run_pass(a, (struct pass){c, &c->input, &input, verdict_core_on_input}) &&
-              run_pass(a, (struct pass){c, &c->output, &output, verdict_core_on_output}) &&
+              run_pass(a, (struct pass){c, &c->input, &input, verdict_core_on_input, &own}) &&
+              run_pass(a, (struct pass){c, &c->output, &output, verdict_core_on_output, &own}) &&
               (!verdict_core_end_output(c) ||
-               run_pass(a, (struct pass){c, &c->input, &input, verdict_core_on_input_again}));
+               run_pass(a, (struct pass){c, &c->input, &input, verdict_core_on_input_again, &own}));
 
+    decoder_free(own.decoder);
     a->arena = outer;
     arena_deinit(&arena);
     return ok;

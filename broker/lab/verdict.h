@@ -9,6 +9,7 @@
 #include "broker/lab/identity.h"
 #include "broker/lab/timeline.h"
 
+struct decoder;
 struct reference;
 struct sink;
 
@@ -23,7 +24,8 @@ struct verdict_options {
     bool compares_last;          /* only the last value of each key counts */
     /* Set by verdict_options_parse(). */
     struct identity identity;
-    unsigned forbidden; /* a bit for each kind of anomaly that breaks the promise */
+    unsigned forbidden;      /* a bit for each kind of anomaly that breaks the promise */
+    struct decoder *decoder; /* only in the copy that a scan makes, since a cluster owns its ids */
 };
 
 /* The topics are required. A NULL `id` means "key", and a NULL `promise` "at-least-once". */

@@ -10,6 +10,7 @@
 #include "broker/schemas/avro_number.h"
 #include "broker/schemas/avro_time.h"
 #include "broker/schemas/avro_type.h"
+#include "broker/schemas/schema_plain.h"
 
 /* Nulls and empty records take no bytes, so six bytes can claim billions of them. The fields and
  * elements of a payload are therefore limited by its size. */
@@ -21,7 +22,7 @@ struct decoder {
     int64_t values_left;
     int depth;
     struct buffer *out; /* NULL when validating */
-    bool is_readable, has_decimals;
+    bool is_readable, is_plain, has_decimals;
     enum err error;
     struct errmsg *why;
     struct avro_path path;
@@ -257,7 +258,7 @@ static bool read_union(struct decoder *d, const struct avro_type *t)
 
     const struct avro_type *branch = t->branches[position];
 
-    if (d->out == NULL || branch->kind == AVRO_NULL)
+    if (d->out == NULL || d->is_plain || branch->kind == AVRO_NULL)
         return read_value(d, branch);
     emit(d, "{");
     emit_key(d, branch->full_name);
@@ -410,7 +411,7 @@ static bool read_payload(struct decoder *d, const struct avro_type *root)
 
 /* If `has_decimals` is NULL, logical types have the values of their underlying types. */
 static enum err decode(const struct schema *s, struct bytes payload, struct buffer *out,
-                       bool *has_decimals, struct errmsg *why)
+                       bool *has_decimals, bool is_plain, struct errmsg *why)
 {
     if (payload.len <= 0)
         payload = (struct bytes){(const uint8_t *)"", 0};
@@ -420,6 +421,7 @@ static enum err decode(const struct schema *s, struct bytes payload, struct buff
                         .values_left = VALUES_BASE + (int64_t)VALUES_PER_BYTE * payload.len,
                         .out = out,
                         .is_readable = has_decimals != NULL,
+                        .is_plain = is_plain,
                         .why = why};
 
     if (!read_payload(&d, avro_schema_of(s)->root))
@@ -432,14 +434,22 @@ static enum err decode(const struct schema *s, struct bytes payload, struct buff
 enum err avro_decode(const struct schema *s, struct bytes payload, struct buffer *out,
                      struct errmsg *why)
 {
-    return decode(s, payload, out, NULL, why);
+    return decode(s, payload, out, NULL, false, why);
+}
+
+enum err schema_plain_avro(const struct schema *s, struct bytes payload, struct buffer *out,
+                           struct errmsg *why)
+{
+    bool has_decimals = false;
+
+    return decode(s, payload, out, &has_decimals, true, why);
 }
 
 enum err avro_readable_decode(const struct schema *s, struct bytes payload, struct buffer *out,
                               bool *has_decimals, struct errmsg *why)
 {
     bool found = false;
-    enum err e = s->format == SCHEMA_AVRO ? decode(s, payload, out, &found, why)
+    enum err e = s->format == SCHEMA_AVRO ? decode(s, payload, out, &found, false, why)
                                           : schema_decode(s, payload, out, why);
 
     if (has_decimals != NULL)

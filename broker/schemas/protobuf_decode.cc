@@ -6,6 +6,10 @@
 
 #include "broker/schemas/protobuf_wire.h"
 
+extern "C" {
+#include "broker/schemas/schema_plain.h"
+}
+
 namespace protobuf
 {
 namespace
@@ -31,9 +35,9 @@ std::string fraction_text(int64_t nanos)
 class Decoder
 {
   public:
-    Decoder(const Schema &of, size_t size, struct buffer *to)
-        : s(of), out(to), steps{(int64_t)(10 * size) + 1000000,
-                                "Decoding the record takes too many steps."}
+    Decoder(const Schema &of, size_t size, struct buffer *to, bool plain)
+        : s(of), out(to), is_plain(plain), steps{(int64_t)(10 * size) + 1000000,
+                                                 "Decoding the record takes too many steps."}
     {
     }
 
@@ -174,6 +178,26 @@ class Decoder
             single(field, run);
     }
 
+    static bool is_default(const Field &field, Run run)
+    {
+        return !field.has_presence &&
+               (is_numeric(field.type) ? last_number(field.type, run) == 0 : run.last().empty());
+    }
+
+    /* Adds the scalars that the wire format leaves out. */
+    void defaults(const Message &type, const Fields &fields, const char *separator)
+    {
+        steps.take(type.fields.size() * (1 + fields.runs.size() / 64)); /* find() is linear */
+        for (const Field &field : type.fields) {
+            if (field.label == Label::REPEATED || !is_default(field, fields.find(field.number)))
+                continue;
+            separate(separator);
+            add_string(field.name);
+            add(":");
+            single(field, {});
+        }
+    }
+
     void members(const Message &type, const Fields &fields, const char *separator)
     {
         for (Run run : fields.runs) {
@@ -181,15 +205,14 @@ class Decoder
             size_t start = out->size;
             const char *separator_before = separator;
 
-            if (!field.has_presence &&
-                (is_numeric(field.type) ? last_number(field.type, run) == 0 : run.last().empty()))
+            if (is_default(field, run))
                 continue;
             separate(separator);
             if (field.symbol != nullptr)
                 add_string("[" + full_name(*field.symbol) + "]");
             else
-                add_string(type.by_name.at(field.json_name) == &field ? field.json_name
-                                                                      : field.name);
+                add_string(!is_plain && type.by_name.at(field.json_name) == &field ? field.json_name
+                                                                                   : field.name);
             add(":");
 
             size_t value_start = out->size;
@@ -201,6 +224,8 @@ class Decoder
                 separator = separator_before;
             }
         }
+        if (is_plain)
+            defaults(type, fields, separator);
     }
 
     /* ---- well-known types; each function returns false, and adds nothing, if it has no form ----
@@ -316,6 +341,7 @@ class Decoder
 
     const Schema &s;
     struct buffer *out;
+    bool is_plain; /* see schema_plain.h */
     Budget steps;
     int depth = 0;
 };
@@ -326,7 +352,23 @@ void decode(const Schema &s, const Message &type, std::string_view data, struct 
 {
     const Item whole{nullptr, data};
 
-    Decoder(s, data.size(), out).message(type, run_of(whole));
+    Decoder(s, data.size(), out, false).message(type, run_of(whole));
 }
 
 } // namespace protobuf
+
+enum err schema_plain_protobuf(const struct schema *s, struct bytes payload, struct buffer *out,
+                               struct errmsg *why)
+{
+    using namespace protobuf;
+
+    if (!own(s).clash.empty())
+        return schema_validate(s, payload, why); /* which explains the clash */
+    return guarded(why, [&] {
+        Reading r = read_indexes(own(s), data_of(payload));
+        const Item whole{nullptr, r.data};
+
+        validate(*r.type, r.data, SCHEMA_DEPTH_MAX);
+        Decoder(own(s), r.data.size(), out, true).message(*r.type, run_of(whole));
+    });
+}

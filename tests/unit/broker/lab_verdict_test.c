@@ -8,7 +8,9 @@
 
 #include "broker/lab/feed_record.h"
 #include "broker/lab/verdict_list.h"
+#include "broker/schemas/schema_frame.h"
 #include "broker/text/rows.h"
+#include "protocol/base/utf8.h"
 
 #define ROWS_MAX   256
 #define PARTITIONS 3
@@ -381,6 +383,13 @@ static void a_json_identity_survives_another_encoder(UNUSED void **state)
         {"id", "{\"id\":null}", NULL},
         {"id", "{\"id\":12", NULL},
         {"id", "[{\"id\":1}]", NULL},
+        {"my_order.order_id", "{\"myOrder\":{\"orderId\":\"-7\"}}", "-7"},
+        {"orderId", "{\"order_id\":1,\"orderId\":2}", "2"},
+        {"order_id", "{\"orderid\":1,\"order_ids\":2}", NULL},
+        {"a.id", "{\"a\":{\"shop.A\":{\"b\":1,\"id\":{\"long\":2}}}}", "2"},
+        {"a.id", "{\"a\":{\"b\":{\"id\":1},\"c\":{\"id\":2}}}", NULL},
+        {"id", "{\"id\":{\"other\":1}}", NULL},
+        {"id", "{\"a\":{\"id\":1}}", NULL},
     };
     struct buffer scratch;
 
@@ -421,6 +430,24 @@ static void an_aborted_record_has_the_shape_of_the_input(UNUSED void **state)
     }
 }
 
+static void the_bad_record_is_recognized_by_each_of_its_parts(UNUSED void **state)
+{
+    struct feed_record f;
+    struct schema_frame frame;
+
+    feed_record_init(&f, BY_ID);
+    feed_record_spoil(&f);
+    assert_false(utf8_is_valid((struct str){(const char *)f.record.value.ptr, f.record.value.len}));
+    assert_false(schema_frame_read(BYTES_NULL, f.record.value, &frame));
+    assert_true(identity_is_spoiled(&(struct record){.key = f.record.key}));
+    assert_true(identity_is_spoiled(&(struct record){.value = f.record.value}));
+    assert_true(identity_is_spoiled(&(struct record){.headers = f.headers[0].value}));
+    feed_record_make(&f, 1);
+    assert_false(
+        identity_is_spoiled(&(struct record){.key = f.record.key, .value = f.record.value}));
+    feed_record_deinit(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -435,6 +462,7 @@ int main(void)
         cmocka_unit_test(the_timeline_is_bounded),
         cmocka_unit_test(a_json_identity_survives_another_encoder),
         cmocka_unit_test(an_aborted_record_has_the_shape_of_the_input),
+        cmocka_unit_test(the_bad_record_is_recognized_by_each_of_its_parts),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
