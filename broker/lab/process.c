@@ -178,7 +178,7 @@ static void kill_and_reap(struct process *p)
 {
     kill_session(p->pid);
     if (p->guardian != NULL)
-        send_number(p->guardian->pipe, 0);
+        send_number(p->guardian->pipe, -p->pid);
 
     int status = wait_for(p->pid);
 
@@ -226,16 +226,23 @@ static void leave_terminal(void)
 
 static _Noreturn void guard(int pipe, const char *dir)
 {
-    int leader = 0;
+    int leaders[GUARDIAN_SESSIONS_MAX] = {0};
 
     signal(SIGINT, SIG_IGN);
     signal(SIGTERM, SIG_IGN);
     prctl(PR_SET_NAME, "lab-guardian");
     leave_terminal();
-    while (receive_number(pipe, &leader))
-        continue;
-    if (leader > 0)
-        kill_session(leader);
+    /* A session's leader sends its id, and the lab sends the negative id before it reaps it. */
+    for (int number; receive_number(pipe, &number);) {
+        int *slot = leaders;
+
+        while (slot < leaders + GUARDIAN_SESSIONS_MAX - 1 && *slot != MAX(-number, 0))
+            slot++;
+        *slot = MAX(number, 0);
+    }
+    for (int i = 0; i < GUARDIAN_SESSIONS_MAX; i++)
+        if (leaders[i] > 0)
+            kill_session(leaders[i]);
     /* A node that is dying may still create a file. */
     for (int i = 0; i < 100 && !directory_remove(dir); i++)
         clock_sleep_ms(50);

@@ -1,8 +1,8 @@
 /* broker/lab/process.h -- the lab's child processes, and the guardian that cleans up after it.
  *
  * LB1: a signal goes only to the session of a child that has not been reaped, so its id is not
- * reused. The kernel kills each child when the lab dies. The guardian then kills the application's
- * other processes, and deletes the lab's directory.
+ * reused. The kernel kills each child when the lab dies. The guardian then kills the other
+ * processes of the user's commands, and deletes the lab's directory.
  *
  * Thread: the main thread, because a child dies with the thread that has started it.
  */
@@ -14,6 +14,8 @@
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
 
+#define GUARDIAN_SESSIONS_MAX 32 /* at a time */
+
 struct guardian {
     int pid, pipe;
 };
@@ -21,7 +23,7 @@ struct guardian {
 struct process {
     int pid;                         /* 0: it does not run */
     int code, signal;                /* how it has ended last */
-    const struct guardian *guardian; /* only the application has one */
+    const struct guardian *guardian; /* only the user's commands have one */
 };
 
 struct process_options {
