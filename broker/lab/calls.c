@@ -2,6 +2,7 @@
 
 #include "broker/client/fetched.h"
 #include "broker/client/groups.h"
+#include "broker/text/words.h"
 
 #define FETCH_BYTES (1 << 20)
 
@@ -226,45 +227,59 @@ static bool has_record(struct admin *a, const struct listed_partition *p, int64_
     return false;
 }
 
-static enum backlog backlog_of(struct admin *a, const char *group, const char *input,
-                               const char *output)
+static bool is_behind(struct admin *a, struct partition_list *all,
+                      const struct partition_list *committed)
+{
+    if (all->n == 0)
+        return false;
+    partitions_sort(all);
+
+    const int64_t *ends = partitions_list_offsets(a, all, TIMESTAMP_LATEST, OFFSETS_REQUIRED);
+
+    for (int32_t i = 0; i < all->n; i++)
+        if (ends == NULL ||
+            has_record(a, &all->v[i], MAX(partitions_offset(committed, &all->v[i]), 0), ends[i]))
+            return true;
+    return false;
+}
+
+/* Sets the element of `is_committed` for each topic of the input in which the group has an offset.
+ */
+static bool group_is_behind(struct admin *a, const char *group, const char *input,
+                            const char *output, bool *is_committed)
 {
     struct partition_list committed = {0}, all = {0};
-    bool reads_input = false;
 
     if (!partitions_fetch_committed(a, str_from(group), &committed))
-        return BACKLOG_SOME;
+        return true;
     for (int32_t i = 0; i < committed.n; i++) {
-        struct str topic = committed.v[i].topic;
+        struct str topic = committed.v[i].topic, rest = str_from(input), name;
 
-        reads_input |= str_eq_lit(topic, input);
-        if ((i == 0 || !str_eq(topic, committed.v[i - 1].topic)) && !str_eq_lit(topic, output) &&
+        if (i > 0 && str_eq(topic, committed.v[i - 1].topic))
+            continue;
+        for (int32_t k = 0; words_split(&rest, ',', &name); k++)
+            is_committed[k] |= str_eq(topic, name);
+        if ((output == NULL || !str_eq_lit(topic, output)) &&
             !partitions_add_topic(a, &all, topic, STR_NULL))
-            return BACKLOG_SOME;
+            return true;
     }
-    if (all.n == 0)
-        return BACKLOG_UNCOMMITTED;
-    partitions_sort(&all);
-
-    const int64_t *ends = partitions_list_offsets(a, &all, TIMESTAMP_LATEST, OFFSETS_REQUIRED);
-
-    for (int32_t i = 0; i < all.n; i++)
-        if (ends == NULL ||
-            has_record(a, &all.v[i], MAX(partitions_offset(&committed, &all.v[i]), 0), ends[i]))
-            return BACKLOG_SOME;
-    return reads_input ? BACKLOG_NONE : BACKLOG_UNCOMMITTED;
+    return is_behind(a, &all, &committed);
 }
 
 enum backlog calls_backlog(struct admin *a, const struct traffic_names *groups, const char *input,
                            const char *output)
 {
-    enum backlog all = BACKLOG_UNCOMMITTED;
+    bool *is_committed = admin_alloc(a, strlen(input) + 1, sizeof *is_committed);
+    struct partition_list unread = {0};
+    struct str rest = str_from(input), name;
 
-    for (int32_t i = 0; i < groups->n && all != BACKLOG_SOME; i++) {
-        enum backlog one = backlog_of(a, groups->v[i], input, output);
-
-        if (one != BACKLOG_UNCOMMITTED)
-            all = one;
-    }
-    return all;
+    for (int32_t i = 0; i < groups->n; i++)
+        if (group_is_behind(a, groups->v[i], input, output, is_committed))
+            return BACKLOG_SOME;
+    if (memchr(is_committed, true, strlen(input) + 1) == NULL)
+        return BACKLOG_UNCOMMITTED;
+    for (int32_t k = 0; words_split(&rest, ',', &name); k++)
+        if (!is_committed[k] && !partitions_add_topic(a, &unread, name, STR_NULL))
+            return BACKLOG_SOME;
+    return is_behind(a, &unread, &(struct partition_list){0}) ? BACKLOG_SOME : BACKLOG_NONE;
 }

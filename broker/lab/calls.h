@@ -29,7 +29,9 @@ enum backlog {
     BACKLOG_UNCOMMITTED, /* no group has an offset in the input */
 };
 
-/* Whether the groups have committed every record of their topics, other than the output. */
+/* Whether the groups have committed every record of their topics, other than the output, which
+ * may be NULL. `input` has topics with commas. If one has offsets and another has none, the records
+ * of that other one are a backlog. */
 enum backlog calls_backlog(struct admin *a, const struct traffic_names *groups, const char *input,
                            const char *output);
 
