@@ -139,7 +139,9 @@ static int run_down(struct cli *cli)
     {"--override", "KEY=VALUE", "set a key on every node", .repeats = true}, \
     VERDICT_FLAGS, \
     {"--records", "N", "write this many records to the input", .min = 1, .max = 1000000000}, \
-    {"--input-file", "FILE", .help = "write the lines of this file to the input"}, \
+    {"--input-file", "FILE", "write the lines of this file to the input", .repeats = true}, \
+    {"--input-schema", "FILE", "encode the input by this .avsc, .proto or .json schema", \
+     .repeats = true}, \
     {"--dir", "DIR", .help = "a new directory for the lab, which deletes it at its end"}, \
     JSON_FLAG
 /* clang-format on */

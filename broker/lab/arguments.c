@@ -164,7 +164,7 @@ bool arguments_read_verdict(struct cli *cli, struct verdict_options *v)
     if (v->input != NULL && v->output != NULL)
         return verdict_options_parse(v, &cli->admin->why);
     if (v->input != NULL || v->output != NULL || v->id != NULL || v->promise != NULL ||
-        cli_has(cli, "--records") || cli_has(cli, "--input-file"))
+        cli_has(cli, "--records") || cli_has(cli, "--input-file") || cli_has(cli, "--input-schema"))
         return refuse(cli, "a verdict needs both --input and --output");
     return true;
 }
@@ -202,7 +202,10 @@ bool arguments_read(struct cli *cli, struct lab_options *o)
         return false;
     if (o->verdict.input == NULL)
         return true;
-    o->feed = lab_feed_new(&o->verdict, cli_number(cli, "--records", 0),
-                           cli_flag(cli, "--input-file"), &cli->admin->why);
+    o->feed = lab_feed_new(&o->verdict,
+                           &(struct feed_options){cli_number(cli, "--records", 0),
+                                                  values_of(cli, "--input-file"),
+                                                  values_of(cli, "--input-schema")},
+                           &cli->admin->why);
     return o->feed != NULL;
 }

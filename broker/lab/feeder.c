@@ -37,6 +37,7 @@ static void work(struct feeder *f)
     if (fault != NULL) {
         f->fault = NULL;
         f->state.aborted = aborted;
+        f->state.topic = feed_disturbed_topic(f->feed);
     }
     if (!f->state.has_failed)
         f->state.why = f->admin.why;

@@ -12,8 +12,9 @@ struct feeder;
 struct feeder_state {
     int64_t remaining; /* records that have not been acknowledged */
     bool is_busy, has_failed;
-    bool is_aborting; /* feeder_abort() or feeder_spoil() has not ended */
-    int32_t aborted;  /* the result of the last feed_abort() or feed_spoil() */
+    bool is_aborting;  /* feeder_abort() or feeder_spoil() has not ended */
+    int32_t aborted;   /* the result of the last feed_abort() or feed_spoil() */
+    const char *topic; /* to which that has written */
     struct errmsg why;
 };
 

@@ -202,6 +202,24 @@ static struct str locate_field(struct bytes value, const char *path)
     return is_string(token) || is_number(token) ? token : STR_NULL;
 }
 
+struct str identity_locate_first(struct bytes json)
+{
+    if (json.len <= 0)
+        return STR_NULL;
+
+    struct scanner s = {(const char *)json.ptr, (const char *)json.ptr + json.len};
+    struct str token = {s.at, json.len};
+
+    if (take(&s, '{')) {
+        do
+            if (take_value(&s).len <= 0 || !take(&s, ':'))
+                return STR_NULL;
+        while (take(&s, '{'));
+        token = take_value(&s);
+    }
+    return is_string(token) || is_number(token) ? token : STR_NULL;
+}
+
 /* ---- records ---- */
 
 struct str identity_locate(const struct identity *id, const struct record *r)
@@ -277,6 +295,27 @@ void identity_invent(const struct identity *id, struct str old, uint32_t number,
     }
     if (is_quoted)
         buffer_add_char(out, '"');
+}
+
+bool identity_overwrite(struct str old, uint32_t number, struct buffer *out)
+{
+    char letters[4];
+    int32_t at = 1;
+
+    if (!is_string(old))
+        return false;
+    for (size_t i = 0; i < sizeof letters; i++, number /= 26) {
+        if (at >= old.len - 1)
+            return false;
+        letters[i] = (char)('A' + number % 26);
+        at += old.ptr[at] != '\\' ? 1 : old.ptr[at + 1] == 'u' ? 6 : 2;
+    }
+    if (at >= old.len)
+        return false;
+    buffer_add_char(out, '"');
+    buffer_add(out, letters, sizeof letters);
+    buffer_add(out, old.ptr + at, (size_t)(old.len - at));
+    return true;
 }
 
 static bool has_mark(struct bytes b)

@@ -27,6 +27,8 @@ MUST_USE bool identity_parse(const char *text, struct identity *out, struct errm
  * value lacks the field, order_id and orderId stand for each other, as in Protobuf's JSON, and the
  * wrappers of Avro's unions are skipped. */
 struct str identity_locate(const struct identity *id, const struct record *r);
+/* The JSON itself if it is a string or a number, or else the same for its first member, or null. */
+struct str identity_locate_first(struct bytes json);
 /* The identity in the form that is compared, or null. In JSON, 7, 7.0, "7" and "\u0037" are equal,
  * because an application may encode the record again. It points into the record or `scratch`. */
 struct str identity_read(const struct identity *id, const struct record *r, struct buffer *scratch);
@@ -34,6 +36,9 @@ struct str identity_read(const struct identity *id, const struct record *r, stru
  * the same shape: a number, a UUID, binary or text. */
 void identity_invent(const struct identity *id, struct str old, uint32_t number,
                      struct buffer *out);
+/* Appends a JSON string with as many characters as `old`, whose first four are made from `number`.
+ * If `old` is no string or is too short, it appends nothing and returns false. */
+MUST_USE bool identity_overwrite(struct str old, uint32_t number, struct buffer *out);
 
 /* Whether this is the record that cannot be parsed, or has its key or its value somewhere. */
 bool identity_is_spoiled(const struct record *r);

@@ -295,6 +295,16 @@ static bool start_cluster(struct lab *lab, struct admin *a)
     return o->topic_count == 0 || await_start(lab, a);
 }
 
+static bool register_schemas(struct lab *lab, struct admin *a)
+{
+    struct admin *own = lab->o->feed != NULL ? lab_admin(lab, LAB_PATIENCE_MS) : NULL;
+
+    if (own == NULL || feed_register(lab->o->feed, own))
+        return true;
+    admin_fail(a, own->failure, "%s", own->why.text);
+    return false;
+}
+
 static json_t *describe(const struct lab *lab, struct admin *a)
 {
     const struct lab_node *first = lab->nodes.v;
@@ -448,7 +458,8 @@ int lab_main(const struct lab_options *o, struct admin *a, json_t **report)
     lab->admin.arena = &lab->arena;
     arena_init(&lab->arena, ADMIN_ARENA_BYTES_MAX);
     interrupt_catch();
-    if (!prepare(lab, a) || !start_cluster(lab, a) || !start_work(lab, a)) {
+    if (!prepare(lab, a) || !start_cluster(lab, a) || !register_schemas(lab, a) ||
+        !start_work(lab, a)) {
         code = a->failure;
     } else if (o->is_run) {
         *report = run(lab);

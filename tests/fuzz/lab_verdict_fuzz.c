@@ -1,6 +1,7 @@
 /* tests/fuzz/lab_verdict_fuzz.c -- a line each for --id and --promise, and then any bytes.
  *
- * If the options are valid, the bytes are a record and a line of --input-file. Otherwise they are
+ * If the options are valid, the bytes are a record and a line of --input-file, and also an
+ * Avro and a Protobuf record, whose imitation must fit its schema. Otherwise they are
  * each text of a report. A JSON identity must agree with jansson, the JUnit XML must be
  * well-formed, and the page must gain no markup.
  */
@@ -46,6 +47,44 @@ static void try_record(struct identity id, struct str text)
     json_decref(tree);
     feed_record_deinit(&f);
     buffer_deinit(&scratch);
+}
+
+static const char AVRO[] =
+    "{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"id\",\"type\":[\"null\",\"int\","
+    "\"long\",\"string\",{\"type\":\"fixed\",\"name\":\"F\",\"size\":5}]},"
+    "{\"name\":\"a\",\"type\":[\"null\",\"R\"],\"default\":null}]}";
+static const char PROTO[] =
+    "syntax = \"proto3\"; message M { int64 id = 1; M a = 2; bytes b_c = 3; "
+    "map<string, M> d = 4; message N { string id = 1; } }";
+
+static void try_schema(struct identity id, struct schema_source source, struct str text)
+{
+    struct feed_record original, f;
+    struct schema_frame frame;
+    struct schema *s;
+    struct errmsg why;
+
+    CHECK(schema_parse(&source, &s, &why) == ERR_NONE);
+    feed_record_init(&original, id);
+    feed_record_init(&f, id);
+    original.record.value = (struct bytes){(const uint8_t *)text.ptr, text.len};
+    if (!feed_record_encode(&original, s, 1, &why)) { /* the bytes are then the payload */
+        buffer_truncate(&original.encoded, SCHEMA_FRAME_BYTES);
+        buffer_add_str(&original.encoded, text);
+    }
+
+    struct record r = {.key = buffer_bytes(&original.encoded),
+                       .value = buffer_bytes(&original.encoded)};
+
+    CHECK(schema_frame_read(BYTES_NULL, r.value, &frame));
+    if (id.kind != IDENTITY_HEADER && feed_record_imitate_framed(&f, &r, s, &frame, 7)) {
+        CHECK(schema_frame_read(BYTES_NULL, id.kind == IDENTITY_KEY ? f.record.key : f.record.value,
+                                &frame));
+        CHECK(schema_validate(s, frame.data, &why) == ERR_NONE);
+    }
+    feed_record_deinit(&f);
+    feed_record_deinit(&original);
+    schema_unref(s);
 }
 
 static char *render(struct str text, void (*form)(const json_t *report, FILE *out))
@@ -111,6 +150,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (verdict_options_parse(&o, &why)) {
         try_record(o.identity, rest);
+        try_schema(o.identity, (struct schema_source){SCHEMA_AVRO, str_from(AVRO)}, rest);
+        try_schema(o.identity, (struct schema_source){SCHEMA_PROTOBUF, str_from(PROTO)}, rest);
     } else {
         CHECK(why.text[0] != '\0');
         try_report(rest);

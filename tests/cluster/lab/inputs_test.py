@@ -2,10 +2,14 @@
 
 import json
 import subprocess
+from pathlib import Path
 
 import pytest
 
-from tests.cluster.lab.verdict_test import AT_ONCE, lab_up, named
+from tests.cluster.lab.verdict_test import AT_ONCE, TOPICS, lab_up, named
+from tests.cluster.schemas import clients_test
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
 
 pytestmark = pytest.mark.light
 
@@ -33,6 +37,19 @@ def lines(values):
 def written(tmp_path, name, text):
     (tmp_path / name).write_text(text)
     return tmp_path / name
+
+
+def read(lab, topic, *options):
+    """Includes aborted records."""
+    return [json.loads(line) for line in command(lab, "consume", topic, "--from-beginning", "-e", "--json",
+                                                 "--isolation-level", "read_uncommitted", *options).splitlines()]
+
+
+def await_input(lab, count, topics=("in",)):
+    def is_complete():
+        lab.ask(wire.fetch, [(topics[0], [(0, 0)])])  # The lab feeds once a consumer is there.
+        return sum(len(read(lab, topic)) for topic in topics) == count
+    patiently(is_complete, pause=0.2, what="the input")
 
 
 def output(lab, values):
@@ -65,3 +82,61 @@ def test_the_bad_record_is_left_out(fluxmq, tmp_path):
         output(lab, [{"id": 1}])
         result = lab.check("--id", "field:id", "--promise", "exactly-once")
         assert (result["verdict"], result["check"]["input_records"]) == ("valid", 1), result
+
+
+@pytest.mark.parametrize("name, schema, values, first", [
+    ("in.avsc", AVRO, [{"note": "a", "order": {"Paid": {"order_id": n}}} for n in (1, 2)], None),
+    ("in.proto", PROTO, [{"order": {"orderId": n}} for n in ("-1", 5)], None),
+    ("in.avsc", json.dumps(avro("E", order=avro("O", order_id=["null", "string"]), amount="double")), None,
+     {"order": {"order_id": {"string": "1"}}, "amount": 38}),
+    ("in.proto", PROTO, None, {"order": {"orderId": "1"}}),
+    ("in.json", '{"required": ["amount"]}', None, {"order": {"order_id": 1}, "id": 1, "key": "key-1", "amount": 38}),
+], ids=["avro-file", "protobuf-file", "avro-records", "protobuf-records", "json-records"])
+def test_encoded_input_and_aborted_input(fluxmq, tmp_path, name, schema, values, first):
+    source = ["--input-file", written(tmp_path, "input", lines(values))] if values else ["--records", "2"]
+    with lab_up(fluxmq, tmp_path, *TOPICS, *NESTED, *source, "--input-schema", written(tmp_path, name, schema)) as lab:
+        assert "in-value" in command(lab, "schema", "list")
+        await_input(lab, 2)
+        assert lab.call("fault", "aborted-input").returncode == 0
+        records = read(lab, "in", "--decode")
+        assert [record.get("value_schema_id") for record in records] == [1] * 4
+        assert values or records[0]["value"] == first
+        output(lab, [record["value"] for record in records])
+        result = lab.check(*NESTED, "--promise", "exactly-once")
+        assert named(result) == [("aborted", "2000000001", 1), ("aborted", "2000000002", 1)]
+        assert result["check"]["doubts"] == []
+
+
+def test_input_that_does_not_fit_is_refused(fluxmq, tmp_path):
+    for name, text in [("a.avsc", AVRO), ("a.json", AVRO), ("a.proto", PROTO), ("bad.proto", "message {"),
+                       ("empty", ""), ("lines", '{"note": "", "order": null}\n\n{"note": 7, "order": null}')]:
+        written(tmp_path, name, text)
+    for words, message in [
+            ("--input-file lines --input-schema a.avsc", "line 3 of --input-file does not fit --input-schema"),
+            ("--input-file lines --input-schema a.proto", "line 3 of --input-file does not fit --input-schema"),
+            ("--records 5 --input-schema a.avsc", "do not fit the schema of in, so give --input-file"),
+            ("--input-schema lines", "does not end in .avsc"), ("--input-schema a.json", "must end in .avsc"),
+            ("--input-schema bad.proto", "no valid PROTOBUF schema"), ("--input-schema b.avsc", "No such file"),
+            ("--input-schema a.avsc --input-schema a.proto", "given 2 times for 1 input topic;")]:
+        topics = TOPICS[2:] if "--input " in words else TOPICS
+        done = subprocess.run([Path(fluxmq).resolve(), "lab", "run", *topics, *words.split(), "--", "touch", "ran"],
+                              cwd=tmp_path, capture_output=True, text=True)
+        assert done.returncode == 2 and message in done.stderr, (words, done.stderr)
+    assert not (tmp_path / "ran").exists()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("framing", ["prefix", "header"])
+@pytest.mark.parametrize("source, sink", [("avro", "protobuf"), ("protobuf", "avro")])
+def test_confluents_serializers(fluxmq, tmp_path, source, sink, framing):
+    """The client writes the input, and its deserializer must accept the aborted records."""
+    def client(*words):
+        subprocess.run([clients_test.python(), Path(__file__).parent / "inputs_client.py",
+                        lab.info["bootstrap_servers"], lab.info["schema_registry_url"], framing, *words], check=True)
+    with lab_up(fluxmq, tmp_path, *TOPICS, *NESTED) as lab:
+        client("write", source)
+        assert lab.call("fault", "aborted-input").returncode == 0
+        client("copy", source, sink)
+        result = lab.check(*NESTED, "--promise", "exactly-once")
+        assert named(result) == [("aborted", f"200000000{n}", 1) for n in (1, 2, 3)]
+        assert result["check"]["doubts"] == []

@@ -8,7 +8,7 @@
 
 #include "broker/lab/feed_record.h"
 #include "broker/lab/verdict_list.h"
-#include "broker/schemas/schema_frame.h"
+#include "broker/schemas/schema_plain.h"
 #include "broker/text/rows.h"
 #include "protocol/base/utf8.h"
 
@@ -430,6 +430,66 @@ static void an_aborted_record_has_the_shape_of_the_input(UNUSED void **state)
     }
 }
 
+#define PROTO(fields) SCHEMA_PROTOBUF, "syntax = \"proto3\"; message M { " fields " }"
+#define AVRO(type)                                                                                 \
+    SCHEMA_AVRO,                                                                                   \
+        "{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"id\",\"type\":" type "}]}"
+
+static void an_aborted_record_fits_the_schema_of_the_input(UNUSED void **state)
+{
+    static const struct {
+        bool is_key;
+        enum schema_format format;
+        const char *schema, *json, *imitation;
+    } cases[] = {
+        {false, AVRO("[\"null\",\"string\"]"), "{\"id\":\"a\"}", "{\"id\":\"a-255\"}"},
+        {false, AVRO("[\"int\",\"long\"]"), "{\"id\":{\"long\":1}}", "{\"id\":255}"},
+        {false, AVRO("{\"type\":\"fixed\",\"name\":\"F\",\"size\":5}"),
+         "{\"id\":\"\\u00ff\\\"abc\"}", "{\"id\":\"VJAAc\"}"},
+        {false, AVRO("{\"type\":\"enum\",\"name\":\"E\",\"symbols\":[\"first\"]}"),
+         "{\"id\":\"first\"}", NULL},
+        {false,
+         PROTO("int64 id = 1; string my_note = 2; optional bool b = 3; repeated int32 c = 4;"),
+         "{}", "{\"id\":\"255\",\"my_note\":\"\"}"},
+        {false, PROTO("sint64 id = 1; int32 a_b = 2;"), "{\"id\":-7,\"aB\":1}",
+         "{\"id\":\"255\",\"a_b\":1}"},
+        {false, PROTO("bytes id = 1;"), "{\"id\":\"AAAAAA==\"}", "{\"id\":\"VJAAAA==\"}"},
+        {true, SCHEMA_AVRO, "\"string\"", "\"a\"", "\"a-255\""},
+        {true, AVRO("[\"null\",\"long\"]"), "{\"id\":1}", "{\"id\":255}"},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct identity id = cases[i].is_key ? (struct identity){IDENTITY_KEY, ""} : BY_ID;
+        struct schema_source source = {cases[i].format, str_from(cases[i].schema)};
+        struct feed_record original, f;
+        struct schema_frame frame;
+        struct schema *s;
+        struct errmsg why;
+
+        feed_record_init(&original, id);
+        feed_record_init(&f, id);
+        assert_int_equal(schema_parse(&source, &s, &why), ERR_NONE);
+        original.record.value = bytes_of(str_from(cases[i].json));
+        assert_true(feed_record_encode(&original, s, 7, &why));
+
+        struct record r = {.key = original.record.value, .value = original.record.value};
+
+        assert_true(schema_frame_read(BYTES_NULL, r.value, &frame));
+        assert_int_equal(feed_record_imitate_framed(&f, &r, s, &frame, 255),
+                         cases[i].imitation != NULL);
+        if (cases[i].imitation != NULL) {
+            assert_true(schema_frame_read(BYTES_NULL,
+                                          cases[i].is_key ? f.record.key : f.record.value, &frame));
+            assert_int_equal(frame.id, 7);
+            assert_int_equal(schema_plain_decode(s, frame.data, &original.json, &why), ERR_NONE);
+            assert_string_equal(original.json.ptr, cases[i].imitation);
+        }
+        schema_unref(s);
+        feed_record_deinit(&f);
+        feed_record_deinit(&original);
+    }
+}
+
 static void the_bad_record_is_recognized_by_each_of_its_parts(UNUSED void **state)
 {
     struct feed_record f;
@@ -462,6 +522,7 @@ int main(void)
         cmocka_unit_test(the_timeline_is_bounded),
         cmocka_unit_test(a_json_identity_survives_another_encoder),
         cmocka_unit_test(an_aborted_record_has_the_shape_of_the_input),
+        cmocka_unit_test(an_aborted_record_fits_the_schema_of_the_input),
         cmocka_unit_test(the_bad_record_is_recognized_by_each_of_its_parts),
     };
 
