@@ -47,13 +47,8 @@ def totals_of(orders: int) -> dict[str, str]:
 
 def jars_of(version: str) -> str:
     """Returns the folder with that release of Kafka Streams, which is downloaded once."""
-    pom = str(SUPPORT / "kafka-streams/pom.xml")
-
-    def fetch(directory: str) -> None:
-        toolchains.run(["mvn", "-q", "-B", "-f", pom, f"-Dkafka.version={version}", f"-DoutputDirectory={directory}",
-                        "-DincludeScope=runtime",
-                        "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"])
-    return toolchains.Cache().directory(f"kafka-streams-{version}", [pom], fetch)
+    return toolchains.maven_jars(toolchains.Cache(), f"kafka-streams-{version}", str(SUPPORT / "kafka-streams/pom.xml"),
+                                 f"-Dkafka.version={version}")
 
 
 class Jvm:

@@ -79,16 +79,20 @@ def librdkafka(cache):
     return [cache.directory("librdkafka", [source], build, versions) + "/client"]
 
 
-def java_jars(cache, version):
+def maven_jars(cache, name, pom, *options):
+    """The directory with the dependencies of a pom.xml. `name` must differ if the options do."""
     need("java", "javac", "mvn")
 
     def fetch(directory):
-        run(["mvn", "-q", "-B", "-f", os.path.join(HERE, "java/pom.xml"),
-             f"-Dkafka.version={version}", f"-DoutputDirectory={directory}",
+        run(["mvn", "-q", "-B", "-f", os.path.join(HERE, pom), *options, f"-DoutputDirectory={directory}",
              "-DincludeScope=runtime",
              "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"])
 
-    return cache.directory(f"java-{version}-jars", ["java/pom.xml"], fetch)
+    return cache.directory(name, [pom], fetch)
+
+
+def java_jars(cache, version):
+    return maven_jars(cache, f"java-{version}-jars", "java/pom.xml", f"-Dkafka.version={version}")
 
 
 def java(version):
