@@ -14,7 +14,8 @@ SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 BATCH_RECORDS, BATCH_SECONDS = 500, 1
 
 consumer = Consumer({**SERVERS, "group.id": "batcher", "auto.offset.reset": "earliest", "enable.auto.commit": False})
-producer = Producer({**SERVERS, "transactional.id": "batcher"})
+# After a broker's restart, librdkafka 2.16 can wait in send_offsets_to_transaction until a connection opens or closes.
+producer = Producer({**SERVERS, "transactional.id": "batcher", "connections.max.idle.ms": 5000})
 batch = []
 
 
