@@ -50,7 +50,7 @@ SYSTEM_FILES = {
     "broker/status/gather.c", "broker/status/transactions.c", "broker/client/spread.c",
     "broker/lab/arguments.c", "broker/lab/control.c", "broker/lab/directory.c", "broker/lab/feeder.c",
     "broker/lab/lab.c", "broker/lab/lab_app.c", "broker/lab/lab_watch.c", "broker/lab/nodes.c", "broker/lab/ports.c",
-    "broker/lab/process.c", "broker/lab/process.h", "broker/lab/relay.c",
+    "broker/lab/process.c", "broker/lab/process.h", "broker/lab/relay.c", "broker/lab/shell.c",
     "broker/commands/archive.c", "broker/commands/backup.c", "broker/commands/dump.c",
     "broker/commands/files.c", "broker/commands/format.c",
     "broker/commands/health.c", "broker/commands/predecessor.c", "broker/commands/recover.c",

@@ -4,6 +4,7 @@
 #include "broker/cli/output.h"
 #include "broker/lab/arguments.h"
 #include "broker/lab/control.h"
+#include "broker/lab/reference_runs.h"
 #include "broker/lab/report.h"
 #include "broker/text/rows.h"
 
@@ -56,15 +57,15 @@ static int run_lab(struct cli *cli)
     bool is_run = strcmp(cli->options.action->name, "run") == 0;
     struct lab_options o = {is_run, .on_ready = is_run ? on_run_ready : on_up_ready,
                             .on_fault = is_run ? on_run_fault : NULL, .ctx = cli};
+    int code = arguments_read(cli, &o) ? EXIT_OK : EXIT_USAGE;
 
-    if (!arguments_read(cli, &o))
-        return EXIT_USAGE;
-    cli->admin->why.text[0] = '\0';
-
-    int code = lab_main(&o, cli->admin, &cli->result);
-
-    if (o.feed != NULL)
-        lab_feed_free(o.feed);
+    if (code == EXIT_OK)
+        cli->admin->why.text[0] = '\0';
+    if (code == EXIT_OK && o.verdict.reference != NULL)
+        code = reference_runs(cli, &o);
+    if (code == EXIT_OK)
+        code = lab_main(&o, cli->admin, &cli->result);
+    arguments_free(&o);
     return cli->result != NULL ? show_report(cli) : code;
 }
 
@@ -102,10 +103,10 @@ static int run_check(struct cli *cli)
     if (!arguments_read_verdict(cli, &v) || !cli_flag_duration(cli, "--deadline", &wait_ms))
         return EXIT_USAGE;
     cli->admin->why.text[0] = '\0';
-    if (!ask(cli,
-             json_pack("{ss ss* ss* ss* ss* ss* sI}", "action", "check", "input", v.input, "output",
-                       v.output, "id", v.id, "promise", v.promise, "report",
-                       arguments_report_dir(cli), "wait_ms", (json_int_t)MIN(wait_ms, INT32_MAX))))
+    if (!ask(cli, json_pack("{ss ss* ss* ss* ss* ss* ss* sI}", "action", "check", "input", v.input,
+                            "output", v.output, "output_command", v.sink, "id", v.id, "promise",
+                            v.promise, "report", arguments_report_dir(cli), "wait_ms",
+                            (json_int_t)MIN(wait_ms, INT32_MAX))))
         return cli->admin->failure;
     if (!cli->json)
         report_print_faults(cli->result, stdout);
@@ -126,8 +127,11 @@ static int run_down(struct cli *cli)
     {"--dir", "DIR", .help = "the lab's directory (default: $FLUXMQ_LAB, or your only lab)"}, \
     JSON_FLAG
 #define VERDICT_FLAGS \
-    {"--input", "TOPIC", .help = "the topic that the application reads"}, \
+    {"--input", "TOPIC", "a topic that the application reads, or several with commas", \
+     .repeats = true}, \
     {"--output", "TOPIC", .help = "the topic that the application writes"}, \
+    {"--output-command", "COMMAND", \
+     .help = "in place of --output, a shell command that prints the rows of a sink"}, \
     {"--id", "WHAT", .help = "what identifies a record: key (default), header:NAME or field:NAME"},\
     {"--promise", "LIST", .help = "at-least-once (default), exactly-once or ordered"}, \
     {"--report", "DIR", .help = "write the page with the timeline, and JUnit XML, there"}
@@ -142,6 +146,12 @@ static int run_down(struct cli *cli)
     {"--input-file", "FILE", "write the lines of this file to the input", .repeats = true}, \
     {"--input-schema", "FILE", "encode the input by this .avsc, .proto or .json schema", \
      .repeats = true}, \
+    {"--reference", .help = "run twice without faults first, and expect the same output"}, \
+    {"--compare", "WHAT", "with --reference, all records (default) or each key's last value", \
+     .choices = "records last"}, \
+    {"--ignore-field", "NAME", "with --reference, leave out this field or column number", \
+     .repeats = true}, \
+    {"--reset-command", "COMMAND", .help = "a shell command that runs before each run"}, \
     {"--dir", "DIR", .help = "a new directory for the lab, which deletes it at its end"}, \
     JSON_FLAG
 /* clang-format on */
@@ -179,7 +189,9 @@ static const struct cli_action actions[] = {
      "SCHEMA_REGISTRY_URL, injects faults, and cleans up. By default, the faults are those that "
      "clients ride out, and the command's exit code decides.\n"
      "With --input and --output, the lab uses all faults, restarts the command if a fault ends it, "
-     "stops it once it has caught up, and names the records that break the promise.",
+     "stops it once it has caught up, and names the records that break the promise. If the "
+     "application filters or aggregates, add --reference. If it writes to a database or a file, "
+     "use --output-command.",
      "fluxmq lab run -- pytest\n"
      "fluxmq lab run --input orders --output invoices --records 2000 -- ./app\n",
      run_flags, .run = run_lab},

@@ -1,19 +1,21 @@
 #include "broker/lab/arguments.h"
 
 #include <inttypes.h>
+#include <strings.h>
 #include <uv.h>
 
 #include "broker/config/config_keys.h"
 #include "broker/lab/nodes.h"
+#include "broker/lab/reference.h"
 #include "broker/lab/report.h"
+#include "broker/lab/shell.h"
 #include "broker/text/words.h"
 #include "protocol/base/buffer.h"
 
-#define PARTITIONS          3
-#define PARTITIONS_MAX      1000
-#define SUITE_DEADLINE_MS   600000
-#define VERDICT_DEADLINE_MS 180000
-#define DEADLINE_MS_MAX     (365 * INT64_C(86400000))
+#define PARTITIONS        3
+#define PARTITIONS_MAX    1000
+#define SUITE_DEADLINE_MS 600000
+#define DEADLINE_MS_MAX   (365 * INT64_C(86400000))
 
 static bool refuse(struct cli *cli, const char *text)
 {
@@ -114,7 +116,8 @@ static bool read_nodes(struct cli *cli, struct lab_options *o)
 
 static bool read_topics(struct cli *cli, struct lab_options *o)
 {
-    o->topics = admin_alloc(cli->admin, (size_t)cli->options.given_count + 2, sizeof *o->topics);
+    o->topics = admin_alloc(cli->admin, (size_t)cli->options.given_count + VERDICT_INPUTS_MAX,
+                            sizeof *o->topics);
     for (const char **text = values_of(cli, "--topic"); *text != NULL; text++) {
         struct lab_topic *t = &o->topics[o->topic_count++];
         struct str rest = str_from(*text);
@@ -126,10 +129,10 @@ static bool read_topics(struct cli *cli, struct lab_options *o)
             t->partitions > PARTITIONS_MAX)
             return refuse(cli, "--topic: expected NAME or NAME:PARTITIONS, with 1 to 1000 of them");
     }
-    if (o->verdict.input != NULL) {
-        o->topics[o->topic_count++] = (struct lab_topic){str_from(o->verdict.input), PARTITIONS};
+    for (struct str rest = str_from(o->verdict.input), name; words_split(&rest, ',', &name);)
+        o->topics[o->topic_count++] = (struct lab_topic){name, PARTITIONS};
+    if (o->verdict.output != NULL)
         o->topics[o->topic_count++] = (struct lab_topic){str_from(o->verdict.output), PARTITIONS};
-    }
     return true;
 }
 
@@ -157,15 +160,57 @@ static bool read_faults(struct cli *cli, struct lab_options *o)
     return true;
 }
 
+/* The values of a flag with commas between them, or NULL. */
+static const char *joined(struct cli *cli, const char *flag)
+{
+    const char **values = values_of(cli, flag), *text = values[0];
+
+    while (text != NULL && *++values != NULL)
+        text = admin_printf(cli->admin, "%s,%s", text, *values).ptr;
+    return text;
+}
+
+static bool has_any(struct cli *cli, const char *flags)
+{
+    for (int i = 0; i < cli->options.given_count; i++)
+        if (words_have(flags, str_from(cli->options.given[i].flag->name)))
+            return true;
+    return false;
+}
+
+static bool read_reference(struct cli *cli, struct verdict_options *v)
+{
+    if (!has_any(cli, "--reference"))
+        return !has_any(cli, "--compare --ignore-field") ||
+               refuse(cli, "--compare and --ignore-field need --reference");
+    if (!has_any(cli, "--records --input-file"))
+        return refuse(cli, "--reference needs --records or --input-file, so that each run gets the "
+                           "same input");
+    if (cli->options.operand_count == 0)
+        return refuse(cli, "--reference needs the application's command after --");
+    v->compares_last =
+        cli_has(cli, "--compare") && strcasecmp(cli_flag(cli, "--compare"), "last") == 0;
+    v->ignored = values_of(cli, "--ignore-field");
+    v->reference = admin_alloc(cli->admin, 1, sizeof *v->reference);
+    reference_init(v->reference, v->compares_last, v->sink != NULL);
+    return true;
+}
+
 bool arguments_read_verdict(struct cli *cli, struct verdict_options *v)
 {
-    *v = (struct verdict_options){cli_flag(cli, "--input"), cli_flag(cli, "--output"),
-                                  cli_flag(cli, "--id"), .promise = cli_flag(cli, "--promise")};
-    if (v->input != NULL && v->output != NULL)
-        return verdict_options_parse(v, &cli->admin->why);
-    if (v->input != NULL || v->output != NULL || v->id != NULL || v->promise != NULL ||
-        cli_has(cli, "--records") || cli_has(cli, "--input-file") || cli_has(cli, "--input-schema"))
-        return refuse(cli, "a verdict needs both --input and --output");
+    *v = (struct verdict_options){joined(cli, "--input"),
+                                  cli_flag(cli, "--output"),
+                                  cli_flag(cli, "--id"),
+                                  .promise = cli_flag(cli, "--promise"),
+                                  .sink = cli_flag(cli, "--output-command"),
+                                  .reset = cli_flag(cli, "--reset-command"),
+                                  .shell = admin_alloc(cli->admin, 1, sizeof *v->shell)};
+    if (v->input != NULL && (v->output != NULL || v->sink != NULL))
+        return read_reference(cli, v) && verdict_options_parse(v, &cli->admin->why);
+    if (has_any(cli, "--input --output --output-command --id --promise --records --input-file "
+                     "--input-schema --reference --compare --ignore-field"))
+        return refuse(cli, "a verdict needs both --input and --output, or --output-command in "
+                           "place of --output");
     return true;
 }
 
@@ -179,6 +224,23 @@ const char *arguments_report_dir(struct cli *cli)
     return admin_printf(cli->admin, "%s/%s", here, dir).ptr;
 }
 
+struct feed *arguments_new_feed(struct cli *cli, const struct verdict_options *v)
+{
+    return lab_feed_new(v,
+                        &(struct feed_options){cli_number(cli, "--records", 0),
+                                               values_of(cli, "--input-file"),
+                                               values_of(cli, "--input-schema")},
+                        &cli->admin->why);
+}
+
+void arguments_free(struct lab_options *o)
+{
+    if (o->feed != NULL)
+        lab_feed_free(o->feed);
+    if (o->verdict.reference != NULL)
+        reference_deinit(o->verdict.reference);
+}
+
 bool arguments_read(struct cli *cli, struct lab_options *o)
 {
     o->dir = cli_flag(cli, "--dir");
@@ -188,7 +250,8 @@ bool arguments_read(struct cli *cli, struct lab_options *o)
     o->ends_with_stdin = cli_has(cli, "--until-stdin-closes");
     o->keeps_stdout = cli->json;
     if (o->is_run)
-        o->deadline_ms = cli_has(cli, "--input") ? VERDICT_DEADLINE_MS : SUITE_DEADLINE_MS;
+        o->deadline_ms =
+            cli_has(cli, "--input") ? ARGUMENTS_VERDICT_DEADLINE_MS : SUITE_DEADLINE_MS;
     if (o->ends_with_stdin && o->detaches)
         return refuse(cli, "--until-stdin-closes needs --foreground");
     read_command(cli, o);
@@ -202,10 +265,6 @@ bool arguments_read(struct cli *cli, struct lab_options *o)
         return false;
     if (o->verdict.input == NULL)
         return true;
-    o->feed = lab_feed_new(&o->verdict,
-                           &(struct feed_options){cli_number(cli, "--records", 0),
-                                                  values_of(cli, "--input-file"),
-                                                  values_of(cli, "--input-schema")},
-                           &cli->admin->why);
+    o->feed = arguments_new_feed(cli, &o->verdict);
     return o->feed != NULL;
 }

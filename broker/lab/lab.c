@@ -212,6 +212,7 @@ static json_t *check_now(struct lab *lab, const struct control_request *q)
 static void serve_control(struct lab *lab)
 {
     struct control_request q;
+    struct errmsg why;
     int fd = control_accept(lab->listener, lab->nodes.n, &q);
 
     if (fd < 0)
@@ -223,6 +224,8 @@ static void serve_control(struct lab *lab)
         control_respond(fd, EXIT_USAGE, NULL, "a lab with --node-config has no faults or checks");
     } else if (q.action == CONTROL_FAULT) {
         serve_fault(lab, fd, &q.fault);
+    } else if (!verdict_options_inherit(&q.verdict, &lab->o->verdict, &why)) {
+        control_respond(fd, EXIT_USAGE, NULL, why.text);
     } else {
         control_respond(fd, EXIT_OK, check_now(lab, &q), NULL);
     }
@@ -346,11 +349,15 @@ static bool start_work(struct lab *lab, struct admin *a)
         *variable++ = admin_printf(a, "LAB_INPUT_TOPIC=%s", o->verdict.input).ptr;
         *variable = admin_printf(a, "LAB_OUTPUT_TOPIC=%s", o->verdict.output).ptr;
     }
+    a->failure = EXIT_USAGE;
+    if (!verdict_begin(&o->verdict, lab->app.variables, &lab->guardian, &a->why)) {
+        json_decref(description);
+        return false;
+    }
     if (o->deadline_ms > 0)
         lab->deadline_ms = clock_now_ms() + o->deadline_ms;
     if (lab->nodes.relay != NULL)
         start_schedule(lab);
-    a->failure = EXIT_USAGE;
     lab->is_up = o->command[0] == NULL || lab_app_start(lab, &a->why);
     if (lab->is_up)
         o->on_ready(o->ctx, description);

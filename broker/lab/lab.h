@@ -29,6 +29,7 @@ struct lab_options {
     int32_t fault_count;
     struct verdict_options verdict; /* without `input`, there is none */
     struct feed *feed;              /* if there is a verdict */
+    bool spreads_input; /* a run without faults writes its input in parts, and not at once */
 
     /* Called with the directory, the addresses and the nodes. */
     void (*on_ready)(void *ctx, const json_t *lab);

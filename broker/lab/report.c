@@ -38,6 +38,13 @@ json_t *report_new(const struct report_run *run, struct lab_timeline *t, json_t 
     return report;
 }
 
+void report_add_doubt(json_t *report, json_t *reason)
+{
+    json_array_append_new(json_object_get(report, "reasons"), reason);
+    if (report_exit_code(report) == EXIT_OK)
+        json_object_set_new(report, "verdict", json_string("unknown"));
+}
+
 int report_exit_code(const json_t *report)
 {
     struct str verdict = row_text(report, "verdict");
@@ -80,9 +87,11 @@ void report_junit(const json_t *report, FILE *out)
                " time=\"{duration_ms}\">\n"
                "<properties><property name=\"seed\" value=\"{seed}\"/></properties>\n"
                "<testcase classname=\"fluxmq.lab\" time=\"{duration_ms}\" name=\"");
-    report_put(&w, check,
-               json_is_object(check) ? "{promise} from {input} to {output}\">\n"
-                                     : "the command under faults\">\n");
+    if (json_is_object(check)) {
+        report_put(&w, check, "{promise} from {input} to ");
+        report_put_output(&w);
+    }
+    fputs(json_is_object(check) ? "\">\n" : "the command under faults\">\n", out);
     if (code != EXIT_OK) {
         fprintf(out, "<%s", element);
         report_put(&w, report, " type=\"{verdict}\"");

@@ -28,6 +28,8 @@ struct report_run {
 /* Returns what --json prints, to which the caller may add fields. It takes over `check`, which is
  * the result of verdict_run(), or NULL if the run has no promise. */
 json_t *report_new(const struct report_run *run, struct lab_timeline *t, json_t *check);
+/* Takes over a text. A valid report becomes unknown. */
+void report_add_doubt(json_t *report, json_t *reason);
 /* 0 for valid, 1 for invalid and 3 for unknown. */
 int report_exit_code(const json_t *report);
 

@@ -69,10 +69,14 @@ static void put_header(const struct report_writer *w)
         "<header class='{verdict}'><small>fluxmq lab</small><h1>Verdict: {verdict}</h1><ul>");
     report_put_each(w, part(w, "reasons"), "<li>{}</li>");
     fputs("</ul><p>", w->out);
-    if (json_is_object(part(w, "check")))
+    if (json_is_object(part(w, "check"))) {
         report_put(w, part(w, "check"),
-                   "The promise is <b>{promise}</b> from <b>{input}</b> to <b>{output}</b>, by "
-                   "<b>{id}</b>. ");
+                   "The promise is <b>{promise}</b> from <b>{input}</b> to <b>");
+        report_put_output(w);
+        fputs("</b>, checked ", w->out);
+        report_put_method(w);
+        fputs(". ", w->out);
+    }
     report_put(w, w->report, "The {nodes}-node cluster ran for {duration_ms} s with seed {seed}.");
     if (json_is_string(part(w, "repeat")))
         report_put(w, w->report, " This command repeats the schedule:<pre>{repeat}</pre>");
@@ -88,6 +92,8 @@ static void put_counts(const struct report_writer *w, const json_t *check)
         const json_t *count = json_object_get(json_object_get(check, "counts"), anomaly_name(kind));
         const char *pattern = "<dd>{} <small>allowed</small></div>";
 
+        if (!json_is_integer(count) && kind >= ANOMALY_UNEXPECTED)
+            continue; /* a check has only one of these two kinds */
         if (!json_is_integer(count))
             pattern = "<dd><small>not checked</small></div>";
         else if (json_integer_value(count) == 0)

@@ -71,23 +71,58 @@ void report_put_each(const struct report_writer *w, const json_t *rows, const ch
         report_put(w, json_array_get(rows, i), pattern);
 }
 
-static bool put_place(const struct report_writer *w, const json_t *place, const char *start)
+void report_put_output(const struct report_writer *w)
 {
-    if (!json_is_object(place))
-        return false;
-    report_put(w, json_object_get(w->report, "check"), start);
-    report_put(w, place, "-{partition} offset {offset}");
-    return true;
+    const json_t *check = json_object_get(w->report, "check");
+
+    report_put(w, check,
+               json_is_string(json_object_get(check, "output")) ? "{output}" : "the sink");
+}
+
+void report_put_method(const struct report_writer *w)
+{
+    const json_t *check = json_object_get(w->report, "check");
+    const json_t *ignored = json_object_get(check, "ignored_fields");
+
+    if (str_is_null(row_text(check, "compare")))
+        report_put(w, check, "by {id}");
+    else if (str_eq_lit(row_text(check, "compare"), "last"))
+        fputs("against the last values of the reference", w->out);
+    else
+        report_put(w, check, "against the {reference_records} of the reference");
+    for (size_t i = 0; i < json_array_size(ignored); i++)
+        report_put(w, json_array_get(ignored, i), i == 0 ? ", without {}" : ", {}");
+}
+
+/* `*separator` precedes all but the first. */
+static void put_detail(const struct report_writer *w, const json_t *anomaly, const char *key,
+                       const char *start, const char **separator)
+{
+    const json_t *detail = json_object_get(anomaly, key);
+    const char *pattern = "{topic}-{partition} offset {offset}";
+
+    if (json_is_string(detail))
+        pattern = "{}";
+    else if (!json_is_object(detail))
+        return;
+    else if (json_object_get(detail, "line") != NULL)
+        pattern = "line {line}";
+    fprintf(w->out, "%s%s ", *separator, start);
+    report_put(w, detail, pattern);
+    *separator = ", ";
 }
 
 void report_put_places(const struct report_writer *w, const json_t *anomaly)
 {
-    bool has_input = put_place(w, json_object_get(anomaly, "input"), "from {input}");
+    const char *separator = "";
 
-    put_place(w, json_object_get(anomaly, "output"), has_input ? ", at {output}" : "at {output}");
-    put_place(w, json_object_get(anomaly, "earlier_output"),
-              str_eq_lit(row_text(anomaly, "kind"), "repeated") ? ", also at {output}"
-                                                                : ", overtaken by {output}");
+    put_detail(w, anomaly, "value", "with", &separator);
+    put_detail(w, anomaly, "expected", "where the reference has", &separator);
+    put_detail(w, anomaly, "input", "from", &separator);
+    put_detail(w, anomaly, "output", "at", &separator);
+    put_detail(w, anomaly, "earlier_output",
+               str_eq_lit(row_text(anomaly, "kind"), "repeated") ? "also at" : "overtaken by",
+               &separator);
 }
 
 static void put_anomalies(const struct report_writer *w, const json_t *check, const char *kind,
@@ -136,9 +171,13 @@ void report_put_text(const struct report_writer *w, int64_t limit)
     report_put(w, w->report,
                "Faults that took effect: {fault_count} in {duration_ms} s, with seed {seed}.\n");
     if (json_is_object(check)) {
-        report_put(w, check,
-                   "Records: {input_records} in {input} and {output_records} in {output}, "
-                   "checked for {promise} by {id}.\n");
+        report_put(w, check, "Records: {input_records} in {input} and {output_records} in ");
+        report_put_output(w);
+        if (json_is_integer(json_object_get(json_object_get(check, "counts"), "lost"))) {
+            report_put(w, check, ", checked for {promise} ");
+            report_put_method(w);
+        }
+        fputs(".\n", w->out);
         if (report_number(check, "skipped_tombstones") > 0)
             report_put(w, check,
                        "Tombstones, which have no JSON to check: {skipped_tombstones}.\n");

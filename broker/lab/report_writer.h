@@ -24,7 +24,11 @@ struct report_writer {
 void report_put(const struct report_writer *w, const json_t *row, const char *pattern);
 /* The same for each element of an array. */
 void report_put_each(const struct report_writer *w, const json_t *rows, const char *pattern);
-/* Where an anomaly is, as in "from orders-0 offset 7, at paid-1 offset 9". */
+/* The output topic, or "the sink". */
+void report_put_output(const struct report_writer *w);
+/* How the output is checked, as in "by json:id". */
+void report_put_method(const struct report_writer *w);
+/* An anomaly's values and places, as in "from orders-0 offset 7, at paid-1 offset 9". */
 void report_put_places(const struct report_writer *w, const json_t *anomaly);
 /* The faults that were tried, between `start` and `end`. Without any, it writes nothing. */
 void report_put_tried(const struct report_writer *w, const char *start, const char *end);

@@ -2,16 +2,16 @@
 
 #include <stdlib.h>
 
-#include "broker/lab/decoder.h"
 #include "broker/lab/report_file.h"
-#include "broker/lab/topic_scan.h"
+#include "broker/lab/shell.h"
 #include "broker/lab/verdict_list.h"
+#include "broker/lab/verdict_read.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
 
-/* A transaction's markers are written after its commit is acknowledged. */
-#define MARKERS_WAIT_MS 5000
-#define ANOMALIES_FILE  "anomalies.jsonl"
+#define ANOMALIES_FILE "anomalies.jsonl"
+
+/* ---- options ---- */
 
 static bool parse_promises(struct verdict_options *o, struct errmsg *why)
 {
@@ -35,77 +35,194 @@ static bool parse_promises(struct verdict_options *o, struct errmsg *why)
     return true;
 }
 
+static bool check_inputs(const struct verdict_options *o, struct errmsg *why)
+{
+    struct str rest = str_from(o->input), names[VERDICT_INPUTS_MAX], name;
+
+    for (int count = 0; words_split(&rest, ',', &name); names[count++] = name) {
+        bool is_repeated = false;
+
+        for (int i = 0; i < count; i++)
+            is_repeated |= str_eq(names[i], name);
+        if (count == VERDICT_INPUTS_MAX)
+            errmsg_set(why, "--input: a verdict takes at most %d topics", VERDICT_INPUTS_MAX);
+        else if (name.len == 0 || is_repeated)
+            errmsg_set(why, "--input: each topic needs a name, and can be named only once");
+        else if (str_eq(name, str_from(o->output)))
+            errmsg_set(why, "--input and --output must be different topics");
+        else
+            continue;
+        return false;
+    }
+    return true;
+}
+
 bool verdict_options_parse(struct verdict_options *o, struct errmsg *why)
 {
     o->id = o->id != NULL ? o->id : "key";
     o->promise = o->promise != NULL ? o->promise : "at-least-once";
     if (!identity_parse(o->id, &o->identity, why) || !parse_promises(o, why))
         return false;
-    if (str_from(o->input).len <= 0 || str_from(o->output).len <= 0)
-        errmsg_set(why, "a verdict needs both --input TOPIC and --output TOPIC");
-    else if (str_eq_lit(str_from(o->input), o->output))
-        errmsg_set(why, "--input and --output must be different topics");
-    else if ((o->forbidden & 1U << ANOMALY_REORDERED) != 0 && o->identity.kind == IDENTITY_KEY)
+
+    bool is_ordered = (o->forbidden & 1U << ANOMALY_REORDERED) != 0;
+
+    if (o->reference != NULL)
+        o->forbidden |= 1U << ANOMALY_WRONG;
+    if (o->output != NULL && o->sink != NULL)
+        errmsg_set(why, "--output and --output-command exclude each other");
+    else if (str_from(o->input).len <= 0 ||
+             str_from(o->sink != NULL ? o->sink : o->output).len <= 0)
+        errmsg_set(why, "a verdict needs both --input TOPIC and --output TOPIC, or "
+                        "--output-command in place of --output");
+    else if (is_ordered && (o->sink != NULL || o->reference != NULL))
+        errmsg_set(why,
+                   "--promise ordered cannot be checked with %s; if the order decides each "
+                   "key's last value, use --reference --compare last",
+                   o->sink != NULL ? "--output-command" : "--reference");
+    else if (is_ordered && o->identity.kind == IDENTITY_KEY)
         errmsg_set(why, "--promise ordered compares records that have the same key, so it needs "
                         "--id header:NAME or --id field:NAME");
     else
-        return true;
+        return check_inputs(o, why);
     return false;
 }
 
-struct pass {
-    struct verdict_core *core;
-    struct verdict_side *side;
-    struct topic_scan *scan;
-    verdict_pass *take;
-    const struct verdict_options *o;
+static bool is_same(const char *a, const char *b)
+{
+    return str_eq(str_from(a), str_from(b));
+}
+
+bool verdict_options_inherit(struct verdict_options *o, const struct verdict_options *lab,
+                             struct errmsg *why)
+{
+    o->shell = lab->shell;
+    if (lab->reference == NULL || !is_same(o->input, lab->input) ||
+        !is_same(o->output, lab->output) || !is_same(o->sink, lab->sink))
+        return true;
+    o->id = lab->id; /* the reference has been recorded by it */
+    o->reference = lab->reference;
+    o->is_recording = lab->is_recording;
+    o->compares_last = lab->compares_last;
+    o->ignored = lab->ignored;
+    return verdict_options_parse(o, why);
+}
+
+/* ---- one look at the output ---- */
+
+struct check {
+    struct verdict_list list;
+    struct verdict_core core;
+    struct comparison comparison;
+    struct verdict_reading reading;
 };
 
-static void on_record(void *ctx, int32_t partition, const struct record *r, bool is_aborted)
+static struct check *check_new(const struct verdict_options *o, struct lab_timeline *t,
+                               bool has_caught_up)
 {
-    struct pass *p = ctx;
-    struct record decoded = *r;
+    struct check *c = xcalloc(1, sizeof *c);
 
-    p->side->has_gaps = p->scan->has_gaps;
-    if (p->o->identity.kind == IDENTITY_JSON)
-        decoded.value = decoder_read(p->o->decoder, p->scan->partitions.v->topic, r, false);
-    if (!identity_is_spoiled(r))
-        p->take(p->core, partition, &decoded, is_aborted);
+    c->list.timeline = t;
+    c->list.input = str_from(o->input);
+    c->list.output = str_from(o->output);
+    c->list.inputs = &c->core.inputs;
+    c->core = (struct verdict_core){.identity = o->identity,
+                                    .forbidden = o->forbidden,
+                                    .has_caught_up = has_caught_up,
+                                    .needs_successor = o->needs_successor,
+                                    .has_reference = o->reference != NULL,
+                                    .has_sink = o->sink != NULL,
+                                    .on_anomaly = verdict_list_add,
+                                    .excuses_order = verdict_list_excuses_order,
+                                    .ctx = &c->list};
+    c->reading = (struct verdict_reading){.o = o, .core = &c->core};
+    verdict_core_init(&c->core);
+    if (o->reference != NULL && !o->is_recording) {
+        c->reading.comparison = &c->comparison;
+        comparison_init(&c->comparison, &c->core, o->reference);
+    }
+    return c;
 }
 
-static bool run_pass(struct admin *a, struct pass p)
+static void check_free(struct check *c)
 {
-    p.side->has_open_transaction = p.scan->has_open_transaction;
-    for (int32_t i = 0; i < p.scan->partitions.n; i++)
-        if (!topic_scan_read(p.scan, a, i, 0, on_record, &p))
-            return false;
-    p.side->has_gaps = p.scan->has_gaps;
-    return decoder_was_served(p.o->decoder);
+    if (c->reading.comparison != NULL)
+        comparison_deinit(&c->comparison);
+    verdict_core_deinit(&c->core);
+    free(c);
 }
 
-static bool read_topics(struct admin *a, const struct verdict_options *o, struct verdict_core *c)
+static bool reset(const struct verdict_options *o, struct errmsg *why)
 {
-    struct arena arena, *outer = a->arena;
-    struct topic_scan input, output;
-    struct verdict_options own = *o;
-    int64_t wait_ms = c->has_caught_up ? MIN(a->timeout_ms, (int64_t)MARKERS_WAIT_MS) : 0;
+    struct buffer unused;
 
-    arena_init(&arena, ADMIN_ARENA_BYTES_MAX);
-    a->arena = &arena;
-    own.decoder = decoder_new(a);
+    buffer_init(&unused, SHELL_OUTPUT_BYTES_MAX);
 
-    /* The input's end is fixed first, so a record that arrives later cannot seem lost. */
-    bool ok = topic_scan_init(&input, a, o->input, wait_ms) &&
-              topic_scan_init(&output, a, o->output, wait_ms) &&
-              run_pass(a, (struct pass){c, &c->input, &input, verdict_core_on_input, &own}) &&
-              run_pass(a, (struct pass){c, &c->output, &output, verdict_core_on_output, &own}) &&
-              (!verdict_core_end_output(c) ||
-               run_pass(a, (struct pass){c, &c->input, &input, verdict_core_on_input_again, &own}));
+    struct shell_job job = {"--reset-command", o->reset, VERDICT_COMMAND_MS, .output = &unused};
+    bool ok = shell_run(o->shell, &job, why);
 
-    decoder_free(own.decoder);
-    a->arena = outer;
-    arena_deinit(&arena);
+    buffer_deinit(&unused);
     return ok;
+}
+
+/* The rows of an earlier run would hide a loss. With a reference, a sink may start with rows, such
+ * as accounts, if it does so in each run. If the command fails, the sink does not exist yet. */
+static bool look_at_sink(const struct verdict_options *o, struct errmsg *why)
+{
+    struct verdict_options plain = *o;
+    struct errmsg unused;
+
+    plain.is_recording = true;
+
+    struct check *c = check_new(&plain, NULL, false);
+    uint64_t digest = verdict_read_sink(&c->reading, &unused) ? c->reading.digest : 0;
+    long long rows = c->core.output.records;
+
+    check_free(c);
+    if (o->is_recording)
+        o->reference->digest_at_start = digest;
+    if (digest == (o->reference != NULL ? o->reference->digest_at_start : 0))
+        return true;
+    errmsg_set(why,
+               "--output-command prints %lld row%s before the application has started%s; empty "
+               "the sink with --reset-command, and print no header",
+               rows, words_plural(rows),
+               o->reference != NULL ? ", unlike in the runs without faults" : "");
+    return false;
+}
+
+bool verdict_begin(const struct verdict_options *o, const char *const *variables,
+                   const struct guardian *guardian, struct errmsg *why)
+{
+    *o->shell = (struct shell){variables, guardian};
+    return (o->reset == NULL || reset(o, why)) && (o->sink == NULL || look_at_sink(o, why));
+}
+
+struct verdict_state verdict_probe(struct admin *a, const struct verdict_options *o,
+                                   struct lab_timeline *t)
+{
+    struct check *c = check_new(o, t, false);
+    bool has_read = verdict_read(&c->reading, a);
+    /* If the registry has failed, a record that was not decoded seems wrong. */
+    bool is_reliable = !c->reading.is_torn && (has_read || o->reference == NULL);
+    struct verdict_state state = {is_reliable && verdict_core_is_broken(&c->core),
+                                  has_read && !o->is_recording ? c->core.missing : -1,
+                                  has_read && o->reference == NULL ? c->core.overtaken : -1,
+                                  c->core.counts[ANOMALY_ABORTED],
+                                  has_read ? c->reading.digest + 1 : 0};
+
+    check_free(c);
+    return state;
+}
+
+/* ---- the result ---- */
+
+static bool is_checked(const struct verdict_options *o, enum anomaly_kind kind)
+{
+    if (o->is_recording || (kind == ANOMALY_REPEATED && o->compares_last))
+        return false;
+    if (kind == ANOMALY_REORDERED || kind == ANOMALY_WRONG)
+        return (o->forbidden >> kind & 1) != 0;
+    return kind != ANOMALY_UNEXPECTED || o->reference == NULL;
 }
 
 static json_t *describe(const struct verdict_options *o, const struct verdict_core *c,
@@ -115,12 +232,9 @@ static json_t *describe(const struct verdict_options *o, const struct verdict_co
     int32_t faults = MIN(lab_timeline_fault_count(l->timeline), LAB_TIMELINE_EVENTS_MAX);
 
     for (enum anomaly_kind kind = 0; kind < ANOMALY_KINDS; kind++) {
-        bool is_forbidden = (o->forbidden >> kind & 1) != 0;
-
-        json_object_set_new(
-            counts, anomaly_name(kind),
-            json_of_count(is_forbidden || kind != ANOMALY_REORDERED ? c->counts[kind] : -1));
-        if (is_forbidden)
+        json_object_set_new(counts, anomaly_name(kind),
+                            json_of_count(is_checked(o, kind) ? c->counts[kind] : -1));
+        if ((o->forbidden >> kind & 1) != 0)
             json_array_append_new(forbidden, json_string(anomaly_name(kind)));
     }
     for (int32_t i = 0; i <= faults; i++)
@@ -134,80 +248,114 @@ static json_t *describe(const struct verdict_options *o, const struct verdict_co
                      "anomalies_omitted", (json_int_t)l->omitted);
 }
 
-static struct verdict_list *list_new(const struct verdict_options *o, struct lab_timeline *t)
+static void describe_reference(const struct verdict_options *o, json_t *check)
 {
-    struct verdict_list *list = xcalloc(1, sizeof *list);
+    const char *compare = o->compares_last ? "last" : "records";
+    json_t *ignored = json_array();
 
-    list->timeline = t;
-    list->input = str_from(o->input);
-    list->output = str_from(o->output);
-    return list;
+    for (const char *const *name = o->ignored; name != NULL && *name != NULL; name++)
+        json_array_append_new(ignored, json_of_text(str_from(*name)));
+    json_object_set_new(check, "output_command", json_of_text(str_from(o->sink)));
+    json_object_set_new(check, "compare",
+                        json_of_text(str_from(o->reference != NULL ? compare : NULL)));
+    json_object_set_new(check, "ignored_fields", ignored);
+    json_object_set_new(check, "reference_records",
+                        json_of_count(o->reference != NULL ? o->reference->records : -1));
 }
 
-static struct verdict_core core_for(const struct verdict_options *o, struct verdict_list *list,
-                                    bool has_caught_up)
+static void begin_recording(struct check *c, struct reference *r)
 {
-    return (struct verdict_core){.identity = o->identity,
-                                 .forbidden = o->forbidden,
-                                 .has_caught_up = has_caught_up,
-                                 .needs_successor = o->needs_successor,
-                                 .on_anomaly = verdict_list_add,
-                                 .excuses_order = verdict_list_excuses_order,
-                                 .ctx = list};
+    uint64_t digest_at_start = r->digest_at_start;
+
+    reference_deinit(r);
+    reference_init(r, c->reading.o->compares_last, c->core.has_sink);
+    r->digest_at_start = digest_at_start;
+    c->reading.recording = r;
 }
 
-struct verdict_state verdict_probe(struct admin *a, const struct verdict_options *o,
-                                   struct lab_timeline *t)
+static void explain_recording(const struct check *c, json_t *doubts)
 {
-    struct verdict_list *list = list_new(o, t);
-    struct verdict_core core = core_for(o, list, false);
+    const struct reference *r = c->reading.recording;
 
-    verdict_core_init(&core);
+    reference_explain(r, doubts);
+    if (r->records == 0)
+        json_array_append_new(doubts, json_string("the output is empty, so there is nothing to "
+                                                  "compare; use input that causes output"));
+    else if (r->is_sink && c->reading.digest == r->digest_at_start)
+        json_array_append_new(doubts, json_string("the application has not changed the sink; "
+                                                  "empty it with --reset-command"));
+}
 
-    bool has_read = read_topics(a, o, &core);
-    struct verdict_state state = {verdict_core_is_broken(&core), has_read ? core.missing : -1,
-                                  has_read ? core.overtaken : -1, core.counts[ANOMALY_ABORTED],
-                                  has_read ? (uint64_t)core.output.records + 1 : 0};
+/* An aggregate does not show which records it has counted, but the wire does. */
+static void suspect_aborted_input(const struct check *c, json_t *failures)
+{
+    struct lab_timeline *t = c->list.timeline;
 
-    verdict_core_deinit(&core);
-    free(list);
-    return state;
+    if (c->core.counts[ANOMALY_WRONG] == 0 || c->core.counts[ANOMALY_ABORTED] > 0 ||
+        lab_timeline_last(t, "aborted-input", lab_timeline_fault_count(t)) == 0)
+        return;
+
+    json_t *all = lab_timeline_json(t);
+    const json_t *risks = json_object_get(all, "risks");
+    bool has_read = false;
+
+    for (size_t i = 0; i < json_array_size(risks); i++)
+        has_read |= str_eq_lit(row_text(json_array_get(risks, i), "setting"),
+                               "isolation.level=read_uncommitted");
+    if (has_read)
+        json_array_append_new(failures, json_string("a consumer has read aborted input, which may "
+                                                    "be the cause; " VERDICT_ABORTED_REMEDY));
+    json_decref(all);
+}
+
+static void explain(const struct check *c, json_t *failures, json_t *doubts)
+{
+    verdict_core_explain(&c->core, failures, doubts);
+    if (c->reading.recording != NULL)
+        explain_recording(c, doubts);
+    if (c->reading.comparison != NULL)
+        comparison_explain(&c->comparison, doubts);
+    suspect_aborted_input(c, failures);
 }
 
 json_t *verdict_run(struct admin *a, const struct verdict_options *o, struct lab_timeline *t,
                     bool has_caught_up, const char *report_dir)
 {
-    struct verdict_list *list = list_new(o, t);
-    struct verdict_core core = core_for(o, list, has_caught_up);
+    struct check *c = check_new(o, t, has_caught_up);
+    struct verdict_list *list = &c->list;
     json_t *failures = json_array(), *doubts = json_array();
     struct errmsg why;
 
     list->kinds = o->forbidden | 1U << ANOMALY_UNEXPECTED;
     list->rows = json_array();
     list->file = report_dir != NULL ? report_file_open(report_dir, ANOMALIES_FILE, &why) : NULL;
-    verdict_core_init(&core);
+    c->reading.is_final = true;
+    if (o->is_recording)
+        begin_recording(c, o->reference);
 
-    bool has_read = read_topics(a, o, &core);
+    bool has_read = verdict_read(&c->reading, a);
 
-    verdict_core_explain(&core, failures, doubts);
+    if (has_read || o->reference == NULL)
+        explain(c, failures, doubts);
     if (!has_read) {
         json_array_clear(doubts);
         json_array_append_new(doubts, json_of_text(str_from(a->why.text)));
     }
-    if (lab_timeline_fault_count(t) == 0)
+    if (lab_timeline_fault_count(t) == 0 && !o->is_recording)
         json_array_append_new(doubts, json_string("no fault took effect"));
     if (report_dir != NULL &&
         (list->file == NULL || !report_file_close(list->file, report_dir, ANOMALIES_FILE, &why)))
         json_array_append_new(doubts, json_of_text(str_from(why.text)));
     rows_sort(list->rows, "fault kind");
 
-    json_t *check = describe(o, &core, list);
+    json_t *check = describe(o, &c->core, list);
 
-    json_object_set_new(check, "missing", json_of_count(has_read ? core.missing : -1));
-    json_object_set_new(check, "excused_reorderings", json_integer(core.excused));
+    describe_reference(o, check);
+    json_object_set_new(check, "missing",
+                        json_of_count(has_read && !o->is_recording ? c->core.missing : -1));
+    json_object_set_new(check, "excused_reorderings", json_integer(c->core.excused));
     json_object_set_new(check, "failures", failures);
     json_object_set_new(check, "doubts", doubts);
-    verdict_core_deinit(&core);
-    free(list);
+    check_free(c);
     return check;
 }

@@ -1,6 +1,6 @@
 /* broker/lab/verdict.h -- reads an application's input and output, and checks its promise.
  *
- * Thread: one. verdict_run() blocks.
+ * Thread: the main thread. Calls block.
  */
 #ifndef FLUXMQ_BROKER_LAB_VERDICT_H
 #define FLUXMQ_BROKER_LAB_VERDICT_H
@@ -9,27 +9,42 @@
 #include "broker/lab/identity.h"
 #include "broker/lab/timeline.h"
 
-struct decoder;
-struct reference;
-struct sink;
+#define VERDICT_COMMAND_MS 60000 /* for --reset-command, and the last --output-command */
 
+struct guardian;
+struct reference;
+struct shell;
+
+/* It is all borrowed. */
 struct verdict_options {
-    const char *input, *output, *id, *promise; /* as the user gave them; borrowed */
+    const char *input, *output, *id, *promise; /* as the user gave them; `input` may have commas */
     /* The application's commits prove nothing about its output. So a missing record is lost only if
      * a later one of its input partition is in the output, and otherwise it may still come. */
     bool needs_successor;
-    struct sink *sink; /* NULL, or what is read in place of `output`, which is then NULL */
+    const char *sink;    /* NULL, or the command that prints the output; `output` is then NULL */
+    const char *reset;   /* NULL, or the command that runs before the application */
+    struct shell *shell; /* runs both; verdict_begin() fills it */
     struct reference *reference; /* NULL, or the output of a run without faults */
     bool is_recording;           /* this run has no faults, and verdict_run() fills `reference` */
     bool compares_last;          /* only the last value of each key counts */
+    const char *const *ignored;  /* NULL, or the fields that are not compared, up to a NULL */
     /* Set by verdict_options_parse(). */
     struct identity identity;
-    unsigned forbidden;      /* a bit for each kind of anomaly that breaks the promise */
-    struct decoder *decoder; /* only in the copy that a scan makes, since a cluster owns its ids */
+    unsigned forbidden; /* a bit for each kind of anomaly that breaks the promise */
 };
 
-/* The topics are required. A NULL `id` means "key", and a NULL `promise` "at-least-once". */
+/* It needs `input`, and `output` or `sink`. A NULL `id` means "key", and a NULL `promise`
+ * "at-least-once". */
 MUST_USE bool verdict_options_parse(struct verdict_options *o, struct errmsg *why);
+/* Completes the parsed options of `lab check` from the lab's own. If both name the same input and
+ * output, the check uses the lab's reference. */
+MUST_USE bool verdict_options_inherit(struct verdict_options *o, const struct verdict_options *lab,
+                                      struct errmsg *why);
+
+/* Each lab calls it once, before the application starts, even without `input`. It runs the reset
+ * command, and looks at the sink. The variables and the guardian must last as long as the lab. */
+MUST_USE bool verdict_begin(const struct verdict_options *o, const char *const *variables,
+                            const struct guardian *guardian, struct errmsg *why);
 
 /* Returns a new object for report_new(). If the topics cannot be read, its verdict is "unknown".
  *

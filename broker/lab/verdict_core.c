@@ -6,9 +6,9 @@
 #include "broker/text/words.h"
 #include "protocol/base/hmap.h"
 
-#define NOWHERE    ((struct record_place){-1, -1})
-#define COPIES_MAX UINT16_MAX
-#define UNLIKE     0 /* the content of an identity that different input records have */
+#define TRACE_STEPS_MAX 1000 /* to the neighbour of a record that the reference has */
+#define COPIES_MAX      UINT16_MAX
+#define UNLIKE          0 /* the content of an identity that different input records have */
 
 struct entry {
     uint64_t hash;
@@ -30,9 +30,21 @@ _Static_assert(sizeof(struct entry) + sizeof(struct key) == 48,
 
 const char *anomaly_name(enum anomaly_kind kind)
 {
-    static const char *const names[] = {"lost", "repeated", "reordered", "aborted", "unexpected"};
+    static const char *const names[] = {"lost",    "repeated",   "reordered",
+                                        "aborted", "unexpected", "wrong"};
 
     return names[kind];
+}
+
+struct str verdict_inputs_locate(const struct verdict_inputs *all, int32_t *partition)
+{
+    for (int32_t i = 0; i < all->count && *partition >= 0; i++) {
+        if (*partition < all->ends[i]) {
+            *partition -= i > 0 ? all->ends[i - 1] : 0;
+            return all->names[i];
+        }
+    }
+    return STR_NULL;
 }
 
 /* ---- tables; struct hmap would add 16 bytes to each item ---- */
@@ -94,6 +106,11 @@ static uint64_t hash_of(const void *bytes, int32_t size)
     return size < 0 ? 0 : hash_bytes(0, bytes, (size_t)size);
 }
 
+uint64_t verdict_core_hash(struct str text)
+{
+    return hash_of(text.ptr, text.len);
+}
+
 static uint64_t combine(uint64_t a, uint64_t b)
 {
     uint64_t both[] = {a, b};
@@ -138,13 +155,17 @@ static bool is_provable(const struct verdict_core *c, enum anomaly_kind kind)
     return !c->input.has_gaps && (kind != ANOMALY_REORDERED || knows_output);
 }
 
+void verdict_core_report(struct verdict_core *c, const struct anomaly *a)
+{
+    c->counts[a->kind]++;
+    c->on_anomaly(c->ctx, a);
+}
+
 static void report(struct verdict_core *c, enum anomaly_kind kind, struct anomaly *a)
 {
-    if (!is_provable(c, kind))
-        return;
     a->kind = kind;
-    c->counts[kind]++;
-    c->on_anomaly(c->ctx, a);
+    if (is_provable(c, kind) && (!c->has_reference || kind == ANOMALY_ABORTED))
+        verdict_core_report(c, a);
 }
 
 /* Counts the record on its side. Returns null if it takes no part in the check. */
@@ -154,10 +175,12 @@ static struct str admit(struct verdict_core *c, struct verdict_side *side, int32
     struct str id = identity_read(&c->identity, r, &c->scratch);
 
     side->records++;
-    if (str_is_null(id) && r->value.len < 0 && c->identity.kind == IDENTITY_JSON)
-        side->tombstones++;
-    else if (str_is_null(id) && side->unreadable++ == 0)
-        side->first_unreadable = (struct record_place){partition, r->offset};
+    if (str_is_null(id) && !c->has_reference) {
+        if (r->value.len < 0 && c->identity.kind == IDENTITY_JSON)
+            side->tombstones++;
+        else if (side->unreadable++ == 0)
+            side->first_unreadable = (struct record_place){partition, r->offset};
+    }
     c->is_over_limit |= partition > UINT16_MAX || r->offset > UINT32_MAX;
     return c->is_over_limit ? STR_NULL : id;
 }
@@ -219,16 +242,14 @@ static void check_order(struct verdict_core *c, struct entry *e, struct anomaly 
     }
 }
 
-void verdict_core_on_output(struct verdict_core *c, int32_t partition, const struct record *r,
-                            bool is_aborted)
+static void match(struct verdict_core *c, struct str id, int32_t partition, int64_t offset)
 {
-    struct str id = is_aborted ? STR_NULL : admit(c, &c->output, partition, r);
     struct entry *e = find_entry(c, id);
     struct anomaly a = {.id = id,
-                        .input = NOWHERE,
-                        .output = {partition, r->offset},
-                        .before = NOWHERE,
-                        .after = NOWHERE};
+                        .input = RECORD_NOWHERE,
+                        .output = {partition, offset},
+                        .before = RECORD_NOWHERE,
+                        .after = RECORD_NOWHERE};
 
     if (e == NULL) {
         if (!str_is_null(id))
@@ -237,6 +258,7 @@ void verdict_core_on_output(struct verdict_core *c, int32_t partition, const str
     }
     a.input = (struct record_place){e->input_partition, e->input_offset};
     if (e->inputs == 0) {
+        c->aborted_seen++;
         report(c, ANOMALY_ABORTED, &a);
         return;
     }
@@ -245,7 +267,7 @@ void verdict_core_on_output(struct verdict_core *c, int32_t partition, const str
     if (e->outputs == 1) {
         c->matched++;
         e->output_partition = (uint16_t)partition;
-        e->output_offset = (uint32_t)r->offset;
+        e->output_offset = (uint32_t)offset;
         if (e->key != 0 && e->content != UNLIKE)
             check_order(c, e, &a);
         return;
@@ -254,6 +276,21 @@ void verdict_core_on_output(struct verdict_core *c, int32_t partition, const str
     a.before = output_of(e);
     if (e->outputs > e->inputs)
         report(c, ANOMALY_REPEATED, &a);
+}
+
+void verdict_core_on_output(struct verdict_core *c, int32_t partition, const struct record *r,
+                            bool is_aborted)
+{
+    if (!is_aborted)
+        match(c, admit(c, &c->output, partition, r), partition, r->offset);
+}
+
+void verdict_core_on_row(struct verdict_core *c, struct str id, int64_t line)
+{
+    c->output.records++;
+    if (str_is_null(id) && !c->has_reference && c->output.unreadable++ == 0)
+        c->output.first_unreadable = (struct record_place){0, line};
+    match(c, id, 0, line);
 }
 
 bool verdict_core_end_output(struct verdict_core *c)
@@ -276,16 +313,18 @@ bool verdict_core_end_output(struct verdict_core *c)
 }
 
 /* Moves `*index` by `step` to the next entry of its input partition that is in the output. */
-static struct record_place find_neighbour(const struct verdict_core *c, size_t *index, int step)
+static struct record_place find_neighbour(const struct verdict_core *c, size_t *index, int step,
+                                          size_t steps_max)
 {
     const struct entry *entries = item_at(&c->entries, 0);
     uint16_t partition = entries[*index].input_partition;
 
-    for (; *index < c->entries.count && entries[*index].input_partition == partition;
+    for (; *index < c->entries.count && entries[*index].input_partition == partition &&
+           steps_max-- > 0;
          *index += (size_t)step)
         if (entries[*index].outputs > 0)
             return output_of(&entries[*index]);
-    return NOWHERE;
+    return RECORD_NOWHERE;
 }
 
 void verdict_core_on_input_again(struct verdict_core *c, int32_t partition, const struct record *r,
@@ -302,17 +341,35 @@ void verdict_core_on_input_again(struct verdict_core *c, int32_t partition, cons
 
     if (index >= c->gap_end) {
         c->gap_end = index;
-        c->gap_before = find_neighbour(c, &index, -1);
-        c->gap_after = find_neighbour(c, &c->gap_end, 1);
+        c->gap_before = find_neighbour(c, &index, -1, SIZE_MAX);
+        c->gap_after = find_neighbour(c, &c->gap_end, 1, SIZE_MAX);
     }
     if (c->needs_successor && c->gap_after.partition < 0)
         return;
     report(c, ANOMALY_LOST,
            &(struct anomaly){.id = id,
                              .input = {partition, r->offset},
-                             .output = NOWHERE,
+                             .output = RECORD_NOWHERE,
                              .before = c->gap_before,
                              .after = c->gap_after});
+}
+
+void verdict_core_trace(const struct verdict_core *c, uint64_t identity, struct anomaly *a)
+{
+    uint32_t slot = identity != 0 ? *slot_of(&c->entries, identity) : 0;
+    const struct entry *e = slot != 0 ? item_at(&c->entries, slot - 1) : NULL;
+
+    if (e == NULL || e->inputs != 1)
+        return;
+    a->input = (struct record_place){e->input_partition, e->input_offset};
+    if (a->kind != ANOMALY_LOST)
+        return;
+
+    size_t earlier = index_of(c, e), later = earlier + 1;
+
+    a->before = find_neighbour(c, &earlier, -1, TRACE_STEPS_MAX);
+    if (later < c->entries.count && e[1].input_partition == e->input_partition)
+        a->after = find_neighbour(c, &later, 1, TRACE_STEPS_MAX);
 }
 
 /* ---- the result ---- */
@@ -328,21 +385,37 @@ PRINTF(2, 3) static void say(json_t *sentences, const char *fmt, ...)
     va_end(arguments);
 }
 
-static void explain_side(const struct verdict_side *side, const char *name, json_t *doubts)
+static void explain_side(const struct verdict_core *c, const struct verdict_side *side,
+                         json_t *doubts)
 {
+    const char *name = side == &c->input ? "input" : "output";
+    struct record_place first = side->first_unreadable;
+    struct str topic = side == &c->input && c->inputs.count > 1
+                           ? verdict_inputs_locate(&c->inputs, &first.partition)
+                           : STR_NULL;
+
     if (side->has_gaps)
         say(doubts, "retention, compaction or a deletion has removed records from the %s topic",
             name);
     if (side->has_open_transaction)
         say(doubts, "a transaction is still open in the %s topic", name);
-    if (side->records == 0)
+    if (side->records == 0 && (side == &c->input || !c->has_reference))
         say(doubts, "no record flowed: the %s topic has no committed record", name);
     if (side->unreadable > 0)
         say(doubts,
             "the identity of %lld record%s in the %s topic cannot be read, first at offset %lld of "
-            "partition %d; check --id",
-            RECORDS(side->unreadable), name, (long long)side->first_unreadable.offset,
-            side->first_unreadable.partition);
+            "partition %d%s%.*s; check --id",
+            RECORDS(side->unreadable), name, (long long)first.offset, first.partition,
+            topic.len > 0 ? " of " : "", STR_ARG(topic));
+}
+
+static void explain_sink(const struct verdict_core *c, json_t *doubts)
+{
+    if (c->output.records == 0 && !c->has_reference)
+        say(doubts, "no record flowed: --output-command prints no row");
+    if (c->output.unreadable > 0)
+        say(doubts, "--output-command prints %lld row%s without an identity, first in line %lld",
+            RECORDS(c->output.unreadable), (long long)c->output.first_unreadable.offset);
 }
 
 /* LV2 */
@@ -354,14 +427,19 @@ static void explain_doubts(const struct verdict_core *c, json_t *doubts)
             VERDICT_IDENTITIES_MAX);
         return;
     }
-    explain_side(&c->input, "input", doubts);
-    explain_side(&c->output, "output", doubts);
+    explain_side(c, &c->input, doubts);
+    if (c->has_sink)
+        explain_sink(c, doubts);
+    else
+        explain_side(c, &c->output, doubts);
     if (!c->has_caught_up && c->missing == 0)
         say(doubts, "the application had not caught up");
     else if (!c->has_caught_up)
         say(doubts, "the application had not caught up, and the output lacks %lld record%s so far",
             RECORDS(c->missing));
-    else if (c->needs_successor && c->missing > c->overtaken)
+    if (c->has_reference)
+        return;
+    if (c->has_caught_up && c->needs_successor && c->missing > c->overtaken)
         say(doubts,
             "the output lacks %lld record%s that may still come, because it has no later record of "
             "the same input partition",
@@ -397,11 +475,13 @@ void verdict_core_explain(const struct verdict_core *c, json_t *failures, json_t
         if (forbids(c, kind) && c->counts[kind] > 0)
             say(failures, "%lld record%s %s %s", RECORDS(c->counts[kind]),
                 c->counts[kind] == 1 ? "was" : "were", anomaly_name(kind));
+    if (c->counts[ANOMALY_WRONG] > 0)
+        say(failures, "%lld record%s %s not in the reference", RECORDS(c->counts[ANOMALY_WRONG]),
+            c->counts[ANOMALY_WRONG] == 1 ? "is wrong: it is" : "are wrong: they are");
     if (forbids(c, ANOMALY_ABORTED) && c->counts[ANOMALY_ABORTED] > 0)
         say(failures,
-            "the application has read %lld record%s from an aborted transaction; set "
-            "isolation.level=read_committed in its consumer, or pass --skip-faults aborted-input "
-            "if its input never has transactions",
+            "the application has read %lld record%s from an aborted "
+            "transaction; " VERDICT_ABORTED_REMEDY,
             RECORDS(c->counts[ANOMALY_ABORTED]));
     explain_doubts(c, doubts);
 }

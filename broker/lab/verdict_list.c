@@ -9,9 +9,16 @@ static int32_t written_in(const struct verdict_list *l, struct record_place p)
                : lab_timeline_produced_in(l->timeline, l->output, p.partition, p.offset);
 }
 
+static struct str locate_input(const struct verdict_list *l, struct record_place *p)
+{
+    return l->inputs != NULL ? verdict_inputs_locate(l->inputs, &p->partition) : l->input;
+}
+
 static int32_t fetched_in(const struct verdict_list *l, struct record_place p, int32_t latest)
 {
-    return lab_timeline_fetched_in(l->timeline, l->input, p.partition, p.offset, latest);
+    struct str topic = locate_input(l, &p);
+
+    return lab_timeline_fetched_in(l->timeline, topic, p.partition, p.offset, latest);
 }
 
 /* The record was lost after it was fetched and its predecessor was written, and before its
@@ -29,6 +36,9 @@ static int32_t fault_of_loss(const struct verdict_list *l, const struct anomaly 
 
     if (from < 0 && to < 0)
         return 0;
+    /* A sink's rows have no period, which leaves the faults on both sides of the last fetch. */
+    if (str_is_null(l->output))
+        return lab_timeline_suspect(l->timeline, from - 1, MIN(from + 1, last));
     /* The successor may have reached another node just before the fault stopped this record. */
     if (from >= to &&
         lab_timeline_ends_period(l->timeline, l->output, a->after.partition, a->after.offset))
@@ -38,6 +48,8 @@ static int32_t fault_of_loss(const struct verdict_list *l, const struct anomaly 
 
 static int32_t fault_of(const struct verdict_list *l, const struct anomaly *a)
 {
+    if (a->hides_fault)
+        return 0;
     if (a->kind == ANOMALY_LOST)
         return fault_of_loss(l, a);
 
@@ -65,27 +77,49 @@ bool verdict_list_excuses_order(void *ctx, struct record_place place)
     return lab_timeline_excuses_order(l->timeline, written_in(l, place));
 }
 
-static void add_place(struct buffer *line, const char *key, struct record_place p)
+static void add_text(struct buffer *line, const char *key, struct str text)
 {
-    if (p.partition < 0)
+    char shown[VERDICT_ID_BYTES_MAX + sizeof "..."];
+
+    buffer_printf(line, ",\"%s\":", key);
+    if (str_is_null(text)) {
+        buffer_add_text(line, "null");
+        return;
+    }
+    if (!utf8_escape(text, UTF8_PLAIN, shown, VERDICT_ID_BYTES_MAX + 1))
+        memcpy(shown + strlen(shown), "...", sizeof "...");
+    buffer_add_json_string(line, str_from(shown));
+}
+
+static void add_place(struct buffer *line, const char *key, struct str topic, struct record_place p)
+{
+    if (p.partition < 0) {
         buffer_printf(line, ",\"%s\":null", key);
-    else
-        buffer_printf(line, ",\"%s\":{\"partition\":%d,\"offset\":%lld}", key, p.partition,
-                      (long long)p.offset);
+    } else if (str_is_null(topic)) {
+        buffer_printf(line, ",\"%s\":{\"line\":%lld}", key, (long long)p.offset);
+    } else {
+        buffer_printf(line, ",\"%s\":{\"topic\":", key);
+        buffer_add_json_string(line, topic);
+        buffer_printf(line, ",\"partition\":%d,\"offset\":%lld}", p.partition, (long long)p.offset);
+    }
 }
 
 /* It writes the JSON itself, because a tree for each of millions of lines is slow. */
-static void format(struct buffer *line, const struct anomaly *a, int32_t fault)
+static void format(const struct verdict_list *l, struct buffer *line, const struct anomaly *a,
+                   int32_t fault)
 {
-    char id[VERDICT_ID_BYTES_MAX + sizeof "..."];
+    struct record_place input = a->input;
+    struct str topic = locate_input(l, &input);
 
-    if (!utf8_escape(a->id, UTF8_PLAIN, id, VERDICT_ID_BYTES_MAX + 1))
-        memcpy(id + strlen(id), "...", sizeof "...");
-    buffer_printf(line, "{\"kind\":\"%s\",\"id\":", anomaly_name(a->kind));
-    buffer_add_json_string(line, str_from(id));
-    add_place(line, "input", a->input);
-    add_place(line, "output", a->output);
-    add_place(line, "earlier_output", a->kind == ANOMALY_LOST ? a->output : a->before);
+    buffer_printf(line, "{\"kind\":\"%s\"", anomaly_name(a->kind));
+    add_text(line, "id", a->id);
+    if (a->has_value) {
+        add_text(line, "value", a->value);
+        add_text(line, "expected", a->expected);
+    }
+    add_place(line, "input", topic, input);
+    add_place(line, "output", l->output, a->output);
+    add_place(line, "earlier_output", l->output, a->kind == ANOMALY_LOST ? a->output : a->before);
     if (fault > 0)
         buffer_printf(line, ",\"fault\":%d}\n", fault);
     else
@@ -108,9 +142,10 @@ void verdict_list_add(void *ctx, const struct anomaly *a)
     if (!is_kept && l->file == NULL)
         return;
     buffer_init(&line, INT32_MAX);
-    format(&line, a, fault);
+    format(l, &line, a, fault);
     if (is_kept)
-        CHECK(json_array_append_new(l->rows, json_loadb(line.ptr, line.size, 0, NULL)) == 0);
+        CHECK(json_array_append_new(l->rows,
+                                    json_loadb(line.ptr, line.size, JSON_ALLOW_NUL, NULL)) == 0);
     if (l->file != NULL)
         fwrite(line.ptr, 1, line.size, l->file);
     buffer_deinit(&line);

@@ -12,15 +12,16 @@
 #include "broker/lab/verdict_core.h"
 
 #define VERDICT_LISTED_MAX   250 /* of each kind */
-#define VERDICT_ID_BYTES_MAX 200 /* that are shown */
+#define VERDICT_ID_BYTES_MAX 200 /* that are shown of an identity or a value */
 
 /* Set the first group of fields, and zero the rest. */
 struct verdict_list {
     struct lab_timeline *timeline;
-    struct str input, output; /* the topics */
-    unsigned kinds;           /* a bit for each kind to list */
-    json_t *rows;             /* an array; borrowed */
-    FILE *file;               /* may be NULL */
+    struct str input, output;            /* the topics; `output` is null for a sink */
+    unsigned kinds;                      /* a bit for each kind to list */
+    json_t *rows;                        /* an array; borrowed */
+    FILE *file;                          /* may be NULL */
+    const struct verdict_inputs *inputs; /* may be NULL, if there is one input topic */
 
     int64_t counts[ANOMALY_KINDS], omitted;
     int64_t by_fault[LAB_TIMELINE_EVENTS_MAX + 1];

@@ -179,7 +179,7 @@ static void it_names_what_the_model_names(UNUSED void **state)
             seen[kind] += memchr(got.named[kind], true, ROWS_MAX) != NULL;
     }
     assert_true(valid > 20);
-    for (int kind = 0; kind < ANOMALY_KINDS; kind++)
+    for (int kind = 0; kind < ANOMALY_WRONG; kind++)
         assert_true(seen[kind] > 20);
 }
 

@@ -95,6 +95,18 @@ class Faults(ABC):
         """Kills the lab's `command`, and starts it again."""
         self._inject("kill-app", aim, seconds)
 
+    def stop_app(self, **aim: Unpack[Aim]) -> None:
+        """Sends SIGTERM to the lab's `command`, and starts it again."""
+        self._inject("stop-app", aim)
+
+    def pause_app(self, *, seconds: float | None = None, **aim: Unpack[Aim]) -> None:
+        """Freezes the lab's `command`, and wakes it after its replacement has started."""
+        self._inject("pause-app", aim, seconds)
+
+    def bad_input(self, **aim: Unpack[Aim]) -> None:
+        """Writes a record that cannot be parsed to the lab's `input`."""
+        self._inject("bad-input", aim)
+
     def aborted_input(self, **aim: Unpack[Aim]) -> None:
         """Writes records to the lab's `input` in a transaction, and aborts it."""
         self._inject("aborted-input", aim)

@@ -49,8 +49,16 @@ def _flags(**values: object) -> list[str]:
             if item is not None for word in ("--" + name.replace("_", "-"), str(item))]
 
 
-def _as_list(words: Sequence[str]) -> list[str]:
-    return [words] if isinstance(words, str) else list(words)
+def _reasons(printed: str) -> str:
+    """If the runs for a reference are of no use, the lab prints their report."""
+    try:
+        return "; ".join(json.loads(printed)["reasons"])
+    except (ValueError, KeyError, TypeError):
+        return printed
+
+
+def _as_list(words: Sequence[str] | None) -> list[str]:
+    return [words] if isinstance(words, str) else list(words or ())
 
 
 class Lab(Faults):
@@ -60,14 +68,21 @@ class Lab(Faults):
     """
 
     def __init__(self, *, nodes: int = 3, topics: Sequence[str] = (), overrides: Mapping[str, object] | None = None,
-                 faults: Sequence[str] = (), seed: int | None = None, input: str | None = None,
+                 faults: Sequence[str] = (), seed: int | None = None, input: Sequence[str] | None = None,
                  output: str | None = None, id: str | None = None, promise: str | None = None,
                  records: int | None = None, input_file: str | os.PathLike[str] | None = None,
-                 command: Sequence[str] = (), binary: str | os.PathLike[str] | None = None) -> None:
+                 command: Sequence[str] = (), binary: str | os.PathLike[str] | None = None,
+                 output_command: str | None = None, reset_command: str | None = None, reference: bool = False,
+                 compare: Literal["records", "last"] | None = None, ignore_fields: Sequence[str] = (),
+                 instances: int | None = None, skip_faults: Sequence[str] = (), settle: float | None = None) -> None:
         self.binary = os.fspath(binary or _installed_binary())
         options = _flags(nodes=nodes, topic=_as_list(topics), faults=",".join(_as_list(faults)) or None, seed=seed,
                          override=[f"{key}={value}" for key, value in (overrides or {}).items()],
-                         input=input, output=output, id=id, promise=promise, records=records, input_file=input_file)
+                         input=_as_list(input), output=output, id=id, promise=promise, records=records,
+                         input_file=input_file, output_command=output_command, reset_command=reset_command,
+                         compare=compare, ignore_field=_as_list(ignore_fields), instances=instances,
+                         skip_faults=",".join(_as_list(skip_faults)) or None, settle=duration(settle))
+        options += ["--reference"] if reference else []
         self._log = tempfile.TemporaryFile()
         # However this process ends, the kernel closes the lab's stdin.
         self._process = subprocess.Popen(
@@ -89,7 +104,7 @@ class Lab(Faults):
         line = self._process.stdout.readline()
         if '"bootstrap_servers"' not in line:
             rest, _ = self._process.communicate()
-            raise LabError(f"the lab has not started: {self.log()}{line}{rest}".strip())
+            raise LabError(f"the lab has not started: {self.log()}{_reasons(line + rest)}".strip())
         return json.loads(line)
 
     def __enter__(self) -> Lab:
@@ -128,15 +143,17 @@ class Lab(Faults):
         if done.returncode:
             raise LabError((done.stderr or done.stdout).strip())
 
-    def check(self, *, input: str | None = None, output: str | None = None, id: str | None = None,
+    def check(self, *, input: Sequence[str] | None = None, output: str | None = None, id: str | None = None,
               promise: str | None = None, report: str | os.PathLike[str] | None = None,
-              deadline: float | None = None) -> Verdict:
-        """Ends all faults, waits up to `deadline` seconds for the application to catch up, and compares the topics.
+              deadline: float | None = None, output_command: str | None = None,
+              settle: float | None = None) -> Verdict:
+        """Ends all faults, waits up to `deadline` seconds for the application to catch up, and checks its output.
 
         The directory `report` gets the timeline and JUnit XML.
         """
-        done = self._run("check", "--json", *_flags(input=input, output=output, id=id, promise=promise, report=report,
-                                                    deadline=duration(deadline)))
+        done = self._run("check", "--json", *_flags(
+            input=_as_list(input), output=output, output_command=output_command, id=id, promise=promise, report=report,
+            deadline=duration(deadline), settle=duration(settle)))
         result = json.loads(done.stdout or "{}")
         if "verdict" not in result:
             raise LabError((done.stderr or done.stdout).strip())

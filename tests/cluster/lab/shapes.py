@@ -1,0 +1,57 @@
+"""An application for reference_test.py. Its first argument is the shape of its output.
+
+filter   drops the small amounts, and stamps the others with the time
+total    writes each key's sum so far, and resumes from its file
+insert   adds a row to the table
+upsert   does so by the record's id
+
+It works at least once. With --commits-first, it works at most once.
+"""
+
+import json
+import os
+import sqlite3
+import sys
+import time
+
+from confluent_kafka import Consumer, KafkaException, Producer
+
+SHAPE = sys.argv[1]
+SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+
+consumer = Consumer({**SERVERS, "group.id": "shapes", "auto.offset.reset": "earliest", "enable.auto.commit": False})
+producer = Producer({**SERVERS, "enable.idempotence": True})
+database = sqlite3.connect("state.db", timeout=60)
+database.execute(f"create table if not exists orders (id {'unique' * (SHAPE == 'upsert')}, key, amount)")
+
+
+def work(orders):
+    with database:
+        database.executemany("insert or replace into orders values (:id, :key, :amount)", orders)
+    if SHAPE == "filter":
+        for order in orders:
+            if order["amount"] > 50:
+                producer.produce("out", json.dumps({**order, "audit": {"at": time.time()}}), order["key"])
+    if SHAPE == "total":
+        rows = "(select distinct * from orders)" if "--deduplicates" in sys.argv else "orders"
+        for key, total in database.execute(f"select key, sum(amount) from {rows} group by key"):
+            producer.produce("out", json.dumps({"total": total}), key)
+    producer.flush()
+
+
+def commit():
+    try:
+        consumer.commit(asynchronous=False)
+    except KafkaException as error:
+        print("the commit failed:", error, file=sys.stderr)
+
+
+consumer.subscribe(os.environ["LAB_INPUT_TOPIC"].split(","))
+while True:
+    batch = [json.loads(message.value()) for message in consumer.consume(100, timeout=0.1) if not message.error()]
+    if batch and "--commits-first" in sys.argv:
+        commit()
+        work(batch)
+    elif batch:
+        work(batch)
+        commit()
