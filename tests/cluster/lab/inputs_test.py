@@ -9,6 +9,7 @@ import pytest
 from tests.cluster.lab.verdict_test import AT_ONCE, TOPICS, lab_up, named
 from tests.cluster.schemas import clients_test
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 
 pytestmark = pytest.mark.light
@@ -107,6 +108,49 @@ def test_encoded_input_and_aborted_input(fluxmq, tmp_path, name, schema, values,
         assert result["check"]["doubts"] == []
 
 
+def places(lab, topic):
+    return sorted((r["partition"], r["offset"], r["key"], r["value"]) for r in read(lab, topic))
+
+
+def test_several_topics_get_made_up_records_and_faults_in_turn(fluxmq, tmp_path):
+    with lab_up(fluxmq, tmp_path, *TOPICS, "--input", "more", "--id", "field:id", "--records", "65") as lab:
+        await_input(lab, 65, ["in", "more"])
+        for first, topic in enumerate(["in", "more"], 1):
+            records = read(lab, topic)
+            assert sorted(json.loads(r["value"])["id"] for r in records) == list(range(first, 66, 2))
+            assert len({r["key"] for r in records}) == 16
+        for counts in (36, 32), (36, 35):
+            assert lab.call("fault", "aborted-input").returncode == 0
+            assert (len(read(lab, "in")), len(read(lab, "more"))) == counts
+
+
+def test_a_line_has_the_same_place_in_every_run(fluxmq, tmp_path):
+    files = [word for name, count in [("a", 2), ("b", 7)] for word in
+             ["--input-file", written(tmp_path, name, "".join(f"{name}{n}\n" for n in range(count)))]]
+    with lab_up(fluxmq, tmp_path, "--input", "in,more", "--output", "out", "--id", "header:id", *files) as lab:
+        await_input(lab, 9, ["in", "more"])
+        assert places(lab, "in") == [(0, n, None, f"a{n}") for n in range(2)]
+        assert places(lab, "more") == sorted((n % 3, n // 3, None, f"b{n}") for n in range(7))
+        assert len({json.dumps(r["headers"]) for topic in ("in", "more") for r in read(lab, topic)}) == 9
+
+
+def test_a_topic_without_commits_is_a_backlog(fluxmq, tmp_path):
+    with lab_up(fluxmq, tmp_path, "--topic", "more:1", "--topic", "empty:1") as lab:
+        def check(deadline):
+            return json.loads(lab.call("check", "--input", "in,more,empty", "--output", "out", "--id", "field:id",
+                                       "--deadline", deadline, "--json").stdout)
+
+        def commit(group, topic):
+            patiently(lambda: not any(lab.ask(groups.commit, group, {(topic, 0): 1}).values()), what="a commit")
+        lab.write("in", [(None, b'{"id": 1}', [])])
+        lab.write("more", [(None, b'{"id": 2}', [])])
+        output(lab, [{"id": 1}])
+        commit("first", "in")
+        assert check("8s")["verdict"] == "unknown"
+        commit("second", "more")
+        assert [a[:2] for a in named(check("60s"))] == [("lost", "2")]
+
+
 def test_input_that_does_not_fit_is_refused(fluxmq, tmp_path):
     for name, text in [("a.avsc", AVRO), ("a.json", AVRO), ("a.proto", PROTO), ("bad.proto", "message {"),
                        ("empty", ""), ("lines", '{"note": "", "order": null}\n\n{"note": 7, "order": null}')]:
@@ -117,7 +161,9 @@ def test_input_that_does_not_fit_is_refused(fluxmq, tmp_path):
             ("--records 5 --input-schema a.avsc", "do not fit the schema of in, so give --input-file"),
             ("--input-schema lines", "does not end in .avsc"), ("--input-schema a.json", "must end in .avsc"),
             ("--input-schema bad.proto", "no valid PROTOBUF schema"), ("--input-schema b.avsc", "No such file"),
-            ("--input-schema a.avsc --input-schema a.proto", "given 2 times for 1 input topic;")]:
+            ("--input-schema a.avsc --input-schema a.proto", "given 2 times for 1 input topic;"),
+            ("--input in,b,c --input-file lines --input-file lines", "given 2 times for 3 input topics"),
+            ("--input in,b --input-file lines --input-file empty", "--input-file empty has no records")]:
         topics = TOPICS[2:] if "--input " in words else TOPICS
         done = subprocess.run([Path(fluxmq).resolve(), "lab", "run", *topics, *words.split(), "--", "touch", "ran"],
                               cwd=tmp_path, capture_output=True, text=True)
