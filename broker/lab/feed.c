@@ -18,6 +18,7 @@
 #define FIRST_ABORTED_NUMBER 2000000001
 #define ABORTED_RECORDS      3
 #define ABORTED_BATCH_BYTES  (64 << 10)
+#define SHIFTED_PARTITIONS   16
 #define SAMPLED_OFFSETS      100
 #define TRANSACTIONAL_ID     STR_LIT("fluxmq-lab-aborted-input")
 /* If the abort fails, the coordinator aborts after this time. */
@@ -48,7 +49,7 @@ struct feed {
     struct source *sources; /* none, one, or one for each target */
     int32_t target_count, source_count;
     int64_t total, written, turn;
-    bool has_failed;
+    bool has_failed, shifts_offsets;
     struct feed_record maker;
     struct arena lasting, arena;
     uint32_t aborted, next_target;
@@ -369,6 +370,30 @@ static bool write_records(struct feed *f, struct admin *a, int64_t count)
     return true;
 }
 
+static bool write_transaction(struct feed *f, struct admin *a, int32_t partition, bool commits);
+
+void feed_shift_offsets(struct feed *f)
+{
+    f->shifts_offsets = true;
+}
+
+static bool shift_offsets(struct feed *f, struct admin *a)
+{
+    struct topic_scan scan;
+
+    f->shifts_offsets = false;
+    for (int32_t i = 0; i < f->target_count; i++) {
+        f->disturbed = &f->targets[i];
+        if (!topic_scan_init(&scan, a, f->disturbed->topic, 0))
+            return false;
+        for (int32_t partition = 0; partition < MIN(scan.partitions.n, SHIFTED_PARTITIONS);
+             partition++)
+            if (!write_transaction(f, a, partition, false))
+                return false;
+    }
+    return true;
+}
+
 bool feed_write(struct feed *f, struct admin *a, int64_t count)
 {
     struct arena *outer = a->arena;
@@ -378,7 +403,7 @@ bool feed_write(struct feed *f, struct admin *a, int64_t count)
     if (f->has_failed)
         admin_fail(a, EXIT_FINDING, "an earlier write to the input has failed");
     else if (count > 0)
-        f->has_failed = !write_records(f, a, count);
+        f->has_failed = (f->shifts_offsets && !shift_offsets(f, a)) || !write_records(f, a, count);
     arena_reset(&f->arena);
     a->arena = outer;
     return !f->has_failed;
@@ -496,7 +521,7 @@ static bool write_transaction(struct feed *f, struct admin *a, int32_t partition
     if (call(a, coordinator, API_ADD_PARTITIONS_TO_TXN, &add) == NULL)
         return false;
 
-    bool is_written = produce_batch(f, a, partition);
+    bool is_written = f->batch.record_count == 0 || produce_batch(f, a, partition);
 
     end.committed = commits && is_written;
     return call(a, coordinator, API_END_TXN, &end) != NULL && is_written;

@@ -24,6 +24,9 @@ struct feed *lab_feed_new(const struct verdict_options *o, const struct feed_opt
 /* Registers the schemas. Call it before the first write. Unlike the rest, it uses `a->arena`. */
 MUST_USE bool feed_register(struct feed *f, struct admin *a);
 void lab_feed_free(struct feed *f);
+/* Call it before the first write, which then begins with an empty transaction in each of a topic's
+ * first partitions. The markers shift the offsets of the input, as aborted input does. */
+void feed_shift_offsets(struct feed *f);
 int64_t feed_remaining(const struct feed *f);
 
 /* Writes up to `count` more records to the topics, which must exist, and waits until they are

@@ -204,7 +204,8 @@ static void add_row(struct buffer *out, const struct reference *r, const struct 
 static void add_remedies(struct buffer *out, const struct reference *r, struct str field)
 {
     if (field.len > 0) {
-        buffer_add_text(out, "; if that is a time or a random value, pass --ignore-field ");
+        buffer_add_text(out,
+                        "; if that is a time, an offset or a random value, pass --ignore-field ");
         add_shown(out, field);
     }
     if (!r->keeps_last && !r->is_sink)

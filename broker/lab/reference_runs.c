@@ -17,8 +17,19 @@ static void name_run(json_t *report, const char *name)
                                         json_string_value(json_array_get(reasons, i))));
 }
 
-/* The second run spreads its input, so output that depends on batches or on time differs. One
- * instance runs, because a rebalance may repeat records even without a fault. */
+/* A lab that is up can get any fault by hand. */
+static bool may_shift_offsets(const struct lab_options *o)
+{
+    bool may = o->faults == NULL || !o->is_run;
+
+    for (int32_t i = 0; !may && i < o->fault_count; i++)
+        may = o->faults[i].kind == FAULT_ABORTED_INPUT;
+    return may;
+}
+
+/* The second run spreads and shifts its input, so output that depends on batches, on time or on
+ * offsets differs. One instance runs, because a rebalance may repeat records even without a fault.
+ */
 static int record(struct cli *cli, const struct lab_options *o, struct reference *into)
 {
     bool is_first = into == o->verdict.reference;
@@ -40,6 +51,8 @@ static int record(struct cli *cli, const struct lab_options *o, struct reference
     own.feed = arguments_new_feed(cli, &own.verdict);
     if (own.feed == NULL)
         return EXIT_USAGE;
+    if (!is_first && may_shift_offsets(o))
+        feed_shift_offsets(own.feed);
     admin_warn(cli->admin, "run %d of 3: without faults, to %s the reference", is_first ? 1 : 2,
                is_first ? "record" : "confirm");
     json_decref(cli->result);

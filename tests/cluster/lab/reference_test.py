@@ -34,7 +34,7 @@ def run(fluxmq, tmp_path):
                                "200", "--id", "json:id", "--json", "--report", "report", *options, "--", *command],
                               cwd=tmp_path, capture_output=True, text=True)
         print(done.stderr)
-        result = json.loads(done.stdout)
+        result = json.loads(done.stdout or "{}")
         assert done.returncode == {"valid": 0, "invalid": 1, "unknown": 3, None: 2}[result.get("verdict")], result
         return {**result, "stderr": done.stderr}
     return start
@@ -76,6 +76,7 @@ def test_a_replay(run, options, command, anomaly):
 @pytest.mark.slow
 @pytest.mark.parametrize("action, options, command, words", [
     ("run", [*TOPIC, *REFERENCE], "filter", "pass --ignore-field audit.at"),
+    ("run", [*TOPIC, *REFERENCE], "offsets", "pass --ignore-field offset"),
     ("up", [*TOPIC, *REFERENCE], "total", "pass --compare last"),
     ("run", [*TABLE, "--reference"], "upsert", "empty it with --reset-command"),
     ("run", [*TOPIC, *REFERENCE], "insert", "in the first run without faults, the output is empty")])
@@ -83,6 +84,24 @@ def test_a_useless_reference_is_unknown(run, action, options, command, words):
     result = run(options, command, action)
     assert result["verdict"] == "unknown" and words in "\n".join(result["reasons"]), result["reasons"]
     assert result["fault_count"] == 0 and "run 3 of 3" not in result["stderr"]
+
+
+@pytest.mark.slow
+def test_avro_is_compared_by_its_fields(run, tmp_path):
+    fields = [{"name": name, "type": kind} for name, kind in (("id", "long"), ("key", "string"), ("amount", "long"))]
+    (tmp_path / "in.avsc").write_text(json.dumps({"type": "record", "name": "Order", "fields": fields}))
+    result = run([*TOPIC, *REFERENCE, "--input-schema", "in.avsc", "--ignore-field", "amount", *LOSES],
+                 "copy --commits-first")
+    assert {(a["kind"], *json.loads(a["value"])) for a in result["check"]["anomalies"]} == {("lost", "id", "key")}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options, shape, anomaly", [(TOPIC, "copy", "aborted"), (TABLE, "insert", "aborted"),
+                                                     ([*TOPIC, "--compare", "last"], "total", "wrong")])
+def test_aborted_input_is_named_as_the_cause(run, options, shape, anomaly):
+    result = run([*options, *REFERENCE, "--faults", "aborted-input:api=OffsetCommit:nth=1"], f"{shape} --reads-aborted")
+    assert {a["kind"] for a in result["check"]["anomalies"]} == {anomaly}
+    assert sum("isolation.level=read_committed" in reason for reason in result["reasons"]) == 1
 
 
 def test_a_command_that_fails_without_faults(run):
@@ -134,7 +153,7 @@ def test_commands_that_fail_or_print_without_end(fluxmq, tmp_path):
 @pytest.mark.slow
 def test_a_command_that_hangs(run, tmp_path):
     result = run([*TOPIC, "--reset-command", "echo locked >&2; sleep 600 & echo $! > pid; wait"], ["true"])
-    assert "--reset-command has not ended within 60 s; its standard error ends with: locked" in str(result)
+    assert "--reset-command has not ended within 60 s; its standard error ends with: locked" in result["stderr"]
     assert not runs((tmp_path / "pid").read_text().strip())
 
 

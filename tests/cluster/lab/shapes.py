@@ -1,5 +1,7 @@
 """An application for reference_test.py. Its first argument is the shape of its output.
 
+copy     passes each value on as it is
+offsets  writes each record's offset
 filter   drops the small amounts, and stamps the others with the time
 total    writes each key's sum so far, and resumes from its file
 insert   adds a row to the table
@@ -19,13 +21,20 @@ from confluent_kafka import Consumer, KafkaException, Producer
 SHAPE = sys.argv[1]
 SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 
-consumer = Consumer({**SERVERS, "group.id": "shapes", "auto.offset.reset": "earliest", "enable.auto.commit": False})
+consumer = Consumer({**SERVERS, "group.id": "shapes", "auto.offset.reset": "earliest", "enable.auto.commit": False,
+                     "isolation.level": "read_uncommitted" if "--reads-aborted" in sys.argv else "read_committed"})
 producer = Producer({**SERVERS, "enable.idempotence": True})
 database = sqlite3.connect("state.db", timeout=60)
 database.execute(f"create table if not exists orders (id {'unique' * (SHAPE == 'upsert')}, key, amount)")
 
 
-def work(orders):
+def work(messages):
+    if SHAPE in ("copy", "offsets"):
+        for message in messages:
+            producer.produce("out", message.value() if SHAPE == "copy" else json.dumps({"offset": message.offset()}),
+                             message.key())
+        messages = []
+    orders = [json.loads(message.value()) for message in messages]
     with database:
         database.executemany("insert or replace into orders values (:id, :key, :amount)", orders)
     if SHAPE == "filter":
@@ -48,7 +57,7 @@ def commit():
 
 consumer.subscribe(os.environ["LAB_INPUT_TOPIC"].split(","))
 while True:
-    batch = [json.loads(message.value()) for message in consumer.consume(100, timeout=0.1) if not message.error()]
+    batch = [message for message in consumer.consume(100, timeout=0.1) if not message.error()]
     if batch and "--commits-first" in sys.argv:
         commit()
         work(batch)

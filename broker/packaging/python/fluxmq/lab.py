@@ -103,7 +103,8 @@ class Lab(Faults):
         assert self._process.stdout
         line = self._process.stdout.readline()
         if '"bootstrap_servers"' not in line:
-            rest, _ = self._process.communicate()
+            rest = self._process.stdout.read()  # communicate() would skip what readline() has buffered.
+            self._process.wait()
             raise LabError(f"the lab has not started: {self.log()}{_reasons(line + rest)}".strip())
         return json.loads(line)
 
