@@ -10,9 +10,12 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from importlib import metadata
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from .faults import Faults, duration
+
+if TYPE_CHECKING:
+    _Paths = str | os.PathLike[str] | list[str] | list[os.PathLike[str]]  # one for all input topics, or one for each
 
 
 class LabError(Exception):
@@ -70,18 +73,20 @@ class Lab(Faults):
     def __init__(self, *, nodes: int = 3, topics: Sequence[str] = (), overrides: Mapping[str, object] | None = None,
                  faults: Sequence[str] = (), seed: int | None = None, input: Sequence[str] | None = None,
                  output: str | None = None, id: str | None = None, promise: str | None = None,
-                 records: int | None = None, input_file: str | os.PathLike[str] | None = None,
+                 records: int | None = None, input_file: _Paths | None = None,
                  command: Sequence[str] = (), binary: str | os.PathLike[str] | None = None,
                  output_command: str | None = None, reset_command: str | None = None, reference: bool = False,
                  compare: Literal["records", "last"] | None = None, ignore_fields: Sequence[str] = (),
-                 instances: int | None = None, skip_faults: Sequence[str] = (), settle: float | None = None) -> None:
+                 instances: int | None = None, skip_faults: Sequence[str] = (), settle: float | None = None,
+                 input_schema: _Paths | None = None) -> None:
         self.binary = os.fspath(binary or _installed_binary())
         options = _flags(nodes=nodes, topic=_as_list(topics), faults=",".join(_as_list(faults)) or None, seed=seed,
                          override=[f"{key}={value}" for key, value in (overrides or {}).items()],
                          input=_as_list(input), output=output, id=id, promise=promise, records=records,
                          input_file=input_file, output_command=output_command, reset_command=reset_command,
                          compare=compare, ignore_field=_as_list(ignore_fields), instances=instances,
-                         skip_faults=",".join(_as_list(skip_faults)) or None, settle=duration(settle))
+                         skip_faults=",".join(_as_list(skip_faults)) or None, settle=duration(settle),
+                         input_schema=input_schema)
         options += ["--reference"] if reference else []
         self._log = tempfile.TemporaryFile()
         # However this process ends, the kernel closes the lab's stdin.
