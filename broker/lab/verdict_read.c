@@ -78,6 +78,7 @@ struct pass {
     struct decoder *decoder;
     struct canon canon;
     struct buffer scratch;
+    struct topic_scan inputs[VERDICT_INPUTS_MAX], output;
 
     struct verdict_side *side;
     verdict_pass *take;
@@ -148,18 +149,18 @@ static bool read_all(struct pass *p, struct admin *a)
 {
     struct verdict_reading *r = p->reading;
     struct verdict_core *c = r->core;
-    struct topic_scan inputs[VERDICT_INPUTS_MAX], output;
+    struct topic_scan *inputs = p->inputs;
     int64_t wait_ms = c->has_caught_up ? MIN(a->timeout_ms, (int64_t)MARKERS_WAIT_MS) : 0;
 
     /* The input's end is fixed first, so a record that arrives later cannot seem lost. With a
      * reference it is fixed last, so the output of an aborted record cannot seem wrong. */
     if ((!c->has_reference && !open_inputs(r, a, inputs, wait_ms)) ||
-        (!c->has_sink && !topic_scan_init(&output, a, r->o->output, wait_ms)) ||
+        (!c->has_sink && !topic_scan_init(&p->output, a, r->o->output, wait_ms)) ||
         (c->has_reference && !open_inputs(r, a, inputs, wait_ms)) ||
         !run_pass(p, a, inputs, c->inputs.count, &c->input, verdict_core_on_input))
         return false;
     if (c->has_sink ? !verdict_read_sink(r, &a->why)
-                    : !run_pass(p, a, &output, 1, &c->output, verdict_core_on_output))
+                    : !run_pass(p, a, &p->output, 1, &c->output, verdict_core_on_output))
         return false;
     if (!c->has_sink)
         r->digest = (uint64_t)c->output.records;

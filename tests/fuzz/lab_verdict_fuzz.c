@@ -99,7 +99,14 @@ static char *render(struct str text, void (*form)(const json_t *report, FILE *ou
     lab_timeline_fault(t, terminated, "%s", terminated);
     lab_timeline_event(t, terminated, "%s", terminated);
     lab_timeline_risk(t, terminated, text, terminated);
-    verdict_list_add(&list, &(struct anomaly){.kind = ANOMALY_REPEATED, .id = text});
+    verdict_list_add(&list, &(struct anomaly){.kind = ANOMALY_REPEATED,
+                                              .id = text,
+                                              .has_value = true,
+                                              .value = text,
+                                              .expected = text});
+    run.tried = json_pack("[o]", json_of_text(text));
+    run.not_tried =
+        json_pack("[{so so}]", "text", json_of_text(text), "reason", json_of_text(text));
 
     json_t *report = report_new(
         &run, t, json_pack("{so so}", "anomalies", list.rows, "input", json_of_text(text)));
@@ -108,6 +115,8 @@ static char *render(struct str text, void (*form)(const json_t *report, FILE *ou
     form(report, out);
     CHECK(fclose(out) == 0 && strlen(result) == size);
     json_decref(report);
+    json_decref(run.not_tried);
+    json_decref(run.tried);
     lab_timeline_free(t);
     free(terminated);
     return result;

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "broker/lab/feed_record.h"
+#include "broker/lab/report.h"
 #include "broker/lab/verdict_list.h"
 #include "broker/schemas/schema_plain.h"
 #include "broker/text/rows.h"
@@ -366,6 +367,33 @@ static void the_timeline_is_bounded(UNUSED void **state)
     lab_timeline_free(t);
 }
 
+static void each_form_names_the_untried_faults_first(UNUSED void **state)
+{
+    void (*const forms[])(const json_t *, FILE *) = {report_print, report_page, report_junit};
+    struct lab_timeline *t = lab_timeline_new();
+    struct report_run run = {
+        .tried = json_pack("[ss]", "kill", "delay"),
+        .not_tried = json_pack("[{ss ss}]", "text", "a fence", "reason", "no transaction began")};
+    json_t *report = report_new(&run, t, NULL);
+
+    for (size_t i = 0; i < ARRAY_COUNT(forms); i++) {
+        char *text;
+        FILE *out = open_memstream(&text, &(size_t){0});
+
+        forms[i](report, out);
+        assert_int_equal(fclose(out), 0);
+
+        const char *untried = strstr(text, "Not tried: a fence, because no transaction began.");
+
+        assert_true(untried != NULL && strstr(untried, "Tried: kill, delay.") != NULL);
+        free(text);
+    }
+    json_decref(report);
+    json_decref(run.not_tried);
+    json_decref(run.tried);
+    lab_timeline_free(t);
+}
+
 /* ---- identities ---- */
 
 static void a_json_identity_survives_another_encoder(UNUSED void **state)
@@ -520,6 +548,7 @@ int main(void)
         cmocka_unit_test(an_anomaly_names_the_fault_that_explains_it),
         cmocka_unit_test(a_loss_among_the_last_writes_belongs_to_the_next_fault),
         cmocka_unit_test(the_timeline_is_bounded),
+        cmocka_unit_test(each_form_names_the_untried_faults_first),
         cmocka_unit_test(a_json_identity_survives_another_encoder),
         cmocka_unit_test(an_aborted_record_has_the_shape_of_the_input),
         cmocka_unit_test(an_aborted_record_fits_the_schema_of_the_input),
