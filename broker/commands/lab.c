@@ -98,15 +98,17 @@ static int run_fault(struct cli *cli)
 static int run_check(struct cli *cli)
 {
     struct verdict_options v;
-    int64_t wait_ms = CHECK_WAIT_MS;
+    int64_t wait_ms = CHECK_WAIT_MS, settle_ms = 0;
 
-    if (!arguments_read_verdict(cli, &v) || !cli_flag_duration(cli, "--deadline", &wait_ms))
+    if (!arguments_read_verdict(cli, &v) || !cli_flag_duration(cli, "--deadline", &wait_ms) ||
+        !arguments_read_settle(cli, &settle_ms))
         return EXIT_USAGE;
     cli->admin->why.text[0] = '\0';
-    if (!ask(cli, json_pack("{ss ss* ss* ss* ss* ss* ss* sI}", "action", "check", "input", v.input,
-                            "output", v.output, "output_command", v.sink, "id", v.id, "promise",
-                            v.promise, "report", arguments_report_dir(cli), "wait_ms",
-                            (json_int_t)MIN(wait_ms, INT32_MAX))))
+    if (!ask(cli,
+             json_pack("{ss ss* ss* ss* ss* ss* ss* sI sI}", "action", "check", "input", v.input,
+                       "output", v.output, "output_command", v.sink, "id", v.id, "promise",
+                       v.promise, "report", arguments_report_dir(cli), "wait_ms",
+                       (json_int_t)MIN(wait_ms, INT32_MAX), "settle_ms", (json_int_t)settle_ms)))
         return cli->admin->failure;
     if (!cli->json)
         report_print_faults(cli->result, stdout);
@@ -134,10 +136,13 @@ static int run_down(struct cli *cli)
      .help = "in place of --output, a shell command that prints the rows of a sink"}, \
     {"--id", "WHAT", .help = "what identifies a record: key (default), header:NAME or field:NAME"},\
     {"--promise", "LIST", .help = "at-least-once (default), exactly-once or ordered"}, \
+    {"--settle", "DURATION", .help = "how late output may come (default: 20s after a fault)"}, \
     {"--report", "DIR", .help = "write the page with the timeline, and JUnit XML, there"}
 #define START_FLAGS \
     {"--nodes", "N", "the number of nodes (default: 3)", .min = 1, .max = LAB_NODES_MAX}, \
-    {"--faults", "LIST", .help = "faults, separated by commas, or none"}, \
+    {"--faults", "LIST", .help = "faults, separated by commas, such as default or none"}, \
+    {"--skip-faults", "LIST", "faults that the schedule leaves out", .repeats = true}, \
+    {"--instances", "N", "run N copies of the command", .min = 1, .max = LAB_INSTANCES_MAX}, \
     {"--seed", "N", "the seed of the schedule (default: a new one)", .max = INT64_MAX}, \
     {"--topic", "NAME[:N]", "create a topic with N partitions (default: 3)", .repeats = true}, \
     {"--override", "KEY=VALUE", "set a key on every node", .repeats = true}, \
@@ -203,7 +208,8 @@ static const struct cli_action actions[] = {
     {"fault", NULL, "FAULT", 1, 1, NULL, "cause a fault, or end all",
      "A fault is NAME[:KEY=VALUE]... The names are kill, stop, pause, isolate, delay, "
      "rolling-restart, move-leader, move-coordinator, lost-response, error, rebalance, "
-     "fence-producer, kill-app and aborted-input. The name heal ends all faults.\n"
+     "fence-producer, kill-app, stop-app, pause-app, aborted-input and bad-input. The name heal "
+     "ends all faults.\n"
      "With the keys api, nth, topic, client-id or when (before or after), a fault waits for such a "
      "request. The key node names a node, for says how long the fault lasts, by is the length of a "
      "delay, and error is the name of one of Kafka's errors.",

@@ -8,6 +8,7 @@
 #include "broker/lab/nodes.h"
 #include "broker/lab/reference.h"
 #include "broker/lab/report.h"
+#include "broker/lab/schedule.h"
 #include "broker/lab/shell.h"
 #include "broker/text/words.h"
 #include "protocol/base/buffer.h"
@@ -16,6 +17,7 @@
 #define PARTITIONS_MAX    1000
 #define SUITE_DEADLINE_MS 600000
 #define DEADLINE_MS_MAX   (365 * INT64_C(86400000))
+#define SETTLE_MS_MAX     86400000
 
 static bool refuse(struct cli *cli, const char *text)
 {
@@ -130,7 +132,7 @@ static bool read_topics(struct cli *cli, struct lab_options *o)
             return refuse(cli, "--topic: expected NAME or NAME:PARTITIONS, with 1 to 1000 of them");
     }
     for (struct str rest = str_from(o->verdict.input), name; words_split(&rest, ',', &name);)
-        o->topics[o->topic_count++] = (struct lab_topic){name, PARTITIONS};
+        o->topics[o->topic_count++] = (struct lab_topic){name, MAX(PARTITIONS, o->instances)};
     if (o->verdict.output != NULL)
         o->topics[o->topic_count++] = (struct lab_topic){str_from(o->verdict.output), PARTITIONS};
     return true;
@@ -140,12 +142,14 @@ static bool read_faults(struct cli *cli, struct lab_options *o)
 {
     struct str rest = str_from(cli_flag(cli, "--faults")), text;
 
-    if (str_is_null(rest) && o->is_run)
-        return true;
+    o->has_default_faults = str_is_null(rest) && o->is_run;
     o->faults = admin_alloc(cli->admin, FAULTS_MAX, sizeof *o->faults);
     if (str_eq_lit(rest, "none"))
         return true;
     while (words_split(&rest, ',', &text)) {
+        o->has_default_faults |= str_eq_lit(text, "default");
+        if (str_eq_lit(text, "default"))
+            continue;
         if (o->fault_count == FAULTS_MAX)
             return refuse(cli, "--faults: a lab takes at most 64 faults");
 
@@ -194,6 +198,34 @@ static bool read_reference(struct cli *cli, struct verdict_options *v)
     v->reference = admin_alloc(cli->admin, 1, sizeof *v->reference);
     reference_init(v->reference, v->compares_last, v->sink != NULL);
     return true;
+}
+
+static bool read_skipped(struct cli *cli, struct lab_options *o)
+{
+    o->skipped = admin_alloc(cli->admin, FAULTS_MAX, sizeof *o->skipped);
+    for (const char **list = values_of(cli, "--skip-faults"); *list != NULL; list++) {
+        for (struct str rest = str_from(*list), text; words_split(&rest, ',', &text);) {
+            if (o->skipped_count == FAULTS_MAX)
+                return refuse(cli, "--skip-faults: a lab takes at most 64 faults");
+
+            struct fault *f = &o->skipped[o->skipped_count++];
+
+            if (!fault_parse(text, o->nodes, f, &cli->admin->why))
+                return false;
+            if (!schedule_can_skip(f))
+                return refuse(cli, "--skip-faults: expected the name of a fault, or an error of "
+                                   "the schedule, such as error:error=MESSAGE_TOO_LARGE");
+        }
+    }
+    return true;
+}
+
+bool arguments_read_settle(struct cli *cli, int64_t *ms)
+{
+    if (!cli_flag_duration(cli, "--settle", ms))
+        return false;
+    return !cli_has(cli, "--settle") || (*ms >= 1 && *ms <= SETTLE_MS_MAX) ||
+           refuse(cli, "--settle: expected a duration from 1ms to 1d");
 }
 
 bool arguments_read_verdict(struct cli *cli, struct verdict_options *v)
@@ -255,8 +287,12 @@ bool arguments_read(struct cli *cli, struct lab_options *o)
     if (o->ends_with_stdin && o->detaches)
         return refuse(cli, "--until-stdin-closes needs --foreground");
     read_command(cli, o);
+    o->instances = (int32_t)cli_number(cli, "--instances", 1);
+    if (cli_has(cli, "--instances") && o->command[0] == NULL)
+        return refuse(cli, "--instances needs a command");
     if (!cli_flag_duration(cli, "--deadline", &o->deadline_ms) || !read_nodes(cli, o) ||
         !arguments_read_verdict(cli, &o->verdict) || !read_topics(cli, o) || !read_faults(cli, o) ||
+        !read_skipped(cli, o) || !arguments_read_settle(cli, &o->settle_ms) ||
         !cli_at_most_one(cli, "--records --input-file"))
         return false;
     if (cli_has(cli, "--deadline") && (o->deadline_ms < 1 || o->deadline_ms > DEADLINE_MS_MAX))

@@ -11,9 +11,10 @@
 
 #define ARGUMENTS_VERDICT_DEADLINE_MS 180000
 
-/* All three fail with a message in `cli->admin->why`. The caller has set `is_run`. */
+/* They fail with a message in `cli->admin->why`. The caller has set `is_run`. */
 MUST_USE bool arguments_read(struct cli *cli, struct lab_options *o);
 MUST_USE bool arguments_read_verdict(struct cli *cli, struct verdict_options *v);
+MUST_USE bool arguments_read_settle(struct cli *cli, int64_t *ms);
 /* The input from its start, for one lab. It borrows `v`. */
 struct feed *arguments_new_feed(struct cli *cli, const struct verdict_options *v);
 /* Call it also after a failure. */

@@ -164,7 +164,8 @@ static bool remove_member(struct admin *a, const struct group_view *g, const str
     return admin_call(a, TO_GROUP(g->id), key, request, "remove a member") != NULL;
 }
 
-int32_t calls_remove_members(struct admin *a, const char *group, const char *client_id)
+int32_t calls_remove_members(struct admin *a, const char *group, const char *client_id,
+                             const struct traffic_names *spared)
 {
     struct group_view g = {0};
     int32_t removed = 0;
@@ -172,7 +173,8 @@ int32_t calls_remove_members(struct admin *a, const char *group, const char *cli
     if (!groups_describe(a, str_from(group), &g))
         return 0;
     for (int32_t i = 0; i < g.member_count; i++)
-        if (client_id[0] == '\0' || str_eq_lit(g.members[i].client_id, client_id))
+        if ((client_id[0] == '\0' || str_eq_lit(g.members[i].client_id, client_id)) &&
+            (spared == NULL || !traffic_is_in_use(spared, g.members[i].id)))
             removed += remove_member(a, &g, &g.members[i]);
     return removed;
 }

@@ -18,8 +18,10 @@ int32_t calls_coordinator(struct admin *a, const char *key, bool is_group);
 /* Gives another leader to the partitions of a topic, or of all for "", that a node leads, or any
  * for 0. Returns how many have moved. */
 int32_t calls_move_leaders(struct admin *a, const char *topic, int32_t node);
-/* Removes the members with this client id, or all for "". Returns their number. */
-int32_t calls_remove_members(struct admin *a, const char *group, const char *client_id);
+/* Removes the members with this client id, or all for "". Unless `spared` is NULL, those stay that
+ * are in use there. Returns how many it has removed. */
+int32_t calls_remove_members(struct admin *a, const char *group, const char *client_id,
+                             const struct traffic_names *spared);
 /* Takes the transactional id over, as a second instance would. That aborts its transaction. */
 bool calls_fence(struct admin *a, const char *transactional_id);
 

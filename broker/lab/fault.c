@@ -26,7 +26,10 @@ static const struct {
     [FAULT_REBALANCE] = {"rebalance", AIM},
     [FAULT_FENCE_PRODUCER] = {"fence-producer", AIM},
     [FAULT_KILL_APP] = {"kill-app", "for " AIM},
+    [FAULT_STOP_APP] = {"stop-app", "for " AIM},
+    [FAULT_PAUSE_APP] = {"pause-app", "for " AIM},
     [FAULT_ABORTED_INPUT] = {"aborted-input", AIM},
+    [FAULT_BAD_INPUT] = {"bad-input", AIM},
     [FAULT_HEAL] = {"heal", ""},
 };
 
@@ -85,6 +88,11 @@ int32_t fault_nodes_min(enum fault_kind kind)
 bool fault_is_on_wire(const struct fault *f)
 {
     return f->kind == FAULT_DELAY || f->kind == FAULT_LOST_RESPONSE || f->kind == FAULT_ERROR;
+}
+
+bool fault_hits_app(const struct fault *f)
+{
+    return f->kind == FAULT_KILL_APP || f->kind == FAULT_STOP_APP || f->kind == FAULT_PAUSE_APP;
 }
 
 bool fault_is_aimed(const struct fault *f)

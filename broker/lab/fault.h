@@ -8,9 +8,13 @@
 
 #include "protocol/wire/api.h"
 
-#define LAB_NODES_MAX 7
-#define LAB_NAME_SIZE 256 /* of a topic, a client id, a group or a transactional id */
-#define FAULTS_MAX    64  /* in --faults, and armed at a time */
+#define LAB_NODES_MAX     7
+#define LAB_INSTANCES_MAX 8
+/* Instances have numbers from 1. One more replaces a paused one, and 0 is a client of unknown
+ * origin. */
+#define LAB_INSTANCE_SLOTS (LAB_INSTANCES_MAX + 2)
+#define LAB_NAME_SIZE      256 /* of a topic, a client id, a group or a transactional id */
+#define FAULTS_MAX         64  /* in --faults, and armed at a time */
 
 enum fault_kind {
     FAULT_KILL,
@@ -26,7 +30,10 @@ enum fault_kind {
     FAULT_REBALANCE,
     FAULT_FENCE_PRODUCER,
     FAULT_KILL_APP,
+    FAULT_STOP_APP,
+    FAULT_PAUSE_APP,
     FAULT_ABORTED_INPUT,
+    FAULT_BAD_INPUT,
     FAULT_HEAL,
 };
 
@@ -41,10 +48,13 @@ struct fault {
     int32_t node, nth;
     enum err error;
     int64_t for_ms, by_ms;
-    /* Set by the schedule: until then, a request matches only if fetched records are uncommitted.
-     */
-    int64_t needs_work_until_ms;
     char topic[LAB_NAME_SIZE], client_id[LAB_NAME_SIZE];
+
+    /* Only the schedule sets the rest. */
+    bool is_scheduled;
+    bool fails_batch;            /* producers do not retry this error */
+    int64_t needs_work_until_ms; /* until then, it waits for fetched records that are uncommitted */
+    int64_t lead_ms;             /* the frame passes, and the fault follows after this time */
 };
 
 MUST_USE bool fault_parse(struct str text, int32_t nodes, struct fault *out, struct errmsg *why);
@@ -52,6 +62,7 @@ const char *fault_name(enum fault_kind kind);
 int32_t fault_nodes_min(enum fault_kind kind);
 /* Whether the relay causes the fault by itself. */
 bool fault_is_on_wire(const struct fault *f);
+bool fault_hits_app(const struct fault *f);
 /* Whether the fault waits for a request. */
 bool fault_is_aimed(const struct fault *f);
 /* The error that an `error` fault gives for this API at this moment, or ERR_NONE. */

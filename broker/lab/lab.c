@@ -13,159 +13,13 @@
 
 #define DESCRIPTORS 4096 /* two for each connection of the relay */
 
-/* ---- the schedule ---- */
-
-static int64_t arm(struct lab *lab, const struct fault *f)
-{
-    int64_t id = wire_arm(relay_lock(lab->nodes.relay), f);
-
-    relay_unlock(lab->nodes.relay);
-    return id;
-}
-
-static void take_step(struct lab *lab, const struct schedule_order *order)
-{
-    struct errmsg why;
-
-    if (order->review != REVIEW_NONE && lab_is_promise_broken(lab, order->review == REVIEW_LOSS)) {
-        lab_timeline_event(lab->timeline, "lab",
-                           "ended the schedule early, because the output has anomalies");
-        lab->schedule.state = SCHEDULE_OVER;
-    } else if (lab_allows(lab->o, &order->fault, &why)) {
-        lab->scheduled_trap = arm(lab, &order->fault);
-        lab->schedule.patience_from_ms = clock_now_ms();
-    }
-}
-
-static void follow_schedule(struct lab *lab)
-{
-    struct feeder_state feed = lab->feeds ? feeder_state(lab->feeder) : (struct feeder_state){0};
-    struct wire *w = relay_lock(lab->nodes.relay);
-    struct trap *trap = wire_trap(w, lab->scheduled_trap);
-    struct schedule_view v = {clock_now_ms(), &w->traffic.progress,
-                              lab->app.restart_ms != 0 ? INT64_MAX : MAX(lab->app.started_ms, 1),
-                              feed.remaining, .is_armed = trap != NULL && trap->sprung_ms == 0};
-
-    v.is_disturbed = (trap != NULL && !v.is_armed) || lab->is_mending;
-    for (const struct trap *t = w->traps; t < w->traps + FAULTS_MAX; t++)
-        v.awaits_aimed |= t->id != 0 && t != trap && t->sprung_ms == 0;
-    /* Without a schedule, a fault by hand may come at any time. */
-    v.awaits_aimed |= !lab->o->is_run;
-
-    struct schedule_order order = schedule_next(&lab->schedule, &v);
-    int64_t count = feed.remaining > 0 && !feed.is_busy ? schedule_feed(&lab->schedule, &v) : 0;
-
-    if (order.action == SCHEDULE_DISARM && trap != NULL) {
-        lab_timeline_event(lab->timeline, "lab", "no request has set off %s",
-                           fault_name(trap->fault.kind));
-        wire_disarm(w, trap);
-    }
-    relay_unlock(lab->nodes.relay);
-    if (order.action == SCHEDULE_ARM)
-        take_step(lab, &order);
-    if (feed.has_failed)
-        errmsg_set(&lab->doubt, "the lab could not write the input: %s", feed.why.text);
-    else if (count > 0)
-        feeder_write(lab->feeder, count);
-}
-
-static void start_schedule(struct lab *lab)
-{
-    const struct lab_options *o = lab->o;
-    const char *promise = o->verdict.promise;
-    struct schedule_options options = {o->seed,
-                                       o->faults,
-                                       o->fault_count,
-                                       o->verdict.input != NULL,
-                                       promise != NULL && strstr(promise, "ordered") != NULL,
-                                       .nodes = o->nodes,
-                                       .output = o->verdict.output};
-
-    if (o->feed != NULL) {
-        lab->feeds = options.is_fed = feed_remaining(o->feed) > 0;
-        lab->feeder = feeder_new(o->feed, &lab_admin(lab, LAB_REQUEST_MS)->bootstrap);
-    }
-    for (int32_t i = 0; i < o->fault_count; i++) {
-        struct fault f = o->faults[i];
-
-        if (schedule_leaves_out(&f)) {
-            f.for_ms = schedule_duration_ms(&f);
-            arm(lab, &f);
-        }
-    }
-    schedule_init(&lab->schedule, &options, clock_now_ms());
-    follow_schedule(lab);
-}
-
 static bool turn(struct lab *lab)
 {
-    if (!lab_tick(lab))
+    if (!lab_tend(lab))
         return false;
-    if (lab->nodes.relay != NULL) {
-        lab_tend_faults(lab);
-        lab_app_tend(lab);
-        follow_schedule(lab);
-    }
+    if (lab->nodes.relay != NULL)
+        lab_schedule_follow(lab);
     return true;
-}
-
-/* ---- the result ---- */
-
-static const char *text_or_null(const struct errmsg *m)
-{
-    return m->text[0] != '\0' ? m->text : NULL;
-}
-
-/* What the wire says about a verdict that is not valid, or NULL. */
-static const char *hint_for(struct lab *lab, bool is_behind)
-{
-    const struct traffic_progress *p = &lab->progress;
-
-    lab_observe(lab);
-    if (p->first_request_ms == 0)
-        return "no client has reached the lab; check that the application connects to "
-               "$KAFKA_BOOTSTRAP_SERVERS";
-    if (lab->feeds && p->produced_ms > 0 && p->output_ms == 0)
-        return "the application has written only to other topics; check --output";
-    if (is_behind && lab->app.is_finished && lab->feeds && feeder_state(lab->feeder).remaining > 0)
-        return "the command ended before the lab had written all input; let it wait for more, or "
-               "commit its offsets so that it can run again";
-    if (is_behind && p->output_ms > 0 && !p->has_used[API_OFFSET_COMMIT] &&
-        !p->has_used[API_TXN_OFFSET_COMMIT])
-        return "the application has committed no offset, so the lab cannot tell a lost record "
-               "from a late one";
-    return NULL;
-}
-
-static json_t *judge(struct lab *lab, const struct verdict_options *v, bool has_caught_up,
-                     const char *report_dir)
-{
-    const struct lab_options *o = lab->o;
-    struct report_run run = {o->seed,
-                             o->nodes,
-                             o->command_text,
-                             o->repeat_text,
-                             text_or_null(&lab->failure),
-                             .doubt = text_or_null(&lab->doubt)};
-    bool wants_faults = !o->is_run || o->faults == NULL || o->fault_count > 0;
-    json_t *check = NULL;
-
-    if (lab->is_interrupted && o->is_run)
-        run.doubt = "the lab was interrupted";
-    else if (v != NULL && v->input != NULL)
-        check = verdict_run(lab_admin(lab, run.doubt == NULL ? LAB_PATIENCE_MS : LAB_REQUEST_MS), v,
-                            lab->timeline, has_caught_up, report_dir);
-    else if (run.doubt == NULL && wants_faults && lab_timeline_fault_count(lab->timeline) == 0)
-        run.doubt = "no fault took effect";
-    if (run.doubt == NULL)
-        run.doubt = text_or_null(&lab->missed);
-
-    json_t *report = report_new(&run, lab->timeline, check);
-    const char *hint = hint_for(lab, check != NULL && !has_caught_up);
-
-    if (hint != NULL && report_exit_code(report) != EXIT_OK)
-        json_array_append_new(json_object_get(report, "reasons"), json_string(hint));
-    return report;
 }
 
 /* ---- control ---- */
@@ -177,7 +31,7 @@ static void serve_fault(struct lab *lab, int fd, const struct fault *f)
 
     if (!lab_allows(lab->o, f, &why))
         control_respond(fd, EXIT_USAGE, NULL, why.text);
-    else if (is_aimed ? arm(lab, f) == 0 : !lab_inject(lab, &(struct trap){.fault = *f}, &why))
+    else if (is_aimed ? lab_arm(lab, f) == 0 : !lab_inject(lab, &(struct trap){.fault = *f}, &why))
         control_respond(fd, EXIT_FINDING, NULL, why.text);
     else
         control_respond(fd, EXIT_OK,
@@ -186,13 +40,27 @@ static void serve_fault(struct lab *lab, int fd, const struct fault *f)
                         NULL);
 }
 
+static bool is_working(const struct lab *lab)
+{
+    return !lab->app.is_finished && lab->failure.text[0] == '\0';
+}
+
 static json_t *check_now(struct lab *lab, const struct control_request *q)
 {
     const struct verdict_options *v = q->verdict.input != NULL ? &q->verdict : &lab->o->verdict;
+    int64_t end_ms = clock_now_ms() + q->wait_ms;
     bool has_caught_up = false;
 
+    lab->settle_ms = q->settle_ms > 0 ? q->settle_ms : lab->o->settle_ms;
+    /* If the lab drives the application, its schedule goes on for as long as the check may wait. */
+    if (v->input != NULL && lab->feeds && lab->schedule.step_count > 0 &&
+        q->action == CONTROL_CHECK) {
+        lab->schedule_until_ms = end_ms;
+        while (lab->schedule.state != SCHEDULE_OVER && is_working(lab) && clock_now_ms() < end_ms &&
+               turn(lab))
+            continue;
+    }
     if (v->input != NULL && lab_heal(lab)) {
-        int64_t end_ms = clock_now_ms() + q->wait_ms;
         struct traffic *t = &relay_lock(lab->nodes.relay)->traffic;
 
         t->output = v->output;
@@ -201,12 +69,11 @@ static json_t *check_now(struct lab *lab, const struct control_request *q)
         lab->probed_ms = 0;
         do
             has_caught_up = lab_has_caught_up(lab, v);
-        while (!has_caught_up && !lab->app.is_finished && lab->failure.text[0] == '\0' &&
-               clock_now_ms() < end_ms && turn(lab));
+        while (!has_caught_up && is_working(lab) && clock_now_ms() < end_ms && turn(lab));
         relay_lock(lab->nodes.relay)->traffic.output = lab->o->verdict.output;
         relay_unlock(lab->nodes.relay);
     }
-    return judge(lab, v, has_caught_up, q->report_dir);
+    return lab_judge(lab, v, has_caught_up, q->report_dir);
 }
 
 static void serve_control(struct lab *lab)
@@ -357,7 +224,7 @@ static bool start_work(struct lab *lab, struct admin *a)
     if (o->deadline_ms > 0)
         lab->deadline_ms = clock_now_ms() + o->deadline_ms;
     if (lab->nodes.relay != NULL)
-        start_schedule(lab);
+        lab_schedule_start(lab);
     lab->is_up = o->command[0] == NULL || lab_app_start(lab, &a->why);
     if (lab->is_up)
         o->on_ready(o->ctx, description);
@@ -365,35 +232,50 @@ static bool start_work(struct lab *lab, struct admin *a)
     return lab->is_up;
 }
 
+/* Records a doubt or a failure if one is due. Returns why the remaining faults were not tried. */
+static const char *explain_early_end(struct lab *lab)
+{
+    bool has_verdict = lab->o->verdict.input != NULL;
+
+    if (lab->app.is_finished)
+        return "the command had ended";
+    if (clock_now_ms() < lab->deadline_ms)
+        return "the run had ended";
+    lab_timeline_event(lab->timeline, "lab", "the deadline has passed");
+    if (has_verdict && lab_has_stalled(lab, &lab->doubt))
+        return "the application had stalled";
+    errmsg_set(has_verdict ? &lab->doubt : &lab->failure,
+               "the command had not finished its work at the deadline; see --deadline");
+    return "the deadline had passed; raise --deadline";
+}
+
 static json_t *run(struct lab *lab)
 {
     const struct verdict_options *v = &lab->o->verdict;
     bool has_caught_up = false;
 
-    while (!has_caught_up && !lab->app.is_finished && lab->failure.text[0] == '\0' && turn(lab)) {
+    while (!has_caught_up && is_working(lab) && turn(lab)) {
         serve_control(lab);
         has_caught_up = v->input != NULL && lab->schedule.state == SCHEDULE_OVER &&
                         !lab->is_mending && lab_has_caught_up(lab, v);
     }
-    if (!has_caught_up && !lab->app.is_finished && clock_now_ms() >= lab->deadline_ms) {
-        lab_timeline_event(lab->timeline, "lab", "the deadline has passed");
-        errmsg_set(v->input != NULL ? &lab->doubt : &lab->failure,
-                   "the command had not finished its work at the deadline; see --deadline");
-    }
-    if (lab->schedule.omitted > 0)
-        lab_timeline_event(lab->timeline, "lab",
-                           "left out %d of the mild faults to save time; --faults can name them",
-                           lab->schedule.omitted);
+
+    const char *reason = has_caught_up ? "" : explain_early_end(lab);
+
     lab->deadline_ms = INT64_MAX;
-    lab_end_faults(lab);
+    lab_end_faults(lab, reason);
     lab_announce_faults(lab);
     lab_app_stop(lab);
     if (v->input != NULL && lab_await_whole(lab)) {
         lab_observe(lab);
         lab_app_abort_transactions(lab);
         has_caught_up = has_caught_up || (lab->app.is_finished && lab_has_caught_up(lab, v));
+        /* An application that has stalled would leave only a part of the truth. */
+        if (v->is_recording && calls_backlog(lab_admin(lab, LAB_REQUEST_MS), &lab->groups, v->input,
+                                             v->output) == BACKLOG_SOME)
+            has_caught_up = false;
     }
-    return judge(lab, v, has_caught_up, lab->o->report_dir);
+    return lab_judge(lab, v, has_caught_up, lab->o->report_dir);
 }
 
 static int stay_up(struct lab *lab, struct admin *a)
@@ -457,7 +339,10 @@ int lab_main(const struct lab_options *o, struct admin *a, json_t **report)
 
     lab->o = o;
     lab->listener = lab->down_fd = -1;
-    lab->deadline_ms = INT64_MAX;
+    lab->began_ms = clock_now_ms();
+    lab->deadline_ms = lab->schedule_until_ms = INT64_MAX;
+    lab->settle_ms = o->settle_ms;
+    lab->pace.expects_output = o->verdict.sink == NULL;
     lab->timeline = lab_timeline_new();
     lab->wire = wire_new(lab->timeline, o->verdict.output);
     lab->nodes.n = o->nodes;

@@ -25,8 +25,11 @@ struct lab_options {
     struct lab_topic *topics;
     int32_t topic_count;
     int64_t seed, deadline_ms; /* 0: no deadline */
-    struct fault *faults;      /* NULL: the default ones */
-    int32_t fault_count;
+    int64_t settle_ms;         /* 0: the default */
+    int32_t instances;
+    bool has_default_faults;
+    struct fault *faults, *skipped;
+    int32_t fault_count, skipped_count;
     struct verdict_options verdict; /* without `input`, there is none */
     struct feed *feed;              /* if there is a verdict */
     bool spreads_input; /* a run without faults writes its input in parts, and not at once */

@@ -14,10 +14,14 @@ static bool refuse(struct errmsg *why, const char *cause)
 
 bool lab_allows(const struct lab_options *o, const struct fault *f, struct errmsg *why)
 {
-    if (f->kind == FAULT_KILL_APP && o->command[0] == NULL)
-        return refuse(why, "kill-app needs a lab that was started with a command");
-    if (f->kind == FAULT_ABORTED_INPUT && o->verdict.input == NULL)
-        return refuse(why, "aborted-input needs a lab that was started with --input and --output");
+    bool writes_input = f->kind == FAULT_ABORTED_INPUT || f->kind == FAULT_BAD_INPUT;
+
+    if ((fault_hits_app(f) && o->command[0] == NULL) ||
+        (writes_input && o->verdict.input == NULL)) {
+        errmsg_set(why, "%s needs a lab that was started with %s", fault_name(f->kind),
+                   writes_input ? "--input and --output" : "a command");
+        return false;
+    }
     if (o->nodes >= fault_nodes_min(f->kind))
         return true;
     errmsg_set(why, "%s needs at least %d nodes", fault_name(f->kind), fault_nodes_min(f->kind));
@@ -30,6 +34,16 @@ static void release(struct lab *lab, const struct trap *t)
     struct wire *w = relay_lock(lab->nodes.relay);
 
     wire_disarm(w, wire_trap(w, t->id));
+    relay_unlock(lab->nodes.relay);
+}
+
+/* The frame waits for the rest of the fault's time. */
+static void hold(struct lab *lab, const struct trap *t)
+{
+    struct trap *held = wire_trap(relay_lock(lab->nodes.relay), t->id);
+
+    if (held != NULL)
+        held->is_caused = true;
     relay_unlock(lab->nodes.relay);
 }
 
@@ -185,10 +199,10 @@ static bool rebalance(struct lab *lab, const struct trap *t, struct errmsg *why)
 {
     struct admin *a = lab_admin(lab, LAB_REQUEST_MS);
     bool has_group = t->group[0] != '\0';
-    int32_t removed = has_group ? calls_remove_members(a, t->group, t->fault.client_id) : 0;
+    int32_t removed = has_group ? calls_remove_members(a, t->group, t->fault.client_id, NULL) : 0;
 
     for (int32_t i = 0; i < lab->groups.n && !has_group; i++)
-        removed += calls_remove_members(a, lab->groups.v[i], "");
+        removed += calls_remove_members(a, lab->groups.v[i], "", NULL);
     if (removed == 0)
         return refuse(why, a->why.text[0] != 0 ? a->why.text : "no group has a member");
     lab_timeline_fault(lab->timeline, "rebalance", "ended the session of %d group member%s%s",
@@ -209,18 +223,20 @@ static bool fence(struct lab *lab, const struct trap *t, struct errmsg *why)
     return true;
 }
 
-static bool kill_app(struct lab *lab, const struct trap *t, struct errmsg *why)
+static bool hit_app(struct lab *lab, const struct trap *t, struct errmsg *why)
 {
-    if (lab->app.process.pid == 0)
-        return refuse(why, "the application does not run");
-    lab_timeline_fault(lab->timeline, "kill-app", "killed the application%s", t->where);
-    lab_app_kill(lab);
-    release(lab, t);
-    lab_app_tend(lab);
+    if (!lab_app_hit(lab, t, why))
+        return false;
+    if (t->fault.kind == FAULT_KILL_APP) {
+        release(lab, t);
+        lab_app_tend(lab);
+    }
     return true;
 }
 
-static bool abort_input(struct lab *lab, struct errmsg *why)
+/* ---- the input ---- */
+
+static bool write_input(struct lab *lab, bool aborts, struct errmsg *why)
 {
     struct feeder_state state;
 
@@ -229,19 +245,26 @@ static bool abort_input(struct lab *lab, struct errmsg *why)
     /* Clients wait, so that none reads the records before the timeline has the fault. */
     for (int32_t i = 0; i < lab->nodes.n; i++)
         nodes_cut(&lab->nodes, &lab->nodes.v[i], false, true);
-    feeder_abort(lab->feeder);
+    (aborts ? feeder_abort : feeder_spoil)(lab->feeder);
     do
         state = feeder_state(lab->feeder);
     while (state.is_aborting && lab_tick(lab));
-    if (!state.is_aborting && state.aborted > 0)
+
+    bool is_written = !state.is_aborting && state.aborted > 0;
+
+    if (is_written && aborts)
         lab_timeline_fault(lab->timeline, "aborted-input",
                            "wrote %d record%s to %s in a transaction, and aborted it",
-                           state.aborted, words_plural(state.aborted), lab->o->verdict.input);
+                           state.aborted, words_plural(state.aborted), state.topic);
+    else if (is_written)
+        lab_timeline_fault(lab->timeline, "bad-input", "wrote a record that cannot be parsed to %s",
+                           state.topic);
+    *(aborts ? &lab->has_aborted_input : &lab->has_bad_input) |= is_written;
     for (int32_t i = 0; i < lab->nodes.n; i++)
         nodes_cut(&lab->nodes, &lab->nodes.v[i], false, false);
     if (state.is_aborting)
         return refuse(why, "the lab is ending");
-    return state.aborted > 0 ||
+    return is_written ||
            refuse(why, state.aborted < 0 ? state.why.text : "the input has no record to imitate");
 }
 
@@ -278,9 +301,12 @@ static bool cause(struct lab *lab, const struct trap *t, struct errmsg *why)
     case FAULT_FENCE_PRODUCER:
         return fence(lab, t, why);
     case FAULT_KILL_APP:
-        return kill_app(lab, t, why);
+    case FAULT_STOP_APP:
+    case FAULT_PAUSE_APP:
+        return hit_app(lab, t, why);
     case FAULT_ABORTED_INPUT:
-        return abort_input(lab, why);
+    case FAULT_BAD_INPUT:
+        return write_input(lab, t->fault.kind == FAULT_ABORTED_INPUT, why);
     default:
         CHECK(t->fault.kind == FAULT_HEAL);
         return heal_by_hand(lab, why);
@@ -293,7 +319,10 @@ bool lab_inject(struct lab *lab, const struct trap *t, struct errmsg *why)
 
     bool is_done = lab_allows(lab->o, &t->fault, why) && cause(lab, t, why);
 
-    release(lab, t);
+    if (is_done && t->fault.kind == FAULT_STOP_APP)
+        hold(lab, t);
+    else
+        release(lab, t);
     if (is_done && t->fault.kind != FAULT_HEAL)
         lab->disturbed_ms = clock_now_ms();
     return is_done;
@@ -307,9 +336,12 @@ void lab_tend_faults(struct lab *lab)
     int32_t healthy = 0;
 
     relay_unlock(lab->nodes.relay);
-    if (t.id != 0 && !lab_inject(lab, &t, &why))
+    if (t.id != 0 && !lab_inject(lab, &t, &why)) {
         lab_timeline_event(lab->timeline, "lab", "%s did not succeed: %s", fault_name(t.fault.kind),
                            why.text);
+        if (t.id == lab->scheduled_trap)
+            schedule_miss(&lab->schedule, "it did not succeed, as the timeline explains", true);
+    }
     for (struct lab_node *n = lab->nodes.v; n < lab->nodes.v + lab->nodes.n; n++) {
         if (clock_now_ms() >= n->heal_ms)
             heal_node(lab, n);
@@ -324,8 +356,11 @@ void lab_tend_faults(struct lab *lab)
         lab->disturbed_ms = clock_now_ms();
 }
 
-void lab_end_faults(struct lab *lab)
+void lab_end_faults(struct lab *lab, const char *reason)
 {
+    lab_schedule_end(lab, reason);
+    lab_app_wake(lab);
+
     struct wire *w = relay_lock(lab->nodes.relay);
 
     for (struct trap *t = w->traps; t < w->traps + FAULTS_MAX; t++) {
@@ -339,12 +374,11 @@ void lab_end_faults(struct lab *lab)
     relay_unlock(lab->nodes.relay);
     for (int32_t i = 0; i < lab->nodes.n; i++)
         heal_node(lab, &lab->nodes.v[i]);
-    lab->schedule.state = SCHEDULE_OVER;
 }
 
 bool lab_heal(struct lab *lab)
 {
-    lab_end_faults(lab);
+    lab_end_faults(lab, "a check or heal had ended the schedule");
     lab->is_mending = !lab_await_whole(lab);
     return !lab->is_mending;
 }

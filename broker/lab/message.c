@@ -56,14 +56,21 @@ bool message_has_topic(const struct codec_struct *d, void *message, const char *
            (id != NULL && walk(d, message, is_topic_id, id));
 }
 
-static bool is_error(const struct codec_field *f, void *value, UNUSED const void *ctx)
+static bool is_error(const struct codec_field *f, void *value, const void *ctx)
 {
-    return is_field(f, CODEC_INT16, "errorCode") && *(int16_t *)value != 0;
+    int16_t *found = *(int16_t *const *)ctx;
+
+    if (is_field(f, CODEC_INT16, "errorCode"))
+        *found = *(int16_t *)value;
+    return *found != 0;
 }
 
-bool message_has_error(const struct codec_struct *d, void *response)
+int16_t message_error(const struct codec_struct *d, void *response)
 {
-    return walk(d, response, is_error, NULL);
+    int16_t code = 0, *found = &code;
+
+    walk(d, response, is_error, (const void *)&found);
+    return code;
 }
 
 static bool fail_field(const struct codec_field *f, void *value, const void *error)

@@ -12,7 +12,8 @@ struct str message_text(const struct codec_struct *d, const void *message, const
 /* Whether the message has the topic's name, or its id unless that is NULL. */
 bool message_has_topic(const struct codec_struct *d, void *message, const char *name,
                        const struct uuid *id);
-bool message_has_error(const struct codec_struct *d, void *response);
+/* The first error code of the response, or 0. */
+int16_t message_error(const struct codec_struct *d, void *response);
 /* A response with the request's partitions, for message_fail(). NULL means that `a` is used up. */
 void *message_response_to(const struct api_desc *api, const void *request, struct arena *a);
 /* Gives each part of the response this error, and removes its results. */

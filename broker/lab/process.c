@@ -159,6 +159,24 @@ static bool signal_session(int leader, int signal)
     return is_any_alive;
 }
 
+int process_list(const int *leaders, int leader_count, int *pids, int *indexes, int max)
+{
+    DIR *all = opendir("/proc");
+    int count = 0;
+
+    for (int pid; (pid = next_number(all)) != 0;) {
+        int leader = getsid(pid);
+
+        for (int i = 0; i < leader_count && leader > 0 && count < max; i++) {
+            if (leaders[i] == leader) {
+                pids[count] = pid;
+                indexes[count++] = i;
+            }
+        }
+    }
+    return count;
+}
+
 /* It repeats the signal, because a process may fork during a pass. */
 static void kill_session(int leader)
 {
@@ -202,14 +220,19 @@ bool process_reap(struct process *p)
     return true;
 }
 
+/* A wrapper script ends at once, while the program that it has started still cleans up. */
+bool process_is_over(const struct process *p)
+{
+    return p->pid == 0 || (has_ended(p->pid) && !signal_session(p->pid, 0));
+}
+
 void process_end(struct process *p, int64_t grace_ms)
 {
     int64_t end_ms = clock_now_ms() + grace_ms;
 
     if (p->pid == 0)
         return;
-    /* A wrapper script ends at once, while the program that it has started still cleans up. */
-    while (clock_now_ms() < end_ms && (!has_ended(p->pid) || signal_session(p->pid, 0)))
+    while (clock_now_ms() < end_ms && !process_is_over(p))
         clock_sleep_ms(5);
     kill_and_reap(p);
 }

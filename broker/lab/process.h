@@ -41,6 +41,12 @@ bool process_reap(struct process *p);
 /* Waits for all processes of its session to end, and kills them after `grace_ms`. */
 void process_end(struct process *p, int64_t grace_ms);
 
+/* Whether all processes of its session have ended. */
+bool process_is_over(const struct process *p);
+/* Lists up to `max` processes of these leaders' sessions in `pids`, and the index of each one's
+ * leader in `indexes`. Returns their number. Any thread may call it. */
+int process_list(const int *leaders, int leader_count, int *pids, int *indexes, int max);
+
 /* Call it before the lab has threads or sockets. */
 MUST_USE bool guardian_start(struct guardian *g, const char *dir, struct errmsg *why);
 void guardian_stop(struct guardian *g);

@@ -34,14 +34,14 @@ static int record(struct cli *cli, const struct lab_options *o, struct reference
 {
     bool is_first = into == o->verdict.reference;
     struct lab_options own = *o;
-    struct fault none;
 
     own.is_run = true;
     own.detaches = false;
     own.keeps_stdout |= !o->is_run;
     own.deadline_ms = o->is_run ? o->deadline_ms : ARGUMENTS_VERDICT_DEADLINE_MS;
     own.report_dir = NULL;
-    own.faults = &none;
+    own.instances = 1;
+    own.has_default_faults = false;
     own.fault_count = 0;
     own.spreads_input = !is_first;
     own.verdict.reference = into;

@@ -9,14 +9,16 @@
 #include <uv.h>
 
 #include "broker/lab/ports.h"
+#include "broker/lab/process.h"
 #include "broker/os/clock.h"
 #include "protocol/wire/frame.h"
 
 enum {
     LINKS_MAX = RELAY_CONNECTIONS_MAX + 300, /* the rest is for the nodes */
     LISTENERS = LAB_NODES_MAX * LANES,
-    RETRY_MS = 5,    /* while a frame waits */
-    LOOKUP_MS = 500, /* between two attempts to find a connection's origin */
+    RETRY_MS = 5,     /* while a frame waits */
+    LOOKUP_MS = 500,  /* between two attempts to find a connection's origin */
+    LINGER_MS = 1000, /* for the requests in flight behind a lost response */
 };
 
 enum { CALLER, NODE };
@@ -108,10 +110,14 @@ static void on_frame(struct relay *r, struct link *l, int from)
                                  : wire_on_response(r->wire, &l->session, frame, r->now_ms);
 
     l->is_closed |= d.closes;
+    if (d.response.bytes_total > 0) {
+        respond(r, l, &d.response);
+        f = &l->flows[NODE];
+    }
     f->trap = d.trap;
     f->until_ms = d.until_ms;
-    if (d.response.bytes_total > 0)
-        respond(r, l, &d.response);
+    if (d.drops)
+        flow_clear(r, l, from);
     ioqueue_deinit(&d.response);
 }
 
@@ -178,7 +184,8 @@ static bool is_cut(struct relay *r, struct link *l)
 
         /* The application counts as dead from the moment at which the fault has aimed. */
         return r->nodes[l->node].is_cut_from_clients ||
-               (due != NULL && due->fault.kind == FAULT_KILL_APP);
+               (due != NULL && due->fault.kind == FAULT_KILL_APP &&
+                (due->instance == l->session.instance || l->session.instance == 0));
     }
     for (int i = 0; i < LAB_NODES_MAX; i++) {
         pids[i] = r->nodes[i].pid;
@@ -195,7 +202,7 @@ static bool is_cut(struct relay *r, struct link *l)
 
 static bool is_held(struct relay *r, const struct flow *f)
 {
-    return r->now_ms < f->until_ms && wire_trap(r->wire, f->trap) != NULL;
+    return r->now_ms < f->until_ms && (f->trap == 0 || wire_trap(r->wire, f->trap) != NULL);
 }
 
 static bool may_read(const struct link *l, int from)
@@ -232,7 +239,18 @@ static bool link_watch(struct relay *r, struct link *l, struct pollfd *p)
         p[CALLER].events |= POLLRDHUP;
     if (l->is_half_closed && p[NODE].events == 0)
         p[NODE].fd = -1; /* poll() would report POLLHUP without a pause */
-    return waits || is_stalled;
+    return waits || is_stalled || l->session.closes_ms != 0;
+}
+
+/* As in a network that loses only the responses, the node first gets all that the client has sent.
+ */
+static bool has_drained(const struct relay *r, const struct link *l)
+{
+    char next;
+
+    return r->now_ms >= l->session.closes_ms + LINGER_MS ||
+           (r->now_ms >= l->session.closes_ms && !l->session.awaits_response &&
+            l->flows[CALLER].received == 0 && recv(l->fds[CALLER], &next, 1, MSG_PEEK) <= 0);
 }
 
 static void link_serve(struct relay *r, struct link *l, const struct pollfd *p)
@@ -259,6 +277,7 @@ static void link_serve(struct relay *r, struct link *l, const struct pollfd *p)
         if (f->sent == f->size)
             flow_clear(r, l, from);
     }
+    l->is_closed |= l->session.closes_ms != 0 && has_drained(r, l);
 }
 
 static void remove_closed(struct relay *r)
@@ -285,6 +304,26 @@ static int healthy_node(const struct relay *r)
     return 0;
 }
 
+/* If only one instance runs, every client counts as that one, which saves the search in /proc. */
+static int32_t find_instance(const struct relay *r, int caller)
+{
+    enum { PROCESSES_MAX = 256 };
+    int pids[PROCESSES_MAX], leaders[PROCESSES_MAX];
+    int32_t running = 0, last = 0;
+
+    for (int32_t i = 1; i < LAB_INSTANCE_SLOTS; i++) {
+        running += r->wire->pids[i] != 0;
+        last = r->wire->pids[i] != 0 ? i : last;
+    }
+    if (running < 2)
+        return last;
+
+    int count = process_list(r->wire->pids, LAB_INSTANCE_SLOTS, pids, leaders, PROCESSES_MAX);
+    int found = port_find_peer(caller, pids, count);
+
+    return found >= 0 ? leaders[found] : 0;
+}
+
 static void accept_link(struct relay *r, int listener)
 {
     enum relay_lane lane = (enum relay_lane)(listener % LANES);
@@ -309,6 +348,8 @@ static void accept_link(struct relay *r, int listener)
     struct link *l = xmalloc(sizeof *l);
 
     *l = (struct link){lane, {caller, fd}, .node = node, .origin = -1, .session.node = node + 1};
+    if (lane == LANE_CLIENT)
+        l->session.instance = find_instance(r, caller);
     r->links[r->link_count++] = l;
 }
 
@@ -426,10 +467,14 @@ bool relay_set_node(struct relay *r, int32_t id, const struct relay_node *node)
     return is_set;
 }
 
-void relay_drop_clients(struct relay *r)
+void relay_drop_clients(struct relay *r, int32_t instance)
 {
     relay_lock(r);
-    for (size_t i = 0; i < r->link_count; i++)
-        r->links[i]->is_closed |= r->links[i]->lane == LANE_CLIENT;
+    for (size_t i = 0; i < r->link_count; i++) {
+        struct link *l = r->links[i];
+
+        l->is_closed |=
+            l->lane == LANE_CLIENT && (l->session.instance == instance || l->session.instance == 0);
+    }
     unlock_and_wake(r);
 }

@@ -31,8 +31,8 @@ struct relay *relay_new(struct wire *wire);
 void relay_free(struct relay *r);
 /* The advertised registry port of any node leads to a node that is healthy. */
 MUST_USE bool relay_set_node(struct relay *r, int32_t id, const struct relay_node *node);
-/* Closes the connections of clients, and drops their frames. */
-void relay_drop_clients(struct relay *r);
+/* Closes the connections of an instance and of unknown clients, and drops their frames. */
+void relay_drop_clients(struct relay *r, int32_t instance);
 
 struct wire *relay_lock(struct relay *r);
 void relay_unlock(struct relay *r);

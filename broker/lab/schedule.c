@@ -3,67 +3,23 @@
 #include <stdio.h>
 
 enum {
-    AUTO_COMMIT_MS = 5000,               /* the clients' default */
-    PATIENCE_MS = AUTO_COMMIT_MS + 1500, /* for a request of an application that is connected */
-    MILD_UNTIL_MS = 35000,               /* the default round then leaves out its mild steps */
     REVIEW_FROM_MS = 20000,
     SUITE_GAP_MS = 1000,
-    STEP_MS = 2000, /* the input is spread as if each step took this long */
+    BACKOFF_MS_MAX = 10000, /* librdkafka forgets its backoff after a quiet time of this length */
+    HOLD_MS_MAX = 25000,    /* below the clients' timeout for a request */
+    SPREAD_MS = 6500,
+    ENDING_MS = 5000, /* for the last input and the check */
+    MILD_STEP_MS =
+        25000,      /* for one mild step and the last step, apart from the application's pace */
+    STEP_MS = 2000, /* the input is spread as if each step took at least this long */
     FEED_MS = 100,
     FEED_MS_MAX = 1500,
 };
 
-/* A row aims at an API's key, or at one of these. */
-enum { AT_WORK = -1, AT_COMMIT = -2, AT_OFFSETS = -3, AT_HEARTBEAT = -4 };
+#define NO_TIME  "the deadline was too near; raise --deadline"
+#define NO_INPUT "the input was used up; give the lab more records"
 
-enum row_flag {
-    RIDDEN_OUT = 1, /* clients hide it from the application */
-    SETTLES = 2,    /* its damage lasts only if the application commits before the next fault */
-    HOLDS = 4,      /* the request waits until a commit could have overtaken it */
-    NEEDS_WORK = 8, /* see struct fault */
-    REORDERS = 16,  /* later batches may overtake the failed one, whatever the application does */
-    SUITE_ONLY = 32,
-};
-
-/* For a verdict, the seed orders the steps within each stage. The steps that show most in the least
- * time come first, because an application may be slow to restart or have little input. */
-enum stage { CHEAP, HARSH, FURTHER, MILD };
-
-static const struct schedule_row {
-    enum stage stage;
-    enum fault_kind kind;
-    int aim;
-    enum fault_moment when;
-    unsigned flags;
-    int32_t for_ms;
-    enum err error;
-} rows[] = {
-    {CHEAP, FAULT_LOST_RESPONSE, AT_WORK, FAULT_AFTER, RIDDEN_OUT | SUITE_ONLY, 0, 0},
-    {CHEAP, FAULT_LOST_RESPONSE, API_PRODUCE, FAULT_AFTER, 0, 0, 0},
-    {CHEAP, FAULT_ERROR, API_PRODUCE, FAULT_AFTER, RIDDEN_OUT, 0, 0},
-    {CHEAP, FAULT_ABORTED_INPUT, API_PRODUCE, FAULT_BEFORE, 0, 0, 0},
-    {HARSH, FAULT_KILL_APP, API_PRODUCE, FAULT_BEFORE, HOLDS, 0, 0},
-    {HARSH, FAULT_KILL_APP, AT_COMMIT, FAULT_BEFORE, 0, 0, 0},
-    {HARSH, FAULT_KILL_APP, AT_COMMIT, FAULT_AFTER, 0, 0, 0},
-    {HARSH, FAULT_ERROR, API_PRODUCE, FAULT_BEFORE, SETTLES | REORDERS, 0,
-     ERR_UNKNOWN_SERVER_ERROR},
-    {HARSH, FAULT_REBALANCE, AT_HEARTBEAT, FAULT_BEFORE, SETTLES | NEEDS_WORK, 0, 0},
-    {FURTHER, FAULT_ERROR, API_HEARTBEAT, FAULT_BEFORE, SETTLES | NEEDS_WORK, 0,
-     ERR_REBALANCE_IN_PROGRESS},
-    {FURTHER, FAULT_REBALANCE, AT_OFFSETS, FAULT_BEFORE, SETTLES, 0, 0},
-    {FURTHER, FAULT_LOST_RESPONSE, AT_COMMIT, FAULT_AFTER, 0, 0, 0},
-    {FURTHER, FAULT_FENCE_PRODUCER, API_END_TXN, FAULT_BEFORE, SETTLES, 0, 0},
-    /* These two last longer than a node's session, so that its partitions get other leaders. */
-    {FURTHER, FAULT_ISOLATE, AT_WORK, FAULT_BEFORE, RIDDEN_OUT, 5000, 0},
-    {MILD, FAULT_PAUSE, AT_WORK, FAULT_AFTER, RIDDEN_OUT, 4000, 0},
-    {MILD, FAULT_KILL, AT_WORK, FAULT_AFTER, RIDDEN_OUT, 1000, 0},
-    {MILD, FAULT_STOP, AT_WORK, FAULT_AFTER, RIDDEN_OUT, 500, 0},
-    {MILD, FAULT_ERROR, AT_WORK, FAULT_BEFORE, RIDDEN_OUT, 0, 0},
-    {MILD, FAULT_DELAY, AT_WORK, FAULT_BEFORE, RIDDEN_OUT, 1000, 0},
-    {MILD, FAULT_MOVE_LEADER, AT_WORK, FAULT_BEFORE, RIDDEN_OUT, 0, 0},
-    {MILD, FAULT_MOVE_COORDINATOR, AT_COMMIT, FAULT_BEFORE, RIDDEN_OUT, 0, 0},
-    {MILD, FAULT_ROLLING_RESTART, AT_WORK, FAULT_AFTER, RIDDEN_OUT, 0, 0},
-};
+/* ---- the plan ---- */
 
 /* SplitMix64. */
 static uint64_t draw(struct schedule *s)
@@ -83,115 +39,188 @@ bool schedule_leaves_out(const struct fault *f)
 
 int64_t schedule_duration_ms(const struct fault *f)
 {
-    for (size_t r = 0; r < ARRAY_COUNT(rows); r++)
-        if (f->for_ms == 0 && !fault_is_on_wire(f) && rows[r].kind == f->kind)
-            return rows[r].for_ms;
+    for (const struct step *step = steps; step < steps + steps_count; step++)
+        if (f->for_ms == 0 && !fault_is_on_wire(f) && step->kind == f->kind)
+            return step->for_ms;
     return f->for_ms;
 }
 
-static bool is_wanted(const struct schedule_options *o, const struct schedule_row *row,
+static bool skips(const struct fault *f, const struct step *step)
+{
+    return f->kind == step->kind && (f->error == ERR_NONE || f->error == step->error);
+}
+
+bool schedule_can_skip(const struct fault *f)
+{
+    struct fault aim = *f;
+
+    aim.error = ERR_NONE;
+    if (schedule_leaves_out(&aim) || f->node != 0 || f->for_ms != 0 || f->by_ms != 0)
+        return false;
+    for (const struct step *step = steps; step < steps + steps_count; step++)
+        if (skips(f, step))
+            return true;
+    return false;
+}
+
+static bool is_wanted(const struct schedule_options *o, const struct step *step,
                       const struct fault *chosen)
 {
-    if (chosen != NULL && (chosen->kind != row->kind || schedule_leaves_out(chosen)))
+    bool has_sink = o->has_verdict && o->output == NULL;
+
+    if (chosen != NULL ? chosen->kind != step->kind || schedule_leaves_out(chosen)
+                       : (step->flags & STEP_OPTIONAL) != 0)
         return false;
-    if (o->nodes < fault_nodes_min(row->kind))
+    if ((step->flags & STEP_SINK_ONLY) != 0 && !has_sink)
         return false;
     if (o->has_verdict)
-        return (row->flags & (SUITE_ONLY | (o->checks_order ? REORDERS : 0))) == 0;
-    return (row->flags & RIDDEN_OUT) != 0 || (chosen != NULL && !fault_is_on_wire(chosen));
+        return (step->flags & STEP_SUITE_ONLY) == 0;
+    return (step->flags & STEP_RIDDEN_OUT) != 0 || (chosen != NULL && !fault_is_on_wire(chosen));
 }
 
-static uint64_t rank_of(const struct schedule *s, const struct schedule_step *step)
+static const char *why_never(const struct schedule_options *o, const struct step *step)
 {
-    uint64_t stage = step->row->stage;
-
-    /* If the application sets the pace, it may have ended before its next heartbeat. */
-    if (!s->options.is_fed && (step->row->flags & NEEDS_WORK) != 0)
-        stage = MILD;
-    return (s->options.has_verdict ? stage << 62 : 0) | step->random >> 2;
+    for (int32_t i = 0; i < o->skipped_count; i++)
+        if (skips(&o->skipped[i], step))
+            return "--skip-faults names it";
+    if (!o->has_command && fault_hits_app(&(struct fault){.kind = step->kind}))
+        return "the lab has no command";
+    return o->nodes < fault_nodes_min(step->kind) ? "it needs more nodes" : NULL;
 }
 
-static void plan_round(struct schedule *s)
+static void plan(struct schedule *s, const struct fault *chosen)
 {
-    const struct schedule_options *o = &s->options;
+    for (const struct step *step = steps; step < steps + steps_count; step++) {
+        uint64_t random = draw(s);
+        const char *reason = why_never(&s->options, step);
 
-    s->step_count = 0;
-    for (int32_t f = 0; f < (o->faults != NULL ? o->fault_count : 1); f++) {
-        for (size_t r = 0; r < ARRAY_COUNT(rows); r++) {
-            struct schedule_step step = {&rows[r], o->faults != NULL ? &o->faults[f] : NULL,
-                                         draw(s)};
-            int32_t at = s->step_count;
-
-            if (!is_wanted(o, step.row, step.chosen))
-                continue;
-            CHECK(s->step_count++ < SCHEDULE_STEPS_MAX);
-            for (; at > 0 && rank_of(s, &s->steps[at - 1]) > rank_of(s, &step); at--)
-                s->steps[at] = s->steps[at - 1];
-            s->steps[at] = step;
-        }
+        if (!is_wanted(&s->options, step, chosen))
+            continue;
+        CHECK(s->step_count < SCHEDULE_STEPS_MAX);
+        s->steps[s->step_count++] = (struct schedule_step){step,
+                                                           chosen,
+                                                           random,
+                                                           .is_done = reason != NULL,
+                                                           .is_moot = reason != NULL,
+                                                           .reason = reason};
     }
+}
+
+static void begin_next_round(struct schedule *s)
+{
+    for (struct schedule_step *p = s->steps; p < s->steps + s->step_count; p++) {
+        p->random = draw(s);
+        p->is_done = p->is_moot;
+    }
+    s->taken_before_round = s->taken;
 }
 
 void schedule_init(struct schedule *s, const struct schedule_options *o, int64_t now_ms)
 {
     *s = (struct schedule){.options = *o,
                            .random = (uint64_t)o->seed,
-                           .awaits_commit = true,
                            .began_ms = now_ms,
                            .since_ms = now_ms,
                            .patience_from_ms = now_ms};
-    plan_round(s);
+    if (o->has_defaults)
+        plan(s, NULL);
+    for (int32_t i = 0; i < o->fault_count; i++)
+        plan(s, &o->faults[i]);
 }
 
-/* Finds the API by which this application does what the row aims at. */
-static bool find_api(const struct schedule_row *row, const struct traffic_progress *p,
-                     struct fault *f)
+bool schedule_needs(const struct schedule_step *step)
 {
-    const bool *has_used = p->has_used;
-    int key = row->aim;
+    return !step->is_moot && (step->step->stage != STAGE_MILD || step->chosen != NULL);
+}
 
-    if (key == AT_WORK) {
-        /* Only a leader that is cut off can acknowledge a record and lose it. */
-        if (row->kind == FAULT_ISOLATE && has_used[API_PRODUCE])
-            f->api = api_find(API_PRODUCE);
-        return true;
+/* ---- the next step ---- */
+
+static uint64_t rank_of(const struct schedule *s, const struct schedule_step *p)
+{
+    uint64_t stage = p->step->stage;
+
+    /* If the application sets the pace, it may have ended before its next heartbeat. */
+    if (!s->options.is_fed && (p->step->flags & STEP_NEEDS_WORK) != 0)
+        stage = STAGE_MILD;
+    return (s->options.has_verdict ? stage << 61 : 0) | p->random >> 3;
+}
+
+static const char *aim(const struct schedule *s, const struct schedule_step *p,
+                       const struct schedule_view *v, struct fault *f)
+{
+    return step_aim(p->step, v->progress, s->options.output != NULL || !s->options.has_verdict, f);
+}
+
+/* A step that does not fit yet may fit once the application has been through its cycle. */
+static int32_t steps_left(const struct schedule *s, const struct schedule_view *v)
+{
+    int32_t count = 0;
+    struct fault f;
+
+    for (const struct schedule_step *p = s->steps; p < s->steps + s->step_count; p++)
+        count += !p->is_done && (!v->pace->is_known || aim(s, p, v, &f) == NULL);
+    return count;
+}
+
+static struct fault make_fault(const struct schedule *s, const struct schedule_step *p,
+                               const struct schedule_view *v)
+{
+    const struct step *step = p->step;
+    struct fault f = p->chosen != NULL ? *p->chosen : (struct fault){.kind = step->kind};
+    int64_t gap_ms = v->progress->commit_gap_ms;
+
+    gap_ms = gap_ms > 0 ? gap_ms : v->pace->commit_ms;
+
+    bool is_brisk = v->progress->committed_ms > 0 && gap_ms < 3 * (int64_t)FEED_MS;
+
+    CHECK(aim(s, p, v, &f) == NULL);
+    f.is_scheduled = true;
+    f.error = step->error;
+    f.fails_batch = (step->flags & STEP_FAILS_BATCH) != 0;
+    f.for_ms = f.for_ms > 0 ? f.for_ms : step->for_ms;
+    f.nth = 1;
+    /* An application that commits at once has hardly ever any uncommitted work at a heartbeat. */
+    if ((step->flags & STEP_NEEDS_WORK) != 0)
+        f.needs_work_until_ms = is_brisk ? 0 : v->now_ms + pace_patience_ms(v->pace) / 2;
+    else if (is_brisk && v->unfed > 100 && (step->flags & STEP_BURSTS) == 0)
+        f.nth += (int32_t)(p->random % 3);
+    if ((step->flags & STEP_LEADS) != 0)
+        f.lead_ms = 1 + (int64_t)(p->random % 20);
+    if (f.for_ms == 0 && (step->flags & STEP_HOLDS) != 0 &&
+        v->progress->has_used[API_OFFSET_COMMIT])
+        f.for_ms = MIN(gap_ms, (int64_t)HOLD_MS_MAX) + 300;
+    if (s->options.output != NULL && f.api != NULL && f.api->key == API_PRODUCE)
+        snprintf(f.topic, sizeof f.topic, "%s", s->options.output);
+    return f;
+}
+
+/* After the step, the application must still catch up before the deadline. */
+static bool has_time(const struct schedule *s, const struct schedule_step *p,
+                     const struct schedule_view *v)
+{
+    int64_t turn_ms = v->pace->start_ms + pace_cycle_ms(v->pace);
+    int64_t needed_ms = ENDING_MS + turn_ms + (schedule_needs(p) ? 0 : MILD_STEP_MS + 4 * turn_ms);
+
+    return !s->options.has_verdict || s->taken == 0 || v->deadline_ms - v->now_ms > needed_ms;
+}
+
+/* The first step that fits what the application has done so far, or NULL. */
+static struct schedule_step *choose(struct schedule *s, const struct schedule_view *v)
+{
+    struct schedule_step *first = NULL;
+    struct fault f;
+
+    for (struct schedule_step *p = s->steps; p < s->steps + s->step_count; p++) {
+        if (p->is_done || aim(s, p, v, &f) != NULL)
+            continue;
+        if (!has_time(s, p, v)) {
+            p->is_done = true;
+            p->reason = NO_TIME;
+        } else if (first == NULL || rank_of(s, p) < rank_of(s, first)) {
+            first = p;
+        }
     }
-    if (key == AT_COMMIT)
-        key = has_used[API_END_TXN] ? API_END_TXN : API_OFFSET_COMMIT;
-    else if (key == AT_OFFSETS)
-        key = has_used[API_TXN_OFFSET_COMMIT] ? API_TXN_OFFSET_COMMIT : API_OFFSET_COMMIT;
-    else if (key == AT_HEARTBEAT && has_used[API_STREAMS_GROUP_HEARTBEAT])
-        key = API_STREAMS_GROUP_HEARTBEAT;
-    else if (key == AT_HEARTBEAT)
-        key = has_used[API_JOIN_GROUP] ? API_HEARTBEAT : API_CONSUMER_GROUP_HEARTBEAT;
-    f->api = api_find((int16_t)key);
-    if (key == API_PRODUCE) /* only acks=all has an error after the append */
-        return row->kind != FAULT_ERROR || row->when != FAULT_AFTER || p->has_acks_all;
-    return has_used[key] || (key == API_HEARTBEAT && has_used[API_JOIN_GROUP]) ||
-           (key == API_OFFSET_COMMIT && has_used[API_OFFSET_FETCH] && has_used[API_PRODUCE]);
-}
-
-static bool make_fault(const struct schedule_step *step, const struct schedule_view *v,
-                       struct fault *f)
-{
-    const struct schedule_row *row = step->row;
-    int64_t gap_ms = v->progress->commit_gap_ms > 0 ? v->progress->commit_gap_ms : AUTO_COMMIT_MS;
-    bool is_brisk = gap_ms < 3 * (int64_t)FEED_MS;
-
-    *f = step->chosen != NULL ? *step->chosen : (struct fault){.kind = row->kind};
-    f->when = row->when;
-    f->error = row->error;
-    /* An application that commits at once has hardly ever any uncommitted work. */
-    if ((row->flags & NEEDS_WORK) != 0 && !is_brisk)
-        f->needs_work_until_ms = v->now_ms + PATIENCE_MS / 2;
-    f->nth = is_brisk && v->unfed > 100 && (row->flags & NEEDS_WORK) == 0
-                 ? 1 + (int32_t)(step->random % 3)
-                 : 1;
-    if (f->for_ms == 0)
-        f->for_ms = row->for_ms;
-    if (f->for_ms == 0 && (row->flags & HOLDS) != 0 && v->progress->has_used[API_OFFSET_COMMIT])
-        f->for_ms = MIN(gap_ms, AUTO_COMMIT_MS) + 300;
-    return find_api(row, v->progress, f);
+    return first;
 }
 
 static void enter(struct schedule *s, bool aims, int64_t now_ms)
@@ -201,117 +230,199 @@ static void enter(struct schedule *s, bool aims, int64_t now_ms)
     s->worked_ms = 0;
 }
 
-static enum schedule_review review_before(struct schedule *s, const struct schedule_row *row,
-                                          const struct schedule_view *v)
+static struct schedule_order take(struct schedule *s, struct schedule_step *p,
+                                  const struct schedule_view *v)
 {
-    if (!s->options.is_fed || s->options.faults != NULL || v->now_ms - s->began_ms < REVIEW_FROM_MS)
-        return REVIEW_NONE;
-    if (row->stage < FURTHER || s->has_reviewed_loss)
-        return REVIEW_OUTPUT;
-    s->has_reviewed_loss = true;
-    return REVIEW_LOSS;
+    s->current = p;
+    s->taken++;
+    s->awaits_commit = (p->step->flags & STEP_SETTLES) != 0 && v->progress->committed_ms > 0;
+    s->bursts = (p->step->flags & STEP_BURSTS) != 0;
+    p->is_done = true;
+    p->attempts++;
+    enter(s, true, v->now_ms);
+    return (struct schedule_order){SCHEDULE_ARM,
+                                   s->options.is_fed && s->options.has_defaults &&
+                                       v->now_ms - s->began_ms >= REVIEW_FROM_MS,
+                                   make_fault(s, p, v)};
 }
 
-/* Takes the first step that fits what the application has done so far. */
-static bool take_step(struct schedule *s, const struct schedule_view *v,
-                      struct schedule_order *order)
+/* ---- the end of a step ---- */
+
+void schedule_miss(struct schedule *s, const char *reason, bool retries)
 {
-    struct fault *f = &order->fault;
-    bool is_late = s->options.has_verdict && s->options.faults == NULL &&
-                   v->now_ms - s->began_ms > MILD_UNTIL_MS;
+    struct schedule_step *p = s->current;
 
-    s->omitted = 0;
-    for (int32_t i = 0; i < s->step_count; i++) {
-        unsigned flags = s->steps[i].row->flags;
-
-        if (!make_fault(&s->steps[i], v, f))
-            continue;
-        if (is_late && s->steps[i].row->stage == MILD) {
-            s->omitted++;
-            continue;
-        }
-        s->awaits_commit =
-            (flags & SETTLES) != 0 && (v->progress->committed_ms > 0 || v->unfed == 0);
-        if (s->options.has_verdict && f->api != NULL && f->api->key == API_PRODUCE)
-            snprintf(f->topic, sizeof f->topic, "%s", s->options.output);
-        order->review = review_before(s, s->steps[i].row, v);
-        s->taken++;
-        s->step_count--;
-        memmove(&s->steps[i], &s->steps[i + 1], (size_t)(s->step_count - i) * sizeof *s->steps);
-        return true;
+    if (p == NULL)
+        return;
+    s->current = NULL;
+    s->awaits_commit = false;
+    p->reason = reason;
+    p->is_tried &= !s->options.has_verdict;
+    if (retries && p->attempts == 1 && s->state != SCHEDULE_OVER) {
+        p->is_done = false;
+        p->random = UINT64_MAX;
     }
-    return false;
 }
 
+void schedule_end(struct schedule *s, const struct schedule_view *v, const char *reason)
+{
+    struct fault f;
+
+    if (s->state == SCHEDULE_OVER)
+        return;
+    if (s->state == SCHEDULE_AIMING && s->current != NULL) {
+        s->current->is_tried |= v->trap == TRAP_GONE;
+        s->current->reason = reason;
+    }
+    for (struct schedule_step *p = s->steps; p < s->steps + s->step_count; p++) {
+        const char *unfit = aim(s, p, v, &f);
+
+        if (p->is_done)
+            continue;
+        p->is_done = true;
+        p->is_moot = unfit != NULL && v->pace->is_known;
+        p->reason = p->is_moot ? unfit : reason;
+    }
+    s->state = SCHEDULE_OVER;
+}
+
+/* The last time at which the application has shown that it works. */
+static int64_t work_ms(const struct schedule *s, const struct traffic_progress *p)
+{
+    if (!s->options.has_verdict)
+        return MAX(p->produced_ms, p->fetched_ms);
+    if (s->options.output != NULL)
+        return p->produced_ms;
+    return p->committed_ms > 0 ? p->committed_ms : p->fetched_ms;
+}
+
+/* LB8: no time limit applies here, because a client's backoff can have any length. */
 static bool has_recovered(struct schedule *s, const struct schedule_view *v)
 {
-    const struct traffic_progress *p = v->progress;
-    int64_t work_ms = s->options.has_verdict ? p->produced_ms : MAX(p->produced_ms, p->fetched_ms);
-
     /* If the lab sets the pace, it first watches one whole cycle of the application. */
-    if (s->taken == 0 && v->unfed == 0)
-        return true;
-    /* If input is scarce, the next fault hits the retry of the same records. */
-    if (s->options.has_verdict && !s->awaits_commit && v->unfed < 3 * (int64_t)s->step_count)
-        return true;
-    if (s->worked_ms == 0 && work_ms > s->since_ms)
-        s->worked_ms = work_ms;
-    if (!s->options.has_verdict)
-        return s->worked_ms > 0 && v->now_ms - s->since_ms >= SUITE_GAP_MS;
-    return s->worked_ms > 0 && (!s->awaits_commit || p->committed_ms >= s->worked_ms);
+    if (s->taken == 0)
+        return !s->options.is_fed || v->pace->is_known || steps_left(s, v) == 0;
+    if (v->is_starting && s->options.has_verdict)
+        return false;
+    if (s->worked_ms == 0 && work_ms(s, v->progress) > s->since_ms)
+        s->worked_ms = work_ms(s, v->progress);
+    if (s->worked_ms == 0)
+        return false;
+    if (s->options.has_verdict)
+        return !s->awaits_commit || v->progress->committed_ms >= s->worked_ms;
+
+    /* A client that needed long to return gets as long to work off what has piled up. */
+    int64_t needed_ms = MIN(s->worked_ms - s->since_ms, (int64_t)BACKOFF_MS_MAX);
+
+    return v->now_ms >= MAX(s->since_ms + SUITE_GAP_MS, s->worked_ms + needed_ms);
+}
+
+/* Whether the application has had no work to show for as long as it could need. */
+static bool is_out_of_work(const struct schedule *s, const struct schedule_view *v)
+{
+    const struct traffic_progress *p = v->progress;
+    int64_t from_ms = MAX(MAX(s->patience_from_ms, s->fed_ms), MAX(p->produced_ms, p->fetched_ms));
+
+    return s->options.has_verdict && v->unfed == 0 && (v->pace->is_known || s->taken > 0) &&
+           v->now_ms - from_ms > pace_patience_ms(v->pace);
+}
+
+static struct schedule_order follow_trap(struct schedule *s, const struct schedule_view *v)
+{
+    /* A verdict depends on the step, so its request gets more time. */
+    int64_t factor = s->options.has_verdict && s->current && schedule_needs(s->current) ? 3 : 1;
+
+    if (v->trap == TRAP_GONE) {
+        if (s->current != NULL)
+            s->current->is_tried = true;
+        enter(s, false, v->now_ms);
+    } else if (v->trap == TRAP_ARMED && is_out_of_work(s, v)) {
+        schedule_end(s, v, NO_INPUT);
+        return (struct schedule_order){.action = SCHEDULE_DISARM};
+    } else if (v->trap == TRAP_ARMED &&
+               v->now_ms - s->patience_from_ms > factor * pace_patience_ms(v->pace)) {
+        schedule_miss(s, "no request has set it off", false);
+        s->state = SCHEDULE_RECOVERING;
+        return (struct schedule_order){.action = SCHEDULE_DISARM};
+    }
+    return (struct schedule_order){0};
+}
+
+/* Without steps, the input still trickles in while another fault may want to hit it. */
+static bool lingers(const struct schedule *s, const struct schedule_view *v)
+{
+    int64_t waited_ms = v->now_ms - s->patience_from_ms;
+
+    if (v->awaits_aimed)
+        return waited_ms <= pace_patience_ms(v->pace) || (!v->pace->is_known && v->unfed > 0);
+    return s->options.spreads_input && s->taken == 0 && waited_ms <= SPREAD_MS;
 }
 
 struct schedule_order schedule_next(struct schedule *s, const struct schedule_view *v)
 {
-    struct schedule_order order = {0};
+    struct schedule_order none = {0};
 
     if (s->state == SCHEDULE_OVER)
-        return order;
-    if (v->progress->polled_ms < v->started_ms)
-        s->patience_from_ms = v->now_ms; /* it is still starting */
-
-    bool is_overdue = v->now_ms - s->patience_from_ms > PATIENCE_MS;
-
-    if (s->state == SCHEDULE_AIMING && v->is_armed) {
-        if (!is_overdue)
-            return order;
-        order.action = SCHEDULE_DISARM;
-        s->awaits_commit = false;
-        s->state = SCHEDULE_RECOVERING;
-        if (s->options.has_verdict && v->unfed == 0 && v->progress->produced_ms < s->since_ms)
-            s->state = SCHEDULE_OVER; /* it has run out of work */
-    } else if (s->state == SCHEDULE_AIMING || (v->is_disturbed && s->taken > 0)) {
+        return none;
+    if (v->is_starting)
+        s->patience_from_ms = v->now_ms;
+    if (s->state == SCHEDULE_AIMING)
+        return follow_trap(s, v);
+    if (v->is_disturbed && s->taken > 0) {
         enter(s, false, v->now_ms);
-    } else if (has_recovered(s, v) || is_overdue) {
-        if (take_step(s, v, &order)) {
-            order.action = SCHEDULE_ARM;
-            enter(s, true, v->now_ms);
-        } else if (!s->options.has_verdict) {
-            if (s->taken > s->taken_before_round)
-                plan_round(s);
-            s->taken_before_round = s->taken;
-        } else if (s->taken > 0 || is_overdue || (s->step_count == 0 && !v->awaits_aimed)) {
-            s->state = SCHEDULE_OVER;
-        }
+        return none;
     }
-    return order;
+
+    bool is_spent = s->options.has_verdict && s->taken > 0 && steps_left(s, v) == 0;
+
+    if (!has_recovered(s, v) && !(is_spent && v->unfed == 0)) {
+        if (is_out_of_work(s, v))
+            schedule_end(s, v, NO_INPUT);
+        return none;
+    }
+
+    struct schedule_step *next = choose(s, v);
+    bool may_end = v->pace->is_known || steps_left(s, v) == (next != NULL);
+
+    if (next != NULL && (next->step->stage < STAGE_LAST || may_end || !s->options.has_verdict))
+        return take(s, next, v);
+    if (!s->options.has_verdict && s->taken > s->taken_before_round)
+        begin_next_round(s);
+    else if (s->options.has_verdict && may_end && !lingers(s, v))
+        schedule_end(s, v, NO_INPUT);
+    return none;
 }
+
+/* ---- the input ---- */
 
 int64_t schedule_feed(struct schedule *s, const struct schedule_view *v)
 {
     const struct traffic_progress *p = v->progress;
-    int64_t waited_ms = MIN(v->now_ms - s->fed_ms, FEED_MS_MAX);
-    int64_t count =
-        v->unfed * MIN(waited_ms, 5 * FEED_MS) / ((s->step_count + 2) * (int64_t)STEP_MS);
+    const struct schedule_step *last = s->current;
+    int64_t waited_ms = MIN(v->now_ms - s->fed_ms, (int64_t)FEED_MS_MAX);
+    int64_t step_ms = MAX(MAX((int64_t)STEP_MS, pace_cycle_ms(v->pace)), v->now_ms - s->since_ms);
+    int64_t shares = steps_left(s, v) + 2;
+    int64_t count = v->unfed * waited_ms / (shares * step_ms);
 
     if (s->state == SCHEDULE_OVER)
         return v->unfed;
+    /* The replacement of a paused instance gets the rest, so nothing repairs what that one does. */
+    if (last != NULL && last->is_tried && last->step->stage == STAGE_LAST && !v->awaits_aimed &&
+        shares == 2)
+        return v->unfed;
     /* A consumer that starts at the end of the topic must not miss the first records. */
-    if (p->polled_ms < v->started_ms && (s->fed_ms > 0 || p->first_request_ms == 0 ||
-                                         v->now_ms - p->first_request_ms < PATIENCE_MS))
+    if (v->is_starting &&
+        (s->fed_ms > 0 || p->first_request_ms == 0 || v->now_ms - p->first_request_ms < SPREAD_MS))
         return 0;
-    if (waited_ms < FEED_MS)
+    /* An application that is in a backoff or has stalled must not use the input up. */
+    if (p->fetched_ms > 0 && s->fed_ms - p->fetched_ms > STEP_MS &&
+        v->now_ms - s->fed_ms < pace_patience_ms(v->pace))
         return 0;
+    if (s->bursts)
+        count = v->unfed / shares;
+    else if (waited_ms < FEED_MS)
+        return 0;
+    s->bursts = false;
     /* If records are scarce, each phase of a step gets one, and more only if it needs them. */
     if (count == 0 && (v->is_disturbed || (s->fed_ms > s->since_ms && waited_ms < FEED_MS_MAX)))
         return 0;

@@ -103,11 +103,11 @@ static json_t *add_row(struct lab_timeline *t, json_t *rows, const char *name, c
 /* How likely the fault is to make an application lose or repeat a record. */
 static uint8_t weight_of(struct str name)
 {
-    if (str_eq_lit(name, "kill-app"))
+    if (words_have("kill-app stop-app pause-app", name))
         return 4;
     if (words_have("lost-response error fence-producer rebalance", name))
         return 3;
-    if (str_eq_lit(name, "aborted-input"))
+    if (words_have("aborted-input bad-input", name))
         return 0;
     return str_eq_lit(name, "delay") ? 1 : 2;
 }

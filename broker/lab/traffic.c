@@ -30,18 +30,61 @@ bool traffic_has_topic(const struct traffic *t, const struct codec_struct *d, vo
     return message_has_topic(d, message, topic, NULL);
 }
 
-static void remember(struct traffic_names *names, char copy[LAB_NAME_SIZE], struct str name)
+static int32_t find_name(const struct traffic_names *names, struct str name)
 {
     int32_t at = 0;
 
-    if (name.len < 1 || name.len >= LAB_NAME_SIZE)
-        return;
-    while (at < names->n && at < TRAFFIC_NAMES_MAX - 1 && !str_eq_lit(name, names->v[at]))
+    while (at < names->n && !str_eq_lit(name, names->v[at]))
         at++;
+    return at;
+}
+
+/* Returns the name as it is kept, or "". */
+static const char *remember(struct traffic_names *names, const struct traffic_request *q,
+                            const void *request, const char *field)
+{
+    struct str name = message_text(q->api->request, request, field);
+
+    if (name.len < 1 || name.len >= LAB_NAME_SIZE)
+        return "";
+
+    int32_t at = find_name(names, name);
+    unsigned users = at < names->n ? names->users[at] : 0;
+
+    at = MIN(at, TRAFFIC_NAMES_MAX - 1);
     names->n = MAX(names->n, at + 1);
     memmove(names->v + 1, names->v, (size_t)at * LAB_NAME_SIZE);
+    memmove(names->users + 1, names->users, (size_t)at * sizeof *names->users);
     snprintf(names->v[0], LAB_NAME_SIZE, "%.*s", STR_ARG(name));
-    memcpy(copy, names->v[0], LAB_NAME_SIZE);
+    names->users[0] = (uint16_t)((users | 1U << q->instance) & ~1U);
+    return names->v[0];
+}
+
+void traffic_forget(struct traffic *t, int32_t instance)
+{
+    for (int32_t i = 0; i < TRAFFIC_NAMES_MAX; i++) {
+        t->members.users[i] &= (uint16_t) ~(1U << instance);
+        t->transactional_ids.users[i] &= (uint16_t) ~(1U << instance);
+    }
+}
+
+bool traffic_is_in_use(const struct traffic_names *names, struct str name)
+{
+    int32_t at = find_name(names, name);
+
+    return at < names->n && names->users[at] != 0;
+}
+
+bool traffic_is_heartbeat(int16_t api_key)
+{
+    return api_key == API_HEARTBEAT || api_key == API_CONSUMER_GROUP_HEARTBEAT ||
+           api_key == API_STREAMS_GROUP_HEARTBEAT || api_key == API_SHARE_GROUP_HEARTBEAT;
+}
+
+void traffic_on_error(struct traffic *t, const struct traffic_request *q, const char *name,
+                      int64_t now_ms)
+{
+    t->progress.last_error = (struct traffic_error){now_ms, name, q->api->name};
 }
 
 static void risk(struct traffic *t, const struct traffic_request *q, const char *setting,
@@ -79,6 +122,7 @@ static void on_produce(struct traffic *t, struct traffic_request *q, struct prod
 
 void traffic_on_request(struct traffic *t, struct traffic_request *q, void *request, int64_t now_ms)
 {
+    struct traffic_instance *instance = &t->progress.instances[q->instance];
     int16_t key = q->api->key;
 
     if (key < TRAFFIC_APIS)
@@ -86,12 +130,16 @@ void traffic_on_request(struct traffic *t, struct traffic_request *q, void *requ
     if (t->progress.first_request_ms == 0)
         t->progress.first_request_ms = now_ms;
     if (key == API_PRODUCE || key == API_FETCH || key == API_SHARE_FETCH)
-        t->progress.polled_ms = now_ms;
-    remember(&t->groups, q->group, message_text(q->api->request, request, "groupId"));
-    remember(&t->transactional_ids, q->transactional_id,
-             message_text(q->api->request, request, "transactionalId"));
+        t->progress.polled_ms = instance->polled_ms = now_ms;
+    if (traffic_is_heartbeat(key))
+        instance->polled_ms = now_ms;
+    snprintf(q->group, LAB_NAME_SIZE, "%s", remember(&t->groups, q, request, "groupId"));
+    snprintf(q->transactional_id, LAB_NAME_SIZE, "%s",
+             remember(&t->transactional_ids, q, request, "transactionalId"));
+    remember(&t->members, q, request, "memberId");
     switch (key) {
     case API_PRODUCE:
+        instance->has_work = true;
         on_produce(t, q, request, now_ms);
         break;
     case API_FETCH:
@@ -102,6 +150,8 @@ void traffic_on_request(struct traffic *t, struct traffic_request *q, void *requ
         break;
     case API_OFFSET_COMMIT:
         q->commits = true;
+        q->is_idle = !instance->has_work;
+        instance->has_work = false;
         if (t->progress.has_used[API_END_TXN] && t->output != NULL)
             risk(t, q, "offsets outside the transaction",
                  "A crash between the two commits repeats or loses records.");
@@ -163,9 +213,11 @@ static bool on_fetched(struct traffic *t, const struct traffic_request *q, struc
     }
     if (first < 0 || end <= first || end - first > INT32_MAX)
         return false;
-    if (is_transactional && q->reads_uncommitted)
+    if (is_transactional && q->reads_uncommitted) {
+        t->progress.reads_uncommitted = true;
         risk(t, q, "isolation.level=read_uncommitted",
              "The consumer also gets the records of aborted transactions.");
+    }
     lab_timeline_offsets(t->timeline, LAB_FETCHED, topic, p->partition_index, first, end);
     return true;
 }
@@ -189,22 +241,27 @@ bool traffic_on_response(struct traffic *t, const struct traffic_request *q, voi
                          int64_t now_ms)
 {
     struct traffic_progress *p = &t->progress;
+    int16_t error = message_error(q->api->response, response);
 
+    /* Each member gets this one when it joins. */
+    if (error != 0 && error != ERR_MEMBER_ID_REQUIRED)
+        traffic_on_error(t, q, err_name((enum err)error), now_ms);
     if (q->api->key == API_FETCH) {
         if (!on_fetch_response(t, q, response))
             return false;
-        p->fetched_ms = now_ms;
+        p->fetched_ms = p->instances[q->instance].fetched_ms = now_ms;
+        p->instances[q->instance].has_work = true;
         return true;
     }
     if (q->api->key == API_METADATA)
         on_metadata(t, response);
     if (q->api->key == API_PRODUCE)
         on_produced(t, q, response);
-    if (message_has_error(q->api->response, response))
+    if (error != 0)
         return false;
     if (q->api->key == API_PRODUCE)
         p->produced_ms = now_ms;
-    if (q->commits) {
+    if (q->commits && !q->is_idle) {
         int64_t gap_ms = now_ms - p->committed_ms + 1;
 
         if (p->committed_ms > 0 && (p->commit_gap_ms == 0 || gap_ms < p->commit_gap_ms))

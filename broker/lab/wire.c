@@ -8,7 +8,9 @@
 #include "protocol/wire/frame.h"
 
 #define DELAY_MS 200
-#define GAP_MS   5000 /* a producer that gives a batch up may never send that sequence again */
+/* After a scheduled fault at a Produce, the client has this time to send the next ones. */
+#define GATHER_MS 300
+#define GAP_MS    5000 /* a producer that gives a batch up may never send that sequence again */
 
 /* A decoded request or response. */
 struct passage {
@@ -86,8 +88,14 @@ struct trap *wire_due(struct wire *w, int64_t now_ms)
 
             if (length_ms > 0 && now_ms >= t->sprung_ms + length_ms)
                 wire_disarm(w, t);
-        } else if (f->kind != FAULT_KILL_APP || now_ms >= t->sprung_ms + f->for_ms ||
-                   w->traffic.progress.committed_ms > t->sprung_ms) {
+        } else if (t->is_caused) {
+            if (now_ms >= t->sprung_ms + f->for_ms)
+                wire_disarm(w, t);
+        } else if (f->kind == FAULT_KILL_APP && f->for_ms > 0) {
+            if (now_ms >= t->sprung_ms + f->for_ms ||
+                w->traffic.progress.committed_ms > t->sprung_ms)
+                due = t;
+        } else if (now_ms >= t->sprung_ms + f->lead_ms) {
             due = t;
         }
     }
@@ -114,13 +122,20 @@ static enum err error_for(const struct fault *f, const struct passage *p)
     return p->when == FAULT_BEFORE && f->error == ERR_NONE ? ERR_NOT_LEADER_OR_FOLLOWER : ERR_NONE;
 }
 
-static bool matches(const struct wire *w, const struct fault *f, const struct passage *p)
+static bool *owed(struct wire *w, const struct wire_session *s)
+{
+    return &w->is_owed[s->node - 1][MIN(s->request.api->key, TRAFFIC_APIS - 1)];
+}
+
+static bool matches(struct wire *w, const struct fault *f, const struct passage *p)
 {
     const struct traffic_request *q = &p->session->request;
     bool is_after = p->when == FAULT_AFTER;
     bool wants_after = f->when == FAULT_AFTER || f->kind == FAULT_LOST_RESPONSE;
 
     if (f->kind == FAULT_ERROR ? error_for(f, p) == ERR_NONE : wants_after != is_after)
+        return false;
+    if (f->is_scheduled && (q->is_idle || *owed(w, p->session)))
         return false;
     if (p->now_ms < f->needs_work_until_ms &&
         w->traffic.progress.fetched_ms <= w->traffic.progress.committed_ms)
@@ -194,6 +209,7 @@ static void refuse(struct wire *w, const struct passage *p, enum err e, struct w
             track_gaps(w, p, true);
     }
     s->awaits_response = false;
+    traffic_on_error(&w->traffic, &s->request, err_name(e), p->now_ms);
     if (response != NULL)
         message_fail(api, response, e);
     /* With acks=0, Kafka reports an error by closing the connection. */
@@ -211,6 +227,7 @@ static void spring(struct wire *w, struct trap *t, const struct passage *p)
 
     t->sprung_ms = p->now_ms;
     t->node = p->session->node;
+    t->instance = p->session->instance;
     memcpy(t->group, p->session->request.group, LAB_NAME_SIZE);
     memcpy(t->transactional_id, p->session->request.transactional_id, LAB_NAME_SIZE);
     snprintf(t->where, sizeof t->where, " %s node %d served %s for client \"%s\"",
@@ -224,11 +241,14 @@ static void spring(struct wire *w, struct trap *t, const struct passage *p)
     else if (f->kind == FAULT_DELAY)
         t->number =
             lab_timeline_fault(timeline, name, "added %" PRId64 " ms%s", f->by_ms, t->where);
+    if (f->fails_batch)
+        lab_timeline_excuse_order(timeline, t->number);
 }
 
 static void hit(struct wire *w, struct trap *t, const struct passage *p, struct wire_decision *d)
 {
     const struct fault *f = &t->fault;
+    struct wire_session *s = p->session;
 
     if (t->sprung_ms == 0)
         spring(w, t, p);
@@ -236,13 +256,21 @@ static void hit(struct wire *w, struct trap *t, const struct passage *p, struct 
         w->last_fault_ms = p->now_ms;
     if (f->kind != FAULT_LOST_RESPONSE && f->kind != FAULT_ERROR) {
         d->trap = t->id;
-        d->until_ms = f->kind == FAULT_DELAY ? p->now_ms + f->by_ms : INT64_MAX;
+        if (f->lead_ms == 0)
+            d->until_ms = f->kind == FAULT_DELAY ? p->now_ms + f->by_ms : INT64_MAX;
         return;
     }
-    if (f->kind == FAULT_ERROR)
+    if (f->is_scheduled && s->request.api->key == API_PRODUCE)
+        w->last_fault_ms += GATHER_MS;
+    *owed(w, s) |= f->is_scheduled && s->request.acks != 0;
+    if (f->kind == FAULT_ERROR) {
         refuse(w, p, error_for(f, p), d);
-    else
-        d->closes = true;
+        d->until_ms = w->last_fault_ms;
+    } else {
+        traffic_on_error(&w->traffic, &s->request, "a closed connection", p->now_ms);
+        s->closes_ms = w->last_fault_ms;
+        d->drops = true;
+    }
     if (!lasts(f))
         wire_disarm(w, t);
 }
@@ -252,6 +280,8 @@ static void pass_traps(struct wire *w, const struct passage *p, struct wire_deci
 {
     struct trap *chosen = NULL;
 
+    if (p->session->closes_ms != 0)
+        return;
     wire_due(w, p->now_ms);
     for (struct trap *t = w->traps; t < w->traps + FAULTS_MAX; t++) {
         if (t->id == 0 || (t->sprung_ms != 0 && !lasts(&t->fault)) || !matches(w, &t->fault, p))
@@ -290,8 +320,13 @@ struct wire_decision wire_on_request(struct wire *w, struct wire_session *s, str
     d.closes = request_header_read(frame.ptr, (size_t)frame.len, &h) != ERR_NONE;
     if (d.closes)
         return d;
-    *s = (struct wire_session){s->node, h.correlation_id, h.api_version, true,
-                               .request = {.api = h.api, .acks = -1}};
+    *s = (struct wire_session){s->node,
+                               s->instance,
+                               s->closes_ms,
+                               h.correlation_id,
+                               h.api_version,
+                               true,
+                               .request = {.api = h.api, .acks = -1, .instance = s->instance}};
     snprintf(s->request.client_id, LAB_NAME_SIZE, "%.*s", STR_ARG(h.client_id));
 
     struct passage p = {s, FAULT_BEFORE, decode(w, h.api->request, s->version, frame, h.used),
@@ -305,6 +340,9 @@ struct wire_decision wire_on_request(struct wire *w, struct wire_session *s, str
         refuse(w, &p, ERR_NOT_ENOUGH_REPLICAS, &d);
     else
         pass_traps(w, &p, &d);
+    if (d.trap == 0 && traffic_is_heartbeat(h.api_key))
+        d.until_ms = w->deaf_until_ms[s->instance];
+    d.closes |= s->closes_ms != 0 && d.response.bytes_total > 0;
     return d;
 }
 
@@ -325,7 +363,14 @@ struct wire_decision wire_on_response(struct wire *w, struct wire_session *s, st
 
     struct passage p = {s, FAULT_AFTER, decode(w, api->response, s->version, frame, at), now_ms};
 
-    if (p.message != NULL && traffic_on_response(&w->traffic, &s->request, p.message, now_ms))
-        pass_traps(w, &p, &d);
+    d.drops = s->closes_ms != 0;
+    if (p.message == NULL || !traffic_on_response(&w->traffic, &s->request, p.message, now_ms))
+        return d;
+
+    bool repays = *owed(w, s) && !d.drops;
+
+    pass_traps(w, &p, &d);
+    if (repays)
+        *owed(w, s) = false;
     return d;
 }

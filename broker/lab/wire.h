@@ -19,7 +19,9 @@ struct trap {
     int64_t matches;
     /* These are set when it springs. */
     int64_t sprung_ms;
-    int32_t node, number; /* the request's node, and the fault's number in the timeline */
+    int32_t node, instance; /* the request's */
+    int32_t number;         /* the fault's, in the timeline */
+    bool is_caused; /* the lab has acted, and the frame waits for the rest of the fault's time */
     char where[LAB_NAME_SIZE + 100], group[LAB_NAME_SIZE], transactional_id[LAB_NAME_SIZE];
 };
 
@@ -36,21 +38,32 @@ struct wire {
     int64_t last_id, last_fault_ms;
     size_t gaps_seen;
     struct wire_gap gaps[WIRE_GAPS_MAX];
+    /* LB8: a scheduled fault has failed such a request, and none has succeeded since. */
+    bool is_owed[LAB_NODES_MAX][TRAFFIC_APIS];
+    /* The lab sets these. Until `deaf_until_ms`, the heartbeats of the instance wait. */
+    int pids[LAB_INSTANCE_SLOTS];
+    int64_t deaf_until_ms[LAB_INSTANCE_SLOTS];
     struct traffic traffic;
 };
 
-/* A connection has one request at a node at a time, as in Kafka. Zero it, and set `node`. */
+/* A connection has one request at a node at a time, as in Kafka. Zero it, and set `node`
+ * and `instance`. */
 struct wire_session {
-    int32_t node, correlation_id;
+    int32_t node, instance;
+    /* If it is not 0, a response was lost. The requests in flight still reach the node until then,
+     * and the connection closes without a response to any. */
+    int64_t closes_ms;
+    int32_t correlation_id;
     int16_t version;
     bool awaits_response;
     struct traffic_request request;
 };
 
 struct wire_decision {
-    bool closes;
+    bool closes, drops;
     struct ioqueue response; /* if it has bytes, the client gets it, and the frame is dropped */
-    /* The frame waits while this trap exists, but no longer than `until_ms`. */
+    /* The frame or the response waits until `until_ms`, or until this trap is gone unless it is 0.
+     */
     int64_t trap, until_ms;
 };
 

@@ -150,6 +150,18 @@ def test_a_request_takes_effect_although_its_response_is_lost(single):
     assert groups.fetch(conn, "g") == (0, {A: (0, 7)})
 
 
+def test_the_requests_in_flight_behind_a_lost_response_take_effect_too(single):
+    conn = single.connect()
+    single.fault("lost-response:api=Produce")
+    conn.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+    for _ in range(3):
+        send(conn)
+    conn.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
+    with pytest.raises(wire.WireError, match="closed"):
+        conn.receive()
+    assert single.end() == 3
+
+
 def test_a_fault_hits_only_the_request_that_it_aims_at(single):
     mine, other = single.connect(client_id="mine"), single.connect()
     by_id = wire.metadata(mine, ["b"]).topics[0].topic_id

@@ -1,0 +1,117 @@
+/* broker/lab/lab_result.c -- puts the check, the schedule and the wire together into a report. */
+#include "broker/lab/lab_internal.h"
+
+#include "broker/lab/report.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
+
+static const char *text_or_null(const struct errmsg *m)
+{
+    return m->text[0] != '\0' ? m->text : NULL;
+}
+
+/* What the wire says about a verdict that is not valid, or NULL. */
+static const char *hint_for(struct lab *lab, const json_t *check, bool has_caught_up)
+{
+    const struct traffic_progress *p = &lab->progress;
+    bool is_behind = check != NULL && !has_caught_up;
+
+    if (p->first_request_ms == 0)
+        return "no client has reached the lab; check that the application connects to "
+               "$KAFKA_BOOTSTRAP_SERVERS";
+    if (lab->feeds && p->produced_ms > 0 && p->output_ms == 0 && lab->o->verdict.sink == NULL)
+        return "the application has written only to other topics; check --output";
+    if (is_behind && lab->app.is_finished && lab->feeds && feeder_state(lab->feeder).remaining > 0)
+        return "the command ended before the lab had written all input; let it wait for more, or "
+               "commit its offsets so that it can run again";
+    if (is_behind && lab->has_bad_input)
+        return "the application may not have got past the record that cannot be parsed";
+    if (is_behind && p->output_ms > 0 && !p->has_used[API_OFFSET_COMMIT] &&
+        !p->has_used[API_TXN_OFFSET_COMMIT])
+        return "the application has committed no offset, so the lab cannot tell a lost record "
+               "from a late one";
+    /* Without a reference, the check itself finds the aborted records. */
+    if (lab->has_aborted_input && p->reads_uncommitted && lab->o->verdict.reference != NULL &&
+        json_array_size(json_object_get(check, "failures")) > 0)
+        return "the consumer has read aborted input; set isolation.level=read_committed, or use "
+               "--skip-faults aborted-input";
+    return NULL;
+}
+
+/* LB9. Returns how many steps are missing for a valid run. */
+static int32_t list_steps(const struct lab *lab, struct report_run *run)
+{
+    const struct schedule *s = &lab->schedule;
+    /* Otherwise the user's own test decides how long the faults can come. */
+    bool needs_all = s->options.has_verdict && (lab->o->is_run || lab->feeds);
+    json_t *minor = json_array();
+
+    run->tried = json_array();
+    run->not_tried = json_array();
+    for (const struct schedule_step *p = s->steps; p < s->steps + s->step_count; p++) {
+        const char *name = fault_name(p->step->kind);
+        json_t *text = json_sprintf("%s %s", name, p->step->moment);
+        bool is_important = needs_all && schedule_needs(p);
+
+        if (p->is_tried)
+            json_array_append_new(run->tried, text);
+        else
+            rows_add(is_important ? run->not_tried : minor, "{ss so ss sb}", "name", name, "text",
+                     text, "reason", p->reason != NULL ? p->reason : "its turn has not come",
+                     "important", is_important);
+    }
+
+    int32_t missing = (int32_t)json_array_size(run->not_tried);
+
+    json_array_extend(run->not_tried, minor);
+    json_decref(minor);
+    return missing;
+}
+
+json_t *lab_judge(struct lab *lab, const struct verdict_options *v, bool has_caught_up,
+                  const char *report_dir)
+{
+    const struct lab_options *o = lab->o;
+    struct verdict_options own = lab_verdict_options(lab, v);
+    struct report_run run = {o->seed,
+                             o->nodes,
+                             o->command_text,
+                             o->repeat_text,
+                             text_or_null(&lab->failure),
+                             .doubt = text_or_null(&lab->doubt)};
+    bool wants_faults = !o->is_run || o->has_default_faults || o->fault_count > 0;
+    int32_t untried = list_steps(lab, &run);
+    json_t *check = NULL;
+    struct errmsg stall;
+
+    lab_observe(lab);
+    if (lab->is_interrupted && o->is_run)
+        run.doubt = "the lab was interrupted";
+    else if (v->input != NULL)
+        check = verdict_run(lab_admin(lab, run.doubt == NULL ? LAB_PATIENCE_MS : LAB_REQUEST_MS),
+                            &own, lab->timeline, has_caught_up, report_dir);
+    else if (run.doubt == NULL && wants_faults && lab_timeline_fault_count(lab->timeline) == 0)
+        run.doubt = "no fault took effect";
+    if (run.doubt == NULL && !o->is_run && check != NULL && !has_caught_up &&
+        lab_has_stalled(lab, &stall))
+        run.doubt = stall.text;
+    if (run.doubt == NULL)
+        run.doubt = text_or_null(&lab->missed);
+    if (untried > 0 && run.failure == NULL &&
+        json_array_size(json_object_get(check, "failures")) == 0)
+        json_array_append_new(json_object_get(check, "doubts"),
+                              json_sprintf("the lab has not tried %d important fault%s", untried,
+                                           words_plural(untried)));
+    if (lab->has_bad_input && has_caught_up)
+        lab_timeline_event(lab->timeline, "application",
+                           "got past the record that cannot be parsed");
+
+    json_t *report = report_new(&run, lab->timeline, check);
+    const char *hint = hint_for(lab, check, has_caught_up);
+
+    if (hint != NULL && report_exit_code(report) != EXIT_OK)
+        json_array_append_new(json_object_get(report, "reasons"), json_string(hint));
+    json_decref(run.tried);
+    json_decref(run.not_tried);
+    return report;
+}
