@@ -29,8 +29,9 @@ static bool is_certain(const struct comparison *c, const struct anomaly *a)
     if (!core->has_caught_up || core->output.has_gaps || core->output.has_open_transaction ||
         actual->scattered > 0)
         return false;
-    return !core->needs_successor || a->kind == ANOMALY_REPEATED ||
-           (a->kind == ANOMALY_LOST && a->after.partition >= 0);
+    /* Only a record that can be traced to its input has a successor to wait for. */
+    return !core->needs_successor || a->kind != ANOMALY_LOST || a->input.partition < 0 ||
+           a->after.partition >= 0;
 }
 
 /* A last value stems from many records, so its offsets say nothing about the fault. */
@@ -46,9 +47,9 @@ static struct anomaly anomaly_of(const struct comparison *c, enum anomaly_kind k
                         .has_value = true,
                         .value = row->text.value,
                         .expected = STR_NULL,
-                        .hides_fault = c->actual.keeps_last};
+                        .hides_fault = c->actual.keeps_last && kind == ANOMALY_WRONG};
 
-    if (!c->actual.keeps_last)
+    if (!a.hides_fault)
         verdict_core_trace(c->core, row->identity, &a);
     return a;
 }

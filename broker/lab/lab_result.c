@@ -30,9 +30,10 @@ static const char *hint_for(struct lab *lab, const json_t *check, bool has_caugh
         !p->has_used[API_TXN_OFFSET_COMMIT])
         return "the application has committed no offset, so the lab cannot tell a lost record "
                "from a late one";
-    /* Without a reference, the check itself finds the aborted records. */
+    /* The check itself finds the aborted records, unless they are hidden in an aggregate. */
     if (lab->has_aborted_input && p->reads_uncommitted && lab->o->verdict.reference != NULL &&
-        json_array_size(json_object_get(check, "failures")) > 0)
+        json_array_size(json_object_get(check, "failures")) > 0 &&
+        json_integer_value(json_object_get(json_object_get(check, "counts"), "aborted")) == 0)
         return "the consumer has read aborted input; set isolation.level=read_committed, or use "
                "--skip-faults aborted-input";
     return NULL;

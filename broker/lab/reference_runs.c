@@ -17,14 +17,21 @@ static void name_run(json_t *report, const char *name)
                                         json_string_value(json_array_get(reasons, i))));
 }
 
+static bool names(const struct fault *faults, int32_t count, enum fault_kind kind)
+{
+    for (int32_t i = 0; i < count; i++)
+        if (faults[i].kind == kind)
+            return true;
+    return false;
+}
+
 /* A lab that is up can get any fault by hand. */
 static bool may_shift_offsets(const struct lab_options *o)
 {
-    bool may = o->faults == NULL || !o->is_run;
-
-    for (int32_t i = 0; !may && i < o->fault_count; i++)
-        may = o->faults[i].kind == FAULT_ABORTED_INPUT;
-    return may;
+    return names(o->faults, o->fault_count, FAULT_BAD_INPUT) ||
+           (!names(o->skipped, o->skipped_count, FAULT_ABORTED_INPUT) &&
+            (o->has_default_faults || !o->is_run ||
+             names(o->faults, o->fault_count, FAULT_ABORTED_INPUT)));
 }
 
 /* The second run spreads and shifts its input, so output that depends on batches, on time or on

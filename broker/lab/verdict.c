@@ -286,28 +286,6 @@ static void explain_recording(const struct check *c, json_t *doubts)
                                                   "empty it with --reset-command"));
 }
 
-/* An aggregate does not show which records it has counted, but the wire does. */
-static void suspect_aborted_input(const struct check *c, json_t *failures)
-{
-    struct lab_timeline *t = c->list.timeline;
-
-    if (c->core.counts[ANOMALY_WRONG] == 0 || c->core.counts[ANOMALY_ABORTED] > 0 ||
-        lab_timeline_last(t, "aborted-input", lab_timeline_fault_count(t)) == 0)
-        return;
-
-    json_t *all = lab_timeline_json(t);
-    const json_t *risks = json_object_get(all, "risks");
-    bool has_read = false;
-
-    for (size_t i = 0; i < json_array_size(risks); i++)
-        has_read |= str_eq_lit(row_text(json_array_get(risks, i), "setting"),
-                               "isolation.level=read_uncommitted");
-    if (has_read)
-        json_array_append_new(failures, json_string("a consumer has read aborted input, which may "
-                                                    "be the cause; " VERDICT_ABORTED_REMEDY));
-    json_decref(all);
-}
-
 static void explain(const struct check *c, json_t *failures, json_t *doubts)
 {
     verdict_core_explain(&c->core, failures, doubts);
@@ -315,7 +293,6 @@ static void explain(const struct check *c, json_t *failures, json_t *doubts)
         explain_recording(c, doubts);
     if (c->reading.comparison != NULL)
         comparison_explain(&c->comparison, doubts);
-    suspect_aborted_input(c, failures);
 }
 
 json_t *verdict_run(struct admin *a, const struct verdict_options *o, struct lab_timeline *t,

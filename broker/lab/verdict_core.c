@@ -481,7 +481,9 @@ void verdict_core_explain(const struct verdict_core *c, json_t *failures, json_t
     if (forbids(c, ANOMALY_ABORTED) && c->counts[ANOMALY_ABORTED] > 0)
         say(failures,
             "the application has read %lld record%s from an aborted "
-            "transaction; " VERDICT_ABORTED_REMEDY,
+            "transaction; "
+            "set isolation.level=read_committed in its consumer, or pass --skip-faults "
+            "aborted-input if its input never has transactions",
             RECORDS(c->counts[ANOMALY_ABORTED]));
     explain_doubts(c, doubts);
 }

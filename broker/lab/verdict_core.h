@@ -20,9 +20,6 @@
 
 #define VERDICT_IDENTITIES_MAX 25000000
 #define VERDICT_INPUTS_MAX     16
-#define VERDICT_ABORTED_REMEDY                                                                     \
-    "set isolation.level=read_committed in its consumer, or pass --skip-faults aborted-input if "  \
-    "its input never has transactions"
 
 enum anomaly_kind {
     ANOMALY_LOST,

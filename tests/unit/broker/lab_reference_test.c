@@ -177,7 +177,9 @@ static void what_can_still_change_is_no_anomaly(UNUSED void **state)
            1);
     expect((struct setup){.has_open_input = true}, "a=1", "a=1 x=1", "?", 0);
     expect((struct setup){.needs_successor = true}, "a=1 c=1 d=1", "c=1", "lost a;?", 2);
-    expect((struct setup){.needs_successor = true, .keeps_last = true}, "a=2", "a=1", "?", 1);
+    expect((struct setup){.needs_successor = true}, "a=1 x=1", "a=1", "lost x;", 1);
+    expect((struct setup){.needs_successor = true, .keeps_last = true}, "a=2 b=1", "a=1",
+           "wrong a;?", 2);
 }
 
 static void two_runs_say_where_they_differ(UNUSED void **state)
