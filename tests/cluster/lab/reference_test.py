@@ -45,7 +45,8 @@ def runs(pid):
 
 
 def test_a_filter_that_commits_first_loses_records(run, tmp_path):
-    result = run([*TOPIC, *REFERENCE, "--ignore-field", "audit.at", *LOSES], "filter --commits-first")
+    options = [*TOPIC, *REFERENCE, "--ignore-field", "audit.at", "--settle", "3s", *LOSES]
+    result = run(options, "filter --commits-first")
     check = result["check"]
     assert result["verdict"] == "invalid" and "run 2 of 3: without faults" in result["stderr"]
     assert (check["compare"], check["ignored_fields"], check["reference_records"]) == ("records", ["audit.at"], 100)
@@ -122,7 +123,7 @@ def check(lab, *options):
 def test_rows_and_several_inputs(fluxmq, tmp_path):
     path = tmp_path / "rows"
     options = ["--input", "in", "--input", "more", "--id", "json:id", "--promise", "exactly-once", "--output-command",
-               f'test -d "$FLUXMQ_LAB" && cat {path}']
+               f'test -d "$FLUXMQ_LAB" && cat {path}', "--settle", "1s"]
     with lab_up(fluxmq, tmp_path, "--topic", "more:1") as lab:
         lab.write("in", numbered(1, 2))
         lab.write_and_lose_the_response("more", numbered(3, 4, 5))
@@ -167,14 +168,18 @@ def test_a_killed_lab_leaves_no_command(fluxmq, tmp_path):
     patiently(lambda: not runs(pid), what="the end of the reset command")
 
 
-@pytest.mark.slow
-def test_the_python_class(fluxmq, tmp_path, monkeypatch):
+@pytest.fixture
+def package(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(ROOT / "broker/packaging/python")
-    package = importlib.import_module("fluxmq")
-    options = {"binary": Path(fluxmq).resolve(), "nodes": 1, "input": ["in", "more"], "output": "out", "id": "json:id",
+    monkeypatch.chdir(tmp_path)
+    return importlib.import_module("fluxmq")
+
+
+@pytest.mark.slow
+def test_the_python_class(fluxmq, package):
+    options = {"binary": fluxmq, "nodes": 1, "input": ["in", "more"], "output": "out", "id": "json:id",
                "records": 200, "reference": True, "reset_command": "rm -f state.db", "compare": "records",
                "command": [*command_of(Path(__file__).with_name("shapes.py")), "filter"]}
-    monkeypatch.chdir(tmp_path)
     with pytest.raises(package.LabError, match="--ignore-field audit.at"):
         package.Lab(**options)
     with package.Lab(**options, ignore_fields=["audit.at"]) as lab:
@@ -183,6 +188,19 @@ def test_the_python_class(fluxmq, tmp_path, monkeypatch):
         verdict = lab.check(input=["in", "more"], output="out", promise="exactly-once", deadline=300)
         assert verdict.report["check"]["reference_records"] == 100
         assert [verdict.counts[kind] for kind in ("lost", "repeated", "wrong")] == [0, 0, 0]
+
+
+@pytest.mark.slow
+def test_the_applications_faults_from_python(fluxmq, package):
+    command = [*command_of(Path(__file__).with_name("shapes.py")), "copy"]
+    with package.Lab(binary=fluxmq, nodes=1, input="in", output="out", records=50, instances=2, skip_faults=["kill"],
+                     settle=3, command=command) as lab:
+        for inject in lab.stop_app, lambda: lab.pause_app(seconds=1), lab.bad_input:
+            assert lab.check(deadline=300, settle=2).report["check"]["missing"] == 0
+            inject()
+        verdict = lab.check(deadline=300)
+        assert verdict, verdict
+        assert [fault["name"] for fault in verdict.report["faults"]] == ["stop-app", "pause-app", "bad-input"]
 
 
 def test_bad_options(fluxmq):

@@ -95,9 +95,9 @@ class Faults(ABC):
         """Kills the lab's `command`, and starts it again."""
         self._inject("kill-app", aim, seconds)
 
-    def stop_app(self, **aim: Unpack[Aim]) -> None:
+    def stop_app(self, *, seconds: float | None = None, **aim: Unpack[Aim]) -> None:
         """Sends SIGTERM to the lab's `command`, and starts it again."""
-        self._inject("stop-app", aim)
+        self._inject("stop-app", aim, seconds)
 
     def pause_app(self, *, seconds: float | None = None, **aim: Unpack[Aim]) -> None:
         """Freezes the lab's `command`, and wakes it after its replacement has started."""
