@@ -9,6 +9,7 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_kept.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/fsm/topic_policy.h"
 #include "raft-meta/fsm/unclean_hold.h"
@@ -406,13 +407,39 @@ static int32_t leader_after_disaster(const struct image *i, const struct partiti
     return longest >= 0 && (missing == 0 || may_pass_over) ? longest : -1;
 }
 
+/* KP4: a log whose records are all deleted may know no epoch, and so does not count as the longest.
+ * If it was in sync at the topic's deletion, a log that ends no later has only deleted records. */
+static int32_t best_restored_log(const struct image *i, const struct partition_image *p,
+                                 const struct topic_origin *origin, int32_t partition)
+{
+    const struct kept_topic *source =
+        origin->is_range || MUTANT(798) ? NULL : kept_table_topic(image_kept(i), &origin->source);
+    int32_t best = last_known_longest(i, p);
+    int64_t end_offset = 0;
+
+    for (int16_t k = 0; k < p->last_known_elr_count; k++) {
+        if (p->last_known_elr[k] == best)
+            end_offset = p->last_known_ends[k].end_offset;
+    }
+    for (int16_t k = 0; source != NULL && k < p->last_known_elr_count; k++) {
+        const struct last_known_end *e = last_known_told(i, p, k);
+
+        if (e != NULL && e->last_epoch < 0 && e->end_offset > 0 && e->end_offset >= end_offset &&
+            kept_topic_was_in_sync(source, partition, p->last_known_elr[k])) {
+            best = p->last_known_elr[k];
+            end_offset = e->end_offset;
+        }
+    }
+    return best;
+}
+
 /* The first leader of a restored partition, or -1. If a log has all that the restore has found, a
  * broker that is down need not be awaited. Otherwise it may have the rest, so the wait has no end.
  */
 static int32_t leader_after_restore(const struct image *i, const struct partition_image *p,
-                                    const struct origin_partition *origin, bool waited)
+                                    const struct origin_partition *origin, int32_t best,
+                                    bool waited)
 {
-    int32_t longest = last_known_longest(i, p);
     bool is_whole = false, awaits_live = false, awaits_any = false;
 
     for (int16_t k = 0; k < p->last_known_elr_count; k++) {
@@ -421,13 +448,15 @@ static int32_t leader_after_restore(const struct image *i, const struct partitio
         awaits_any = awaits_any || (e == NULL && image_broker(i, p->last_known_elr[k]) != NULL &&
                                     !contains(p->offline, p->offline_count, p->last_known_elr[k]));
         awaits_live = awaits_live || (e == NULL && replica_is_live(i, p, p->last_known_elr[k]));
-        if (e != NULL && p->last_known_elr[k] == longest)
+        if (e != NULL && p->last_known_elr[k] == best)
             is_whole = origin->end_offset >= 0 && e->end_offset >= origin->end_offset;
     }
     if (is_whole && !awaits_live)
-        return longest;
-    return leader_after_disaster(
-        i, p, waited && (is_whole || (origin->end_offset < 0 && !awaits_any) || MUTANT(472)));
+        return best;
+
+    bool may_give_up = is_whole || (origin->end_offset < 0 && !awaits_any) || MUTANT(472);
+
+    return leader_after_disaster(i, p, waited && may_give_up) >= 0 ? best : -1;
 }
 
 /* Who is to lead, -1: it is not time yet. */
@@ -458,7 +487,9 @@ static int32_t leader_of_lost(const struct image *i, const struct topic_image *t
     bool waited = election_wait_is_over(w, t, partition);
 
     if (origin != NULL)
-        return leader_after_restore(i, p, &origin->partitions[partition], waited && !w->is_manual);
+        return leader_after_restore(i, p, &origin->partitions[partition],
+                                    best_restored_log(i, p, origin, partition),
+                                    waited && !w->is_manual);
     return w->is_manual ? -1 : recovered_leader(i, p, waited);
 }
 

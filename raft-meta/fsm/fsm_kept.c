@@ -657,6 +657,13 @@ static MetaOutcome *purge(struct image *i, const struct uuid *id, const MetaForg
     return outcome_new(ERR_NONE, NULL);
 }
 
+bool kept_topic_was_in_sync(const struct kept_topic *t, int32_t partition, int32_t node)
+{
+    const uint64_t key = replica_key((size_t)partition, node);
+
+    return bsearch(&key, t->complete, t->complete_count, sizeof key, compare_keys) != NULL;
+}
+
 bool fsm_kept_missed_purge(const struct image *i, const struct uuid *id, int32_t partition,
                            int32_t node)
 {
@@ -665,10 +672,7 @@ bool fsm_kept_missed_purge(const struct image *i, const struct uuid *id, int32_t
     if (kept == NULL || partition < 0 || partition >= kept->partition_count ||
         kept_table_purge_count(image_kept(i), id) == 0 || MUTANT(470))
         return false;
-
-    const uint64_t key = replica_key((size_t)partition, node);
-
-    return bsearch(&key, kept->complete, kept->complete_count, sizeof key, compare_keys) == NULL;
+    return !kept_topic_was_in_sync(kept, partition, node);
 }
 
 MetaOutcome *fsm_forget_kept(struct fsm_step *s, const MetaForgetKept *c)

@@ -33,6 +33,8 @@ void fsm_kept_note_restore(struct image *i, const struct kept_topic *t, const st
 /* What the topic is known to have had, once the command has been applied. */
 enum kept_contents fsm_kept_contents_after(const struct kept_topic *t, const MetaMeasureKept *c);
 MetaOutcome *fsm_forget_kept(struct fsm_step *s, const MetaForgetKept *c);
+/* Whether the node's replica was in the ISR or the ELR at the deletion, or was the only one. */
+bool kept_topic_was_in_sync(const struct kept_topic *t, int32_t partition, int32_t node);
 /* KP4: whether the node's replica of this deleted topic may still have purged records, because it
  * was not in sync at the deletion. Such a replica is never restored. */
 bool fsm_kept_missed_purge(const struct image *i, const struct uuid *id, int32_t partition,

@@ -118,13 +118,15 @@ static MetaCommand *restore_range(struct uuid source, const char *name, int32_t 
     return c;
 }
 
-static void report_end(struct meta *m, const char *name, int32_t node, int64_t end_offset)
+static void report_log(struct meta *m, const char *name, int32_t node, int32_t last_epoch,
+                       int64_t end_offset)
 {
     const struct uuid id = id_of(m, name);
     MetaCommand *c = command_new(META_COMMAND__BODY_REPLICA_ENDS);
     MetaReplicaEnds__Item *item = tier_message(&meta_replica_ends__item__descriptor);
 
     item->topic_id = binary(id.b, sizeof id.b);
+    item->last_epoch = last_epoch;
     item->end_offset = item->reached = end_offset;
     c->replica_ends = tier_message(&meta_replica_ends__descriptor);
     c->replica_ends->node = node;
@@ -132,6 +134,11 @@ static void report_end(struct meta *m, const char *name, int32_t node, int64_t e
     c->replica_ends->items = (MetaReplicaEnds__Item **)tier_list_of(item);
     c->replica_ends->n_items = 1;
     assert_applies(m, c);
+}
+
+static void report_end(struct meta *m, const char *name, int32_t node, int64_t end_offset)
+{
+    report_log(m, name, node, 0, end_offset);
 }
 
 /* Returns the leader of the topic's first partition afterwards. */
@@ -586,6 +593,39 @@ static void an_unknown_end_waits_for_a_fenced_broker(void **state)
     assert_int_equal(elect(m, "r", true), -1);
 }
 
+/* Broker 3 is out of sync at the deletion. The log of `emptied` ends at 100 and knows no epoch. */
+static int32_t elect_beside_emptied(struct meta *m, int32_t emptied, int64_t other_end_offset)
+{
+    assert_applies(m, fence(m, 3));
+
+    const struct uuid source = delete_kept(m, "t");
+
+    assert_applies(m, unfence(m, 3));
+    assert_applies(m, restore(source, "t", 1));
+    report_log(m, "t", 2, -1, 0);
+    report_log(m, "t", emptied, -1, 100);
+    report_log(m, "t", emptied == 1 ? 3 : 1, 0, other_end_offset);
+    return elect(m, "t", true);
+}
+
+/* KP4: broker 3 has missed the DeleteRecords. */
+static void an_emptied_log_that_was_in_sync_is_elected(void **state)
+{
+    assert_int_equal(elect_beside_emptied(*state, 1, 100), 1);
+}
+
+/* KP3: a power failure may have taken the records that followed the deleted ones. */
+static void an_emptied_log_loses_to_later_records(void **state)
+{
+    assert_int_equal(elect_beside_emptied(*state, 1, 101), 3);
+}
+
+/* KP3: it may have missed an unclean election, whose leader has used the offsets again. */
+static void an_emptied_log_that_was_out_of_sync_is_not_elected(void **state)
+{
+    assert_int_equal(elect_beside_emptied(*state, 3, 60), 1);
+}
+
 static void only_a_whole_topic_takes_the_offsets_of_its_groups(void **state)
 {
     struct meta *m = *state;
@@ -872,6 +912,9 @@ int main(void)
         TEST(a_log_with_all_planned_records_is_elected_without_a_fenced_broker),
         TEST(a_shorter_log_waits_for_a_fenced_broker),
         TEST(an_unknown_end_waits_for_a_fenced_broker),
+        TEST(an_emptied_log_that_was_in_sync_is_elected),
+        TEST(an_emptied_log_loses_to_later_records),
+        TEST(an_emptied_log_that_was_out_of_sync_is_not_elected),
         TEST(only_a_whole_topic_takes_the_offsets_of_its_groups),
         TEST(a_copy_leaves_the_source_to_its_owner),
         TEST(a_pending_copy_holds_off_neither_a_purge_nor_the_expiry),
