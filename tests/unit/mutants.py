@@ -138,6 +138,7 @@ MUTANTS = {
     796: ("a recovery holds back the commits of members", "rewind_model", "claims"),
     797: ("a fetch of offsets excuses a commit beyond the log", "fsm_log_loss",
           "only_a_consumer_that_has_outlived_a_recovery_is_held"),
+    798: ("a stale replica leads instead of an emptied one", "kept_model", KEPT_MODEL),
     795: ("the local start hides the bucket's unknown part", "rewind_model", "added_partitions"),
 }
 

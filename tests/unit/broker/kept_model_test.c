@@ -52,6 +52,7 @@ struct truth {
     records allowed, owed; /* what its leader, or a restore of the topic, may and must serve */
     records range_allowed, range_owed; /* the same for a restore of its deleted records */
     records deleted, purged;
+    records warned_of;      /* deleted ones that its plan has said may come back */
     records at_risk;        /* during an unclean election */
     records disputed;       /* such an election has lost them or brought them back */
     records last_deleted;   /* a restore of records undoes the latest deletion, and perhaps more */
@@ -157,7 +158,7 @@ static void oracle_on_expiry(struct truth *all, int topic)
 
 struct restore {
     int source;
-    bool is_range, is_copy, is_stray;
+    bool is_range, is_copy, is_stray, has_lost_entries;
     bool says_less;                  /* the plan says that records are missing, or may be */
     bool says_revives, says_differs; /* it says that deleted or replaced records may come back */
     int64_t offset_count;
@@ -180,13 +181,24 @@ static void oracle_on_restore(struct truth *all, struct truth *t, const struct r
     t->allowed = from->allowed & (records)~t->purged;
     t->owed = r->says_less ? 0 : from->owed;
     if (r->says_revives)
-        t->allowed |= from->deleted & (records)~t->purged;
+        t->warned_of = from->deleted & (records)~t->purged;
+    /* The entry that knows the start may be out of reach. None is held for a copy (KP9), and if the
+     * source has never had a leader, that entry may still belong to the topic before it. */
+    if (r->is_stray || r->has_lost_entries || r->is_copy || !from->has_led)
+        t->allowed |= t->warned_of;
     if ((r->says_differs || (r->is_stray && r->says_revives)) && from->was_unclean)
         t->allowed = (records)~t->purged;
     t->was_unclean = from->was_unclean;
     t->disputed = from->disputed;
     t->parent = r->is_copy ? 0 : (uint8_t)(r->source + 1);
     from->owed = r->is_copy ? from->owed : 0;
+}
+
+/* A warning is no excuse while the brokers have the entries that know the start offset. */
+static void oracle_on_eviction(struct truth *all)
+{
+    for (struct truth *t = all; t < all + TOPICS; t++)
+        t->allowed |= t->warned_of & (records)~t->purged;
 }
 
 /* As in Kafka, such a leader may have missed writes and deletions. It must still honour a purge. */
@@ -216,7 +228,7 @@ static void oracle_on_read(struct truth *t, int topic, records served)
     t->has_led = true;
     t->promised_count = 0;
     t->disputed |= (t->deleted & served) | (t->at_risk & (records)~served);
-    t->at_risk = 0;
+    t->at_risk = t->warned_of = 0;
     t->allowed = served | t->disputed;
     t->owed = served & (records)~t->disputed;
     t->deleted &= (records)~served;
@@ -306,7 +318,8 @@ static void report_end(struct world *w, int node, int topic)
 
     item->topic_id = binary(ids[topic].b, sizeof ids[topic]);
     item->end_offset = item->reached = log->end;
-    item->last_epoch = last_epoch(log);
+    /* A log that is opened without records knows no epoch. */
+    item->last_epoch = log->start < log->end ? last_epoch(log) : -1;
     c->replica_ends = tier_message(&meta_replica_ends__descriptor);
     c->replica_ends->node = node + 1;
     c->replica_ends->broker_epoch = image_broker(image_of(w), node + 1)->epoch;
@@ -876,6 +889,7 @@ static bool plan_and_restore(struct world *w, struct listing *l, struct restore 
         return false;
     CHECK(kept_plan_make(&l->arena, &l->survey, source,
                          partition(w, r.source) != NULL ? &live : NULL, 0, &plan));
+    r.has_lost_entries = w->eviction_count > 0;
     r.is_stray = source->kind == KEPT_STRAYS;
     r.says_less = plan.missing_count != 0;
     r.says_revives = plan.partitions[0].may_revive;
@@ -989,6 +1003,7 @@ static bool evict(void *state, int node)
         clear(e);
     }
     w->has_fault = true;
+    oracle_on_eviction(w->truths);
     return has_entries && !b->is_down && w->eviction_count++ == 0;
 }
 
