@@ -324,12 +324,15 @@ static void supervise(struct lab *lab, struct lab_instance *i, const struct errm
     else
         i->futile_runs = lab->disturbed_ms >= i->started_ms ? 1 : i->futile_runs + 1;
     i->faults_at_exit = faults;
+    if (i->process.code == 0) {
+        if (has_finished(lab, i))
+            i->state = INSTANCE_FINISHED;
+        else
+            prepare_restart(i);
+        return;
+    }
     i->state = INSTANCE_UNUSED;
-    if (i->process.code == 0 && has_finished(lab, i))
-        i->state = INSTANCE_FINISHED;
-    else if (i->process.code == 0)
-        prepare_restart(i);
-    else if (lab->o->is_run && lab->o->verdict.input == NULL)
+    if (lab->o->is_run && lab->o->verdict.input == NULL)
         lab->failure = *how;
     else if (faults == 0 || clock_now_ms() - lab->disturbed_ms > AFTERMATH_MS)
         errmsg_set(&lab->failure, "%s, and no fault came shortly before", how->text);
