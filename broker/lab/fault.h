@@ -54,7 +54,8 @@ struct fault {
     bool is_scheduled;
     bool fails_batch;            /* producers do not retry this error */
     int64_t needs_work_until_ms; /* until then, it waits for fetched records that are uncommitted */
-    int64_t lead_ms;             /* the frame passes, and the fault follows after this time */
+    int64_t needs_single_until_ms; /* until then, it waits for a batch of one record */
+    int64_t lead_ms;               /* the frame passes, and the fault follows after this time */
 };
 
 MUST_USE bool fault_parse(struct str text, int32_t nodes, struct fault *out, struct errmsg *why);

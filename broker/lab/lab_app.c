@@ -201,11 +201,12 @@ static bool is_replaced(struct lab *lab)
     if (now_ms - MAX(worked_ms, new->started_ms + lab->pace.start_ms) >
         pace_patience_ms(&lab->pace))
         return true;
-    if (fetched_ms < new->started_ms || now_ms - lab->asked_ms < ASK_MS)
+    if (!lab->feeds || !lab->app.pause.is_scheduled)
+        return (fetched_ms >= new->started_ms && p->committed_ms > fetched_ms) ||
+               now_ms - new->started_ms > LAB_PATIENCE_MS;
+    if (now_ms - lab->asked_ms < ASK_MS)
         return false;
     lab->asked_ms = now_ms;
-    if (!lab->feeds || !lab->app.pause.is_scheduled)
-        return p->committed_ms > fetched_ms || now_ms - new->started_ms > LAB_PATIENCE_MS;
     return !feeder_state(lab->feeder).is_busy &&
            calls_backlog(lab_admin(lab, LAB_REQUEST_MS), &lab->groups, v->input, v->output) ==
                BACKLOG_NONE;

@@ -14,6 +14,8 @@
 #define ASK_MS        250
 #define QUIET_MS      1000
 #define LONG_QUIET_MS 6000
+#define NUDGES_MAX    3
+#define NUDGE_RECORDS INT64_C(16)
 #define SETTLE_MS     20000
 
 struct verdict_options lab_verdict_options(const struct lab *lab, const struct verdict_options *v)
@@ -66,7 +68,7 @@ bool lab_is_promise_broken(struct lab *lab)
     const struct verdict_options *v = &lab->o->verdict;
     bool forbids_loss = (v->forbidden & 1U << ANOMALY_LOST) != 0;
 
-    for (;;) {
+    for (int32_t nudges = 0;;) {
         int64_t began_ms = clock_now_ms();
 
         if (began_ms < lab->review_ms)
@@ -81,6 +83,13 @@ bool lab_is_promise_broken(struct lab *lab)
         lab->review_ms = began_ms + REVIEW_SHARE * (clock_now_ms() - began_ms);
         if (state.is_broken || !is_suspect || has_waited)
             return state.is_broken || (is_suspect && is_committed);
+        /* If its last commit has failed, an application commits again only after more input. */
+        if (nudges < NUDGES_MAX &&
+            clock_now_ms() - active_ms(lab) > QUIET_MS + lab->pace.commit_ms &&
+            backlog_of(lab, v) == BACKLOG_SOME) {
+            feeder_write(lab->feeder, MIN(feeder_state(lab->feeder).remaining / 10, NUDGE_RECORDS));
+            nudges++;
+        }
         do {
             if (!lab_tend(lab) || lab->app.is_finished || lab->failure.text[0] != '\0' ||
                 clock_now_ms() >= lab->schedule_until_ms)

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 enum {
-    REVIEW_FROM_MS = 20000,
+    REVIEW_FROM_MS = 10000,
     SUITE_GAP_MS = 1000,
     BACKOFF_MS_MAX = 10000, /* librdkafka forgets its backoff after a quiet time of this length */
     HOLD_MS_MAX = 25000,    /* below the clients' timeout for a request */
@@ -184,6 +184,9 @@ static struct fault make_fault(const struct schedule *s, const struct schedule_s
         f.needs_work_until_ms = is_brisk ? 0 : v->now_ms + pace_patience_ms(v->pace) / 2;
     else if (is_brisk && v->unfed > 100 && (step->flags & STEP_BURSTS) == 0)
         f.nth += (int32_t)(p->random % 3);
+    /* The Java producer splits a larger batch, and hides the error from the application. */
+    if (f.error == ERR_MESSAGE_TOO_LARGE)
+        f.needs_single_until_ms = v->now_ms + pace_patience_ms(v->pace) / 2;
     if ((step->flags & STEP_LEADS) != 0)
         f.lead_ms = 1 + (int64_t)(p->random % 20);
     if (f.for_ms == 0 && (step->flags & STEP_HOLDS) != 0 &&

@@ -8,7 +8,7 @@
 
 #include "broker/lab/pace.h"
 
-#define STEPS_OF_A_KIND_MAX 8
+#define STEPS_OF_A_KIND_MAX 10
 
 enum step_flag {
     STEP_RIDDEN_OUT = 1, /* clients hide it from the application */

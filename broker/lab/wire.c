@@ -127,6 +127,14 @@ static bool *owed(struct wire *w, const struct wire_session *s)
     return &w->is_owed[s->node - 1][MIN(s->request.api->key, TRAFFIC_APIS - 1)];
 }
 
+static bool has_single_record(const struct traffic_request *q)
+{
+    for (int32_t i = 0; i < q->batch_count; i++)
+        if (q->record_counts[i] == 1)
+            return true;
+    return false;
+}
+
 static bool matches(struct wire *w, const struct fault *f, const struct passage *p)
 {
     const struct traffic_request *q = &p->session->request;
@@ -136,6 +144,8 @@ static bool matches(struct wire *w, const struct fault *f, const struct passage 
     if (f->kind == FAULT_ERROR ? error_for(f, p) == ERR_NONE : wants_after != is_after)
         return false;
     if (f->is_scheduled && (q->is_idle || *owed(w, p->session)))
+        return false;
+    if (p->now_ms < f->needs_single_until_ms && !has_single_record(q))
         return false;
     if (p->now_ms < f->needs_work_until_ms &&
         w->traffic.progress.fetched_ms <= w->traffic.progress.committed_ms)

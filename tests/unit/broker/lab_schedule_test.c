@@ -129,7 +129,7 @@ static void a_round_has_every_fault_and_input_for_each(UNUSED void **state)
 
     assert_int_equal(r.kinds, BIT(FAULT_HEAL) - 1 - BIT(FAULT_BAD_INPUT));
     assert_int_equal(r.missing + r.left_out, 0);
-    assert_int_equal(r.fatal_errors, 3);
+    assert_int_equal(r.fatal_errors, 4);
     assert_int_equal(r.order[strlen(r.order) - 1], 'a' + FAULT_PAUSE_APP);
     assert_in_range(r.largest_write, 32, 500); /* a burst has each key twice */
     assert_in_range(r.unfed_at_last_fault, 1, 1999);
