@@ -8,8 +8,6 @@
 #include "broker/lab/report.h"
 #include "broker/text/rows.h"
 
-#define CHECK_WAIT_MS 30000
-
 static int show_report(struct cli *cli)
 {
     const char *dir = cli_flag(cli, "--report");
@@ -98,7 +96,7 @@ static int run_fault(struct cli *cli)
 static int run_check(struct cli *cli)
 {
     struct verdict_options v;
-    int64_t wait_ms = CHECK_WAIT_MS, settle_ms = 0;
+    int64_t wait_ms = -1, settle_ms = 0;
 
     if (!arguments_read_verdict(cli, &v) || !cli_flag_duration(cli, "--deadline", &wait_ms) ||
         !arguments_read_settle(cli, &settle_ms))
@@ -181,7 +179,7 @@ static const struct cli_flag up_flags[] = {
 
 static const struct cli_flag check_flags[] = {
     VERDICT_FLAGS,
-    {"--deadline", "DURATION", .help = "how long the application may catch up (default: 30s)"},
+    {"--deadline", "DURATION", .help = "how long it may wait (default: 30s, or 3m for a schedule)"},
     FIND_FLAGS,
     {0},
 };

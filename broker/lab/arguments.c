@@ -282,8 +282,7 @@ bool arguments_read(struct cli *cli, struct lab_options *o)
     o->ends_with_stdin = cli_has(cli, "--until-stdin-closes");
     o->keeps_stdout = cli->json;
     if (o->is_run)
-        o->deadline_ms =
-            cli_has(cli, "--input") ? ARGUMENTS_VERDICT_DEADLINE_MS : SUITE_DEADLINE_MS;
+        o->deadline_ms = cli_has(cli, "--input") ? LAB_VERDICT_DEADLINE_MS : SUITE_DEADLINE_MS;
     if (o->ends_with_stdin && o->detaches)
         return refuse(cli, "--until-stdin-closes needs --foreground");
     read_command(cli, o);

@@ -9,8 +9,6 @@
 #include "broker/cli/command.h"
 #include "broker/lab/lab.h"
 
-#define ARGUMENTS_VERDICT_DEADLINE_MS 180000
-
 /* They fail with a message in `cli->admin->why`. The caller has set `is_run`. */
 MUST_USE bool arguments_read(struct cli *cli, struct lab_options *o);
 MUST_USE bool arguments_read_verdict(struct cli *cli, struct verdict_options *v);

@@ -195,13 +195,26 @@ bool calls_fence(struct admin *a, const char *transactional_id)
     return false;
 }
 
-static bool stop_at_record(UNUSED void *ctx, UNUSED const struct record *r)
+void calls_abort(struct admin *a, const char *transactional_id)
 {
-    return false;
+    struct str id = str_from(transactional_id);
+    const struct describe_transactions_request q = {.transactional_ids = {&id, 1}};
+    const struct describe_transactions_response *r =
+        admin_call(a, TO_TRANSACTION(id), API_DESCRIBE_TRANSACTIONS, &q, "describe a transaction");
+
+    if (r == NULL || r->transaction_states.n != 1 ||
+        str_eq_lit(r->transaction_states.v->transaction_state, "Ongoing"))
+        calls_fence(a, transactional_id);
+}
+
+static bool stop_at_record(void *before_ms, const struct record *r)
+{
+    return r->timestamp >= *(const int64_t *)before_ms;
 }
 
 /* A consumer need not commit past markers and aborted records. */
-static bool has_record(struct admin *a, const struct listed_partition *p, int64_t from, int64_t end)
+static bool has_record(struct admin *a, const struct listed_partition *p, int64_t from, int64_t end,
+                       int64_t before_ms)
 {
     struct fetch_request q;
 
@@ -222,7 +235,8 @@ static bool has_record(struct admin *a, const struct listed_partition *p, int64_
             admin_call(a, TO_LEADER(p->topic, p->index), API_FETCH, &q, "read the input");
 
         if (r == NULL || r->responses.n != 1 || r->responses.v->partitions.n != 1 ||
-            fetched_walk(r->responses.v->partitions.v, &from, end, stop_at_record, NULL) != 0 ||
+            fetched_walk(r->responses.v->partitions.v, &from, end, stop_at_record, &before_ms) !=
+                0 ||
             from == asked->fetch_offset)
             return true;
     }
@@ -230,7 +244,7 @@ static bool has_record(struct admin *a, const struct listed_partition *p, int64_
 }
 
 static bool is_behind(struct admin *a, struct partition_list *all,
-                      const struct partition_list *committed)
+                      const struct partition_list *committed, int64_t before_ms)
 {
     if (all->n == 0)
         return false;
@@ -240,7 +254,8 @@ static bool is_behind(struct admin *a, struct partition_list *all,
 
     for (int32_t i = 0; i < all->n; i++)
         if (ends == NULL ||
-            has_record(a, &all->v[i], MAX(partitions_offset(committed, &all->v[i]), 0), ends[i]))
+            has_record(a, &all->v[i], MAX(partitions_offset(committed, &all->v[i]), 0), ends[i],
+                       before_ms))
             return true;
     return false;
 }
@@ -265,7 +280,7 @@ static bool group_is_behind(struct admin *a, const char *group, const char *inpu
             !partitions_add_topic(a, &all, topic, STR_NULL))
             return true;
     }
-    return is_behind(a, &all, &committed);
+    return is_behind(a, &all, &committed, INT64_MAX);
 }
 
 enum backlog calls_backlog(struct admin *a, const struct traffic_names *groups, const char *input,
@@ -283,5 +298,28 @@ enum backlog calls_backlog(struct admin *a, const struct traffic_names *groups, 
     for (int32_t k = 0; words_split(&rest, ',', &name); k++)
         if (!is_committed[k] && !partitions_add_topic(a, &unread, name, STR_NULL))
             return BACKLOG_SOME;
-    return is_behind(a, &unread, &(struct partition_list){0}) ? BACKLOG_SOME : BACKLOG_NONE;
+    return is_behind(a, &unread, &(struct partition_list){0}, INT64_MAX) ? BACKLOG_SOME
+                                                                         : BACKLOG_NONE;
+}
+
+bool calls_is_behind(struct admin *a, const struct traffic_names *groups, const char *input,
+                     int64_t unix_ms)
+{
+    for (int32_t g = 0; g < groups->n; g++) {
+        struct partition_list committed = {0}, all = {0};
+
+        if (!partitions_fetch_committed(a, str_from(groups->v[g]), &committed))
+            return true;
+        for (struct str rest = str_from(input), name; words_split(&rest, ',', &name);) {
+            bool reads = false;
+
+            for (int32_t i = 0; i < committed.n; i++)
+                reads |= str_eq(committed.v[i].topic, name);
+            if (reads && !partitions_add_topic(a, &all, name, STR_NULL))
+                return true;
+        }
+        if (is_behind(a, &all, &committed, unix_ms))
+            return true;
+    }
+    return false;
 }

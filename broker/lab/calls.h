@@ -25,6 +25,9 @@ int32_t calls_remove_members(struct admin *a, const char *group, const char *cli
 /* Takes the transactional id over, as a second instance would. That aborts its transaction. */
 bool calls_fence(struct admin *a, const char *transactional_id);
 
+/* Does what the timeout would do, so it leaves a producer alone that has no open transaction. */
+void calls_abort(struct admin *a, const char *transactional_id);
+
 enum backlog {
     BACKLOG_NONE,
     BACKLOG_SOME,        /* also if a request has failed */
@@ -36,5 +39,10 @@ enum backlog {
  * of that other one are a backlog. */
 enum backlog calls_backlog(struct admin *a, const struct traffic_names *groups, const char *input,
                            const char *output);
+
+/* Whether the input has an uncommitted record with a timestamp before `unix_ms`, in a topic that
+ * one of the groups commits. */
+bool calls_is_behind(struct admin *a, const struct traffic_names *groups, const char *input,
+                     int64_t unix_ms);
 
 #endif

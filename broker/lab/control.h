@@ -18,7 +18,8 @@ struct control_request {
     struct fault fault;
     struct verdict_options verdict; /* without `input`, there is no promise to check */
     const char *report_dir;
-    json_int_t wait_ms, settle_ms;
+    json_int_t wait_ms; /* -1: the default */
+    json_int_t settle_ms;
     json_t *json; /* it holds the texts; release it also after a failure */
 };
 

@@ -40,6 +40,14 @@ enum fault_kind {
 /* Before a node has got the request, or after it has served it and before the client knows. */
 enum fault_moment { FAULT_ANY_TIME, FAULT_BEFORE, FAULT_AFTER };
 
+/* A scheduled fault shows most at such a request. If none comes for a while, it takes any. */
+enum fault_wish {
+    WISH_NONE,
+    WISH_WORK,           /* fetched records are uncommitted */
+    WISH_SINGLE_RECORD,  /* the Java producer splits a larger batch that is too large */
+    WISH_NO_TRANSACTION, /* an open one times out during a pause, which fences its producer */
+};
+
 /* A key that was not given is zero. */
 struct fault {
     enum fault_kind kind;
@@ -52,10 +60,10 @@ struct fault {
 
     /* Only the schedule sets the rest. */
     bool is_scheduled;
-    bool fails_batch;            /* producers do not retry this error */
-    int64_t needs_work_until_ms; /* until then, it waits for fetched records that are uncommitted */
-    int64_t needs_single_until_ms; /* until then, it waits for a batch of one record */
-    int64_t lead_ms;               /* the frame passes, and the fault follows after this time */
+    bool fails_batch; /* producers do not retry this error */
+    enum fault_wish wish;
+    int64_t wish_until_ms;
+    int64_t lead_ms; /* the frame passes, and the fault follows after this time */
 };
 
 MUST_USE bool fault_parse(struct str text, int32_t nodes, struct fault *out, struct errmsg *why);

@@ -11,7 +11,8 @@
 #include "broker/os/interrupt.h"
 #include "broker/text/rows.h"
 
-#define DESCRIPTORS 4096 /* two for each connection of the relay */
+#define CHECK_WAIT_MS 30000
+#define DESCRIPTORS   4096 /* two for each connection of the relay */
 
 static bool turn(struct lab *lab)
 {
@@ -27,7 +28,13 @@ static bool turn(struct lab *lab)
 static void serve_fault(struct lab *lab, int fd, const struct fault *f)
 {
     struct errmsg why = {"too many faults are armed; end them with `fluxmq lab fault heal`"};
+    const struct verdict_options *v = &lab->o->verdict;
+    int32_t count = lab_timeline_fault_count(lab->timeline);
     bool is_aimed = fault_is_aimed(f);
+    bool is_idle = !is_aimed && f->kind != FAULT_HEAL && lab->feeds && lab->o->command[0] != NULL &&
+                   !lab->is_mending && feeder_state(lab->feeder).remaining == 0 &&
+                   calls_backlog(lab_admin(lab, LAB_REQUEST_MS), &lab->groups, v->input,
+                                 v->output) == BACKLOG_NONE;
 
     if (!lab_allows(lab->o, f, &why))
         control_respond(fd, EXIT_USAGE, NULL, why.text);
@@ -38,6 +45,7 @@ static void serve_fault(struct lab *lab, int fd, const struct fault *f)
                         json_pack("{ss ss}", "fault", fault_name(f->kind), "state",
                                   is_aimed ? "armed" : "applied"),
                         NULL);
+    lab->idle_faults += is_idle && lab_timeline_fault_count(lab->timeline) > count;
 }
 
 static bool is_working(const struct lab *lab)
@@ -48,13 +56,15 @@ static bool is_working(const struct lab *lab)
 static json_t *check_now(struct lab *lab, const struct control_request *q)
 {
     const struct verdict_options *v = q->verdict.input != NULL ? &q->verdict : &lab->o->verdict;
-    int64_t end_ms = clock_now_ms() + q->wait_ms;
+    bool goes_on = v->input != NULL && lab->feeds && lab->schedule.step_count > 0 &&
+                   q->action == CONTROL_CHECK;
+    int64_t usual_ms = goes_on ? LAB_VERDICT_DEADLINE_MS : CHECK_WAIT_MS;
+    int64_t end_ms = clock_now_ms() + (q->wait_ms >= 0 ? q->wait_ms : usual_ms);
     bool has_caught_up = false;
 
     lab->settle_ms = q->settle_ms > 0 ? q->settle_ms : lab->o->settle_ms;
     /* If the lab drives the application, its schedule goes on for as long as the check may wait. */
-    if (v->input != NULL && lab->feeds && lab->schedule.step_count > 0 &&
-        q->action == CONTROL_CHECK) {
+    if (goes_on) {
         lab->schedule_until_ms = end_ms;
         while (lab->schedule.state != SCHEDULE_OVER && is_working(lab) && clock_now_ms() < end_ms &&
                turn(lab))

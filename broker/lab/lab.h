@@ -8,6 +8,8 @@
 #include "broker/lab/fault.h"
 #include "broker/lab/feed.h"
 
+#define LAB_VERDICT_DEADLINE_MS 180000
+
 struct lab_topic {
     struct str name;
     int32_t partitions;

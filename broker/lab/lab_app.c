@@ -68,7 +68,7 @@ static bool start(struct lab *lab, struct lab_instance *i, struct errmsg *why)
     struct wire *w = relay_lock(lab->nodes.relay);
     bool is_started = process_start(&i->process, &o, why);
 
-    w->pids[number_of(lab, i)] = i->process.pid;
+    w->instances[number_of(lab, i)] = (struct wire_instance){.pid = i->process.pid};
     relay_unlock(lab->nodes.relay);
     i->state = is_started ? INSTANCE_RUNNING : INSTANCE_UNUSED;
     if (!lab->o->is_run)
@@ -119,14 +119,14 @@ void lab_app_abort_transactions(struct lab *lab)
 
     for (int32_t i = 0; i < lab->transactional_ids.n; i++)
         if (lab->transactional_ids.users[i] == 0)
-            calls_fence(a, lab->transactional_ids.v[i]);
+            calls_abort(a, lab->transactional_ids.v[i]);
 }
 
 static void forget(struct lab *lab, const struct lab_instance *i)
 {
     struct wire *w = relay_lock(lab->nodes.relay);
 
-    w->pids[number_of(lab, i)] = i->process.pid;
+    w->instances[number_of(lab, i)].pid = i->process.pid;
     traffic_forget(&w->traffic, number_of(lab, i));
     relay_unlock(lab->nodes.relay);
 }
@@ -218,7 +218,8 @@ void lab_app_wake(struct lab *lab)
 
     if (i == NULL || i->state != INSTANCE_PAUSED)
         return;
-    relay_lock(lab->nodes.relay)->deaf_until_ms[number_of(lab, i)] = clock_now_ms() + DEAF_MS;
+    relay_lock(lab->nodes.relay)->instances[number_of(lab, i)].heartbeats_from_ms =
+        clock_now_ms() + DEAF_MS;
     relay_unlock(lab->nodes.relay);
     lab_timeline_event(lab->timeline, "application", "woke %s", name_of(lab, i));
     process_signal(&i->process, SIGCONT);
@@ -241,8 +242,9 @@ static void cancel_pause(struct lab *lab)
     if (pause.is_scheduled && pause.replacement->process.code != 0 &&
         lab->progress.instances[number].polled_ms < pause.replacement->started_ms)
         schedule_miss(&lab->schedule,
-                      "a second instance could not start beside the first; choose ports and "
-                      "directories by $LAB_INSTANCE, or use --skip-faults pause-app",
+                      "a second instance could not start beside the paused one, which may hold "
+                      "a lock, a port or a directory; choose those by $LAB_INSTANCE, or use "
+                      "--skip-faults pause-app",
                       false);
     end_sessions(lab, pause.replacement);
     pause.replacement->state = INSTANCE_UNUSED;
@@ -282,6 +284,9 @@ bool lab_app_hit(struct lab *lab, const struct trap *t, struct errmsg *why)
     if (t->fault.kind == FAULT_STOP_APP) {
         lab_timeline_fault(lab->timeline, "stop-app", "sent SIGTERM to %s%s", name_of(lab, i),
                            t->where);
+        relay_lock(lab->nodes.relay)->instances[number_of(lab, i)].writes_from_ms =
+            clock_now_ms() + t->fault.for_ms;
+        relay_unlock(lab->nodes.relay);
         stop(i);
         return true;
     }
@@ -316,6 +321,15 @@ static bool has_finished(struct lab *lab, struct lab_instance *i)
     return false;
 }
 
+/* A client may block for minutes after a fault before it gives up. */
+static bool follows_fault(const struct lab *lab)
+{
+    const struct traffic_progress *p = &lab->progress;
+
+    return lab_timeline_fault_count(lab->timeline) > 0 &&
+           MAX(p->committed_ms, p->produced_ms) - lab->disturbed_ms <= AFTERMATH_MS;
+}
+
 static void supervise(struct lab *lab, struct lab_instance *i, const struct errmsg *how)
 {
     int32_t faults = lab_timeline_fault_count(lab->timeline);
@@ -335,7 +349,7 @@ static void supervise(struct lab *lab, struct lab_instance *i, const struct errm
     i->state = INSTANCE_UNUSED;
     if (lab->o->is_run && lab->o->verdict.input == NULL)
         lab->failure = *how;
-    else if (faults == 0 || clock_now_ms() - lab->disturbed_ms > AFTERMATH_MS)
+    else if (!follows_fault(lab))
         errmsg_set(&lab->failure, "%s, and no fault came shortly before", how->text);
     else if (i->futile_runs >= FUTILE_RUNS_MAX)
         errmsg_set(&lab->failure, "%s, and has failed %d times without a new fault", how->text,
@@ -423,7 +437,7 @@ void lab_app_stop(struct lab *lab)
     }
     for (struct lab_instance *i = lab->app.instances + 1; i < end_of(lab); i++) {
         process_end(&i->process, end_ms - clock_now_ms());
-        if (i->state != INSTANCE_UNUSED)
+        if (i->started_ms != 0)
             forget(lab, i);
         i->state = INSTANCE_UNUSED;
     }

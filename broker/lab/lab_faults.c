@@ -5,6 +5,7 @@
 #include "broker/text/words.h"
 
 #define LAST_REQUESTS_MS 200
+#define GOOD_RECORDS     INT64_C(32)
 
 static bool refuse(struct errmsg *why, const char *cause)
 {
@@ -34,16 +35,6 @@ static void release(struct lab *lab, const struct trap *t)
     struct wire *w = relay_lock(lab->nodes.relay);
 
     wire_disarm(w, wire_trap(w, t->id));
-    relay_unlock(lab->nodes.relay);
-}
-
-/* The frame waits for the rest of the fault's time. */
-static void hold(struct lab *lab, const struct trap *t)
-{
-    struct trap *held = wire_trap(relay_lock(lab->nodes.relay), t->id);
-
-    if (held != NULL)
-        held->is_caused = true;
     relay_unlock(lab->nodes.relay);
 }
 
@@ -236,6 +227,13 @@ static bool hit_app(struct lab *lab, const struct trap *t, struct errmsg *why)
 
 /* ---- the input ---- */
 
+static void write_good_records(struct lab *lab)
+{
+    feeder_write(lab->feeder, MIN(feeder_state(lab->feeder).remaining / 8, GOOD_RECORDS));
+    while (feeder_state(lab->feeder).is_busy && lab_tick(lab))
+        continue;
+}
+
 static bool write_input(struct lab *lab, bool aborts, struct errmsg *why)
 {
     struct feeder_state state;
@@ -245,6 +243,10 @@ static bool write_input(struct lab *lab, bool aborts, struct errmsg *why)
     /* Clients wait, so that none reads the records before the timeline has the fault. */
     for (int32_t i = 0; i < lab->nodes.n; i++)
         nodes_cut(&lab->nodes, &lab->nodes.v[i], false, true);
+    /* The first write ends the waiting fetches. So the next fetch has good records behind the bad
+     * one, and shows whether the application drops those too. */
+    if (!aborts)
+        write_good_records(lab);
     (aborts ? feeder_abort : feeder_spoil)(lab->feeder);
     do
         state = feeder_state(lab->feeder);
@@ -259,6 +261,8 @@ static bool write_input(struct lab *lab, bool aborts, struct errmsg *why)
     else if (is_written)
         lab_timeline_fault(lab->timeline, "bad-input", "wrote a record that cannot be parsed to %s",
                            state.topic);
+    if (!aborts)
+        write_good_records(lab);
     *(aborts ? &lab->has_aborted_input : &lab->has_bad_input) |= is_written;
     for (int32_t i = 0; i < lab->nodes.n; i++)
         nodes_cut(&lab->nodes, &lab->nodes.v[i], false, false);
@@ -319,10 +323,7 @@ bool lab_inject(struct lab *lab, const struct trap *t, struct errmsg *why)
 
     bool is_done = lab_allows(lab->o, &t->fault, why) && cause(lab, t, why);
 
-    if (is_done && t->fault.kind == FAULT_STOP_APP)
-        hold(lab, t);
-    else
-        release(lab, t);
+    release(lab, t);
     if (is_done && t->fault.kind != FAULT_HEAL)
         lab->disturbed_ms = clock_now_ms();
     return is_done;
@@ -356,21 +357,33 @@ void lab_tend_faults(struct lab *lab)
         lab->disturbed_ms = clock_now_ms();
 }
 
+void lab_find_missed(struct lab *lab, struct errmsg *missed)
+{
+    const struct wire *w = relay_lock(lab->nodes.relay);
+
+    for (const struct trap *t = w->traps; t < w->traps + FAULTS_MAX; t++)
+        if (t->id != 0 && t->sprung_ms == 0 && t->id != lab->scheduled_trap)
+            errmsg_set(missed, "no request has set off %s; check the keys that aim it",
+                       fault_name(t->fault.kind));
+    relay_unlock(lab->nodes.relay);
+}
+
 void lab_end_faults(struct lab *lab, const char *reason)
 {
+    struct errmsg missed = {""};
+
     lab_schedule_end(lab, reason);
     lab_app_wake(lab);
+    lab_find_missed(lab, &missed);
+    if (missed.text[0] != '\0') {
+        lab->missed = missed;
+        lab_timeline_event(lab->timeline, "lab", "%s", missed.text);
+    }
 
     struct wire *w = relay_lock(lab->nodes.relay);
 
-    for (struct trap *t = w->traps; t < w->traps + FAULTS_MAX; t++) {
-        if (t->id != 0 && t->sprung_ms == 0 && t->id != lab->scheduled_trap) {
-            errmsg_set(&lab->missed, "no request has set off %s; check the keys that aim it",
-                       fault_name(t->fault.kind));
-            lab_timeline_event(lab->timeline, "lab", "%s", lab->missed.text);
-        }
+    for (struct trap *t = w->traps; t < w->traps + FAULTS_MAX; t++)
         wire_disarm(w, t);
-    }
     relay_unlock(lab->nodes.relay);
     for (int32_t i = 0; i < lab->nodes.n; i++)
         heal_node(lab, &lab->nodes.v[i]);

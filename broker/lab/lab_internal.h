@@ -68,6 +68,9 @@ struct lab {
     struct schedule schedule;
     struct pace pace;
     int64_t scheduled_trap;
+    int32_t level_at,
+        revived_at;      /* the step after which the commits have caught up, or not helped */
+    int32_t idle_faults; /* by hand, after the application had committed all input */
     struct admin admin;
     struct arena arena;
 
@@ -82,6 +85,7 @@ struct lab {
     uint64_t digest;
     /* The first makes the result invalid, and ends a run. The second ends any lab, as unknown. */
     struct errmsg failure, doubt;
+    struct errmsg stall;  /* the lab has restarted the application for this */
     struct errmsg missed; /* names a fault that the user has aimed, and that no request has met */
     int32_t announced;    /* the number of the last fault that `on_fault` has got */
 };
@@ -132,6 +136,8 @@ json_t *lab_judge(struct lab *lab, const struct verdict_options *v, bool has_cau
 MUST_USE bool lab_inject(struct lab *lab, const struct trap *t, struct errmsg *why);
 /* Acts on the traps that have sprung, and ends the faults that have lasted their time. */
 void lab_tend_faults(struct lab *lab);
+/* Sets `missed` if a fault that the user has aimed still waits for its request. */
+void lab_find_missed(struct lab *lab, struct errmsg *missed);
 /* Both end all faults and the schedule. The second also waits for the cluster. */
 void lab_end_faults(struct lab *lab, const char *reason);
 bool lab_heal(struct lab *lab);

@@ -150,24 +150,37 @@ static double seconds_at(const struct lab *lab, int64_t at_ms)
     return (double)(at_ms - lab->began_ms) / 1000;
 }
 
+/* What the application still does, as the end of a sentence. */
+static const char *habit_of(const struct lab *lab, int64_t worked_ms)
+{
+    const struct traffic_progress *p = &lab->progress;
+
+    if (p->committed_ms - worked_ms > pace_patience_ms(&lab->pace))
+        return ", although it goes on committing";
+    return clock_now_ms() - p->asked_ms > SETTLE_MS ? ", and sends no Fetch" : "";
+}
+
 bool lab_has_stalled(struct lab *lab, struct errmsg *how)
 {
     const struct traffic_progress *p = &lab->progress;
     const struct traffic_error *error = &p->last_error;
     bool has_sink = lab->o->verdict.sink != NULL;
-    int64_t worked_ms = MAX(p->output_ms, has_sink ? p->committed_ms : p->produced_ms);
-    struct errmsg last = {"it has got no error from the cluster"};
+    int64_t worked_ms = has_sink ? MAX(p->output_ms, p->committed_ms) : p->produced_ms;
+    int64_t silent_ms = MAX((int64_t)SETTLE_MS, 2 * pace_patience_ms(&lab->pace));
+    struct errmsg last = {"it has got no error from the cluster since then"};
 
-    /* An application that is refused again and again has stalled too. */
-    if (!has_sink && p->produced_ms > 0)
-        worked_ms = p->produced_ms;
-    if (worked_ms == 0 ||
-        clock_now_ms() - worked_ms < MAX((int64_t)SETTLE_MS, 2 * pace_patience_ms(&lab->pace)))
+    if (worked_ms == 0) {
+        worked_ms = p->first_request_ms;
+        silent_ms = PACE_FIRST_CYCLE_MS_MAX;
+    }
+    if (worked_ms == 0 || clock_now_ms() - worked_ms < silent_ms)
         return false;
-    if (error->at_ms > 0)
+    /* The requests that were in flight may have succeeded after the error. */
+    if (error->at_ms > 0 && error->at_ms > worked_ms - pace_patience_ms(&lab->pace))
         errmsg_set(&last, "its last error was %s for %s at %.1f s", error->name, error->api,
                    seconds_at(lab, error->at_ms));
-    errmsg_set(how, "the application has stalled: it has %s nothing since %.1f s, and %s",
-               has_sink ? "committed" : "written", seconds_at(lab, worked_ms), last.text);
+    errmsg_set(how, "the application has stalled: it has %s nothing since %.1f s%s; %s",
+               has_sink ? "committed" : "written", seconds_at(lab, worked_ms),
+               habit_of(lab, worked_ms), last.text);
     return true;
 }

@@ -19,6 +19,9 @@ static const char *hint_for(struct lab *lab, const json_t *check, bool has_caugh
     if (p->first_request_ms == 0)
         return "no client has reached the lab; check that the application connects to "
                "$KAFKA_BOOTSTRAP_SERVERS";
+    if (is_behind && lab->feeds && p->fetched_ms == 0 && p->produced_ms == 0 &&
+        !p->has_used[API_SHARE_FETCH])
+        return "the application has fetched no record; check --input";
     if (lab->feeds && p->produced_ms > 0 && p->output_ms == 0 && lab->o->verdict.sink == NULL)
         return "the application has written only to other topics; check --output";
     if (is_behind && lab->app.is_finished && lab->feeds && feeder_state(lab->feeder).remaining > 0)
@@ -62,11 +65,35 @@ static int32_t list_steps(const struct lab *lab, struct report_run *run)
                      "important", is_important);
     }
 
+    if (s->options.has_verdict && s->options.has_defaults && s->options.output == NULL)
+        rows_add(minor, "{ss ss ss sb}", "name", "sink", "text", "faults of the sink", "reason",
+                 "the lab cannot cause them", "important", false);
+
     int32_t missing = (int32_t)json_array_size(run->not_tried);
 
     json_array_extend(run->not_tried, minor);
     json_decref(minor);
     return missing;
+}
+
+static json_t *explain_untried(const struct report_run *run, int32_t count)
+{
+    const json_t *first = json_array_get(run->not_tried, 0);
+
+    return json_sprintf("the lab has not tried %d important fault%s (%.*s%s), because %.*s", count,
+                        words_plural(count), STR_ARG(row_text(first, "text")),
+                        count > 1 ? " and more" : "", STR_ARG(row_text(first, "reason")));
+}
+
+/* A fault by hand takes effect even if there is no work to hit. */
+static const char *doubt_by_hand(struct lab *lab, bool has_check)
+{
+    if (!has_check && lab->progress.first_request_ms == 0)
+        return "no fault has hit a client";
+    if (lab->idle_faults > 0 && lab->idle_faults == lab_timeline_fault_count(lab->timeline))
+        return "the application had finished its input before each fault; name the faults with "
+               "--faults, so that they hit its work";
+    return NULL;
 }
 
 json_t *lab_judge(struct lab *lab, const struct verdict_options *v, bool has_caught_up,
@@ -83,7 +110,7 @@ json_t *lab_judge(struct lab *lab, const struct verdict_options *v, bool has_cau
     bool wants_faults = !o->is_run || o->has_default_faults || o->fault_count > 0;
     int32_t untried = list_steps(lab, &run);
     json_t *check = NULL;
-    struct errmsg stall;
+    struct errmsg stall = lab->stall, missed = lab->missed;
 
     lab_observe(lab);
     if (lab->is_interrupted && o->is_run)
@@ -93,16 +120,16 @@ json_t *lab_judge(struct lab *lab, const struct verdict_options *v, bool has_cau
                             &own, lab->timeline, has_caught_up, report_dir);
     else if (run.doubt == NULL && wants_faults && lab_timeline_fault_count(lab->timeline) == 0)
         run.doubt = "no fault took effect";
-    if (run.doubt == NULL && !o->is_run && check != NULL && !has_caught_up &&
-        lab_has_stalled(lab, &stall))
-        run.doubt = stall.text;
+    if (!o->is_run && check != NULL && !has_caught_up)
+        lab_has_stalled(lab, &stall);
+    lab_find_missed(lab, &missed);
     if (run.doubt == NULL)
-        run.doubt = text_or_null(&lab->missed);
+        run.doubt = text_or_null(stall.text[0] != '\0' ? &stall : &missed);
+    if (run.doubt == NULL && !o->is_run)
+        run.doubt = doubt_by_hand(lab, check != NULL);
     if (untried > 0 && run.failure == NULL &&
         json_array_size(json_object_get(check, "failures")) == 0)
-        json_array_append_new(json_object_get(check, "doubts"),
-                              json_sprintf("the lab has not tried %d important fault%s", untried,
-                                           words_plural(untried)));
+        json_array_append_new(json_object_get(check, "doubts"), explain_untried(&run, untried));
     if (lab->has_bad_input && has_caught_up)
         lab_timeline_event(lab->timeline, "application",
                            "got past the record that cannot be parsed");

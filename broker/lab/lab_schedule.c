@@ -1,6 +1,8 @@
 /* broker/lab/lab_schedule.c -- shows the schedule what happens, and carries out its orders. */
 #include "broker/lab/lab_internal.h"
 
+#define ASK_MS 100
+
 int64_t lab_arm(struct lab *lab, const struct fault *f)
 {
     int64_t id = wire_arm(relay_lock(lab->nodes.relay), f);
@@ -11,7 +13,7 @@ int64_t lab_arm(struct lab *lab, const struct fault *f)
 
 static enum schedule_trap state_of(const struct trap *t)
 {
-    if (t == NULL || t->is_caused || (t->sprung_ms != 0 && fault_is_on_wire(&t->fault)))
+    if (t == NULL || (t->sprung_ms != 0 && fault_is_on_wire(&t->fault)))
         return TRAP_GONE;
     return t->sprung_ms == 0 ? TRAP_ARMED : TRAP_SPRUNG;
 }
@@ -30,6 +32,7 @@ static struct schedule_view view(struct lab *lab, struct wire *w, int64_t unfed)
                               state_of(trap),
                               .is_starting = app.starting_ms != 0 || lab->progress.polled_ms == 0};
 
+    v.is_behind = schedule_awaits_commits(&lab->schedule) && lab->level_at != lab->schedule.taken;
     v.is_disturbed = (trap != NULL && trap->sprung_ms != 0) || now_ms <= w->last_fault_ms ||
                      lab->is_mending || app.is_disturbed;
     for (const struct trap *t = w->traps; t < w->traps + FAULTS_MAX; t++)
@@ -62,8 +65,42 @@ static void take_step(struct lab *lab, const struct schedule_order *order)
         schedule_miss(&lab->schedule, "too many faults were armed", false);
 }
 
+static void check_commits(struct lab *lab)
+{
+    int64_t now_ms = clock_now_ms();
+
+    if (!schedule_awaits_commits(&lab->schedule) || lab->level_at == lab->schedule.taken ||
+        lab->progress.committed_ms < lab->asked_ms - ASK_MS || now_ms - lab->asked_ms < ASK_MS)
+        return;
+    lab->asked_ms = now_ms;
+    if (!calls_is_behind(lab_admin(lab, LAB_REQUEST_MS), &lab->groups, lab->o->verdict.input,
+                         clock_unix_ms() - (now_ms - lab->disturbed_ms)))
+        lab->level_at = lab->schedule.taken;
+}
+
+/* An application that goes on committing and writes nothing either drops its records or keeps them
+ * somewhere. After a restart, they come out or are overtaken, which tells the two apart. */
+static void revive(struct lab *lab)
+{
+    const struct schedule *s = &lab->schedule;
+    const struct traffic_progress *p = &lab->progress;
+    struct errmsg why;
+
+    if (s->state != SCHEDULE_RECOVERING || s->taken == lab->revived_at || !lab->feeds ||
+        s->options.output == NULL || lab->o->verdict.reference != NULL ||
+        p->committed_ms - MAX(p->output_ms, s->since_ms) < pace_patience_ms(&lab->pace) ||
+        !lab_has_stalled(lab, &lab->stall))
+        return;
+    lab->revived_at = s->taken;
+    if (!lab_inject(lab, &(struct trap){.fault.kind = FAULT_STOP_APP}, &why))
+        lab_timeline_event(lab->timeline, "lab", "stop-app did not succeed: %s", why.text);
+}
+
 void lab_schedule_follow(struct lab *lab)
 {
+    check_commits(lab);
+    revive(lab);
+
     struct feeder_state feed = lab->feeds ? feeder_state(lab->feeder) : (struct feeder_state){0};
     struct wire *w = relay_lock(lab->nodes.relay);
     struct schedule_view v = view(lab, w, feed.remaining);

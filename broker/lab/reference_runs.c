@@ -45,7 +45,7 @@ static int record(struct cli *cli, const struct lab_options *o, struct reference
     own.is_run = true;
     own.detaches = false;
     own.keeps_stdout |= !o->is_run;
-    own.deadline_ms = o->is_run ? o->deadline_ms : ARGUMENTS_VERDICT_DEADLINE_MS;
+    own.deadline_ms = o->is_run ? o->deadline_ms : LAB_VERDICT_DEADLINE_MS;
     own.report_dir = NULL;
     own.instances = 1;
     own.has_default_faults = false;

@@ -200,8 +200,13 @@ static bool is_cut(struct relay *r, struct link *l)
     return l->origin < 0 || r->nodes[l->origin].is_cut_from_nodes;
 }
 
-static bool is_held(struct relay *r, const struct flow *f)
+static bool is_held(struct relay *r, const struct link *l, int from)
 {
+    const struct flow *f = &l->flows[from];
+
+    if (l->lane == LANE_CLIENT && from == CALLER && is_whole(f) && !l->is_closed &&
+        wire_holds_request(r->wire, &l->session, r->now_ms))
+        return true;
     return r->now_ms < f->until_ms && (f->trap == 0 || wire_trap(r->wire, f->trap) != NULL);
 }
 
@@ -228,7 +233,7 @@ static bool link_watch(struct relay *r, struct link *l, struct pollfd *p)
     for (int from = CALLER; from <= NODE && !is_stalled; from++) {
         const struct flow *f = &l->flows[from];
 
-        if (is_held(r, f) || lacks_memory(f))
+        if (is_held(r, l, from) || lacks_memory(f))
             waits = true;
         else if (is_whole(f))
             p[!from].events |= POLLOUT;
@@ -270,7 +275,7 @@ static void link_serve(struct relay *r, struct link *l, const struct pollfd *p)
             read_frame(r, l, from);
         else if (reads)
             read_bytes(r, l, from);
-        if (l->is_closed || !is_whole(f) || is_held(r, f))
+        if (l->is_closed || !is_whole(f) || is_held(r, l, from))
             continue;
         f->sent +=
             moved(l, send(l->fds[!from], f->data + f->sent, f->size - f->sent, MSG_NOSIGNAL));
@@ -308,20 +313,21 @@ static int healthy_node(const struct relay *r)
 static int32_t find_instance(const struct relay *r, int caller)
 {
     enum { PROCESSES_MAX = 256 };
-    int pids[PROCESSES_MAX], leaders[PROCESSES_MAX];
+    int leaders[LAB_INSTANCE_SLOTS] = {0}, pids[PROCESSES_MAX], numbers[PROCESSES_MAX];
     int32_t running = 0, last = 0;
 
     for (int32_t i = 1; i < LAB_INSTANCE_SLOTS; i++) {
-        running += r->wire->pids[i] != 0;
-        last = r->wire->pids[i] != 0 ? i : last;
+        leaders[i] = r->wire->instances[i].pid;
+        running += leaders[i] != 0;
+        last = leaders[i] != 0 ? i : last;
     }
     if (running < 2)
         return last;
 
-    int count = process_list(r->wire->pids, LAB_INSTANCE_SLOTS, pids, leaders, PROCESSES_MAX);
+    int count = process_list(leaders, LAB_INSTANCE_SLOTS, pids, numbers, PROCESSES_MAX);
     int found = port_find_peer(caller, pids, count);
 
-    return found >= 0 ? leaders[found] : 0;
+    return found >= 0 ? numbers[found] : 0;
 }
 
 static void accept_link(struct relay *r, int listener)

@@ -179,14 +179,16 @@ static struct fault make_fault(const struct schedule *s, const struct schedule_s
     f.fails_batch = (step->flags & STEP_FAILS_BATCH) != 0;
     f.for_ms = f.for_ms > 0 ? f.for_ms : step->for_ms;
     f.nth = 1;
+    f.wish_until_ms = v->now_ms + pace_patience_ms(v->pace) / 2;
     /* An application that commits at once has hardly ever any uncommitted work at a heartbeat. */
     if ((step->flags & STEP_NEEDS_WORK) != 0)
-        f.needs_work_until_ms = is_brisk ? 0 : v->now_ms + pace_patience_ms(v->pace) / 2;
+        f.wish = is_brisk ? WISH_NONE : WISH_WORK;
+    else if (f.error == ERR_MESSAGE_TOO_LARGE)
+        f.wish = WISH_SINGLE_RECORD;
+    else if (f.kind == FAULT_PAUSE_APP)
+        f.wish = WISH_NO_TRANSACTION;
     else if (is_brisk && v->unfed > 100 && (step->flags & STEP_BURSTS) == 0)
         f.nth += (int32_t)(p->random % 3);
-    /* The Java producer splits a larger batch, and hides the error from the application. */
-    if (f.error == ERR_MESSAGE_TOO_LARGE)
-        f.needs_single_until_ms = v->now_ms + pace_patience_ms(v->pace) / 2;
     if ((step->flags & STEP_LEADS) != 0)
         f.lead_ms = 1 + (int64_t)(p->random % 20);
     if (f.for_ms == 0 && (step->flags & STEP_HOLDS) != 0 &&
@@ -312,12 +314,18 @@ static bool has_recovered(struct schedule *s, const struct schedule_view *v)
     if (s->worked_ms == 0)
         return false;
     if (s->options.has_verdict)
-        return !s->awaits_commit || v->progress->committed_ms >= s->worked_ms;
+        return !s->awaits_commit || (v->progress->committed_ms >= s->worked_ms && !v->is_behind);
 
     /* A client that needed long to return gets as long to work off what has piled up. */
     int64_t needed_ms = MIN(s->worked_ms - s->since_ms, (int64_t)BACKOFF_MS_MAX);
 
     return v->now_ms >= MAX(s->since_ms + SUITE_GAP_MS, s->worked_ms + needed_ms);
+}
+
+bool schedule_awaits_commits(const struct schedule *s)
+{
+    return s->state == SCHEDULE_RECOVERING && s->awaits_commit && s->worked_ms > 0 &&
+           s->options.is_fed;
 }
 
 /* Whether the application has had no work to show for as long as it could need. */
@@ -379,8 +387,15 @@ struct schedule_order schedule_next(struct schedule *s, const struct schedule_vi
     bool is_spent = s->options.has_verdict && s->taken > 0 && steps_left(s, v) == 0;
 
     if (!has_recovered(s, v) && !(is_spent && v->unfed == 0)) {
-        if (is_out_of_work(s, v))
-            schedule_end(s, v, NO_INPUT);
+        /* The next restart would repair a stalled partition, and so hide the bug. */
+        if (v->is_behind && v->now_ms - s->worked_ms > 3 * pace_patience_ms(v->pace) &&
+            v->progress->committed_ms > s->worked_ms + 2 * pace_patience_ms(v->pace))
+            schedule_end(s, v, "the application had stalled in one of its partitions");
+        else if (is_out_of_work(s, v))
+            schedule_end(s, v,
+                         s->fed_ms - work_ms(s, v->progress) > pace_patience_ms(v->pace)
+                             ? "the application had stalled"
+                             : NO_INPUT);
         return none;
     }
 

@@ -37,6 +37,7 @@ struct schedule_view {
     enum schedule_trap trap; /* of the last step; it is gone once the fault has been caused */
     bool is_starting;        /* an instance of the application is not yet at work */
     bool is_disturbed;       /* a fault lasts */
+    bool is_behind;          /* a partition has uncommitted input from before the last fault */
     bool awaits_aimed;       /* a fault that the user has aimed still waits for its request */
 };
 
@@ -84,6 +85,8 @@ void schedule_miss(struct schedule *s, const char *reason, bool retries);
 void schedule_end(struct schedule *s, const struct schedule_view *v, const char *reason);
 /* Whether a run cannot be valid without this step. */
 bool schedule_needs(const struct schedule_step *step);
+/* Whether the next step waits for `is_behind` to end. */
+bool schedule_awaits_commits(const struct schedule *s);
 /* How many records to write now. */
 int64_t schedule_feed(struct schedule *s, const struct schedule_view *v);
 

@@ -33,11 +33,12 @@ const struct step steps[] = {
     {"at a heartbeat", STAGE_HARSH, FAULT_REBALANCE, AT_HEARTBEAT, FAULT_BEFORE,
      .flags = STEP_SETTLES | STEP_NEEDS_WORK},
 
-    {"at a read", STAGE_FURTHER, FAULT_STOP_APP, API_FETCH, FAULT_AFTER, .flags = STEP_BURSTS},
+    {"at a read", STAGE_FURTHER, FAULT_STOP_APP, API_FETCH, FAULT_AFTER,
+     .flags = STEP_BURSTS, .for_ms = 2000},
     {"after a read", STAGE_FURTHER, FAULT_STOP_APP, API_FETCH, FAULT_AFTER,
      .flags = STEP_SINK_ONLY | STEP_LEADS | STEP_BURSTS},
     {"before a write", STAGE_FURTHER, FAULT_STOP_APP, API_PRODUCE, FAULT_BEFORE,
-     .flags = STEP_BURSTS, .for_ms = 1000},
+     .flags = STEP_BURSTS, .for_ms = 2000},
     {"with INVALID_RECORD", STAGE_FURTHER, FAULT_ERROR, API_PRODUCE, FAULT_BEFORE,
      .flags = FATAL | STEP_BURSTS, .error = ERR_INVALID_RECORD},
     {"with MESSAGE_TOO_LARGE", STAGE_FURTHER, FAULT_ERROR, API_PRODUCE, FAULT_BEFORE,
@@ -64,6 +65,9 @@ const struct step steps[] = {
      .flags = STEP_RIDDEN_OUT, .for_ms = 4000},
     {"of a node", STAGE_MILD, FAULT_STOP, AT_WORK, FAULT_AFTER,
      .flags = STEP_RIDDEN_OUT, .for_ms = 500},
+    /* An application may wait 5 to 15 s for its writes, and then commit whatever their state is. */
+    {"after a slow write", STAGE_MILD, FAULT_KILL_APP, API_PRODUCE, FAULT_BEFORE,
+     .flags = STEP_HOLDS, .for_ms = 16000},
     {"with TOPIC_AUTHORIZATION_FAILED", STAGE_MILD, FAULT_ERROR, API_PRODUCE, FAULT_BEFORE,
      .flags = FATAL, .error = ERR_TOPIC_AUTHORIZATION_FAILED},
     {"before any request", STAGE_MILD, FAULT_ERROR, AT_WORK, FAULT_BEFORE,
@@ -131,6 +135,8 @@ const char *step_aim(const struct step *step, const struct traffic_progress *p, 
     case API_PRODUCE:
         if (!writes)
             return "the application writes to no topic";
+        if ((step->flags & STEP_HOLDS) != 0 && step->for_ms > 0 && !has_used[API_OFFSET_COMMIT])
+            return "no commit of offsets could overtake it";
         return step->kind == FAULT_ERROR && f->when == FAULT_AFTER && !p->has_acks_all
                    ? "only acks=all has such an error"
                    : NULL;

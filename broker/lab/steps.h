@@ -14,8 +14,8 @@ enum step_flag {
     STEP_RIDDEN_OUT = 1, /* clients hide it from the application */
     STEP_SETTLES = 2, /* its damage lasts only if the application commits before the next fault */
     STEP_HOLDS = 4,   /* the request waits until a commit could have overtaken it */
-    STEP_NEEDS_WORK = 8,   /* see struct fault */
-    STEP_FAILS_BATCH = 16, /* the same */
+    STEP_NEEDS_WORK = 8,   /* see WISH_WORK */
+    STEP_FAILS_BATCH = 16, /* producers do not retry its error */
     STEP_LEADS = 32,       /* the application gets the response, and has begun to work on it */
     STEP_BURSTS = 64,      /* many records come at once, so that several requests are in flight */
     STEP_SUITE_ONLY = 128,

@@ -137,6 +137,10 @@ void traffic_on_request(struct traffic *t, struct traffic_request *q, void *requ
     snprintf(q->transactional_id, LAB_NAME_SIZE, "%s",
              remember(&t->transactional_ids, q, request, "transactionalId"));
     remember(&t->members, q, request, "memberId");
+    if (q->transactional_id[0] != '\0')
+        instance->has_transaction = key != API_END_TXN && key != API_INIT_PRODUCER_ID;
+    if (key == API_FETCH || key == API_SHARE_FETCH)
+        t->progress.asked_ms = now_ms;
     switch (key) {
     case API_PRODUCE:
         instance->has_work = true;

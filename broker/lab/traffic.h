@@ -29,6 +29,7 @@ struct traffic_progress {
     bool has_acks_all, reads_uncommitted;
     int64_t first_request_ms;
     int64_t polled_ms;     /* a Fetch or a Produce was sent */
+    int64_t asked_ms;      /* a Fetch was sent */
     int64_t fetched_ms;    /* records were fetched */
     int64_t produced_ms;   /* records were acknowledged, or sent with acks=0 */
     int64_t output_ms;     /* records were sent to the output topic */
@@ -38,6 +39,7 @@ struct traffic_progress {
         int64_t polled_ms; /* an instance without partitions only sends heartbeats, which count */
         int64_t fetched_ms;
         bool has_work; /* it has read or written since its last OffsetCommit */
+        bool has_transaction;
     } instances[LAB_INSTANCE_SLOTS];
     struct traffic_error {
         int64_t at_ms;

@@ -88,9 +88,6 @@ struct trap *wire_due(struct wire *w, int64_t now_ms)
 
             if (length_ms > 0 && now_ms >= t->sprung_ms + length_ms)
                 wire_disarm(w, t);
-        } else if (t->is_caused) {
-            if (now_ms >= t->sprung_ms + f->for_ms)
-                wire_disarm(w, t);
         } else if (f->kind == FAULT_KILL_APP && f->for_ms > 0) {
             if (now_ms >= t->sprung_ms + f->for_ms ||
                 w->traffic.progress.committed_ms > t->sprung_ms)
@@ -127,12 +124,17 @@ static bool *owed(struct wire *w, const struct wire_session *s)
     return &w->is_owed[s->node - 1][MIN(s->request.api->key, TRAFFIC_APIS - 1)];
 }
 
-static bool has_single_record(const struct traffic_request *q)
+static bool grants(const struct traffic_progress *p, const struct traffic_request *q,
+                   enum fault_wish wish)
 {
+    if (wish == WISH_WORK)
+        return p->fetched_ms > p->committed_ms;
+    if (wish == WISH_NO_TRANSACTION)
+        return !p->instances[q->instance].has_transaction;
     for (int32_t i = 0; i < q->batch_count; i++)
         if (q->record_counts[i] == 1)
             return true;
-    return false;
+    return wish == WISH_NONE;
 }
 
 static bool matches(struct wire *w, const struct fault *f, const struct passage *p)
@@ -145,10 +147,7 @@ static bool matches(struct wire *w, const struct fault *f, const struct passage 
         return false;
     if (f->is_scheduled && (q->is_idle || *owed(w, p->session)))
         return false;
-    if (p->now_ms < f->needs_single_until_ms && !has_single_record(q))
-        return false;
-    if (p->now_ms < f->needs_work_until_ms &&
-        w->traffic.progress.fetched_ms <= w->traffic.progress.committed_ms)
+    if (p->now_ms < f->wish_until_ms && !grants(&w->traffic.progress, q, f->wish))
         return false;
     return fits_api(f, q->api->key, p->when) &&
            (f->node == 0 || !fault_is_on_wire(f) || f->node == p->session->node) &&
@@ -350,10 +349,17 @@ struct wire_decision wire_on_request(struct wire *w, struct wire_session *s, str
         refuse(w, &p, ERR_NOT_ENOUGH_REPLICAS, &d);
     else
         pass_traps(w, &p, &d);
-    if (d.trap == 0 && traffic_is_heartbeat(h.api_key))
-        d.until_ms = w->deaf_until_ms[s->instance];
     d.closes |= s->closes_ms != 0 && d.response.bytes_total > 0;
     return d;
+}
+
+bool wire_holds_request(const struct wire *w, const struct wire_session *s, int64_t now_ms)
+{
+    const struct wire_instance *i = &w->instances[s->instance];
+    int16_t key = s->request.api->key;
+
+    return (key == API_PRODUCE && now_ms < i->writes_from_ms) ||
+           (traffic_is_heartbeat(key) && now_ms < i->heartbeats_from_ms);
 }
 
 struct wire_decision wire_on_response(struct wire *w, struct wire_session *s, struct bytes frame,

@@ -21,7 +21,6 @@ struct trap {
     int64_t sprung_ms;
     int32_t node, instance; /* the request's */
     int32_t number;         /* the fault's, in the timeline */
-    bool is_caused; /* the lab has acted, and the frame waits for the rest of the fault's time */
     char where[LAB_NAME_SIZE + 100], group[LAB_NAME_SIZE], transactional_id[LAB_NAME_SIZE];
 };
 
@@ -40,9 +39,10 @@ struct wire {
     struct wire_gap gaps[WIRE_GAPS_MAX];
     /* LB8: a scheduled fault has failed such a request, and none has succeeded since. */
     bool is_owed[LAB_NODES_MAX][TRAFFIC_APIS];
-    /* The lab sets these. Until `deaf_until_ms`, the heartbeats of the instance wait. */
-    int pids[LAB_INSTANCE_SLOTS];
-    int64_t deaf_until_ms[LAB_INSTANCE_SLOTS];
+    struct wire_instance {
+        int pid;
+        int64_t writes_from_ms, heartbeats_from_ms; /* earlier ones wait in the relay */
+    } instances[LAB_INSTANCE_SLOTS];                /* the lab sets them */
     struct traffic traffic;
 };
 
@@ -75,6 +75,9 @@ struct wire_decision wire_on_request(struct wire *w, struct wire_session *s, str
                                      int64_t now_ms);
 struct wire_decision wire_on_response(struct wire *w, struct wire_session *s, struct bytes frame,
                                       int64_t now_ms);
+
+/* Whether the session's last request must wait because of its instance. */
+bool wire_holds_request(const struct wire *w, const struct wire_session *s, int64_t now_ms);
 
 /* Returns the trap's id, or 0 if FAULTS_MAX traps exist. */
 int64_t wire_arm(struct wire *w, const struct fault *f);

@@ -11,7 +11,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!control_parse((struct str){(const char *)data, (int32_t)size}, 3, &q, &why))
         CHECK(why.text[0] != '\0');
     else if (q.action == CONTROL_CHECK)
-        CHECK(q.wait_ms >= 0 && (q.verdict.input == NULL || q.verdict.output != NULL));
+        CHECK(q.wait_ms >= -1 &&
+              (q.verdict.input == NULL || q.verdict.output != NULL || q.verdict.sink != NULL));
     else
         CHECK(q.fault.node >= 0 && q.fault.node <= 3);
     json_decref(q.json);

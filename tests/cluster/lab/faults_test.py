@@ -227,6 +227,26 @@ def test_kill_app_at_a_commit(fluxmq, tmp_path, when, committed):
         assert not groups.consumer_describe(lab.connect(), "members").members
 
 
+def test_the_writes_of_an_application_wait_after_stop_app(fluxmq, tmp_path):
+    ready = tmp_path / "ready"
+    with Lab(fluxmq, "--nodes", 1, "--", "sh", "-c", 'trap "" TERM; touch "$0"; sleep 600', ready) as lab:
+        patiently(ready.exists)
+        conn = lab.connect()
+        lab.fault("stop-app:for=1h")
+        assert wire.api_versions(conn)
+        send(conn)
+        assert (is_silent(conn), lab.end()) == (True, 0)
+
+
+def test_good_records_surround_the_bad_one(fluxmq):
+    with Lab(fluxmq, "--nodes", 1, "--input", "a", "--output", "b", "--records", 1000, "--", "sleep", 600) as lab:
+        lab.fault("bad-input")
+        with lab.past_relay(1) as conn:
+            values, _ = txn.read_committed(conn, A)
+        (bad,) = [at for at, value in enumerate(values) if not value.startswith(b"{")]
+        assert 0 < bad < len(values) - 1
+
+
 def test_aborted_input_and_risky_settings(fluxmq):
     with Lab(fluxmq, "--nodes", 1, "--input", "a", "--output", "b") as lab:
         conn = lab.connect(client_id="careless")

@@ -33,11 +33,13 @@ def parses(message):
 
 
 def write(messages):
+    if errors and "gives-up" in HABITS:
+        return
     for message in messages:
         producer.produce("out", message.value(), message.key(),
                          on_delivery=lambda error, _: error and errors.append(error))
-    producer.flush()
-    if errors and "ignores-errors" not in HABITS:
+    producer.flush(0 if "never-flushes" in HABITS else -1)
+    if errors and not HABITS & {"ignores-errors", "gives-up"}:
         time.sleep(600 if "hangs" in HABITS else 0)
         sys.exit(1)
 
@@ -52,10 +54,6 @@ def commit():
 consumer.subscribe(["in"])
 while not stops:
     batch = [message for message in consumer.consume(200, 0.05) if not message.error() and parses(message)]
-    if stops and "forgets-at-stop" in HABITS:
-        consumer.consume(200, 2)
-        commit()
-        break
     if "outbox" in HABITS:  # Its last records are in no hurry.
         outbox += batch
         write([outbox.pop(0) for _ in outbox[20:]])
@@ -63,4 +61,7 @@ while not stops:
         write(batch)
     if batch:
         commit()
+if "forgets-at-stop" in HABITS and consumer.consume(200, 2):
+    commit()
 consumer.close()
+os._exit(0)

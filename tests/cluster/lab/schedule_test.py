@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,8 @@ import pytest
 from tests.cluster.lab.by_hand import Lab, command, state_of
 from tests.cluster.lab.programs import command_of
 from tests.support.harness.wait import patiently
-from tests.support.harness.wire import groups
+from tests.support.harness.wire import groups, txn
+from tests.support.harness.wire import kafka as wire
 
 pytestmark = pytest.mark.light
 TOPICS = ["--nodes", 1, "--input", "in", "--output", "out", "--id", "json:id", "--seed", 1]
@@ -38,6 +40,34 @@ def test_stop_app_finds_a_loss_at_shutdown(run):
     assert (bug["verdict"], bug["check"]["anomalies"][0]["kind"]) == ("invalid", "lost")
     twin = run("", "--faults", "stop-app")
     assert (twin["verdict"], twin["tried"]) == ("valid", ["stop-app at a read", "stop-app before a write"])
+
+
+@pytest.mark.slow
+def test_stop_app_finds_a_missing_flush(run):
+    assert run("never-flushes", "--faults", "stop-app", "--settle", "3s")["check"]["counts"]["lost"] > 0
+
+
+def test_a_pause_fences_only_a_producer_with_an_open_transaction(fluxmq):
+    def begin(name):
+        patiently(lambda: txn.init(conn, name)[0] == 0)
+        producer = txn.init(conn, name)[1]
+        assert txn.add_offsets(conn, producer, "g") == 0
+        txn.commit_offsets(conn, producer, "g", {("a", 0): 0})
+        return producer
+
+    words = ["lab", "run", "--nodes", "1", "--topic", "a:1", "--faults", "none", "--", "sh", "-c",
+             'echo "$FLUXMQ_LAB $KAFKA_BOOTSTRAP_SERVERS"; exec sleep 600']
+    with subprocess.Popen([fluxmq, *words], stdout=subprocess.PIPE, text=True) as lab:
+        try:
+            folder, address = lab.stdout.readline().split()
+            conn = wire.Connection("127.0.0.1", int(address.split(":")[1]))
+            idle, busy = begin("idle"), begin("busy")
+            assert txn.end(conn, idle, True)[0] == 0
+            assert command(fluxmq, "fault", "pause-app:for=1h", "--dir", folder).returncode == 0
+            patiently(lambda: txn.add_offsets(conn, idle, "g") == 0)
+            assert txn.end(conn, busy, True)[0] != 0
+        finally:
+            lab.terminate()
 
 
 def test_a_woken_instance_repeats_what_its_replacement_has_written(run):
@@ -79,6 +109,24 @@ def test_a_record_that_cannot_be_parsed(run):
     assert (stuck["verdict"], "cannot be parsed" in stuck["reasons"][-1]) == ("invalid", True)
     twin = run("skips-bad", "--faults", "bad-input")
     assert (twin["verdict"], events(twin)[-1]) == ("valid", "got past the record that cannot be parsed")
+
+
+@pytest.mark.slow
+def test_a_restart_proves_the_loss_of_an_application_that_only_commits(run):
+    result = run("gives-up", "--faults", "error", "--settle", "3s")
+    assert result["verdict"] == "invalid" and "although it goes on committing" in " ".join(result["reasons"])
+
+
+def test_a_fault_by_hand_must_hit_some_work(fluxmq):
+    with Lab(fluxmq, *TOPICS, "--records", 10, "--", *application("")) as lab:
+        patiently(lambda: json.loads(lab.ask("check").stdout)["check"]["output_records"] == 10)
+        lab.fault("kill-app")
+        assert "had finished its input before each fault" in lab.report()["reasons"][0]
+    with Lab(fluxmq, "--nodes", 1) as lab:
+        lab.fault("pause:for=1ms")
+        assert lab.report()["reasons"][0] == "no fault has hit a client"
+        lab.fault("lost-response")
+        assert "no request has set off" in lab.report()["reasons"][0]
 
 
 def test_the_last_records_of_an_outbox_are_not_lost(run):
