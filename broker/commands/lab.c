@@ -103,10 +103,11 @@ static int run_check(struct cli *cli)
         return EXIT_USAGE;
     cli->admin->why.text[0] = '\0';
     if (!ask(cli,
-             json_pack("{ss ss* ss* ss* ss* ss* ss* sI sI}", "action", "check", "input", v.input,
-                       "output", v.output, "output_command", v.sink, "id", v.id, "promise",
-                       v.promise, "report", arguments_report_dir(cli), "wait_ms",
-                       (json_int_t)MIN(wait_ms, INT32_MAX), "settle_ms", (json_int_t)settle_ms)))
+             json_pack("{ss ss* ss* ss* ss* ss* ss* ss* sI sI}", "action", "check", "input",
+                       v.input, "output", v.output, "output_command", v.sink, "dead_letter",
+                       v.dead_letter, "id", v.id, "promise", v.promise, "report",
+                       arguments_report_dir(cli), "wait_ms", (json_int_t)MIN(wait_ms, INT32_MAX),
+                       "settle_ms", (json_int_t)settle_ms)))
         return cli->admin->failure;
     if (!cli->json)
         report_print_faults(cli->result, stdout);
@@ -132,6 +133,7 @@ static int run_down(struct cli *cli)
     {"--output", "TOPIC", .help = "the topic that the application writes"}, \
     {"--output-command", "COMMAND", \
      .help = "in place of --output, a shell command that prints the rows of a sink"}, \
+    {"--dead-letter", "TOPIC", .help = "a record is not lost if this topic has its identity"}, \
     {"--id", "WHAT", .help = "what identifies a record: key (default), header:NAME or field:NAME"},\
     {"--promise", "LIST", .help = "at-least-once (default), exactly-once or ordered"}, \
     {"--settle", "DURATION", .help = "how late output may come (default: 20s after a fault)"}, \

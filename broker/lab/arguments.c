@@ -135,6 +135,9 @@ static bool read_topics(struct cli *cli, struct lab_options *o)
         o->topics[o->topic_count++] = (struct lab_topic){name, MAX(PARTITIONS, o->instances)};
     if (o->verdict.output != NULL)
         o->topics[o->topic_count++] = (struct lab_topic){str_from(o->verdict.output), PARTITIONS};
+    if (o->verdict.dead_letter != NULL)
+        o->topics[o->topic_count++] =
+            (struct lab_topic){str_from(o->verdict.dead_letter), PARTITIONS};
     return true;
 }
 
@@ -236,11 +239,12 @@ bool arguments_read_verdict(struct cli *cli, struct verdict_options *v)
                                   .promise = cli_flag(cli, "--promise"),
                                   .sink = cli_flag(cli, "--output-command"),
                                   .reset = cli_flag(cli, "--reset-command"),
+                                  .dead_letter = cli_flag(cli, "--dead-letter"),
                                   .shell = admin_alloc(cli->admin, 1, sizeof *v->shell)};
     if (v->input != NULL && (v->output != NULL || v->sink != NULL))
         return read_reference(cli, v) && verdict_options_parse(v, &cli->admin->why);
     if (has_any(cli, "--input --output --output-command --id --promise --records --input-file "
-                     "--input-schema --reference --compare --ignore-field"))
+                     "--input-schema --reference --compare --ignore-field --dead-letter"))
         return refuse(cli, "a verdict needs both --input and --output, or --output-command in "
                            "place of --output");
     return true;

@@ -24,6 +24,10 @@ static bool is_certain(const struct comparison *c, const struct anomaly *a)
         return false;
     if (a->kind == ANOMALY_WRONG && core->input.has_open_transaction)
         return false; /* it may stem from input that is about to be aborted */
+    /* A record that cannot be traced to its input may be any of the dead letters. */
+    if (a->kind == ANOMALY_LOST && (verdict_core_lacks_dead_letters(core) ||
+                                    (core->dead.records > 0 && a->input.partition < 0)))
+        return false;
     if (a->kind != ANOMALY_LOST && !actual->keeps_last && !actual->is_sink)
         return true;
     if (!core->has_caught_up || core->output.has_gaps || core->output.has_open_transaction ||
@@ -108,12 +112,18 @@ void comparison_end(struct comparison *c)
 
         if (lacking <= 0)
             continue;
+        if (row->copies == 1 && verdict_core_is_dead_letter(c->core, row->identity)) {
+            c->core->dead_letters += lacking;
+            continue;
+        }
         c->core->missing += lacking;
         if (!c->core->has_caught_up)
             continue;
 
         struct anomaly a = anomaly_of(c, ANOMALY_LOST, row, RECORD_NOWHERE);
 
+        if (row->copies > 1 && c->core->dead.records > 0)
+            a.input = RECORD_NOWHERE; /* the row keeps the identity of only one copy */
         while (lacking-- > 0)
             report(c, &a);
     }
@@ -127,6 +137,9 @@ void comparison_explain(const struct comparison *c, json_t *doubts)
     if (c->core->has_caught_up && c->uncertain > 0)
         json_array_append_new(doubts,
                               json_sprintf("the output differs from the reference in %lld "
-                                           "record%s, but it may not be complete yet",
-                                           (long long)c->uncertain, words_plural(c->uncertain)));
+                                           "record%s, but it may not be complete yet%s",
+                                           (long long)c->uncertain, words_plural(c->uncertain),
+                                           c->core->dead.records > 0
+                                               ? ", or --id cannot trace the dead letters"
+                                               : ""));
 }

@@ -27,10 +27,11 @@ bool control_parse(struct str text, int32_t nodes, struct control_request *out, 
         .wait_ms = -1,
         .json = text.len > 0 ? json_loadb(text.ptr, (size_t)text.len, 0, NULL) : NULL};
     errmsg_set(why, "the lab does not understand this request");
-    if (json_unpack(out->json, "{ss s?s s?s s?s s?s s?s s?s s?s s?I s?I !}", "action", &action,
+    if (json_unpack(out->json, "{ss s?s s?s s?s s?s s?s s?s s?s s?s s?I s?I !}", "action", &action,
                     "fault", &fault, "input", &v->input, "output", &v->output, "output_command",
-                    &v->sink, "id", &v->id, "promise", &v->promise, "report", &out->report_dir,
-                    "wait_ms", &out->wait_ms, "settle_ms", &out->settle_ms) != 0 ||
+                    &v->sink, "dead_letter", &v->dead_letter, "id", &v->id, "promise", &v->promise,
+                    "report", &out->report_dir, "wait_ms", &out->wait_ms, "settle_ms",
+                    &out->settle_ms) != 0 ||
         out->settle_ms < 0 || out->settle_ms > WAIT_MS_MAX || out->wait_ms < -1 ||
         out->wait_ms > WAIT_MS_MAX)
         return false;

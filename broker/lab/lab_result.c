@@ -10,6 +10,21 @@ static const char *text_or_null(const struct errmsg *m)
     return m->text[0] != '\0' ? m->text : NULL;
 }
 
+static bool has_loss_after_error(struct lab *lab, const json_t *check)
+{
+    const json_t *rows = json_object_get(check, "anomalies");
+
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        int32_t fault = (int32_t)json_integer_value(json_object_get(row, "fault"));
+
+        if (fault > 0 && str_eq_lit(row_text(row, "kind"), "lost") &&
+            lab_timeline_last(lab->timeline, "error", fault) == fault)
+            return true;
+    }
+    return false;
+}
+
 /* What the wire says about a verdict that is not valid, or NULL. */
 static const char *hint_for(struct lab *lab, const json_t *check, bool has_caught_up)
 {
@@ -39,6 +54,10 @@ static const char *hint_for(struct lab *lab, const json_t *check, bool has_caugh
         json_integer_value(json_object_get(json_object_get(check, "counts"), "aborted")) == 0)
         return "the consumer has read aborted input; set isolation.level=read_committed, or use "
                "--skip-faults aborted-input";
+    if (json_is_null(json_object_get(check, "dead_letter")) &&
+        !str_eq_lit(row_text(check, "compare"), "last") && has_loss_after_error(lab, check))
+        return "if the application sends failed records to a dead-letter topic, name it with "
+               "--dead-letter";
     return NULL;
 }
 

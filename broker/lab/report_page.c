@@ -105,6 +105,8 @@ static void put_counts(const struct report_writer *w, const json_t *check)
         fprintf(w->out, "<div><dt>%s", anomaly_name(kind));
         report_put(w, count, pattern);
     }
+    if (json_is_integer(json_object_get(check, "dead_letters")))
+        report_put(w, check, "<div><dt>dead letters<dd>{dead_letters}</div>");
     if (report_number(check, "skipped_tombstones") > 0)
         report_put(w, check,
                    "<div><dt>tombstones<dd>{skipped_tombstones} <small>skipped</small></div>");
@@ -207,17 +209,8 @@ static void put_risks(const struct report_writer *w)
 
 static void put_coverage(const struct report_writer *w)
 {
-    const json_t *rows = part(w, "not_tried");
-
     fputs("<section id=tried><h2>Faults that were tried</h2>", w->out);
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        const json_t *row = json_array_get(rows, i);
-
-        report_put(w, row,
-                   json_is_true(json_object_get(row, "important"))
-                       ? "<p><b>Not tried: {text}</b>, because {reason}.</p>\n"
-                       : "<p>Not tried: {text}, because {reason}.</p>\n");
-    }
+    report_put_untried(w, true);
     report_put_tried(w, "<p>Tried: ", ".</p>");
     fputs("</section>\n", w->out);
 }

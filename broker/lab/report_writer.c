@@ -152,6 +152,39 @@ static void put_anomalies(const struct report_writer *w, const json_t *check, co
                 (long long)(count - shown), kind);
 }
 
+static bool is_important(const json_t *row)
+{
+    return json_is_true(json_object_get(row, "important"));
+}
+
+static bool share_line(const json_t *a, const json_t *b)
+{
+    return a == b || (!is_important(a) && !is_important(b) &&
+                      str_eq(row_text(a, "reason"), row_text(b, "reason")));
+}
+
+void report_put_untried(const struct report_writer *w, bool is_page)
+{
+    const json_t *rows = json_object_get(w->report, "not_tried");
+
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        size_t first = 0;
+
+        while (!share_line(json_array_get(rows, first), row))
+            first++;
+        if (first < i)
+            continue;
+        fputs(is_page ? "<p>" : "", w->out);
+        report_put(w, row,
+                   is_page && is_important(row) ? "<b>Not tried: {text}</b>" : "Not tried: {text}");
+        for (size_t k = i + 1; k < json_array_size(rows); k++)
+            if (share_line(row, json_array_get(rows, k)))
+                report_put(w, json_array_get(rows, k), ", {text}");
+        report_put(w, row, is_page ? ", because {reason}.</p>\n" : ", because {reason}.\n");
+    }
+}
+
 void report_put_tried(const struct report_writer *w, const char *start, const char *end)
 {
     const json_t *tried = json_object_get(w->report, "tried");
@@ -181,6 +214,9 @@ void report_put_text(const struct report_writer *w, int64_t limit)
         if (report_number(check, "skipped_tombstones") > 0)
             report_put(w, check,
                        "Tombstones, which have no JSON to check: {skipped_tombstones}.\n");
+        if (json_is_integer(json_object_get(check, "dead_letters")))
+            report_put(w, check,
+                       "Dead letters in {dead_letter}, which are not lost: {dead_letters}.\n");
         for (enum anomaly_kind kind = 0; kind < ANOMALY_KINDS; kind++)
             if (kind != ANOMALY_ABORTED) /* one reason says it all */
                 put_anomalies(w, check, anomaly_name(kind), limit);
@@ -191,8 +227,7 @@ void report_put_text(const struct report_writer *w, int64_t limit)
     }
     report_put_each(w, json_object_get(w->report, "risks"),
                     "Risky setting {setting} of client \"{client_id}\": {text}\n");
-    report_put_each(w, json_object_get(w->report, "not_tried"),
-                    "Not tried: {text}, because {reason}.\n");
+    report_put_untried(w, false);
     report_put_tried(w, "Tried: ", ".\n");
     if (row_text(w->report, "repeat").len > 0)
         report_put(w, w->report, "To repeat the schedule: {repeat}\n");

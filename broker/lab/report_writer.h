@@ -30,6 +30,9 @@ void report_put_output(const struct report_writer *w);
 void report_put_method(const struct report_writer *w);
 /* An anomaly's values and places, as in "from orders-0 offset 7, at paid-1 offset 9". */
 void report_put_places(const struct report_writer *w, const json_t *anomaly);
+/* A line or a paragraph for each important fault that was not tried, and for each reason of the
+ * others. */
+void report_put_untried(const struct report_writer *w, bool is_page);
 /* The faults that were tried, between `start` and `end`. Without any, it writes nothing. */
 void report_put_tried(const struct report_writer *w, const char *start, const char *end);
 /* The whole report as lines, with up to `limit` anomalies of each kind. */

@@ -32,6 +32,7 @@ struct lab_timeline {
     json_t *faults, *events, *risks;
     int32_t fault_count, range_count;
     uint8_t weights[LAB_TIMELINE_EVENTS_MAX + 1];
+    bool causes_retry[LAB_TIMELINE_EVENTS_MAX + 1];
     bool excuses_order[LAB_TIMELINE_EVENTS_MAX + 1];
     struct hmap traces;
     int64_t step_ms, traffic[2][STEPS];
@@ -127,6 +128,7 @@ int32_t lab_timeline_fault(struct lab_timeline *t, const char *name, const char 
         json_object_set_new(row, "end_ms", json_null());
         json_object_set_new(row, "number", json_integer(number));
         t->weights[number] = weight_of(str_from(name));
+        t->causes_retry[number] = words_have("lost-response error", str_from(name));
     }
     pthread_mutex_unlock(&t->lock);
     return number;
@@ -342,6 +344,19 @@ int32_t lab_timeline_suspect(struct lab_timeline *t, int32_t from, int32_t to)
             best = fault;
     pthread_mutex_unlock(&t->lock);
     return best > 0 ? best : MAX(to, 0);
+}
+
+int32_t lab_timeline_suspect_of_order(struct lab_timeline *t, int32_t from, int32_t to)
+{
+    int32_t fault = to;
+
+    if (to > LAB_TIMELINE_EVENTS_MAX)
+        return 0;
+    pthread_mutex_lock(&t->lock);
+    while (fault >= MAX(from, 1) && !t->causes_retry[fault])
+        fault--;
+    pthread_mutex_unlock(&t->lock);
+    return fault >= MAX(from, 1) ? fault : lab_timeline_suspect(t, from, to);
 }
 
 int32_t lab_timeline_last(struct lab_timeline *t, const char *name, int32_t period)

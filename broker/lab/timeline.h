@@ -67,6 +67,9 @@ int32_t lab_timeline_fetched_in(struct lab_timeline *t, struct str topic, int32_
 /* Something went wrong between two periods. Returns the first of the most disruptive faults between
  * them, or else the fault before both. 0 means none. */
 int32_t lab_timeline_suspect(struct lab_timeline *t, int32_t from, int32_t to);
+/* The same for a record that was overtaken in period `from`. It prefers an error or a lost
+ * response, also the one that began that period, because a retry is what reorders records. */
+int32_t lab_timeline_suspect_of_order(struct lab_timeline *t, int32_t from, int32_t to);
 /* The last fault of this name up to a period, or 0. */
 int32_t lab_timeline_last(struct lab_timeline *t, const char *name, int32_t period);
 

@@ -13,6 +13,11 @@
 
 /* ---- options ---- */
 
+static bool is_same(const char *a, const char *b)
+{
+    return str_eq(str_from(a), str_from(b));
+}
+
 static bool parse_promises(struct verdict_options *o, struct errmsg *why)
 {
     struct str rest = str_from(o->promise), word;
@@ -50,6 +55,8 @@ static bool check_inputs(const struct verdict_options *o, struct errmsg *why)
             errmsg_set(why, "--input: each topic needs a name, and can be named only once");
         else if (str_eq(name, str_from(o->output)))
             errmsg_set(why, "--input and --output must be different topics");
+        else if (str_eq(name, str_from(o->dead_letter)))
+            errmsg_set(why, "--input and --dead-letter must be different topics");
         else
             continue;
         return false;
@@ -74,6 +81,12 @@ bool verdict_options_parse(struct verdict_options *o, struct errmsg *why)
              str_from(o->sink != NULL ? o->sink : o->output).len <= 0)
         errmsg_set(why, "a verdict needs both --input TOPIC and --output TOPIC, or "
                         "--output-command in place of --output");
+    else if (o->dead_letter != NULL &&
+             (o->dead_letter[0] == '\0' || is_same(o->dead_letter, o->output)))
+        errmsg_set(why, "--dead-letter needs the name of a topic other than the output");
+    else if (o->dead_letter != NULL && o->compares_last)
+        errmsg_set(why, "--dead-letter cannot be used with --compare last, because a last value "
+                        "cannot be traced to one input record");
     else if (is_ordered && (o->sink != NULL || o->reference != NULL))
         errmsg_set(why,
                    "--promise ordered cannot be checked with %s; if the order decides each "
@@ -87,17 +100,16 @@ bool verdict_options_parse(struct verdict_options *o, struct errmsg *why)
     return false;
 }
 
-static bool is_same(const char *a, const char *b)
-{
-    return str_eq(str_from(a), str_from(b));
-}
-
 bool verdict_options_inherit(struct verdict_options *o, const struct verdict_options *lab,
                              struct errmsg *why)
 {
     o->shell = lab->shell;
-    if (lab->reference == NULL || !is_same(o->input, lab->input) ||
-        !is_same(o->output, lab->output) || !is_same(o->sink, lab->sink))
+    if (!is_same(o->input, lab->input) || !is_same(o->output, lab->output) ||
+        !is_same(o->sink, lab->sink))
+        return true;
+    if (o->dead_letter == NULL)
+        o->dead_letter = lab->dead_letter;
+    if (lab->reference == NULL)
         return true;
     o->id = lab->id; /* the reference has been recorded by it */
     o->reference = lab->reference;
@@ -326,10 +338,13 @@ json_t *verdict_run(struct admin *a, const struct verdict_options *o, struct lab
     rows_sort(list->rows, "fault kind");
 
     json_t *check = describe(o, &c->core, list);
+    int64_t dead_letters = has_read && o->dead_letter != NULL ? c->core.dead_letters : -1;
 
     describe_reference(o, check);
     json_object_set_new(check, "missing",
                         json_of_count(has_read && !o->is_recording ? c->core.missing : -1));
+    json_object_set_new(check, "dead_letter", json_of_text(str_from(o->dead_letter)));
+    json_object_set_new(check, "dead_letters", json_of_count(dead_letters));
     json_object_set_new(check, "excused_reorderings", json_integer(c->core.excused));
     json_object_set_new(check, "failures", failures);
     json_object_set_new(check, "doubts", doubts);

@@ -24,6 +24,7 @@ struct verdict_options {
     const char *sink;    /* NULL, or the command that prints the output; `output` is then NULL */
     const char *reset;   /* NULL, or the command that runs before the application */
     struct shell *shell; /* runs both; verdict_begin() fills it */
+    const char *dead_letter;     /* NULL, or the topic whose records the output may lack */
     struct reference *reference; /* NULL, or the output of a run without faults */
     bool is_recording;           /* this run has no faults, and verdict_run() fills `reference` */
     bool compares_last;          /* only the last value of each key counts */
@@ -37,7 +38,7 @@ struct verdict_options {
  * "at-least-once". */
 MUST_USE bool verdict_options_parse(struct verdict_options *o, struct errmsg *why);
 /* Completes the parsed options of `lab check` from the lab's own. If both name the same input and
- * output, the check uses the lab's reference. */
+ * output, the check uses the lab's reference, and by default its dead-letter topic. */
 MUST_USE bool verdict_options_inherit(struct verdict_options *o, const struct verdict_options *lab,
                                       struct errmsg *why);
 

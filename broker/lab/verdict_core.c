@@ -13,7 +13,8 @@
 struct entry {
     uint64_t hash;
     uint32_t content;
-    uint32_t key;                         /* its index plus 1; 0: its order is not checked */
+    uint32_t is_dead_letter : 1;
+    uint32_t key : 31;                    /* its index plus 1; 0: its order is not checked */
     uint32_t input_offset, output_offset; /* of the first copies */
     uint16_t input_partition, output_partition;
     uint16_t inputs, outputs; /* committed copies */
@@ -142,6 +143,11 @@ static bool forbids(const struct verdict_core *c, enum anomaly_kind kind)
     return (c->forbidden >> kind & 1) != 0;
 }
 
+bool verdict_core_lacks_dead_letters(const struct verdict_core *c)
+{
+    return c->dead.has_gaps || c->dead.has_open_transaction || c->dead.unreadable > 0;
+}
+
 /* LV1 */
 static bool is_provable(const struct verdict_core *c, enum anomaly_kind kind)
 {
@@ -151,7 +157,7 @@ static bool is_provable(const struct verdict_core *c, enum anomaly_kind kind)
         return false;
     if (kind == ANOMALY_LOST)
         return knows_output && !c->output.has_open_transaction && c->has_caught_up &&
-               c->matched > 0;
+               c->matched > 0 && !verdict_core_lacks_dead_letters(c);
     return !c->input.has_gaps && (kind != ANOMALY_REORDERED || knows_output);
 }
 
@@ -214,9 +220,9 @@ void verdict_core_on_input(struct verdict_core *c, int32_t partition, const stru
     if (c->is_over_limit)
         return;
     if (forbids(c, ANOMALY_REORDERED) && r->key.len >= 0) {
-        e.key = *slot_of(&c->keys, key);
-        if (e.key == 0)
-            e.key = append(&c->keys, &(struct key){.hash = key});
+        uint32_t slot = *slot_of(&c->keys, key);
+
+        e.key = (slot != 0 ? slot : append(&c->keys, &(struct key){.hash = key})) & INT32_MAX;
     }
     append(&c->entries, &e);
 }
@@ -293,14 +299,32 @@ void verdict_core_on_row(struct verdict_core *c, struct str id, int64_t line)
     match(c, id, 0, line);
 }
 
+void verdict_core_on_dead_letter(struct verdict_core *c, int32_t partition, const struct record *r,
+                                 bool is_aborted)
+{
+    if (is_aborted || (r->value.len < 0 && c->identity.kind == IDENTITY_JSON))
+        return;
+
+    struct str id = identity_read(&c->identity, r, &c->scratch);
+    struct entry *e = find_entry(c, id);
+
+    c->dead.records++;
+    if (e != NULL)
+        e->is_dead_letter = true;
+    else if (str_is_null(id) && c->dead.unreadable++ == 0)
+        c->dead.first_unreadable = (struct record_place){partition, r->offset};
+}
+
 bool verdict_core_end_output(struct verdict_core *c)
 {
     int32_t passed = -1; /* the input partition of the nearest later entry that is in the output */
 
     for (size_t i = c->entries.count; i-- > 0;) {
         const struct entry *e = item_at(&c->entries, i);
-        bool is_missing = e->inputs > 0 && e->outputs == 0;
+        bool is_absent = e->inputs > 0 && e->outputs == 0;
+        bool is_missing = is_absent && !e->is_dead_letter;
 
+        c->dead_letters += is_absent && e->is_dead_letter;
         c->missing += is_missing;
         c->overtaken += is_missing && passed == e->input_partition;
         if (e->outputs > 0)
@@ -308,6 +332,7 @@ bool verdict_core_end_output(struct verdict_core *c)
         /* A repeat of one record could hide the loss of another with its identity. If the records
          * are equal and the output has fewer, the application may have removed duplicates. */
         c->ambiguous += e->outputs > 0 && (e->content == UNLIKE || e->outputs < e->inputs);
+        c->ambiguous += is_absent && e->is_dead_letter && e->inputs > 1;
     }
     return (c->needs_successor ? c->overtaken : c->missing) > 0 && is_provable(c, ANOMALY_LOST);
 }
@@ -333,7 +358,7 @@ void verdict_core_on_input_again(struct verdict_core *c, int32_t partition, cons
     struct str id = is_aborted ? STR_NULL : identity_read(&c->identity, r, &c->scratch);
     const struct entry *e = find_entry(c, id);
 
-    if (e == NULL || e->outputs > 0 || e->input_partition != partition ||
+    if (e == NULL || e->outputs > 0 || e->is_dead_letter || e->input_partition != partition ||
         e->input_offset != r->offset)
         return;
 
@@ -354,12 +379,26 @@ void verdict_core_on_input_again(struct verdict_core *c, int32_t partition, cons
                              .after = c->gap_after});
 }
 
-void verdict_core_trace(const struct verdict_core *c, uint64_t identity, struct anomaly *a)
+static const struct entry *find_unique(const struct verdict_core *c, uint64_t identity)
 {
     uint32_t slot = identity != 0 ? *slot_of(&c->entries, identity) : 0;
     const struct entry *e = slot != 0 ? item_at(&c->entries, slot - 1) : NULL;
 
-    if (e == NULL || e->inputs != 1)
+    return e != NULL && e->inputs == 1 ? e : NULL;
+}
+
+bool verdict_core_is_dead_letter(const struct verdict_core *c, uint64_t identity)
+{
+    const struct entry *e = find_unique(c, identity);
+
+    return e != NULL && e->is_dead_letter;
+}
+
+void verdict_core_trace(const struct verdict_core *c, uint64_t identity, struct anomaly *a)
+{
+    const struct entry *e = find_unique(c, identity);
+
+    if (e == NULL)
         return;
     a->input = (struct record_place){e->input_partition, e->input_offset};
     if (a->kind != ANOMALY_LOST)
@@ -388,7 +427,7 @@ PRINTF(2, 3) static void say(json_t *sentences, const char *fmt, ...)
 static void explain_side(const struct verdict_core *c, const struct verdict_side *side,
                          json_t *doubts)
 {
-    const char *name = side == &c->input ? "input" : "output";
+    const char *name = side == &c->input ? "input" : side == &c->dead ? "dead-letter" : "output";
     struct record_place first = side->first_unreadable;
     struct str topic = side == &c->input && c->inputs.count > 1
                            ? verdict_inputs_locate(&c->inputs, &first.partition)
@@ -399,7 +438,7 @@ static void explain_side(const struct verdict_core *c, const struct verdict_side
             name);
     if (side->has_open_transaction)
         say(doubts, "a transaction is still open in the %s topic", name);
-    if (side->records == 0 && (side == &c->input || !c->has_reference))
+    if (side->records == 0 && side != &c->dead && (side == &c->input || !c->has_reference))
         say(doubts, "no record flowed: the %s topic has no committed record", name);
     if (side->unreadable > 0)
         say(doubts,
@@ -432,6 +471,8 @@ static void explain_doubts(const struct verdict_core *c, json_t *doubts)
         explain_sink(c, doubts);
     else
         explain_side(c, &c->output, doubts);
+    if (c->missing > 0 && verdict_core_lacks_dead_letters(c))
+        explain_side(c, &c->dead, doubts);
     if (!c->has_caught_up && c->missing == 0)
         say(doubts, "the application had not caught up");
     else if (!c->has_caught_up)

@@ -1,7 +1,7 @@
 /* broker/lab/verdict_core.h -- compares an output with its input, by 64-bit hashes of identities.
  *
- * The caller passes the input, then the output, and then the input again if records are lost. Each
- * pass goes through one partition after the other, in the order of the offsets.
+ * The caller passes the input, the output, any dead letters, and then the input again if records
+ * are lost. Each pass goes through one partition after the other, in the order of the offsets.
  *
  * LV1  An anomaly is reported only if the records that could not be read cannot explain it.
  * LV2  Whatever could hide an anomaly is a doubt.
@@ -90,11 +90,12 @@ struct verdict_core {
     struct verdict_inputs inputs; /* may be left empty, if there is one topic */
 
     bool is_over_limit;
-    struct verdict_side input, output;
+    struct verdict_side input, output, dead;
     int64_t counts[ANOMALY_KINDS];
     int64_t matched, missing, ambiguous, ordered_pairs, scattered;
     int64_t overtaken; /* missing, while a later record of its input partition is in the output */
     int64_t excused;   /* reordered, but `excuses_order` allows it */
+    int64_t dead_letters; /* not missing only because the dead-letter topic has their identity */
     int64_t aborted_seen; /* output records from aborted input, even if that is not provable */
     struct verdict_table entries, keys;
     struct buffer scratch;
@@ -107,7 +108,8 @@ void verdict_core_deinit(struct verdict_core *c);
 
 typedef void verdict_pass(struct verdict_core *c, int32_t partition, const struct record *r,
                           bool is_aborted);
-verdict_pass verdict_core_on_input, verdict_core_on_output, verdict_core_on_input_again;
+verdict_pass verdict_core_on_input, verdict_core_on_output, verdict_core_on_dead_letter,
+    verdict_core_on_input_again;
 /* A row of a sink, in place of an output record. `id` is null if the row has none. */
 void verdict_core_on_row(struct verdict_core *c, struct str id, int64_t line);
 /* Call it after the output. Returns whether records are lost, which the third pass then names. */
@@ -117,6 +119,10 @@ uint64_t verdict_core_hash(struct str text);
 /* If exactly one input record has this identity, it sets the anomaly's place in the input, and for
  * a lost record its neighbours. */
 void verdict_core_trace(const struct verdict_core *c, uint64_t identity, struct anomaly *a);
+/* Whether exactly one input record has this identity, and the dead-letter topic has it too. */
+bool verdict_core_is_dead_letter(const struct verdict_core *c, uint64_t identity);
+/* Whether the dead-letter topic may have an identity that the core has not seen in it. */
+bool verdict_core_lacks_dead_letters(const struct verdict_core *c);
 /* Counts an anomaly that is certain, and passes it on. */
 void verdict_core_report(struct verdict_core *c, const struct anomaly *a);
 

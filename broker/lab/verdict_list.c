@@ -67,6 +67,8 @@ static int32_t fault_of(const struct verdict_list *l, const struct anomaly *a)
     }
     if (other < 0)
         other = written;
+    if (a->kind == ANOMALY_REORDERED)
+        return lab_timeline_suspect_of_order(l->timeline, MIN(written, other), MAX(written, other));
     return lab_timeline_suspect(l->timeline, MIN(written, other), MAX(written, other));
 }
 

@@ -78,7 +78,7 @@ struct pass {
     struct decoder *decoder;
     struct canon canon;
     struct buffer scratch;
-    struct topic_scan inputs[VERDICT_INPUTS_MAX], output;
+    struct topic_scan inputs[VERDICT_INPUTS_MAX], output, dead;
 
     struct verdict_side *side;
     verdict_pass *take;
@@ -161,6 +161,10 @@ static bool read_all(struct pass *p, struct admin *a)
         return false;
     if (c->has_sink ? !verdict_read_sink(r, &a->why)
                     : !run_pass(p, a, &p->output, 1, &c->output, verdict_core_on_output))
+        return false;
+    if (r->o->dead_letter != NULL &&
+        (!topic_scan_init(&p->dead, a, r->o->dead_letter, wait_ms) ||
+         !run_pass(p, a, &p->dead, 1, &c->dead, verdict_core_on_dead_letter)))
         return false;
     if (!c->has_sink)
         r->digest = (uint64_t)c->output.records;

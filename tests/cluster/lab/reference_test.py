@@ -176,6 +176,19 @@ def package(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+def test_dead_letters_with_a_reference(fluxmq, package):
+    with package.Lab(binary=fluxmq, nodes=1, input="in", output="out", id="json:id", records=200, reference=True,
+                     ignore_fields=["audit"], reset_command="rm -f state.db", dead_letter="dead", settle=3,
+                     faults=["error:api=Produce:error=MESSAGE_TOO_LARGE:topic=out:nth=1"],
+                     command=[*command_of(Path(__file__).with_name("shapes.py")), "filter", "--dead-letters"]) as lab:
+        read = [fluxmq, "consume", "dead", "-b", lab.bootstrap_servers, "--from-beginning", "-e"]
+        patiently(lambda: subprocess.check_output(read), what="a dead letter")  # A check would withdraw the fault.
+        verdict = lab.check(input="in", output="out", dead_letter="dead", deadline=300)
+        check = verdict.report["check"]
+        assert verdict and check["dead_letters"] == 100 - check["output_records"] > 0, verdict
+
+
+@pytest.mark.slow
 def test_the_python_class(fluxmq, package):
     options = {"binary": fluxmq, "nodes": 1, "input": ["in", "more"], "output": "out", "id": "json:id",
                "records": 200, "reference": True, "reset_command": "rm -f state.db", "compare": "records",

@@ -8,6 +8,7 @@ insert   adds a row to the table
 upsert   does so by the record's id
 
 It works at least once. With --commits-first, it works at most once.
+If a write of `filter` fails and it has --dead-letters, it sends the record to the topic `dead`.
 """
 
 import json
@@ -28,6 +29,11 @@ database = sqlite3.connect("state.db", timeout=60)
 database.execute(f"create table if not exists orders (id {'unique' * (SHAPE == 'upsert')}, key, amount)")
 
 
+def on_delivery(error, message):
+    if error and "--dead-letters" in sys.argv:
+        producer.produce("dead", message.value(), message.key())
+
+
 def work(messages):
     if SHAPE in ("copy", "offsets"):
         for message in messages:
@@ -40,7 +46,8 @@ def work(messages):
     if SHAPE == "filter":
         for order in orders:
             if order["amount"] > 50:
-                producer.produce("out", json.dumps({**order, "audit": {"at": time.time()}}), order["key"])
+                producer.produce("out", json.dumps({**order, "audit": {"at": time.time()}}), order["key"],
+                                 on_delivery=on_delivery)
     if SHAPE == "total":
         rows = "(select distinct * from orders)" if "--deduplicates" in sys.argv else "orders"
         for key, total in database.execute(f"select key, sum(amount) from {rows} group by key"):

@@ -125,6 +125,40 @@ def test_each_anomaly_is_named_with_its_fault(lab):
     assert line in text and "Allowed by the promise: 1 repeated" in text
 
 
+def test_a_dead_letter_is_not_lost(fluxmq, tmp_path):
+    with lab_up(fluxmq, tmp_path, *TOPICS, "--id", "json:id", "--dead-letter", "dead", "--settle", "100ms") as lab:
+        lab.write("in", numbered(1, 2, 3, 4))
+        lab.read("in")
+        lab.write("out", numbered(1))
+        assert lab.call("fault", "error:api=Produce:error=MESSAGE_TOO_LARGE").returncode == 0
+        assert lab.ask(wire.produce, "out", 0, wire.encode_batch(numbered(2, 3)), check=False).error
+        lab.write("out", numbered(4))
+        lab.write("dead", numbered(2, 2, 4, 9))
+        aborted = lab.begin("aborted", "dead", b'{"id": 3}')
+        assert not lab.ask(txn.end, aborted, False)[0]
+        result = lab.check("--id", "json:id")
+        assert (named(result), result["check"]["dead_letters"]) == ([("lost", "3", 1)], 1)
+        assert result["reasons"] == ["1 record was lost"]
+        lab.write("dead", [(b"key", b"an envelope", [])])
+        assert "1 record in the dead-letter topic cannot be read" in lab.doubts("--id", "json:id")
+        lab.write("dead", numbered(3))
+        result = lab.check("--id", "json:id", "--promise", "exactly-once")
+        assert (result["verdict"], result["check"]["missing"], result["check"]["dead_letters"]) == ("valid", 0, 2)
+        assert "Dead letters in dead, which are not lost: 2." in (lab.report / "junit.xml").read_text()
+        assert "<dt>dead letters<dd>2<" in (lab.report / "timeline.html").read_text()
+        assert "topic absent" in lab.doubts("--dead-letter", "absent", *AT_ONCE)
+
+
+def test_a_loss_after_an_error_names_the_option_for_dead_letters(lab):
+    lab.write("in", numbered(1, 2))
+    lab.read("in")
+    assert lab.call("fault", "error:api=Produce:error=MESSAGE_TOO_LARGE").returncode == 0
+    assert lab.ask(wire.produce, "out", 0, wire.encode_batch(numbered(1)), check=False).error
+    lab.write("out", numbered(2))
+    result = lab.check("--settle", "100ms")
+    assert result["verdict"] == "invalid" and "--dead-letter" in result["reasons"][-1]
+
+
 def test_codecs_framing_and_tombstones(lab):
     assert "no record flowed" in lab.doubts(*AT_ONCE)
     for codec in wire.COMPRESSORS:
@@ -210,6 +244,8 @@ def test_bad_options_and_files(fluxmq, tmp_path):
         (tmp_path / name).write_text(text)
     for words, message in [("--id json:", "--id must be"), ("--promise once", "--promise must be"),
                            ("--promise ordered", "same key"), ("--records 25000001", "25000000"),
+                           ("--dead-letter in", "different topics"), ("--dead-letter out", "other than the output"),
+                           ("--dead-letter dead --records 1 --reference --compare last", "cannot be traced"),
                            ("--input-file absent", "No such file"), ("--input-file .", "cannot read"),
                            ("--input-file empty", "no records"), ("--input-file long", "more than 1000000 bytes"),
                            ("--input-file damaged", "line 2 of --input-file is not valid UTF-16"),

@@ -348,6 +348,28 @@ static void a_loss_among_the_last_writes_belongs_to_the_next_fault(UNUSED void *
     lab_timeline_free(t);
 }
 
+/* 3 overtakes 2 after the error, and the retry of 2 succeeds only after the next fault. */
+static void a_reordering_belongs_to_the_error_before_it(UNUSED void **state)
+{
+    struct lab_timeline *t = lab_timeline_new();
+    struct verdict_list list = {t, STR_LIT("in"), STR_LIT("out"), EVERYTHING, json_array()};
+    struct verdict_core c = strict();
+
+    lab_timeline_fault(t, "error", "a fault");
+    lab_timeline_offsets(t, LAB_PRODUCED, list.output, 0, 0, 2);
+    lab_timeline_fault(t, "stop-app", "a fault");
+    lab_timeline_offsets(t, LAB_PRODUCED, list.output, 0, 2, 4);
+    lab_timeline_fault(t, "kill-app", "a fault");
+    lab_timeline_offsets(t, LAB_PRODUCED, list.output, 0, 4, 5);
+    c.on_anomaly = verdict_list_add;
+    c.ctx = &list;
+    assert_string_equal(verdict(c, "12345", "13254"), "invalid");
+    assert_int_equal(list.by_fault[1], 1);
+    assert_int_equal(list.by_fault[3], 1); /* no error is near 4 */
+    json_decref(list.rows);
+    lab_timeline_free(t);
+}
+
 static void the_timeline_is_bounded(UNUSED void **state)
 {
     struct lab_timeline *t = lab_timeline_new();
@@ -373,7 +395,10 @@ static void each_form_names_the_untried_faults_first(UNUSED void **state)
     struct lab_timeline *t = lab_timeline_new();
     struct report_run run = {
         .tried = json_pack("[ss]", "kill", "delay"),
-        .not_tried = json_pack("[{ss ss}]", "text", "a fence", "reason", "no transaction began")};
+        .not_tried = json_pack("[{ss ss sb} {ss ss} {ss ss} {ss ss}]", "text", "a kill", "reason",
+                               "it is idle", "important", true, "text", "a stop", "reason",
+                               "it is idle", "text", "a fence", "reason", "no transaction began",
+                               "text", "a pause", "reason", "it is idle")};
     json_t *report = report_new(&run, t, NULL);
 
     for (size_t i = 0; i < ARRAY_COUNT(forms); i++) {
@@ -386,6 +411,10 @@ static void each_form_names_the_untried_faults_first(UNUSED void **state)
         const char *untried = strstr(text, "Not tried: a fence, because no transaction began.");
 
         assert_true(untried != NULL && strstr(untried, "Tried: kill, delay.") != NULL);
+        assert_non_null(strstr(text, "Not tried: a stop, a pause, because it is idle."));
+        assert_null(strstr(text, "Not tried: a pause"));
+        assert_non_null(strstr(text, forms[i] == report_page ? "<b>Not tried: a kill</b>, because"
+                                                             : "Not tried: a kill, because"));
         free(text);
     }
     json_decref(report);
@@ -547,6 +576,7 @@ int main(void)
         cmocka_unit_test(only_a_write_in_an_excused_period_may_overtake),
         cmocka_unit_test(an_anomaly_names_the_fault_that_explains_it),
         cmocka_unit_test(a_loss_among_the_last_writes_belongs_to_the_next_fault),
+        cmocka_unit_test(a_reordering_belongs_to_the_error_before_it),
         cmocka_unit_test(the_timeline_is_bounded),
         cmocka_unit_test(each_form_names_the_untried_faults_first),
         cmocka_unit_test(a_json_identity_survives_another_encoder),

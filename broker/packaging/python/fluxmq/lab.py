@@ -78,7 +78,7 @@ class Lab(Faults):
                  output_command: str | None = None, reset_command: str | None = None, reference: bool = False,
                  compare: Literal["records", "last"] | None = None, ignore_fields: Sequence[str] = (),
                  instances: int | None = None, skip_faults: Sequence[str] = (), settle: float | None = None,
-                 input_schema: _Paths | None = None) -> None:
+                 input_schema: _Paths | None = None, dead_letter: str | None = None) -> None:
         self.binary = os.fspath(binary or _installed_binary())
         options = _flags(nodes=nodes, topic=_as_list(topics), faults=",".join(_as_list(faults)) or None, seed=seed,
                          override=[f"{key}={value}" for key, value in (overrides or {}).items()],
@@ -86,7 +86,7 @@ class Lab(Faults):
                          input_file=input_file, output_command=output_command, reset_command=reset_command,
                          compare=compare, ignore_field=_as_list(ignore_fields), instances=instances,
                          skip_faults=",".join(_as_list(skip_faults)) or None, settle=duration(settle),
-                         input_schema=input_schema)
+                         input_schema=input_schema, dead_letter=dead_letter)
         options += ["--reference"] if reference else []
         self._log = tempfile.TemporaryFile()
         # However this process ends, the kernel closes the lab's stdin.
@@ -152,14 +152,14 @@ class Lab(Faults):
     def check(self, *, input: Sequence[str] | None = None, output: str | None = None, id: str | None = None,
               promise: str | None = None, report: str | os.PathLike[str] | None = None,
               deadline: float | None = None, output_command: str | None = None,
-              settle: float | None = None) -> Verdict:
+              settle: float | None = None, dead_letter: str | None = None) -> Verdict:
         """Ends all faults, waits up to `deadline` seconds for the application to catch up, and checks its output.
 
         The directory `report` gets the timeline and JUnit XML.
         """
         done = self._run("check", "--json", *_flags(
             input=_as_list(input), output=output, output_command=output_command, id=id, promise=promise, report=report,
-            deadline=duration(deadline), settle=duration(settle)))
+            deadline=duration(deadline), settle=duration(settle), dead_letter=dead_letter))
         result = json.loads(done.stdout or "{}")
         if "verdict" not in result:
             raise LabError((done.stderr or done.stdout).strip())
