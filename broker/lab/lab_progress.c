@@ -141,6 +141,10 @@ bool lab_has_caught_up(struct lab *lab, const struct verdict_options *v)
                (backlog != BACKLOG_SOME || clock_now_ms() - active_ms(lab) >= SETTLE_MS);
     if (state.missing == 0)
         return true;
+    /* A reference proves nothing before the end, so a long run must not be wasted in its last wait.
+     */
+    if (v->reference != NULL && backlog == BACKLOG_NONE && lab->o->is_run)
+        lab->deadline_ms = MAX(lab->deadline_ms, lab->disturbed_ms + SETTLE_MS + 3 * QUIET_MS);
     return backlog == BACKLOG_NONE && is_settled(lab) &&
            (state.overtaken != 0 || !lab_verdict_options(lab, v).needs_successor);
 }
