@@ -31,6 +31,8 @@ void pace_observe(struct pace *pace, const struct traffic_progress *p, int64_t s
     pace->fetched_ms = p->fetched_ms;
     measure(&pace->output_ms, &pace->unwritten_ms, written_ms);
     measure(&pace->commit_ms, &pace->uncommitted_ms, p->committed_ms);
+    if (!pace->is_known)
+        pace->first_cycle_ms = pace_cycle_ms(pace);
     if (pace->first_input_ms == 0)
         pace->first_input_ms = MAX(p->fetched_ms, written_ms);
     if (pace->first_input_ms != 0)

@@ -17,7 +17,8 @@ struct pace {
     /* The longest times so far: from a start to the first poll, and from a fetch to the next output
      * and commit, with no fault in between. */
     int64_t start_ms, output_ms, commit_ms;
-    bool is_known; /* the application has been through one whole cycle */
+    bool is_known;          /* the application has been through one whole cycle */
+    int64_t first_cycle_ms; /* unlike the longest one, it has no client's backoff in it */
 
     int64_t first_input_ms, fetched_ms, started_ms;
     int64_t unwritten_ms, uncommitted_ms; /* the oldest fetch that nothing has followed, or 0 */

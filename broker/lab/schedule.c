@@ -203,9 +203,11 @@ static struct fault make_fault(const struct schedule *s, const struct schedule_s
 static bool has_time(const struct schedule *s, const struct schedule_step *p,
                      const struct schedule_view *v)
 {
-    int64_t turn_ms = v->pace->start_ms + pace_cycle_ms(v->pace);
-    int64_t needed_ms = ENDING_MS + turn_ms + (schedule_needs(p) ? 0 : MILD_STEP_MS + 4 * turn_ms);
+    const struct pace *pace = v->pace;
+    int64_t needed_ms = ENDING_MS + pace->start_ms + pace->first_cycle_ms;
 
+    if (!schedule_needs(p))
+        needed_ms += MILD_STEP_MS + 4 * (pace->start_ms + pace_cycle_ms(pace));
     return !s->options.has_verdict || s->taken == 0 || v->deadline_ms - v->now_ms > needed_ms;
 }
 

@@ -15,6 +15,7 @@ struct habits {
     int64_t start_ms, commit_ms, deadline_ms;
     int64_t backoff_ms; /* after each fault, it does nothing for this long */
     int64_t records;
+    int64_t hiccup_ms; /* once, after two seconds, a commit is this late */
 };
 
 struct round {
@@ -37,7 +38,8 @@ static void work(const struct habits *h, struct traffic_progress *p, int64_t now
     if (*has_input)
         p->fetched_ms = p->produced_ms = now_ms;
     *has_input = !s.options.is_fed;
-    if (p->fetched_ms > p->committed_ms && now_ms % h->commit_ms == 0) {
+    if (p->fetched_ms > p->committed_ms && now_ms % h->commit_ms == 0 &&
+        (now_ms < 2000 || now_ms >= 2000 + h->hiccup_ms)) {
         p->commit_gap_ms = h->commit_ms;
         p->committed_ms = now_ms;
     }
@@ -157,6 +159,11 @@ static void the_mild_steps_give_way_first(UNUSED void **state)
     assert_true(r.left_out > 0);
 }
 
+static void one_late_commit_costs_no_important_step(UNUSED void **state)
+{
+    assert_int_equal(verdict_round(5, (struct habits){.hiccup_ms = 100000}).missing, 0);
+}
+
 static void too_little_input_is_named(UNUSED void **state)
 {
     struct round r = verdict_round(6, (struct habits){.records = 5});
@@ -203,6 +210,7 @@ int main(void)
         cmocka_unit_test(a_round_has_every_fault_and_input_for_each),
         cmocka_unit_test(rare_commits_get_their_faults_if_there_is_time),
         cmocka_unit_test(the_mild_steps_give_way_first),
+        cmocka_unit_test(one_late_commit_costs_no_important_step),
         cmocka_unit_test(too_little_input_is_named),
         cmocka_unit_test(a_client_recovers_whatever_its_backoff_is),
         cmocka_unit_test(a_skipped_fault_leaves_the_others_in_their_order),
