@@ -30,8 +30,16 @@ struct census {
     struct run *run;
     struct node *node;
     struct image *image;
-    int in_second, out_of_sync;
+    int in_second, out_of_sync, without_log;
 };
+
+/* Other clients create topics meanwhile, so only the first ones are counted. */
+static int32_t counted_partitions(const struct census *c, struct str topic)
+{
+    return topic.len == 2 && topic.ptr[0] == 't'
+               ? plan_first_partitions(&c->run->plan, topic.ptr[1] - '0')
+               : 0;
+}
 
 static void count_log(void *ctx, struct log *l)
 {
@@ -46,9 +54,7 @@ static void count_log(void *ctx, struct log *l)
     bool is_electable = dir_rules_is_electable(p, me);
     struct uuid second = log_placement_view(c->node->logs, 1).id;
 
-    /* Other clients create topics meanwhile, so only the first ones are counted. */
-    if (id->topic[0] != 't' || strlen(id->topic) != 2 ||
-        id->partition >= plan_first_partitions(&c->run->plan, id->topic[1] - '0'))
+    if (id->partition >= counted_partitions(c, str_from(id->topic)))
         return;
     c->in_second += dir_of(l) == 1;
     c->out_of_sync += !is_electable;
@@ -57,6 +63,24 @@ static void count_log(void *ctx, struct log *l)
         sim_violation(c->run->sim, "DM5",
                       "%s-%d is online on node %d, but is assigned to its failed directory",
                       id->topic, id->partition, me);
+}
+
+/* While a replica is being remade, the node has neither its old log nor its new one. */
+static void count_missing_logs(struct census *c, const struct topic_image *t)
+{
+    for (int32_t k = 0; k < MIN(t->partition_count, counted_partitions(c, t->name)); k++) {
+        const struct partition_image *p = topic_partition(t, k);
+
+        if (p->replica_count == 1 || replica_directory(p, c->node->config->node_id) == NULL)
+            continue;
+
+        struct log *l = log_manager_find(c->node->logs, &t->id, k);
+
+        if (l != NULL)
+            log_unref(l);
+        else
+            c->without_log++;
+    }
 }
 
 static struct census take_census(struct run *r, int node)
@@ -68,6 +92,9 @@ static struct census take_census(struct run *r, int node)
     } while ((c.node = visible_node(run_machine(r, node))) == NULL);
     c.image = machine_image(run_machine(r, node));
     log_manager_each(c.node->logs, count_log, &c);
+    for (const struct topic_image *t = image_topic_next(c.image, STR_NULL); t != NULL;
+         t = image_topic_next(c.image, t->name))
+        count_missing_logs(&c, t);
     image_unref(c.image);
     return c;
 }
@@ -76,12 +103,13 @@ static void await_remade(struct run *r, int node)
 {
     uint64_t deadline_ns = sim_now(r->sim) + REMADE_NS;
 
-    for (struct census c = take_census(r, node); c.in_second + c.out_of_sync > 0;
+    for (struct census c = take_census(r, node); c.in_second + c.out_of_sync + c.without_log > 0;
          c = take_census(r, node))
         if (sim_now(r->sim) > deadline_ns)
             sim_violation(r->sim, "DM5",
-                          "node %d has %d replicas in its failed directory, and %d out of sync",
-                          node, c.in_second, c.out_of_sync);
+                          "node %d has %d replicas in its failed directory, %d out of sync, and %d "
+                          "without a log",
+                          node, c.in_second, c.out_of_sync, c.without_log);
     sim_checked(r->sim, "DM5");
 }
 
