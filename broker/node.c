@@ -72,6 +72,7 @@
 #include "replication/replica_job.h"
 #include "storage/dir/log_dir_health.h"
 #include "storage/dir/log_late.h"
+#include "storage/dir/log_placement.h"
 
 #define REPLICA_TICK_NS    1000000000u
 #define REPLICA_SLICE_NS   1000000u /* others on the meta thread have their turn */
@@ -160,6 +161,7 @@ static void join(struct node *n)
     struct node_private *p = n->private;
 
     dir_rules_settle_copies(n);
+    log_placement_clear_unfinished(n->logs);
     if (!n->config->adopt_log_dirs)
         log_manager_set_aside_strays(n->logs, claim_folder, n);
     transitions_begin(n->transitions);

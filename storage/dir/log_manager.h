@@ -123,8 +123,9 @@ struct log_manager {
     struct hmap by_id;   /* struct log, one reference each */
     struct log **sorted; /* the same logs by name, without references; NULL after a change */
     uint64_t table_changes;
-    struct list unnamed; /* struct unnamed */
-    struct list futures; /* struct future; only the opening of a directory adds one */
+    struct list unnamed;        /* struct unnamed */
+    atomic_bool has_unfinished; /* one of the unnamed has held no records; needs no lock */
+    struct list futures;        /* struct future; only the opening of a directory adds one */
     _Atomic bool closing;
 
     struct loop *loop; /* the clock; NULL until started */

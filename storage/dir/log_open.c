@@ -458,6 +458,8 @@ static void note_unnamed(struct dir_opening *d, const char *folder, const struct
     u->held_records = u->held_records || records;
     log_error(d->dir->logger, "storage", "%s is not served, and its files are left unchanged: %s",
               folder, u->why.text);
+    if (!u->held_records)
+        atomic_store(&m->has_unfinished, true);
     mutex_lock(&m->lock);
     list_push_back(&m->unnamed, &u->node);
     mutex_unlock(&m->lock);

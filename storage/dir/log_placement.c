@@ -413,6 +413,49 @@ void log_placement_settle_copies(struct log_manager *m,
     free(all);
 }
 
+static bool has_log_named(struct log **all, size_t count, const struct log_identity *id)
+{
+    for (size_t i = 0; i < count; i++)
+        if (all[i]->id.partition == id->partition && strcmp(all[i]->id.topic, id->topic) == 0)
+            return true;
+    return false;
+}
+
+void log_placement_clear_unfinished(struct log_manager *m)
+{
+    if (m->dir_count == 1 || !atomic_load(&m->has_unfinished))
+        return;
+
+    size_t count;
+    struct log **all = log_manager_all(m, &count);
+    struct list unfinished;
+
+    list_init(&unfinished);
+    mutex_lock(&m->lock);
+    list_for_each_safe (n, &m->unnamed) {
+        const struct unnamed *u = list_entry(n, struct unnamed, node);
+
+        if (u->held_records || atomic_load(&u->dir->is_late) ||
+            atomic_load(&u->dir->offline) != NULL || !has_log_named(all, count, &u->id) ||
+            MUTANT(799))
+            continue;
+        list_remove(n);
+        list_push_back(&unfinished, n);
+    }
+    mutex_unlock(&m->lock);
+    for (struct list_node *n; (n = list_pop_front(&unfinished)) != NULL;) {
+        struct unnamed *u = list_entry(n, struct unnamed, node);
+        char folder[300];
+
+        (void)snprintf(folder, sizeof folder, "%s-%d", u->id.topic, u->id.partition);
+        (void)log_dir_set_folder_aside(u->dir, folder, "-stray", FOLDER_KEPT);
+        free(u);
+    }
+    for (size_t i = 0; i < count; i++)
+        log_unref(all[i]);
+    free(all);
+}
+
 void log_placement_give_up(struct log *l)
 {
     log_set_offline(l, "it does not fit into %s, where it was being made again", l->dir->path);

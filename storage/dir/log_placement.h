@@ -72,5 +72,9 @@ void log_placement_settle_copies(struct log_manager *m,
                                  bool (*find)(void *ctx, const struct log_identity *id,
                                               struct log_home *out),
                                  void *ctx);
+/* A crash can leave a new partition directory without a topic id and without records. If another
+ * log directory has the partition, this makes the new one a stray, or it would block every move to
+ * its place. Call it at the start, before any log is created or moved. */
+void log_placement_clear_unfinished(struct log_manager *m);
 
 #endif

@@ -139,6 +139,7 @@ MUTANTS = {
     797: ("a fetch of offsets excuses a commit beyond the log", "fsm_log_loss",
           "only_a_consumer_that_has_outlived_a_recovery_is_held"),
     798: ("a stale replica leads instead of an emptied one", "kept_model", KEPT_MODEL),
+    799: ("a start keeps an unfinished remake", "log_move", "an_unfinished_remake_blocks_no_move"),
     795: ("the local start hides the bucket's unknown part", "rewind_model", "added_partitions"),
 }
 

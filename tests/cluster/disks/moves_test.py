@@ -411,3 +411,18 @@ def test_power_cuts_during_moves(disk_cluster, fs):
             stop.set()
         mover.result()
     assert "node 1 moved t-" in Path(node.log_path).read_text()
+
+
+def test_a_directory_that_a_crash_left_without_an_id_blocks_no_move(fluxmq):
+    with two_dirs(1, fluxmq=fluxmq) as c:
+        node = c.nodes[1]
+        create_in(c, 1, "t")
+        fill(c, 1)
+        c.kill(1)
+        unfinished = Path(node.log_dirs[0], "t-0")
+        unfinished.mkdir()
+        (unfinished / "partition.metadata").touch()
+        c.start()
+        c.wait_serving()
+        assert alter(node, 0) == 0
+        arrives(node, 0)

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "storage/dir/log_move.h"
@@ -44,13 +45,11 @@ static int open_log(struct log_fixture *f, char second[512])
     return 1 - log_directory_index(log_directory(f->log));
 }
 
-/* Returns the index of the target. */
-static int move_log(struct log_fixture *f, char second[512], bool refuses_renames)
+static void move_to(struct log_fixture *f, int target, bool refuses_renames)
 {
     struct log_move *move;
     struct log_move_progress progress;
     struct errmsg why = {""};
-    int target = open_log(f, second);
 
     assert_int_equal(log_move_begin(f->log, target, true, &move, &why), ERR_NONE);
     assert_int_equal(log_move_copy(move, 1 << 20, &progress, &why), ERR_NONE);
@@ -58,6 +57,14 @@ static int move_log(struct log_fixture *f, char second[512], bool refuses_rename
     f->t.disk.rename = refuses_renames ? failing_rename : real_rename;
     assert_int_equal(log_move_switch(move, &why), ERR_NONE);
     log_move_free(move);
+}
+
+/* Returns the index of the target. */
+static int move_log(struct log_fixture *f, char second[512], bool refuses_renames)
+{
+    int target = open_log(f, second);
+
+    move_to(f, target, refuses_renames);
     return target;
 }
 
@@ -88,6 +95,71 @@ static void a_finished_move_leaves_no_marker(UNUSED void **state)
     assert_int_equal(access(path, F_OK), 0);
     (void)snprintf(path, sizeof path, "%s/orders-0/fluxmq-moved", f.dirs[target]);
     assert_int_equal(access(path, F_OK), -1);
+    log_fixture_deinit(&f);
+}
+
+static void write_file(const char *dir, const char *name, const char *text)
+{
+    char path[1100];
+
+    (void)snprintf(path, sizeof path, "%s/%s", dir, name);
+
+    FILE *file = fopen(path, "w");
+
+    assert_non_null(file);
+    assert_true(fputs(text, file) >= 0);
+    assert_int_equal(fclose(file), 0);
+}
+
+static void add_folder_without_id(const char *dir, const char *folder)
+{
+    char path[1024];
+
+    (void)snprintf(path, sizeof path, "%s/%s", dir, folder);
+    assert_int_equal(mkdir(path, 0700), 0);
+    write_file(path, "partition.metadata", "");
+}
+
+static bool has_folder(const char *dir, const char *folder)
+{
+    char path[1024];
+
+    (void)snprintf(path, sizeof path, "%s/%s", dir, folder);
+    return access(path, F_OK) == 0;
+}
+
+/* The node crashes while it remakes the replica, and the next start finds the old copy again. */
+static void an_unfinished_remake_blocks_no_move(UNUSED void **state)
+{
+    struct log_fixture f;
+    char second[512];
+    int target = open_log(&f, second);
+
+    log_fixture_crash(&f);
+    add_folder_without_id(f.dirs[target], "orders-0");
+    add_folder_without_id(f.dirs[target], "orders-1");
+    log_fixture_open(&f);
+    log_placement_clear_unfinished(f.manager);
+    assert_true(has_folder(f.dirs[target], "orders-1")); /* no other directory has this one */
+    move_to(&f, target, false);
+    assert_int_equal(log_directory_index(log_directory(f.log)), target);
+    assert_int_equal(log_end_offset(f.log), 3);
+    log_fixture_deinit(&f);
+}
+
+/* D3: a checkpoint says that the directory held records, so an operator must decide. */
+static void a_copy_that_has_lost_its_id_is_not_unfinished(UNUSED void **state)
+{
+    struct log_fixture f;
+    char second[512];
+    int target = open_log(&f, second);
+
+    log_fixture_crash(&f);
+    add_folder_without_id(f.dirs[target], "orders-0");
+    write_file(f.dirs[target], "recovery-point-offset-checkpoint", "0\n1\norders 0 3\n");
+    log_fixture_open(&f);
+    log_placement_clear_unfinished(f.manager);
+    assert_true(has_folder(f.dirs[target], "orders-0"));
     log_fixture_deinit(&f);
 }
 
@@ -142,6 +214,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_single_replica_is_found_after_two_refused_renames),
         cmocka_unit_test(a_finished_move_leaves_no_marker),
+        cmocka_unit_test(an_unfinished_remake_blocks_no_move),
+        cmocka_unit_test(a_copy_that_has_lost_its_id_is_not_unfinished),
         cmocka_unit_test(appends_do_not_wait_for_the_syncs_of_many_files),
     };
 
