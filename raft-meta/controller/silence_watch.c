@@ -10,6 +10,11 @@ static void rest_if_delay(struct silence_watch *w, uint64_t lasted_ns, uint64_t 
         w->rests_until_ns = now_ns + SILENCE_REST_NS;
 }
 
+void silence_watch_excuse_stall(struct silence_watch *w)
+{
+    w->is_excused = true;
+}
+
 bool silence_watch_rests(const struct silence_watch *w, uint64_t now_ns)
 {
     return now_ns < w->rests_until_ns;
@@ -20,6 +25,10 @@ int32_t silence_watch_look(struct silence_watch *w, struct silent_peers late, ui
     uint64_t away_ns = w->looked_ns != 0 ? elapsed_ns(now_ns, w->looked_ns) : 0;
 
     w->looked_ns = now_ns;
+    if (w->is_excused) { /* the silences may be only those of connections that it has not read */
+        w->is_excused = false;
+        return -1;
+    }
     rest_if_delay(w, away_ns, now_ns);
     if (late.count == 0) {
         rest_if_delay(w, w->longest_ns, now_ns);

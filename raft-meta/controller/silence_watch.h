@@ -28,10 +28,13 @@ struct silence_watch {
     /* These two cover the time since no node was late. */
     uint64_t longest_ns;
     bool has_several;
+    bool is_excused; /* until the next look */
 };
 
 /* `late` has the peers that have been silent for SILENCE_LATE_NS. Returns the suspect, or -1. */
 int32_t silence_watch_look(struct silence_watch *w, struct silent_peers late, uint64_t now_ns);
+/* The node has stalled since the last look for a cause that does not repeat. That is no delay. */
+void silence_watch_excuse_stall(struct silence_watch *w);
 bool silence_watch_rests(const struct silence_watch *w, uint64_t now_ns);
 
 #endif

@@ -436,6 +436,8 @@ void node_begin(struct raft_node *n, raft_id id, const struct raft_configuration
         node_fail(n, ERR_IO, why.text);
         return;
     }
+    /* This thread has synced a voter's first files about ten times, which it does only once. */
+    silence_watch_excuse_stall(&n->silences);
     become_member(n, before == STATE_OUTSIDE ? STATE_JOINING : before);
 }
 

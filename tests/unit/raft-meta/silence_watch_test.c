@@ -82,6 +82,21 @@ static void a_voter_that_has_stalled_suspects_no_node(void **state UNUSED)
     assert_int_equal(fall_silent(&f, 1, 2000 * MS), -1);
 }
 
+static void the_stall_of_becoming_a_voter_begins_no_rest(void **state UNUSED)
+{
+    struct fixture f = {0};
+
+    assert_int_equal(look(&f, 0, 0), -1);
+    f.now_ns += 2000 * MS;
+    silence_watch_excuse_stall(&f.watch);
+    /* It has not read its connections yet. */
+    assert_int_equal(look(&f, 1, 2000 * MS), -1);
+    assert_int_equal(fall_silent(&f, 1, 3000 * MS), 2);
+    assert_int_equal(look(&f, 0, 0), -1);
+    f.now_ns += 500 * MS;
+    assert_int_equal(fall_silent(&f, 1, 2000 * MS), -1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -90,6 +105,7 @@ int main(void)
         cmocka_unit_test(an_outage_begins_no_rest),
         cmocka_unit_test(the_last_of_several_late_nodes_is_not_suspected),
         cmocka_unit_test(a_voter_that_has_stalled_suspects_no_node),
+        cmocka_unit_test(the_stall_of_becoming_a_voter_begins_no_rest),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
