@@ -8,6 +8,7 @@
 #include "storage/salvage/salvage_catalog.h"
 #include "storage/dir/log_clone.h"
 #include "storage/salvage/salvage_range.h"
+#include "storage/salvage/salvage_reader.h"
 
 void log_note_last_leader(struct log *l)
 {
@@ -264,6 +265,28 @@ static void settle(struct log_manager *m, const struct log_identity *id,
     log_unref(l);
 }
 
+/* KP3: if the upkeep has not read the entry yet, the plan did not know its epoch. The records may
+ * then be later than the restored partition, and no follower would accept them. */
+static enum err check_epoch(struct log_dir *d, const struct log_origin *o, struct salvage_entry *e,
+                            struct errmsg *why)
+{
+    char path[LOG_PATH_MAX];
+
+    if (e->manifest.end_offset >= 0 || e->is_measured)
+        return ERR_NONE;
+    (void)log_dir_path(d, e->name, path);
+    if (salvage_find_end(d->env, path, &e->manifest, why) == ERR_NO_DESCRIPTORS)
+        return ERR_NO_DESCRIPTORS;
+    e->is_measured = true;
+    if (log_origin_matches(o, &e->manifest))
+        return ERR_NONE;
+    log_warn(d->logger, "storage",
+             "%s is not restored, because the restore did not know its leader epoch. It stays, and "
+             "another `fluxmq topic restore` can take it",
+             e->name);
+    return ERR_AGAIN;
+}
+
 enum err log_manager_restore(struct log_manager *m, const struct log_identity *id,
                              const struct log_origin *origin, struct errmsg *why)
 {
@@ -274,9 +297,14 @@ enum err log_manager_restore(struct log_manager *m, const struct log_identity *i
         return ERR_AGAIN;
 
     struct log_dir *d = &m->dirs[e.dir_index];
-    enum err err = origin->is_range || origin->is_copy ? restore_beside(d, id, origin, &e, why)
-                                                       : restore_replica(d, id, origin, &e, why);
+    enum err err = check_epoch(d, origin, &e, why);
 
+    if (err != ERR_NONE) {
+        salvage_catalog_release(m->shared.salvage, &e);
+        return err;
+    }
+    err = origin->is_range || origin->is_copy ? restore_beside(d, id, origin, &e, why)
+                                              : restore_replica(d, id, origin, &e, why);
     if (err == ERR_NONE)
         settle(m, id, origin, &e);
     return err;

@@ -230,6 +230,7 @@ enum err salvage_find_end(struct env *env, const char *path, struct salvage_mani
 {
     int64_t end_offset = m->start_offset;
     int32_t last_epoch = -1;
+    bool is_damaged = false;
     struct folder f;
     enum err e = folder_read(env, path, &f, why);
 
@@ -245,11 +246,14 @@ enum err salvage_find_end(struct env *env, const char *path, struct salvage_mani
             end_offset = MAX(end_offset, MIN(record_batch_last_offset(&b), INT64_MAX - 1) + 1);
             last_epoch = b.partition_leader_epoch;
         }
-        e = e == ERR_NOT_FOUND ? ERR_NONE : e;
+        is_damaged = is_damaged || e == ERR_CORRUPT;
+        e = e == ERR_NOT_FOUND || e == ERR_CORRUPT ? ERR_NONE : e;
         segment_close(&s);
     }
     folder_deinit(&f);
-    if (e == ERR_NONE) {
+    if (e == ERR_NONE && is_damaged) {
+        m->last_epoch = MAX(m->last_epoch, last_epoch);
+    } else if (e == ERR_NONE) {
         m->end_offset = end_offset;
         m->last_epoch = last_epoch;
     }

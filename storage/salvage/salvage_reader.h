@@ -32,7 +32,8 @@ MUST_USE enum err salvage_read(struct env *env, const char *path, const struct s
                                struct salvage_cursor at, size_t max_bytes, struct salvage_page *out,
                                struct errmsg *why);
 /* Sets the end offset and the last epoch from the last segment that has a batch. If no segment has
- * one, the end offset equals the start offset. If damage hides the end, it stays unknown. */
+ * one, the end offset equals the start offset. If damage hides the end, it stays unknown, and the
+ * epoch is that of the last batch before the damage. */
 MUST_USE enum err salvage_find_end(struct env *env, const char *path, struct salvage_manifest *m,
                                    struct errmsg *why);
 

@@ -718,6 +718,59 @@ static void the_manifest_of_a_restore_hides_no_later_record(void **state)
     assert_int_equal(log_end_offset(f->log), RECORDS);
 }
 
+/* A power failure has taken the manifest, and has torn the only batch of the last segment if
+ * `is_torn`. The records are of a topic that was itself restored. */
+static void find_stray_without_manifest(struct log_fixture *f, bool is_torn)
+{
+    char path[1024];
+
+    assert_int_equal(log_restart(f->log, RECORDS - 10, NULL, 0), ERR_NONE);
+    fill(f, 2000001);
+    log_manager_keep_deleted(f->manager, f->log, RECORDS);
+    pass_ms(f, 1000);
+
+    const struct salvage_entry e = only_kept_entry(f);
+
+    log_fixture_crash(f);
+    (void)snprintf(path, sizeof path, "%s/%s/" FILE_SALVAGE, f->dir, e.name);
+    assert_int_equal(remove(path), 0);
+    (void)snprintf(path, sizeof path, "%s/%s/%020d.log", f->dir, e.name, RECORDS - 1);
+    if (is_torn)
+        assert_int_equal(truncate(path, 500), 0);
+    f->id.topic = "other";
+    f->id.topic_id.b[1]++;
+    log_fixture_open(f);
+}
+
+/* KP3: a restore's plan begins the partition above this epoch. */
+static void a_torn_end_does_not_hide_the_leader_epoch(void **state)
+{
+    struct log_fixture *f = *state;
+
+    find_stray_without_manifest(f, true);
+    for (int i = 0; i < 3; i++)
+        pass_ms(f, 1000);
+    assert_int_equal(only_entry(f).manifest.end_offset, -1);
+    assert_int_equal(only_entry(f).manifest.last_epoch, 2000001);
+}
+
+/* KP3: no follower would accept these records from a leader of a lower epoch. */
+static void a_restore_takes_no_unread_entry_of_a_later_epoch(void **state)
+{
+    struct log_fixture *f = *state;
+    struct log_identity id = f->id;
+    struct log_origin origin = {.source = f->id.topic_id, .first_epoch = 1000000};
+    struct errmsg why = {""};
+
+    id.topic_id.b[0]++;
+    find_stray_without_manifest(f, false);
+    assert_int_equal(only_entry(f).manifest.last_epoch, -1);
+    assert_int_equal(log_manager_restore(f->manager, &id, &origin, &why), ERR_AGAIN);
+    assert_int_equal(log_manager_find_origin(f->manager, &id, &origin), -1);
+    origin.first_epoch = 4000000;
+    assert_int_equal(log_manager_restore(f->manager, &id, &origin, &why), ERR_NONE);
+}
+
 static void an_entry_stays_if_the_disk_would_be_full_without_it(void **state)
 {
     struct log_fixture *f = *state;
@@ -771,6 +824,8 @@ int main(void)
         TEST(a_kept_topic_that_was_offline_has_its_stored_start),
         TEST(a_restored_log_keeps_its_start_in_a_crash),
         TEST(kept_records_of_two_histories_share_no_entry),
+        TEST(a_torn_end_does_not_hide_the_leader_epoch),
+        TEST(a_restore_takes_no_unread_entry_of_a_later_epoch),
         TEST(a_crash_during_a_restore_keeps_the_start),
         TEST(a_crash_during_a_copy_keeps_the_start),
         TEST(the_manifest_of_a_restore_hides_no_later_record),
