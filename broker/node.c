@@ -715,6 +715,8 @@ static void start_fetchers(struct node *n)
     struct loop *loops[WORKERS_MAX];
     int count = MIN(n->worker_count, WORKERS_MAX);
 
+    /* Even a node without peers must salvage a damaged tail, or the partition stays offline. */
+    n->repairer = repairer_new(n, n->workers[count - 1]->loop);
     if (c->is_alone && !c->hears_peers)
         return;
     for (int i = 0; i < count; i++)
@@ -748,7 +750,6 @@ static void start_fetchers(struct node *n)
     });
     fetchers_register_metrics(n->fetchers, n->metrics);
     n->scrubber = scrubber_new(n, loops[count - 1]);
-    n->repairer = repairer_new(n, loops[count - 1]);
 }
 
 static void on_left(void *ctx);
@@ -987,7 +988,10 @@ static void on_repairer_over(struct message *m)
     struct node_private *p = CONTAINER_OF(m, struct node_private, repairer_over);
 
     p->fetchers_over.run = on_fetchers_over;
-    fetchers_end(p->node->fetchers, p->node->meta_loop, &p->fetchers_over);
+    if (p->node->fetchers != NULL)
+        fetchers_end(p->node->fetchers, p->node->meta_loop, &p->fetchers_over);
+    else
+        on_fetchers_over(&p->fetchers_over);
 }
 
 static void on_scrubber_over(struct message *m)
@@ -1006,6 +1010,8 @@ static void on_samples_over(struct message *m)
     p->scrubber_over.run = on_scrubber_over;
     if (n->fetchers != NULL)
         scrubber_end(n->scrubber, n->meta_loop, &p->scrubber_over);
+    else if (n->repairer != NULL)
+        on_scrubber_over(&p->scrubber_over);
     else
         on_fetchers_over(&p->fetchers_over);
 }

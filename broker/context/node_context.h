@@ -81,7 +81,7 @@ struct node {
     struct dir_refill *dir_refill; /* likewise */
     struct fetchers *fetchers;     /* NULL: this node follows nobody */
     struct scrubber *scrubber;     /* likewise */
-    struct repairer *repairer;     /* likewise */
+    struct repairer *repairer;     /* NULL until the node has started */
     struct fetch_session_cache *fetch_sessions;
     struct share_sessions *share_sessions;
     struct image_slot images;

@@ -8,6 +8,7 @@ import pytest
 from tests.cluster.disks.repair_test import PATCHES, TRUNCATIONS, damage
 from tests.cluster.operations.tool import Tool
 from tests.cluster.operations.undo_test import await_well, held
+from tests.support.harness.broker import Broker
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
@@ -125,3 +126,23 @@ def test_a_single_replica_comes_back_by_itself(fluxmq):
         damage(c.nodes[1], 0, 4, AT_LENGTH)
         c.start()
         assert_salvaged(c, t, records, 4, lost=[4])
+
+
+def test_a_node_without_a_controller_listener_comes_back_too(fluxmq):
+    with Broker(fluxmq) as node:
+        node.properties |= {"listeners": "PLAINTEXT://" + node.bootstrap, "controller.quorum.voters": None,
+                            "controller.listener.names": None}
+        node.start()
+        t = Tool(fluxmq, node.bootstrap)
+        t.out("topic", "create", "t", "--partitions", "1")
+        with node.connect() as conn:
+            for value in VALUES:
+                wire.produce(conn, "t", 0, wire.encode_batch([(None, value, ())]))
+        records = held(t, "t")
+        node.kill()
+        Path(node.log_dirs[0], "recovery-point-offset-checkpoint").unlink(missing_ok=True)
+        damage(node, 0, 4, AT_LENGTH)
+        node.start()
+        patiently(lambda: b"salvage export" in t.run("status").stdout, pause=0.1, what="the tail is salvaged")
+        patiently(lambda: held(t, "t") == records[:4], pause=0.1, what="the log ends at the damage")
+        assert node.stop() == 0
