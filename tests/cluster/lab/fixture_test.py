@@ -39,7 +39,8 @@ def test_each_fault(fluxmq_lab):
         number, where = next(numbers), ["-b", os.environ["KAFKA_BOOTSTRAP_SERVERS"]]
         subprocess.run(["kcat", *where, "-Pt", "in", "-K:", "-Xenable.idempotence=true"], input=b"%d:x" % number,
                        check=True)
-        subprocess.run(["kcat", *where, "-Ct", "out", f"-c{number + 1}"], check=True, timeout=300)
+        # kill-app closes all connections, and without -E, kcat exits at that.
+        subprocess.run(["kcat", *where, "-ECt", "out", f"-c{number + 1}"], check=True, timeout=300)
 
     pass_a_record()
     faults = {

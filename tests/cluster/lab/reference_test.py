@@ -212,7 +212,8 @@ def test_the_applications_faults_from_python(fluxmq, package):
             assert lab.check(deadline=300, settle=2).report["check"]["missing"] == 0
             inject()
         verdict = lab.check(deadline=300)
-        assert verdict, verdict
+        (reason,) = verdict.reasons
+        assert (verdict.verdict, "had finished its input before each fault" in reason) == ("unknown", True)
         assert [fault["name"] for fault in verdict.report["faults"]] == ["stop-app", "pause-app", "bad-input"]
 
 
