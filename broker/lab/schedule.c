@@ -326,8 +326,7 @@ static bool has_recovered(struct schedule *s, const struct schedule_view *v)
 
 bool schedule_awaits_commits(const struct schedule *s)
 {
-    return s->state == SCHEDULE_RECOVERING && s->awaits_commit && s->worked_ms > 0 &&
-           s->options.is_fed;
+    return s->state == SCHEDULE_RECOVERING && s->awaits_commit && s->options.is_fed;
 }
 
 /* Whether the application has had no work to show for as long as it could need. */
@@ -390,7 +389,8 @@ struct schedule_order schedule_next(struct schedule *s, const struct schedule_vi
 
     if (!has_recovered(s, v) && !(is_spent && v->unfed == 0)) {
         /* The next restart would repair a stalled partition, and so hide the bug. */
-        if (v->is_behind && v->now_ms - s->worked_ms > 3 * pace_patience_ms(v->pace) &&
+        if (v->is_behind && s->worked_ms > 0 &&
+            v->now_ms - s->worked_ms > 3 * pace_patience_ms(v->pace) &&
             v->progress->committed_ms > s->worked_ms + 2 * pace_patience_ms(v->pace))
             schedule_end(s, v, "the application had stalled in one of its partitions");
         else if (is_out_of_work(s, v))

@@ -40,7 +40,7 @@ def write(messages):
                          on_delivery=lambda error, _: error and errors.append(error))
     producer.flush(0 if "never-flushes" in HABITS else -1)
     if errors and not HABITS & {"ignores-errors", "gives-up"}:
-        time.sleep(600 if "hangs" in HABITS else 0)
+        time.sleep(600 if "hangs" in HABITS else 50 if "exits-late" in HABITS else 0)
         sys.exit(1)
 
 

@@ -143,6 +143,11 @@ def test_a_stalled_application_is_named_with_its_last_error(run):
 
 
 @pytest.mark.slow
+def test_an_application_may_block_for_long_before_a_fault_ends_it(run):
+    assert run("exits-late", "--faults", "error:api=Produce:nth=9:error=INVALID_RECORD")["verdict"] == "valid"
+
+
+@pytest.mark.slow
 def test_aborted_input_does_not_end_the_schedule(run):
     result = run("reads-aborted")
     (reason,) = result["reasons"]

@@ -15,7 +15,8 @@ struct habits {
     int64_t start_ms, commit_ms, deadline_ms;
     int64_t backoff_ms; /* after each fault, it does nothing for this long */
     int64_t records;
-    int64_t hiccup_ms; /* once, after two seconds, a commit is this late */
+    bool parks_partition; /* after an error that fails a batch */
+    int64_t hiccup_ms;    /* once, after two seconds, a commit is this late */
 };
 
 struct round {
@@ -90,6 +91,7 @@ static struct round play(struct schedule_options o, struct habits h)
                 r.shortest_gap_ms = MIN(r.shortest_gap_ms, v.now_ms - fault_ms);
             fault_ms = v.now_ms;
         }
+        v.is_behind = h.parks_partition && r.fatal_errors > 0 && schedule_awaits_commits(&s);
         pace_observe(&pace, &p, v.is_starting, fault_ms, v.now_ms);
 
         struct schedule_order order = schedule_next(&s, &v);
@@ -164,6 +166,14 @@ static void one_late_commit_costs_no_important_step(UNUSED void **state)
     assert_int_equal(verdict_round(5, (struct habits){.hiccup_ms = 100000}).missing, 0);
 }
 
+static void no_restart_hides_a_stalled_partition(UNUSED void **state)
+{
+    struct round r = verdict_round(5, (struct habits){.parks_partition = true});
+
+    assert_int_equal(r.order[strlen(r.order) - 1], 'a' + FAULT_ERROR);
+    assert_non_null(strstr(r.reason, "stalled in one of its partitions"));
+}
+
 static void too_little_input_is_named(UNUSED void **state)
 {
     struct round r = verdict_round(6, (struct habits){.records = 5});
@@ -211,6 +221,7 @@ int main(void)
         cmocka_unit_test(rare_commits_get_their_faults_if_there_is_time),
         cmocka_unit_test(the_mild_steps_give_way_first),
         cmocka_unit_test(one_late_commit_costs_no_important_step),
+        cmocka_unit_test(no_restart_hides_a_stalled_partition),
         cmocka_unit_test(too_little_input_is_named),
         cmocka_unit_test(a_client_recovers_whatever_its_backoff_is),
         cmocka_unit_test(a_skipped_fault_leaves_the_others_in_their_order),
