@@ -9,8 +9,11 @@
 
 #define DELAY_MS 200
 /* After a scheduled fault at a Produce, the client has this time to send the next ones. */
-#define GATHER_MS 300
-#define GAP_MS    5000 /* a producer that gives a batch up may never send that sequence again */
+#define GATHER_MS      300
+#define CYCLE_EARLY_MS 200
+#define CYCLE_LATE_MS  500
+#define CYCLE_WAIT_MS  1500
+#define GAP_MS         5000 /* a producer that gives a batch up may never send that sequence again */
 
 /* A decoded request or response. */
 struct passage {
@@ -74,6 +77,23 @@ void wire_disarm(struct wire *w, struct trap *t)
     t->id = 0;
 }
 
+/* Right after a commit, the new records may still be in the client's own queue. */
+static bool has_open_work(const struct traffic_progress *p, int64_t now_ms)
+{
+    return p->fetched_ms > p->committed_ms && now_ms - p->committed_ms >= CYCLE_EARLY_MS;
+}
+
+/* Heartbeats can keep step with the commits, so each would come when no work is open. A transaction
+ * commits on another connection, so the heartbeat can wait for the next cycle. */
+static bool awaits_work(const struct wire *w, const struct trap *t, int64_t now_ms)
+{
+    const struct traffic_progress *p = &w->traffic.progress;
+
+    return t->fault.wish == WISH_WORK && p->has_used[API_END_TXN] &&
+           now_ms < t->sprung_ms + CYCLE_WAIT_MS &&
+           !(has_open_work(p, now_ms) && now_ms - p->committed_ms <= CYCLE_LATE_MS);
+}
+
 struct trap *wire_due(struct wire *w, int64_t now_ms)
 {
     struct trap *due = NULL;
@@ -92,7 +112,7 @@ struct trap *wire_due(struct wire *w, int64_t now_ms)
             if (now_ms >= t->sprung_ms + f->for_ms ||
                 w->traffic.progress.committed_ms > t->sprung_ms)
                 due = t;
-        } else if (now_ms >= t->sprung_ms + f->lead_ms) {
+        } else if (now_ms >= t->sprung_ms + f->lead_ms && !awaits_work(w, t, now_ms)) {
             due = t;
         }
     }
@@ -125,10 +145,10 @@ static bool *owed(struct wire *w, const struct wire_session *s)
 }
 
 static bool grants(const struct traffic_progress *p, const struct traffic_request *q,
-                   enum fault_wish wish)
+                   enum fault_wish wish, int64_t now_ms)
 {
     if (wish == WISH_WORK)
-        return p->fetched_ms > p->committed_ms;
+        return has_open_work(p, now_ms);
     if (wish == WISH_NO_TRANSACTION)
         return !p->instances[q->instance].has_transaction;
     for (int32_t i = 0; i < q->batch_count; i++)
@@ -147,7 +167,7 @@ static bool matches(struct wire *w, const struct fault *f, const struct passage 
         return false;
     if (f->is_scheduled && (q->is_idle || *owed(w, p->session)))
         return false;
-    if (p->now_ms < f->wish_until_ms && !grants(&w->traffic.progress, q, f->wish))
+    if (p->now_ms < f->wish_until_ms && !grants(&w->traffic.progress, q, f->wish, p->now_ms))
         return false;
     return fits_api(f, q->api->key, p->when) &&
            (f->node == 0 || !fault_is_on_wire(f) || f->node == p->session->node) &&
