@@ -8,12 +8,13 @@
 #include "protocol/wire/frame.h"
 
 #define DELAY_MS 200
+#define GAP_MS   5000 /* a producer that gives a batch up may never send that sequence again */
 /* After a scheduled fault at a Produce, the client has this time to send the next ones. */
-#define GATHER_MS      300
+#define GATHER_MS 300
+/* A rebalance should come this long after a commit, and its heartbeat waits for that. */
 #define CYCLE_EARLY_MS 200
 #define CYCLE_LATE_MS  500
 #define CYCLE_WAIT_MS  1500
-#define GAP_MS         5000 /* a producer that gives a batch up may never send that sequence again */
 
 /* A decoded request or response. */
 struct passage {

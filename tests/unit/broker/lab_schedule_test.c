@@ -50,7 +50,7 @@ static void count_steps(struct round *r)
 {
     for (const struct schedule_step *step = s.steps; step < s.steps + s.step_count; step++) {
         assert_true(step->is_tried || step->reason != NULL); /* LB9 */
-        if (!step->is_tried && schedule_needs(step) && r->missing++ == 0)
+        if (!step->is_tried && schedule_needs(step) && r->missing++ == 0 && step->reason != NULL)
             r->reason = step->reason;
         r->left_out += !step->is_tried && !schedule_needs(step);
     }
@@ -64,7 +64,7 @@ static struct round play(struct schedule_options o, struct habits h)
                               .progress = &p,
                               .pace = &pace,
                               .unfed = h.records > 0 ? h.records : 2000 * o.is_fed};
-    struct round r = {.shortest_gap_ms = INT64_MAX};
+    struct round r = {.shortest_gap_ms = INT64_MAX, .reason = ""};
     struct fault armed = {0};
     int64_t fault_ms = 0;
     bool has_input = !o.is_fed;
