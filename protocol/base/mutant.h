@@ -52,6 +52,8 @@
     X(37, "n=3,w=2001,f=180010", "a commit that could not be stored is acknowledged")              \
     X(40, "n=3,w=2005,f=1800", "commands carry the leader's wall clock")                           \
     X(55, "n=3,w=5,f=1,s=3000,e=408", "a voter drops its snapshot after each piece")               \
+    X(57, "n=3,w=42005,f=1,s=3000,e=8", "a voter holds back the entries that concern an observer") \
+    X(58, "n=3,w=42005,f=1,s=3000,e=8", "an observer takes batches during a barrier")              \
     X(56, "n=3,w=5,f=1,s=3000,e=c00", "elections take no account of slow syncs")                   \
     X(60, "n=3,e=200", "a restored copy dials the addresses in its stored metadata")               \
     X(61, "n=3,e=200", "a twin takes the place of a connected node")                               \

@@ -11,6 +11,8 @@ data PeerFeedRequest 0 flexible 0+
     Stream          int64  0+  tag 0    # a number that this process has not used before
     Received        int64  0+  tag 1    # responses of that stream; 0 opens it
     BacklogIndex    int64  0+  tag 2    # it has the entries after SnapshotIndex up to this one
+    TakesBatches    bool   0+  tag 3    # entries that do not concern it may wait, from fluxmq.version 21
+    Closes          bool   0+  tag 4    # it has moved to another voter
 
 data PeerFeed 0 flexible 0+
     Term            int64  0+
@@ -27,3 +29,4 @@ data PeerFeed 0 flexible 0+
     Stream          int64  0+  tag 0
     Sequence        int64  0+  tag 1    # counts from 1; 0: the voter does not know the stream
     TransferIndex   int64  0+  tag 2    # of the snapshot in transfer, which Entries follow; 0: none
+    NeedsNoAck      bool   0+  tag 3    # only for an observer that takes batches
