@@ -14,6 +14,12 @@ static bool may_be_stale(const struct image *i, const struct partition_image *p,
            (epoch <= 0 || (epoch < last->leader_epoch && log_loss_is_recent(i, last)));
 }
 
+static bool can_begin_generation(const struct image *i, const struct group_image *g)
+{
+    return group_stored_kind(g) == GROUP_CLASSIC ||
+           (group_stored_kind(g) == GROUP_CONSUMER && log_loss_is_cautious(i) && !MUTANT(801));
+}
+
 struct committer stale_position_committer(const struct image *i, struct str group,
                                           const struct topic_partition *place,
                                           const struct partition_image *p, int32_t epoch)
@@ -24,7 +30,7 @@ struct committer stale_position_committer(const struct image *i, struct str grou
     struct group_summary generation;
 
     from.has_stored = g != NULL && group_image_offset(g, place, &from.stored);
-    from.has_generation = from.has_members && epoch <= 0 && group_stored_kind(g) == GROUP_CLASSIC &&
+    from.has_generation = from.has_members && epoch <= 0 && can_begin_generation(i, g) &&
                           group_stored_summary(g, &generation);
     from.generation_ms = from.has_generation ? generation.state_ms : 0;
     return from;

@@ -15,7 +15,8 @@ struct committer {
     /* The caller sets this if the consumer has fetched offsets on its connection, or commits in a
      * transaction. No connection and no producer id outlives a recovery. */
     bool has_begun_anew;
-    int64_t generation_ms;          /* when a classic group's generation began */
+    /* When a classic group's generation began, or when a KIP-848 group last held no partition. */
+    int64_t generation_ms;
     struct committed_offset stored; /* the group's offset of the partition */
 };
 
@@ -24,7 +25,7 @@ struct committer stale_position_committer(const struct image *i, struct str grou
                                           const struct topic_partition *place,
                                           const struct partition_image *p, int32_t epoch);
 /* The highest offset that the group may commit with this leader epoch, or INT64_MAX. A client that
- * names no epoch, or always 0, does not notice a loss. So until a classic group has begun a
+ * names no epoch, or always 0, does not notice a loss. So until its group has begun a
  * generation after the loss, such a commit cannot rise. Its coordinator then begins a rebalance,
  * after which the members read the committed offsets again. */
 int64_t stale_position_commit_limit(const struct partition_image *p, const struct committer *from,

@@ -354,6 +354,14 @@ bool group_on_time(struct group *g, uint64_t now_ns, struct classic_output *out)
     check_failed(__FILE__, __LINE__, "a known kind of group");
 }
 
+void group_on_log_loss(struct group *g, uint64_t now_ns, struct classic_output *out)
+{
+    if (g->kind == GROUP_CLASSIC)
+        classic_on_log_loss(g->classic, now_ns, out);
+    else if (g->kind == GROUP_CONSUMER && consumer_on_log_loss(g->consumer))
+        out->store = true;
+}
+
 uint64_t group_next_ns(const struct group *g)
 {
     switch (g->kind) {

@@ -86,6 +86,9 @@ MUST_USE enum err group_on_streams_heartbeat(struct group *g,
 bool group_settle(struct group *g, const struct image *i, uint64_t now_ns,
                   struct classic_output *out);
 
+/* The members must read their committed offsets again (Q48). */
+void group_on_log_loss(struct group *g, uint64_t now_ns, struct classic_output *out);
+
 /* True: group_store() is due. */
 bool group_on_time(struct group *g, uint64_t now_ns, struct classic_output *out);
 uint64_t group_next_ns(const struct group *g);

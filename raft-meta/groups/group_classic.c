@@ -935,6 +935,11 @@ enum classic_state classic_group_state(const struct group_classic *g)
     return g->state;
 }
 
+int64_t classic_state_ms(const struct group_classic *g)
+{
+    return g->state_ms;
+}
+
 int32_t classic_generation(const struct group_classic *g)
 {
     return g->generation;

@@ -143,6 +143,7 @@ uint64_t classic_next_ns(const struct group_classic *g); /* UINT64_MAX: never */
 
 enum classic_state classic_group_state(const struct group_classic *g);
 int32_t classic_generation(const struct group_classic *g);
+int64_t classic_state_ms(const struct group_classic *g); /* when its stored generation began */
 struct str classic_protocol_type(const struct group_classic *g); /* null: none yet */
 struct str classic_protocol_name(const struct group_classic *g); /* null: none chosen */
 int32_t classic_member_count(const struct group_classic *g);

@@ -57,6 +57,8 @@ void consumer_release(struct group_consumer *g, const struct partition_set *s)
         hmap_remove(&g->holdings, &h->node);
         free(h);
     }
+    if (g->holdings.count == 0)
+        g->is_recalling = false;
 }
 
 static void release_all(struct group_consumer *g, struct member *m)
@@ -74,6 +76,7 @@ bool consumer_hold(struct group_consumer *g, struct member *m, const struct part
             return false;
         if (h != NULL)
             continue;
+        g->was_unheld = g->was_unheld || g->holdings.count == 0;
         h = xcalloc(1, sizeof *h);
         h->partition = s->v[i];
         h->holder = m;
@@ -507,6 +510,8 @@ static void make_targets(struct group_consumer *g, struct known_topics *k)
 
 bool consumer_may_assign(const struct group_consumer *g, uint64_t now_ns)
 {
+    if (g->is_recalling)
+        return false;
     return g->assigned_ns == NEVER ||
            now_ns >= after_ms(g->assigned_ns, g->o.assignment_interval_ms);
 }
@@ -834,6 +839,34 @@ static enum err find_sender(const struct group_consumer *g, const struct consume
     return e;
 }
 
+/* A static member that is away has no position, so a recall need not wait for it. */
+static void recall_from_absent(struct group_consumer *g, struct member *m)
+{
+    if (!g->is_recalling || m->pub.epoch != CONSUMER_EPOCH_AWAY)
+        return;
+    consumer_release(g, &m->pub.assigned);
+    partition_set_clear(&m->pub.assigned);
+    consumer_mark_changed(g, m);
+}
+
+/* A member fetches offsets only for the partitions that are new to it. So the empty targets get an
+ * epoch of their own, and the real ones are due in the next. A new coordinator makes those at once,
+ * and the next stale commit then begins another recall. */
+bool consumer_on_log_loss(struct group_consumer *g)
+{
+    if (g->is_recalling || g->was_unheld || g->holdings.count == 0)
+        return false;
+    g->is_recalling = true;
+    g->target_epoch = ++g->epoch;
+    g->epoch++;
+    g->assigned_ns = NEVER;
+    list_for_each (at, &g->members) {
+        consumer_set_target(g, member_at(at), &(struct partition_set){0});
+        recall_from_absent(g, member_at(at));
+    }
+    return true;
+}
+
 enum err consumer_leave(struct group_consumer *g, const struct consumer_heartbeat *h,
                         struct consumer_answer *out)
 {
@@ -853,6 +886,7 @@ enum err consumer_leave(struct group_consumer *g, const struct consumer_heartbea
     m->pub.state = MEMBER_STABLE;
     enter_epoch(g, m, CONSUMER_EPOCH_AWAY);
     consumer_count_settled(g, m);
+    recall_from_absent(g, m);
     return ERR_NONE;
 }
 

@@ -155,6 +155,10 @@ MUST_USE enum err consumer_check_member(const struct group_consumer *g, struct s
 bool consumer_has_held(const struct group_consumer *g, struct str member_id, int32_t epoch,
                        const struct topic_partition *p);
 
+/* The members must read their committed offsets again (Q48), so they all revoke all partitions
+ * before any is assigned again. True: that begins now, and consumer_store() is due. */
+bool consumer_on_log_loss(struct group_consumer *g);
+
 /* True: consumer_store() is due. */
 bool consumer_on_time(struct group_consumer *g, uint64_t now_ns);
 uint64_t consumer_next_ns(const struct group_consumer *g); /* UINT64_MAX: never */

@@ -61,6 +61,11 @@ struct group_consumer {
     bool has_last_switched; /* the last member of the consumer protocol has rejoined as a classic
                                one */
     bool is_streams;        /* for error messages */
+    /* Q48: every member has fetched its offsets after `state_ms`, the last time at which the group
+     * held no partition. */
+    int64_t state_ms;
+    bool was_unheld;   /* that has happened since the group was stored */
+    bool is_recalling; /* no targets are made until the members have revoked all partitions */
     struct list members, changed, changed_patterns;
     struct heap deadlines;
     struct hmap ids, instances, holdings, patterns;

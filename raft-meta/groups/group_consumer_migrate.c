@@ -260,6 +260,8 @@ enum err consumer_from_classic(const struct consumer_options *o, const struct gr
         *out = NULL;
         return e;
     }
+    g->state_ms = classic_state_ms(from);
+    g->was_unheld = false;
     if (classic_group_state(from) == CLASSIC_STABLE)
         consumer_adopt_targets(g, i);
     return ERR_NONE;

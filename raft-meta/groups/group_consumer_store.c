@@ -100,7 +100,10 @@ void consumer_store(struct group_consumer *g, int64_t now_ms, struct group_chang
     r.epoch = g->epoch;
     r.target_epoch = g->stored_target_epoch = g->target_epoch;
     r.topics_hash = g->topics_hash;
-    r.state_ms = now_ms;
+    if (g->was_unheld || g->holdings.count == 0 || MUTANT(800))
+        g->state_ms = now_ms;
+    g->was_unheld = false;
+    r.state_ms = g->state_ms;
     group_changes_put(c, GROUP_RECORD_CONSUMER, STR_EMPTY, &r.base, &g->stored);
     for (struct list_node *n; (n = list_pop_front(&g->changed)) != NULL;)
         store_member(g, list_entry(n, struct member, changed), c);
@@ -264,6 +267,8 @@ enum err consumer_load(const struct consumer_options *o, const struct group_imag
     list_for_each (n, &g->members)
         consumer_count_settled(g, member_at(n));
     g->topics_hash = r->topics_hash;
+    g->state_ms = r->state_ms;
+    g->was_unheld = false;
     meta_consumer_group__free_unpacked(r, NULL);
     *out = g;
     return ERR_NONE;

@@ -139,6 +139,8 @@ MUTANTS = {
     797: ("a fetch of offsets excuses a commit beyond the log", "fsm_log_loss",
           "only_a_consumer_that_has_outlived_a_recovery_is_held"),
     798: ("a stale replica leads instead of an emptied one", "kept_model", KEPT_MODEL),
+    800: ("any decision lifts a consumer group's hold", "group_consumer", "a_loss_recalls_all_partitions"),
+    801: ("a KIP-848 member commits past a loss", "fsm_log_loss", "a_consumer_group_from_before_the_loss_is_held"),
     799: ("a start keeps an unfinished remake", "log_move", "an_unfinished_remake_blocks_no_move"),
     795: ("the local start hides the bucket's unknown part", "rewind_model", "added_partitions"),
 }

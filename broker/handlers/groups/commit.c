@@ -130,12 +130,12 @@ static bool exceeds_limit(const struct image *i, struct str group,
 
 bool commit_rebalance_after_loss(struct live_group *g, struct str group, const MetaCommitOffsets *c)
 {
-    if (group_of(g)->kind != GROUP_CLASSIC || group_member_count(group_of(g)) == 0)
+    if (group_member_count(group_of(g)) == 0)
         return false;
     for (size_t t = 0; t < c->n_topics; t++) {
         if (!exceeds_limit(group_image_now(g), group, c->topics[t]))
             continue;
-        classic_on_log_loss(group_of(g)->classic, group_now_ns(g), group_output(g));
+        group_on_log_loss(group_of(g), group_now_ns(g), group_output(g));
         group_carry_out(g);
         return true;
     }

@@ -135,6 +135,37 @@ def test_a_running_member_without_epochs_is_sent_back(fluxmq, in_transaction):
         assert commit_as(join(member.member_id), 180) == (180, "NONE")
 
 
+def test_a_consumer_protocol_member_without_epochs_is_sent_back(fluxmq):
+    def beat(last, owned):
+        with node.connect() as conn:
+            return groups.consumer_heartbeat(conn, "g", "m", last.epoch, owned=owned)
+
+    def commit_as(member, offset):
+        with node.connect() as conn:
+            assert groups.commit(conn, "g", {("t", 0): offset}, member.epoch, "m") == {("t", 0): 0}
+            return groups.fetch(conn, "g")[1]["t", 0][1]
+
+    with Cluster(1, fluxmq=fluxmq) as c:
+        c.start()
+        c.create("t", replication_factor=1)
+        node = c.nodes[1]
+        write(node, "synced", 100)
+        assert c.stop(1) == 0
+        size = os.path.getsize(node.segments()[0])
+        c.start()
+        write(node, "unsynced", 50)
+        with node.connect() as conn:
+            member = groups.consumer_join(conn, "g", "m", ["t"])
+        assert commit_as(member, 90) == 90
+        lose_power(c, size)
+        write(node, "new", 80)
+        assert commit_as(member, 150) == 100
+        revoking = beat(member, None)
+        assert revoking.assignment == {} and commit_as(revoking, 150) == 100
+        again = beat(beat(revoking, {}), None)
+        assert again.assignment == member.assignment and commit_as(again, 180) == 180
+
+
 def test_restores_of_a_backup_from_before_the_loss(fluxmq, tmp_path):
     with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
         c.start()

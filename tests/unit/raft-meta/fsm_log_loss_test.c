@@ -261,6 +261,40 @@ static void a_generation_from_before_the_loss_cannot_commit_past_it(void **state
     assert_int_equal(commit(m, "g", 170, UNKNOWN), 170);
 }
 
+/* Group "g" is a KIP-848 group whose one member has got its partitions now. */
+static void assign_anew(struct meta *m)
+{
+    MetaConsumerGroup r = META_CONSUMER_GROUP__INIT;
+    const uint8_t own[] = {GROUP_RECORD_CONSUMER}, member[] = {GROUP_RECORD_CONSUMER_MEMBER, 'a'};
+    struct image *i = image_edit(m->image);
+    uint8_t packed[32];
+
+    r.state_ms = m->now_ms += 1000;
+    group_table_put_record(image_edit_groups(i), STR_LIT("g"), (struct bytes){own, 1},
+                           (struct bytes){packed, (int32_t)meta_consumer_group__pack(&r, packed)});
+    group_table_put_record(image_edit_groups(i), STR_LIT("g"), (struct bytes){member, 2},
+                           (struct bytes){packed, 0});
+    image_unref(m->image);
+    m->image = i;
+}
+
+static void a_consumer_group_from_before_the_loss_is_held(void **state)
+{
+    struct meta *m = *state;
+
+    assign_anew(m);
+    elect_uncleanly(m, 2);
+    assert_int_equal(meta_do(m, report(m, 0, 80, 100)), ERR_NONE);
+    set_level(m, CAUTIOUS_REWIND_LEVEL);
+    assert_int_equal(commit(m, "g", 170, UNKNOWN), 80);
+    assert_int_equal(commit(m, "g", 120, now(m)->leader_epoch), 120);
+    set_level(m, CAUTIOUS_REWIND_LEVEL - 1); /* An older coordinator would never end the hold. */
+    assert_int_equal(commit(m, "g", 160, UNKNOWN), 160);
+    set_level(m, CAUTIOUS_REWIND_LEVEL);
+    assign_anew(m);
+    assert_int_equal(commit(m, "g", 170, UNKNOWN), 170);
+}
+
 static void a_single_replica_keeps_what_its_log_has(void **state)
 {
     struct meta *m = cluster_with(1);
@@ -697,6 +731,7 @@ int main(void)
         TEST(offsets_of_an_open_transaction_go_back_too),
         TEST(only_a_late_commit_of_lost_records_is_moved),
         TEST(a_generation_from_before_the_loss_cannot_commit_past_it),
+        TEST(a_consumer_group_from_before_the_loss_is_held),
         TEST(a_single_replica_keeps_what_its_log_has),
         TEST(a_report_that_is_not_due_changes_nothing),
         TEST(an_offset_from_a_backup_ends_with_the_backups_epochs),

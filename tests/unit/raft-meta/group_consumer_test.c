@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "raft-meta/groups/group.h"
 #include "raft-meta/groups/group_consumer.h"
 #include "tests/support/c/test_env.h"
 
@@ -74,7 +75,7 @@ static void store(struct fixture *f)
     struct group_changes c;
 
     group_changes_init(&c);
-    consumer_store(f->g, 1, &c);
+    consumer_store(f->g, (int64_t)(f->now_ns / MS), &c);
     for (size_t i = 0; i < c.change.n_removed; i++)
         group_table_remove_record(&f->stored, STR_LIT("g"), bytes_of(&c.change.removed[i]));
     for (size_t i = 0; i < c.change.n_records; i++)
@@ -642,6 +643,10 @@ static void run_history(struct fixture *f, int32_t interval_ms)
             f->clients[i].reads_b = !f->clients[i].reads_b;
             f->clients[i].said = false;
             break;
+        case 6:
+            if (consumer_on_log_loss(f->g))
+                store(f);
+            break;
         default:
             if (f->clients[i].epoch < 0)
                 break;
@@ -653,6 +658,45 @@ static void run_history(struct fixture *f, int32_t interval_ms)
         f->now_ns += MS;
         check_state(f);
     }
+}
+
+static int64_t stored_state_ms(const struct fixture *f)
+{
+    struct group_summary s;
+
+    assert_true(group_stored_summary(group_table_find(&f->stored, STR_LIT("g")), &s));
+    return s.state_ms;
+}
+
+static void a_loss_recalls_all_partitions(void **state)
+{
+    struct fixture *f = *state;
+
+    join(f, 0);
+    f->now_ns += 1000 * MS;
+    join(f, 1);
+    (void)snprintf(f->clients[2].instance, sizeof f->clients[2].instance, "away");
+    join(f, 2);
+    settle(f);
+    leave(f, 2, CONSUMER_EPOCH_AWAY);
+    assert_int_equal(stored_state_ms(f), 1000); /* Member 0 has kept partitions since then. */
+
+    assert_true(consumer_on_log_loss(f->g));
+    store(f);
+    assert_false(consumer_on_log_loss(f->g));
+    for (int round = 0; round < 3; round++) { /* Member 1 still works on what it has read. */
+        assert_int_equal(beat(f, 0), ERR_NONE);
+        obey(f, 0);
+        assert_int_equal(beat(f, 1), ERR_NONE);
+        assert_int_equal(f->clients[0].owned.n + f->clients[1].told.n, 0);
+    }
+    assert_int_equal(stored_state_ms(f), 1000);
+    obey(f, 1);
+    settle(f);
+    assert_int_equal(stored_state_ms(f), 2000);
+    join(f, 2);
+    settle(f);
+    check_shares(f);
 }
 
 static void any_history_keeps_one_owner(void **state)
@@ -747,6 +791,7 @@ int main(void)
         T(assignments_keep_their_interval),
         T(unsubscribing_does_not_wait_for_the_interval),
         T(classic_member_joins_again_after_the_interval),
+        T(a_loss_recalls_all_partitions),
         T(any_history_keeps_one_owner),
         T(any_history_with_an_interval_keeps_one_owner),
         cmocka_unit_test(range_shares_out_alike),
