@@ -245,7 +245,9 @@ static void fail_over(struct pair *x)
     uint64_t deadline_ns = sim_now(r->sim) + RECOVERED_NS;
     struct pair_state state;
 
-    while ((state = look_at(x)).isr_count < 2) {
+    /* If the leader's image cannot be read just now, the newest of the others may be stale. */
+    while ((state = look_at(x)).isr_count < 2 ||
+           (state.leader >= 0 && !machine_shows_metadata(run_machine(r, state.leader)))) {
         if (sim_now(r->sim) > deadline_ns)
             sim_violation(r->sim, "Q45", "node %d does not rejoin the ISR of pair-0",
                           state.follower);
