@@ -30,7 +30,8 @@ from bench.runner.servers import TOPIC_PARTITIONS
 COUNTS = {
     "rounds": "turns of each case in a line",
     "searches": "searches for the highest rate of each server",
-    "rate": "records per second of production, ordinary, syncs, healing-balance and share-cpu",
+    "rate": "records per second of production, ordinary, syncs, healing-balance and share-cpu; requests of large",
+    "brokers": "brokers of the larger cluster of large-commits",
     "sustain": "seconds of the lines minute and minute-lz4",
     "idle": "idle partitions",
     "spread": "partitions of the line spread",

@@ -2,7 +2,7 @@
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
 from bench.lines import flush, links, operator, ordinary, rewinds, schemas, security, share, tier, transactions
-from bench.lines import healing, lab
+from bench.lines import healing, lab, large
 
 SETS = {
     "production": ordinary.PRODUCTION_LINES,
@@ -26,6 +26,7 @@ SETS = {
     "quotas": quotas.LINES,
     "scale": scale.LINES,
     "partitions": partitions.LINES,
+    "large": large.LINES,
     "healing": healing.LINES,
     "lab": lab.LINES,
     "operator": operator.LINES,

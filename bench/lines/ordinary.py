@@ -115,8 +115,9 @@ def warm_up(loads: list[Load], library: str, shape: Shape, rate: int, seconds: f
 
 
 @contextmanager
-def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINARY) -> Iterator[list[Load]]:
-    servers = session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA, tls=shape.tls)
+def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINARY,
+               servers: list[Server] | None = None) -> Iterator[list[Load]]:
+    servers = servers or session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA, tls=shape.tls)
     values, settings = session.clients.work / "values", shape.settings(session, library)
     values.write_text("".join(f"{value}\n" for value in shape.values(shape.value_bytes - 1)))
     with ExitStack() as stack:

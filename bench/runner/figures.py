@@ -93,6 +93,18 @@ FIGURES = {
     "moved_ratio": "bytes moved over those that had to",
     "balance_s": "s until the last move",
     "writes": "writes when settled",
+    "leader_commit_us": "leader's meta thread, µs per commit",
+    "bystander_commit_us": "bystander, µs per commit",
+    "leader_transaction_us": "leader's meta thread, µs per transaction",
+    "bystander_transaction_us": "bystander, µs per transaction",
+    "leader_growth": "leader's cost of a commit over that with 3 brokers",
+    "meta_turn_ms": "longest turn in ms",
+    "silence_ms": "longest silence in ms",
+    "elections": "leaders that the voters have newly seen",
+    "refused": "refused commits",
+    "busiest_share": "busiest worker over an even share",
+    "worker_cores": "cores of all workers",
+    "workers_cost": "CPU time over that of one worker",
 }
 FIGURES |= {f"max_{name}": f"{text}, worst" for name, text in FIGURES.items()}
 

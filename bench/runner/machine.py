@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+COMPILER = "CompilerThre"  # in the names of a JVM's compiler threads
 
 
 def cpu_s(pid: int) -> float:
@@ -19,22 +20,19 @@ def cpu_s(pid: int) -> float:
     return time.clock_gettime(~pid << 3 | 2)
 
 
-def _compiler_threads(pid: int) -> list[Path]:
-    found = []
+def threads_cpu_s(pid: int, name: str) -> dict[int, float]:
+    """The CPU time of each thread whose name contains `name`, by its id."""
+    found = {}
     for task in Path(f"/proc/{pid}/task").iterdir():
         with suppress(OSError):  # The thread may have ended.
-            if "CompilerThre" in (task / "comm").read_text():
-                found.append(task)
+            if name in (task / "comm").read_text():
+                found[int(task.name)] = int((task / "schedstat").read_text().split()[0]) / 1e9
     return found
 
 
 def compiler_cpu_s(pid: int) -> float:
     """The part of a JVM's CPU time that its JIT compiler took."""
-    total = 0
-    for task in _compiler_threads(pid):
-        with suppress(OSError):
-            total += int((task / "schedstat").read_text().split()[0])
-    return total / 1e9
+    return sum(threads_cpu_s(pid, COMPILER).values())
 
 
 @contextmanager
@@ -44,8 +42,8 @@ def compilers_first(pids: list[int]) -> Iterator[None]:
     def renice(niceness: int) -> None:
         for pid in pids:
             with suppress(OSError):
-                for task in _compiler_threads(pid):
-                    os.setpriority(os.PRIO_PROCESS, int(task.name), niceness)
+                for thread in threads_cpu_s(pid, COMPILER):
+                    os.setpriority(os.PRIO_PROCESS, thread, niceness)
 
     renice(-12)
     try:

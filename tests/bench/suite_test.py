@@ -31,6 +31,7 @@ FLAGS_OF_SETS = {
     "share": "--rounds 1 --seconds 1 --warm 1 --rate 9 --records 9 --trials 1 --partitions 10",
     "scale": "--rounds 1 --connections 9 --partitions 20",
     "partitions": "--partitions 20 --rounds 1 --kafka-broker jars",
+    "large": "--rounds 1 --seconds 1 --warm 1 --rate 9 --brokers 4 --producers 9",
     "failover": "--beside 1 --trials 1 --clients raw java --librdkafka system --seed 2 --plant gap --logs",
     "groups": "--members 2 --partitions 4 --rounds 1 --warm 1",
     "commits": "--groups 9 --many 99 --connections 3 3 --seconds 1 --rounds 1",
