@@ -1035,6 +1035,18 @@ static struct stream *stream_new(struct env_sim *e, struct net_end *end)
     return &s->stream;
 }
 
+struct stream *env_sim_stream_detach(struct stream *stream)
+{
+    struct sim_stream *old = stream_of(stream);
+
+    CHECK(stream->ops == &sim_stream_ops && old->source.loop != NULL);
+    sim_count(old->env->sim, "connection moved");
+    net_end_watch(old->end, NULL, NULL);
+    old->source.events = no_events;
+    source_close(&old->source);
+    return stream_new(old->env, old->end);
+}
+
 /* ---- listeners ---- */
 
 struct sim_listener {

@@ -32,6 +32,9 @@ bool env_sim_had_slow_reads(struct env *env, uint64_t since_ns);
 /* Each turn of a worker waits for a core, up to 60 ms; the other threads go on. */
 void env_sim_starve(struct env *env, bool on);
 
+/* The stream_detach_fn of protocol/base/stream_layer.h. */
+struct stream *env_sim_stream_detach(struct stream *stream);
+
 struct sim *env_sim_sim(struct env *env);
 struct process *env_sim_process(struct env *env);
 struct disk *env_sim_disk(struct env *env);
