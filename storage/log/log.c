@@ -818,12 +818,12 @@ int64_t log_reached_before(const struct log *l)
     return l->reached;
 }
 
-/* Bytes below `offset` in segment i, as if its batches were all alike. */
-static int64_t bytes_below(const struct log *l, int64_t offset)
+/* The bytes from segment `first` on that lie below `offset`, as if all batches were alike. */
+static int64_t bytes_below(const struct log *l, int first, int64_t offset)
 {
     int64_t bytes = 0;
 
-    for (int i = 0; i < l->segment_count; i++) {
+    for (int i = first; i < l->segment_count; i++) {
         const struct segment *s = l->segments[i];
 
         if (offset >= s->next_offset) {
@@ -845,7 +845,8 @@ int64_t log_bytes_between(const struct log *l, int64_t from, int64_t to)
     if (to <= from)
         return 0;
     mutex_lock(&w->lock);
-    int64_t bytes = bytes_below(w, to) - bytes_below(w, from);
+    int first = log_find_segment(w, from);
+    int64_t bytes = bytes_below(w, first, to) - bytes_below(w, first, from);
 
     mutex_unlock(&w->lock);
     return MAX(bytes, (int64_t)1);

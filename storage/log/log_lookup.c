@@ -316,18 +316,22 @@ static enum err search_segment(struct log *l, struct segment *segment, int64_t t
     return explain(&s, e);
 }
 
-/* The first segment with records at or after `from`, and where it ends now; NULL at the end. It may
- * begin before `from`, if the cleaner has just merged it with one that was searched. */
-static struct segment *next_segment(struct log *l, int64_t from, int64_t offset_limit, int64_t *end)
+/* The first segment with records at or after `from` that is young enough, and where it ends now;
+ * NULL at the end. It may begin before `from`, if the cleaner has just merged it with one that was
+ * searched. */
+static struct segment *next_segment(struct log *l, int64_t from, int64_t offset_limit,
+                                    int64_t timestamp_ms, int64_t *end)
 {
     struct segment *found = NULL;
 
     mutex_lock(&l->lock);
-    for (int i = 0; i < l->segment_count && found == NULL; i++) {
+    for (int i = log_find_segment(l, from); i < l->segment_count && found == NULL; i++) {
         struct segment *s = l->segments[i];
 
+        if (MAX(s->base_offset, from) >= offset_limit)
+            break;
         *end = s->next_offset;
-        if (*end > from && MAX(s->base_offset, from) < offset_limit && s->size_bytes > 0)
+        if (s->max_timestamp_ms >= timestamp_ms && *end > from && s->size_bytes > 0)
             found = segment_ref(s);
     }
     log_unlock(l);
@@ -344,14 +348,9 @@ enum err log_offset_for_timestamp(struct log *l, int64_t timestamp_ms, int64_t o
     *out = (struct timestamp_offset){-1, -1, -1};
     if (log_offline_reason(l) != NULL)
         return ERR_KAFKA_STORAGE_ERROR;
-    for (struct segment *s;
-         e == ERR_NOT_FOUND && (s = next_segment(l, from, offset_limit, &end)) != NULL;) {
-        mutex_lock(&l->lock);
-        bool young_enough = s->max_timestamp_ms >= timestamp_ms;
-
-        log_unlock(l);
-        if (young_enough)
-            e = search_segment(l, s, timestamp_ms, out, &why);
+    for (struct segment *s; e == ERR_NOT_FOUND && (s = next_segment(l, from, offset_limit,
+                                                                    timestamp_ms, &end)) != NULL;) {
+        e = search_segment(l, s, timestamp_ms, out, &why);
         if (is_gone(l, s, e))
             e = ERR_NOT_FOUND;
         else

@@ -1369,6 +1369,51 @@ static void timestamps_are_found_by_record(void **state)
     }
 }
 
+struct counted_locks {
+    struct env_ops ops;
+    void (*lock)(struct mutex *m);
+    int count;
+};
+
+static void count_lock(struct mutex *m)
+{
+    struct counted_locks *c = CONTAINER_OF(m->env->ops, struct counted_locks, ops);
+
+    c->count++;
+    c->lock(m);
+}
+
+/* Appends one record at a time, a millisecond apart, and then looks up the last one. */
+static int locks_of_lookup(struct log_fixture *f, int segment_count)
+{
+    const struct env_ops *ops = f->t.env.ops;
+    struct counted_locks counted = {.ops = *ops, .lock = ops->mutex_lock};
+    struct timestamp_offset at;
+
+    while (log_segment_count(f->log) < segment_count)
+        assert_int_equal(log_fixture_append(f, .value_bytes = (int)f->config.segment_bytes / 2,
+                                            .timestamp_ms = 1000 + log_end_offset(f->log)),
+                         ERR_NONE);
+
+    int64_t last = log_end_offset(f->log) - 1;
+
+    counted.ops.mutex_lock = count_lock;
+    f->t.env.ops = &counted.ops;
+    enum err e = log_offset_for_timestamp(f->log, 1000 + last, INT64_MAX, &at);
+
+    f->t.env.ops = ops;
+    assert_int_equal(e, ERR_NONE);
+    assert_int_equal(at.offset, last);
+    return counted.count;
+}
+
+static void a_lookup_passes_older_segments_in_one_walk(void **state)
+{
+    int locks = locks_of_lookup(*state, 5);
+
+    assert_int_equal(locks_of_lookup(*state, 100), locks);
+}
+
 /* An intact batch never takes the log offline: neither one with the offset deltas of a careless
  * client, which Kafka stores as they are, nor one that compaction has emptied. */
 static void batches_without_records_to_walk_are_found(void **state)
@@ -1465,6 +1510,7 @@ int main(void)
         TEST(a_log_cut_to_its_start_knows_the_producers),
         TEST(a_log_that_begins_anew_forgets_its_own_snapshots),
         TEST(timestamps_are_found_by_record),
+        TEST(a_lookup_passes_older_segments_in_one_walk),
         TEST(batches_without_records_to_walk_are_found),
     };
 
