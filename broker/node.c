@@ -713,20 +713,24 @@ static void start_fetchers(struct node *n)
 {
     const struct config *c = n->config;
     struct loop *loops[WORKERS_MAX];
+    struct frame_cache *frames[WORKERS_MAX];
     int count = MIN(n->worker_count, WORKERS_MAX);
 
     /* Even a node without peers must salvage a damaged tail, or the partition stays offline. */
     n->repairer = repairer_new(n, n->workers[count - 1]->loop);
     if (c->is_alone && !c->hears_peers)
         return;
-    for (int i = 0; i < count; i++)
+    for (int i = 0; i < count; i++) {
         loops[i] = n->workers[i]->loop;
+        frames[i] = &n->workers[i]->frames;
+    }
     n->fetchers = fetchers_new(&(struct fetchers_options){
         .env = n->env,
         .logger = n->logger,
         .replicas = n->replicas,
         .node_id = c->node_id,
         .loops = loops,
+        .frames = frames,
         .loop_count = count,
         .shards = (int)config_number(c, NULL, "num.replica.fetchers"),
         .fetch = {.max_wait_ms =

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/network/frame_cache.h"
 #include "broker/security/sasl_client.h"
 #include "protocol/wire/frame.h"
 
@@ -162,15 +163,25 @@ static bool is_buffer_shared(const struct peer_link *l)
 /* Moves the `in_have` bytes at `from` to the front of a new buffer. */
 static void replace_buffer(struct peer_link *l, size_t from, size_t capacity)
 {
-    struct iobuf *fresh = iobuf_new(capacity);
+    struct iobuf *fresh = frame_cache_take(l->options.frames, capacity);
 
     if (l->buffer != NULL) {
-        memcpy(iobuf_bytes(fresh), l->in + from, l->in_have);
+        memcpy(frame_cache_bytes(fresh), l->in + from, l->in_have);
         iobuf_unref(l->buffer);
     }
     l->buffer = fresh;
-    l->in = iobuf_bytes(fresh);
-    l->in_capacity = capacity;
+    l->in = frame_cache_bytes(fresh);
+    l->in_capacity = frame_cache_capacity(fresh);
+}
+
+void peer_link_release_buffer(struct peer_link *l)
+{
+    if (l->buffer == NULL || l->in_have > 0 || l->in_capacity <= BUFFER_BYTES)
+        return;
+    iobuf_unref(l->buffer);
+    l->buffer = NULL;
+    l->in = NULL;
+    l->in_capacity = 0;
 }
 
 /* Serves the whole frames that have come; false when the connection has been given up. */

@@ -17,6 +17,7 @@
 #include "protocol/base/logger.h"
 #include "protocol/base/stream_layer.h"
 
+struct frame_cache;
 struct sasl_client;
 struct sasl_login;
 
@@ -30,6 +31,7 @@ struct peer_link_options {
     int reserved_port;          /* inter.broker.reserved.port; 0: none */
     struct stream_layer *layer; /* NULL: plaintext */
     struct sasl_login *login;   /* NULL: no SASL */
+    struct frame_cache *frames; /* the loop's, for on_frame(); may be NULL */
     /* It is there; or it could not be made, or has been lost. */
     void (*on_change)(void *ctx, bool up);
     /* A frame without its length, valid during the call. An error: it makes no sense, and the
@@ -77,6 +79,8 @@ void peer_link_dial(struct peer_link *l, int32_t peer, const char *host, int por
 void peer_link_send(struct peer_link *l);
 /* What the other node does makes no sense: told to the log, and the connection is lost. */
 void peer_link_refuse(struct peer_link *l, const char *reason);
+/* Gives up a receive buffer that has grown, unless a frame is arriving. Not inside a callback. */
+void peer_link_release_buffer(struct peer_link *l);
 /* Without a word to on_change(). */
 void peer_link_hang_up(struct peer_link *l);
 

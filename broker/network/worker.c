@@ -21,66 +21,14 @@
 
 /* ---- receive buffers ---- */
 
-struct frame_buffer {
-    struct iobuf iobuf;
-    struct frame_buffer *next; /* in the cache */
-    struct worker *worker;
-    size_t capacity;
-    uint8_t bytes[];
-};
-
-/* The class whose capacity is the least power of two >= size; FRAME_CLASSES when none is, or when
- * the frame is so small that malloc has the like at hand. */
-static size_t frame_class(size_t size)
-{
-    size_t class = 0;
-
-    if (size < FRAME_BYTES_MIN / 2)
-        return FRAME_CLASSES;
-    while (class < FRAME_CLASSES && (FRAME_BYTES_MIN << class) < size)
-        class ++;
-    return class;
-}
-
-/* Frames live and die on their worker. */
-static void frame_release(struct iobuf *b)
-{
-    struct frame_buffer *f = CONTAINER_OF(b, struct frame_buffer, iobuf);
-    struct worker *w = f->worker;
-    size_t class = frame_class(f->capacity);
-
-    if (class == FRAME_CLASSES || w->frames_cached_bytes + f->capacity > FRAME_CACHE_BYTES_MAX) {
-        free(f);
-        return;
-    }
-    f->next = w->frames[class];
-    w->frames[class] = f;
-    w->frames_cached_bytes += f->capacity;
-}
-
 struct iobuf *worker_frame_new(struct worker *w, size_t size)
 {
-    size_t class = frame_class(size);
-    struct frame_buffer *f = class < FRAME_CLASSES ? w->frames[class] : NULL;
-
-    if (f != NULL) {
-        w->frames[class] = f->next;
-        w->frames_cached_bytes -= f->capacity;
-    } else {
-        size_t capacity = class < FRAME_CLASSES ? FRAME_BYTES_MIN << class : size;
-
-        f = xmalloc(sizeof *f + capacity);
-        f->capacity = capacity;
-        f->worker = w;
-    }
-    f->iobuf = (struct iobuf){.len = size, .ptr = f->bytes, .release = frame_release};
-    atomic_init(&f->iobuf.refs, 1);
-    return &f->iobuf;
+    return frame_cache_take(&w->frames, size);
 }
 
 uint8_t *worker_frame_bytes(struct iobuf *frame)
 {
-    return CONTAINER_OF(frame, struct frame_buffer, iobuf)->bytes;
+    return frame_cache_bytes(frame);
 }
 
 bool worker_first_offence(struct worker *w, const char *host, const char *reason)
@@ -175,6 +123,7 @@ static void on_tick(struct loop_timer *t)
         return;
     }
     conn_check_idle(w, now_ns);
+    frame_cache_tick(&w->frames);
     decompressor_spares_clear(&w->pool_decompressors);
     if (w->index == 0) {
         struct image *i = worker_image(w);
@@ -247,6 +196,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     for (int i = 0; i < service_count(w); i++)
         w->options.services[i]->create(w);
     w->inflight_bytes_max = n->config->queued_max_request_bytes / n->config->workers;
+    frame_cache_init(&w->frames, (size_t)MAX(w->inflight_bytes_max, INT64_C(0)));
     w->fetch_memo_room = (int32_t)(FETCH_MEMO_NODE_PARTITIONS_MAX / n->config->workers);
 
     (void)snprintf(name, sizeof name, "fluxmq-worker%d", index);
@@ -307,12 +257,7 @@ void worker_free(struct worker *w)
     fair_queue_deinit(&w->postponed);
     image_cache_deinit(&w->images);
     authorizer_cache_free(w->authorizer_cache);
-    for (size_t i = 0; i < FRAME_CLASSES; i++) {
-        for (struct frame_buffer *f = w->frames[i], *next; f != NULL; f = next) {
-            next = f->next;
-            free(f);
-        }
-    }
+    frame_cache_deinit(&w->frames);
     for (size_t i = 0; i < ARRAY_COUNT(w->metrics.latency); i++)
         histogram_deinit(&w->metrics.latency[i]);
     for (size_t i = 0; i < ARRAY_COUNT(w->metrics.apis); i++)

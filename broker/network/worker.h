@@ -11,6 +11,7 @@
 
 #include "broker/config/config.h"
 #include "broker/context/token_cache.h"
+#include "broker/network/frame_cache.h"
 #include "protocol/base/env.h"
 #include "protocol/base/fair_queue.h"
 #include "protocol/base/list.h"
@@ -56,14 +57,6 @@ struct worker_metrics {
 
 /* One socket read's worth; idle connections own no buffer. */
 #define WORKER_SCRATCH_BYTES (64 * 1024)
-/* Receive buffers kept for the next frame, by power of two from 64 KiB to 2 MiB: memory that was
- * free is slow to touch again. As much as one connection may fill while its log makes room, at the
- * default of connection.inflight.bytes.max, and the frames beside that. */
-#define FRAME_BYTES_MIN       ((size_t)64 * 1024)
-#define FRAME_CLASSES         6
-#define FRAME_CACHE_BYTES_MAX (12 * 1024 * 1024)
-
-struct frame_buffer;
 
 /* A part from a higher folder that lives on every worker, such as the group coordinator. */
 struct worker_service {
@@ -116,8 +109,7 @@ struct worker {
     struct image *made_from; /* of the one whose answer is being made; NULL: none is */
     struct loop_timer tick;
     uint8_t *scratch; /* WORKER_SCRATCH_BYTES */
-    struct frame_buffer *frames[FRAME_CLASSES];
-    size_t frames_cached_bytes;
+    struct frame_cache frames;
     struct list spare_requests; /* see request_pool.h */
     int spare_request_count;
     int32_t fetch_memo_room; /* partitions that its connections' memos may still add */

@@ -35,6 +35,7 @@ struct fetchers {
     struct fetchers_options options;
     struct line_budget truncation_lines, trouble_lines;
     struct loop **loops;
+    struct frame_cache **frames;
     struct mutex lock;
     struct list peers GUARDED_BY(lock);
     struct hmap followed GUARDED_BY(lock);
@@ -162,6 +163,7 @@ static struct peer_fetch *new_shard(struct fetchers *f, const struct peer *p, in
         .truncation_lines = &f->truncation_lines,
         .trouble_lines = &f->trouble_lines,
         .loop = f->loops[loop],
+        .frames = f->frames[loop],
         .replicas = o->replicas,
         .node_id = o->node_id,
         .leader = p->id,
@@ -375,8 +377,11 @@ struct fetchers *fetchers_new(const struct fetchers_options *o)
     f->options = *o;
     f->options.shards = MAX(o->shards, 1);
     f->loops = xcalloc((size_t)o->loop_count, sizeof *f->loops);
-    for (int i = 0; i < o->loop_count; i++)
+    f->frames = xcalloc((size_t)o->loop_count, sizeof(struct frame_cache *));
+    for (int i = 0; i < o->loop_count; i++) {
         f->loops[i] = o->loops[i];
+        f->frames[i] = o->frames != NULL ? o->frames[i] : NULL;
+    }
     mutex_init(&f->lock, o->env);
     list_init(&f->peers);
     hmap_init(&f->followed, env_random_u64(o->env));
@@ -439,6 +444,7 @@ void fetchers_free(struct fetchers *f) NO_LOCK_CHECK
         free(CONTAINER_OF(e, struct followed, node));
     hmap_deinit(&f->followed);
     mutex_deinit(&f->lock);
+    free(f->frames);
     free(f->loops);
     free(f);
 }

@@ -18,13 +18,15 @@
 #include "replication/replica_manager.h"
 
 struct fetchers;
+struct frame_cache;
 
 struct fetchers_options {
     struct env *env;
     struct logger *logger;
     struct replica_manager *replicas; /* observed from now on */
     int32_t node_id;
-    struct loop *const *loops; /* copied */
+    struct loop *const *loops;         /* copied */
+    struct frame_cache *const *frames; /* one for each loop, or NULL; copied */
     int loop_count;
     int shards;                          /* num.replica.fetchers */
     struct replica_fetcher_config fetch; /* replica.fetch.*, replica.socket.timeout.ms */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/network/frame_cache.h"
 #include "broker/network/peer_link.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/loop_submit.h"
@@ -353,8 +354,7 @@ struct take {
     struct fetch_effect effect; /* `records` is what is left, or NULL if that is fetched again */
     struct loan *loan;          /* NULL unless the records lie in the receive buffer */
     struct take *next_held;
-    uint8_t *copy;
-    size_t copied;
+    struct iobuf *copy;
     enum err err;
     size_t room; /* that the next batch needs, with ERR_AGAIN */
 };
@@ -374,9 +374,11 @@ static void end_loan(struct take *t)
 static void take_free(struct take *t)
 {
     end_loan(t);
-    t->fetch->retained_bytes -= t->copied;
     replica_unref(t->replica);
-    free(t->copy);
+    if (t->copy != NULL) {
+        t->fetch->retained_bytes -= t->copy->len;
+        iobuf_unref(t->copy);
+    }
     free(t);
 }
 
@@ -416,13 +418,13 @@ static void retain(struct take *t)
 
     if (e->kind == FETCH_EFFECT_RESTART ||
         f->retained_bytes + e->records_size <= RETAINED_BYTES_MAX) {
-        t->copied = e->records_size;
-        t->copy = memcpy(xmalloc(t->copied), e->records, t->copied);
-        f->retained_bytes += t->copied;
+        t->copy = frame_cache_take(f->options.frames, e->records_size);
+        e->records = memcpy(frame_cache_bytes(t->copy), e->records, e->records_size);
+        f->retained_bytes += e->records_size;
     } else {
         tell_done(f, e, ERR_AGAIN, t->replica);
+        e->records = NULL;
     }
-    e->records = t->copy;
     e->producers = NULL; /* a log that lacks them asks again */
     end_loan(t);
 }
@@ -496,7 +498,6 @@ static struct take *take_new(struct peer_fetch *f, const struct fetch_effect *e,
     t->effect = *e;
     t->loan = NULL;
     t->copy = NULL;
-    t->copied = 0;
     return t;
 }
 
@@ -885,8 +886,10 @@ static void on_timer(struct loop_timer *t)
     struct peer_fetch *f = CONTAINER_OF(t, struct peer_fetch, timer);
 
     f->timer_ns = UINT64_MAX;
-    if (now_ns(f) >= f->look_due_ns)
+    if (now_ns(f) >= f->look_due_ns) {
         look(f);
+        peer_link_release_buffer(&f->link); /* a busy link gets it back from the cache */
+    }
     retry_deferred(f);
     drive(f);
 }
@@ -1026,6 +1029,7 @@ struct peer_fetch *peer_fetch_new(const struct peer_fetch_options *o)
                                  .reserved_port = o->reserved_port,
                                  .layer = o->layer,
                                  .login = o->login,
+                                 .frames = o->frames,
                                  .on_change = on_link,
                                  .on_frame = take_frame,
                                  .on_turn = on_turn,

@@ -21,6 +21,7 @@
 #include "replication/replica_fetcher.h"
 #include "replication/replica_manager.h"
 
+struct frame_cache;
 struct peer_fetch;
 
 struct peer_fetch_options {
@@ -28,6 +29,7 @@ struct peer_fetch_options {
     struct logger *logger;
     struct line_budget *truncation_lines, *trouble_lines; /* of all fetchers of the node */
     struct loop *loop;
+    struct frame_cache *frames; /* the loop's; may be NULL */
     struct replica_manager *replicas;
     int32_t node_id; /* this node */
     int32_t leader;  /* the other one */

@@ -468,7 +468,7 @@ static void a_large_frame_is_served_at_once(void **state)
     feed_large(f, 2, 80000);
     run(f);
     assert_int_equal(f->script->out_size, 3 * 20);
-    assert_int_equal(f->worker->frames_cached_bytes, 128 * 1024);
+    assert_int_equal(f->worker->frames.small_bytes, 128 * 1024);
 }
 
 /* Another connection of the same worker takes the place of the one that feed() and run() mean. */
