@@ -450,8 +450,7 @@ static void on_txns(void *ctx, const struct image *before, const struct image *a
 {
     struct node *n = ctx;
 
-    (void)before;
-    marker_writer_on_txns(n->private->markers, after);
+    marker_writer_on_txns(n->private->markers, image_txns(before), after);
     txn_service_on_image(n);
 }
 

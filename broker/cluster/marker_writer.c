@@ -122,19 +122,30 @@ static int32_t own_leader_epoch(const struct marker_writer *w, const struct imag
     return p != NULL && p->leader == w->node->config->node_id ? p->leader_epoch : -1;
 }
 
-/* Queues the partitions that are led here and have a due marker after that decision. Consumers wait
- * for these, so they go before the partitions that the tick has queued. */
-static void find_due(struct marker_writer *w, const struct image *i, uint64_t decision)
-{
+struct search {
+    struct marker_writer *writer;
+    const struct image *image;
     struct list found;
+};
 
-    list_init(&found);
-    for (struct due_cursor c = due_cursor_after(decision); txn_table_due_next(image_txns(i), &c);) {
-        if (own_leader_epoch(w, i, &c.partition) >= 0)
-            enqueue(&found, track(w, &c.partition));
-    }
-    list_splice_back(&found, &w->ready);
-    list_splice_back(&w->ready, &found);
+static void on_decided(void *ctx, const struct topic_partition *id)
+{
+    struct search *s = ctx;
+
+    if (own_leader_epoch(s->writer, s->image, id) >= 0)
+        enqueue(&s->found, track(s->writer, id));
+}
+
+/* Queues the partitions that are led here and have a due marker that is newer than `before`, which
+ * may be NULL. Consumers wait for these, so they go before those that the tick has queued. */
+static void find_due(struct marker_writer *w, const struct txn_table *before, const struct image *i)
+{
+    struct search s = {.writer = w, .image = i};
+
+    list_init(&s.found);
+    txn_table_each_decided(before, image_txns(i), on_decided, &s);
+    list_splice_back(&s.found, &w->ready);
+    list_splice_back(&w->ready, &s.found);
 }
 
 /* ---- one partition ---- */
@@ -420,7 +431,7 @@ static void run_on_newest(struct marker_writer *w)
 
     /* A new leader goes through all its due markers: its log may lack some that are old. */
     if (w->must_rescan && !MUTANT(15))
-        find_due(w, i, 0);
+        find_due(w, NULL, i);
     w->must_rescan = false;
     run(w, i);
     image_unref(i);
@@ -468,13 +479,14 @@ static void queue_all(struct marker_writer *w)
     }
 }
 
-void marker_writer_on_txns(struct marker_writer *w, const struct image *i)
+void marker_writer_on_txns(struct marker_writer *w, const struct txn_table *before,
+                           const struct image *i)
 {
     const struct txn_table *t = image_txns(i);
 
     if (!w->running || (t->decisions == w->decisions && t->urgent_decision == w->urgent_decision))
         return;
-    find_due(w, i, w->decisions);
+    find_due(w, before, i);
     if (t->urgent_decision != w->urgent_decision)
         queue_all(w);
     w->decisions = t->decisions;
@@ -547,7 +559,7 @@ void marker_writer_start(struct marker_writer *w)
     loop_timer_init(&w->lazy_report, w->node->meta_loop, on_lazy_report);
     w->running = true;
     w->decisions = MUTANT(15) ? image_txns(i)->decisions : 0;
-    marker_writer_on_txns(w, i);
+    marker_writer_on_txns(w, NULL, i);
     image_unref(i);
 }
 

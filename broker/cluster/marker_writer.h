@@ -17,6 +17,7 @@
 #include "broker/context/node_context.h"
 
 struct marker_writer;
+struct txn_table;
 
 struct marker_writer *marker_writer_new(struct node *n);
 void marker_writer_free(struct marker_writer *w);
@@ -25,8 +26,9 @@ void marker_writer_free(struct marker_writer *w);
 void marker_writer_start(struct marker_writer *w);
 void marker_writer_end(struct marker_writer *w);
 
-/* The image's transactions have changed. */
-void marker_writer_on_txns(struct marker_writer *w, const struct image *i);
+/* The image's transactions have changed. `before` is the table of the last call, or NULL. */
+void marker_writer_on_txns(struct marker_writer *w, const struct txn_table *before,
+                           const struct image *i);
 /* This broker may have become a leader. */
 void marker_writer_on_leaders(struct marker_writer *w);
 /* Once a second. */

@@ -4,6 +4,7 @@
 
 #include "raft-meta/fsm/budget.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/concerns.h"
 #include "raft-meta/fsm/demotion.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/maintenance.h"
@@ -18,6 +19,7 @@ struct fsm_step {
     struct uuid last_changed;    /* of them */
     struct pmap changed_configs; /* by type and name */
     bool brokers_changed, features_changed, coordinators_changed, links_changed;
+    struct concerns *concerns; /* or NULL */
     struct topic_change *topic_changes;
     struct config_change *config_changes;
     struct image_delta delta;

@@ -45,10 +45,10 @@ struct busy_topics busy_topics_find(const struct image *i)
 
     for (const struct txn_image *x = txn_table_next_ongoing(txns, -1); x != NULL;
          x = txn_table_next_ongoing(txns, x->producer_id))
-        for (struct topic_partition at = TOPIC_PARTITION_FIRST; txn_partition_next(x, &at);)
-            note_busy(&b, i, &at.topic);
-    for (struct due_cursor at = due_cursor_after(0); txn_table_due_next(txns, &at);)
-        note_busy(&b, i, &at.partition.topic);
+        for (struct txn_walk w = txn_walk_of(x); txn_walk_next(&w);)
+            note_busy(&b, i, &w.at.topic);
+    for (struct topic_partition at = TOPIC_PARTITION_FIRST; txn_table_due_next(txns, &at);)
+        note_busy(&b, i, &at.topic);
     for (const struct group_image *g = group_table_next(groups, STR_NULL); g != NULL;
          g = group_table_next(groups, group_image_id(g))) {
         struct pending_offset at;

@@ -66,6 +66,11 @@ struct fsm_step *fsm_begin(const struct image *base, uint64_t index)
     return s;
 }
 
+void fsm_note_concerns(struct fsm_step *s, struct concerns *out)
+{
+    s->concerns = out;
+}
+
 struct image *fsm_step_image(struct fsm_step *s)
 {
     return s->after;

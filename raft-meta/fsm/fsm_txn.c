@@ -62,6 +62,62 @@ static const struct txn_image *stored(const struct change *c)
     return txn_table_find(c->table, c->txn.id);
 }
 
+/* ---- the brokers that need the entry at once ---- */
+
+static void concern_coordinator(const struct fsm_step *s, struct str id)
+{
+    if (s->concerns != NULL)
+        concerns_add(s->concerns, image_groups(s->after)->shards[group_shard_of(id)].node);
+}
+
+static void concern_everyone(const struct fsm_step *s)
+{
+    if (s->concerns != NULL)
+        concerns_add_all(s->concerns);
+}
+
+/* Followers get the markers from their leaders. */
+static void concern_leaders(const struct fsm_step *s, const struct txn_image *x)
+{
+    const struct topic_image *t = NULL;
+
+    for (struct txn_walk w = txn_walk_of(x); s->concerns != NULL && txn_walk_next(&w);) {
+        if (t == NULL || !uuid_eq(&t->id, &w.at.topic))
+            t = image_topic_by_id(s->after, &w.at.topic);
+
+        const struct partition_image *p = t != NULL ? topic_partition(t, w.at.partition) : NULL;
+
+        concerns_add(s->concerns, p != NULL ? p->leader : -1);
+    }
+}
+
+/* An InitProducerId waits for urgent markers, and the table does not say on which broker. An
+ * AddPartitionsToTxn waits on the coordinator, and only after it has begun a transaction (X5). */
+static void concern_waiting(const struct fsm_step *s, const struct topic_partition *at,
+                            struct due_report r)
+{
+    const struct txn_table *t = image_txns(s->after);
+    const struct due_markers *d = txn_table_due(t, at);
+    struct due_span written =
+        due_markers_between(d, due_markers_written(d), MAX(r.written, r.retired));
+    int64_t last_producer_id = -1;
+
+    if (due_markers_between(d, due_markers_replicated(d),
+                            MIN(MAX(r.replicated, r.retired), t->urgent_decision))
+            .n > 0)
+        concern_everyone(s);
+    for (int32_t i = 0; i < written.n; i++) {
+        if (!written.v[i].same_epoch || written.v[i].producer_id == last_producer_id)
+            continue;
+        last_producer_id = written.v[i].producer_id;
+
+        const struct txn_image *x = txn_table_find_ongoing(t, last_producer_id);
+
+        if (x != NULL)
+            concern_coordinator(s, x->id);
+    }
+}
+
 /* ---- producer ids and epochs ---- */
 
 /* Whether the request comes from a producer that has not heard of the last epoch bump. */
@@ -123,11 +179,12 @@ static void decide(struct change *c, enum txn_result result, bool bumps_epoch)
         .same_epoch = !bumps_epoch,
     };
 
-    for (struct topic_partition p = TOPIC_PARTITION_FIRST; txn_partition_next(x, &p);)
-        txn_table_add_marker(c->table, &p, &marker);
+    txn_table_add_markers(c->table, x, &marker);
+    concern_leaders(c->step, x);
     c->txn.usual_group = 0;
     for (struct str group = STR_NULL; txn_group_next(x, &group);) {
         fsm_settle_pending(c->step, group, x->producer_id, marker.commit);
+        concern_coordinator(c->step, group);
         if (marker.commit)
             c->txn.usual_group = txn_group_hash(group);
     }
@@ -199,6 +256,8 @@ static enum err apply_expire(struct change *c, const MetaTxnExpire *expire)
         if (expire->evicts && has_fairness(c->step->after))
             txn_table_note_evicted(c->table, txn_evicted_bucket(c->txn.id), c->txn.producer_id);
         txn_table_remove(c->table, c->txn.id);
+        if (expire->evicts) /* an InitProducerId may wait for the space */
+            concern_everyone(c->step);
         return ERR_NONE;
     }
     decide(c, expire->by_operator ? TXN_RESULT_FENCED : TXN_RESULT_TIMED_OUT, true);
@@ -254,8 +313,10 @@ static enum err take_over_id(struct change *c)
     }
     if (is_new_instance)
         forget_previous_epoch(&c->txn);
-    if (txn_table_has_unreplicated(c->table, producer_id))
+    if (txn_table_has_unreplicated(c->table, producer_id)) {
         c->table->urgent_decision = c->table->decisions;
+        concern_everyone(c->step);
+    }
     return ERR_NONE;
 }
 
@@ -297,6 +358,7 @@ static void begin_unless_ongoing(struct change *c)
 struct new_partitions {
     const struct txn_image *txn;
     size_t topic, index;
+    const struct topic_image *image; /* of that topic, or NULL */
     struct topic_partition partition;
 };
 
@@ -304,13 +366,14 @@ static bool next_new(const struct change *c, const MetaTxnEnrol *enrol, struct n
 {
     for (; at->topic < enrol->n_topics; at->topic++, at->index = 0) {
         const MetaTxnEnrol__Topic *named = enrol->topics[at->topic];
-        const struct topic_image *t = proto_uuid(&named->topic_id, &at->partition.topic)
-                                          ? image_topic_by_id(c->step->after, &at->partition.topic)
-                                          : NULL;
 
-        while (t != NULL && at->index < named->n_partitions) {
+        if (at->index == 0)
+            at->image = proto_uuid(&named->topic_id, &at->partition.topic)
+                            ? image_topic_by_id(c->step->after, &at->partition.topic)
+                            : NULL;
+        while (at->image != NULL && at->index < named->n_partitions) {
             at->partition.partition = named->partitions[at->index++];
-            if (topic_partition(t, at->partition.partition) != NULL &&
+            if (topic_partition(at->image, at->partition.partition) != NULL &&
                 !txn_has_partition(at->txn, &at->partition))
                 return true;
         }
@@ -344,7 +407,8 @@ static enum err check_enrolment(const struct change *c, const MetaTxnEnrol *enro
     for (struct new_partitions at = {.txn = x}; next_new(c, enrol, &at); partitions++) {
         if (mirror_is_read_only(link_table_mirror(links, &at.partition.topic))) /* Y4 */
             return ERR_POLICY_VIOLATION;
-        if (due_markers_count(txn_table_due(c->table, &at.partition)) >= DUE_MARKERS_MAX)
+        if (c->table->marker_count >= DUE_MARKERS_MAX &&
+            due_markers_count(txn_table_due(c->table, &at.partition)) >= DUE_MARKERS_MAX)
             return ERR_CONCURRENT_TRANSACTIONS;
     }
     for (size_t g = 0; g < enrol->n_groups; g++)
@@ -370,8 +434,12 @@ static enum err apply_enrol(struct change *c, const MetaTxnEnrol *enrol)
 
     struct txn_image *x = txn_table_modify(c->table, c->txn.id);
 
-    for (struct new_partitions at = {.txn = x}; next_new(c, enrol, &at);)
+    for (struct new_partitions at = {.txn = x}; next_new(c, enrol, &at);) {
         txn_table_enrol_partition(c->table, x, &at.partition);
+        if (c->step->concerns != NULL) /* the leader verifies Produce against its image */
+            concerns_add(c->step->concerns,
+                         topic_partition(at.image, at.partition.partition)->leader);
+    }
     for (size_t g = 0; g < enrol->n_groups; g++)
         txn_table_enrol_group(c->table, x, proto_bytes_view(&enrol->groups[g]));
     return ERR_NONE;
@@ -444,6 +512,8 @@ MetaOutcome *fsm_txn_batch(struct fsm_step *s, int32_t node, const MetaGroupBatc
         struct change change = {.step = s, .node = node, .table = image_edit_txns(s->after)};
         enum err e = apply_item(&change, c->items[i]);
 
+        if (e == ERR_NONE && change.producer != NULL)
+            concern_coordinator(s, change.txn.id);
         if (e == ERR_NONE && !change.has_result)
             continue;
         if (o->n_items == 0)
@@ -459,6 +529,8 @@ MetaOutcome *fsm_txn_batch(struct fsm_step *s, int32_t node, const MetaGroupBatc
 
 MetaOutcome *fsm_retire_markers(struct fsm_step *s, int32_t node, const MetaRetireMarkers *c)
 {
+    bool takes_replicated = image_feature(s->after, "fluxmq.version") >= REPLICATED_MARKERS_LEVEL;
+
     for (size_t i = 0; i < c->n_items; i++) {
         const MetaRetireMarkers__Item *item = c->items[i];
         struct topic_partition at = {.partition = item->partition};
@@ -471,10 +543,13 @@ MetaOutcome *fsm_retire_markers(struct fsm_step *s, int32_t node, const MetaReti
         if (p == NULL ||
             ((p->leader != node || p->leader_epoch != item->leader_epoch) && !MUTANT(560)))
             continue;
-        txn_table_retire(image_edit_txns(s->after), &at, item->decision);
-        txn_table_note_written(image_edit_txns(s->after), &at, item->written);
-        if (image_feature(s->after, "fluxmq.version") >= REPLICATED_MARKERS_LEVEL)
-            txn_table_note_replicated(image_edit_txns(s->after), &at, item->replicated);
+
+        struct due_report report = {item->decision, item->written,
+                                    takes_replicated ? item->replicated : 0};
+
+        if (s->concerns != NULL)
+            concern_waiting(s, &at, report);
+        txn_table_report(image_edit_txns(s->after), &at, report);
     }
     return outcome_new(ERR_NONE, NULL);
 }

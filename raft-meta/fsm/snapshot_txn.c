@@ -62,8 +62,8 @@ static void list_enrolments(MetaSnapshotTxn *m, const struct txn_image *x)
 {
     m->partitions.data = xmalloc((size_t)txn_partition_count(x) * PARTITION_SIZE + 1);
     m->groups = xcalloc((size_t)txn_group_count(x) + 1, sizeof *m->groups);
-    for (struct topic_partition p = TOPIC_PARTITION_FIRST; txn_partition_next(x, &p);) {
-        write_partition(m->partitions.data + m->partitions.len, &p);
+    for (struct txn_walk w = txn_walk_of(x); txn_walk_next(&w);) {
+        write_partition(m->partitions.data + m->partitions.len, &w.at);
         m->partitions.len += PARTITION_SIZE;
     }
     for (struct str group = STR_NULL; txn_group_next(x, &group);)
@@ -142,8 +142,8 @@ void snapshot_txn_put(const struct image *i, void (*put)(void *ctx, const MetaSn
     for (const struct txn_image *x = txn_table_next(t, STR_NULL); x != NULL;
          x = txn_table_next(t, x->id))
         put_txn(&to, x);
-    for (struct due_cursor at = due_cursor_after(0); txn_table_due_next(t, &at);)
-        put_markers(&to, &at.partition, txn_table_due(t, &at.partition));
+    for (struct topic_partition p = TOPIC_PARTITION_FIRST; txn_table_due_next(t, &p);)
+        put_markers(&to, &p, txn_table_due(t, &p));
 }
 
 /* ---- decoding ---- */
@@ -255,8 +255,8 @@ static const char *take_markers(struct image *i, const MetaSnapshotMarkers *m)
                                                   .commit = marker->commit != 0,
                                                   .same_epoch = marker->same_epoch != 0});
     }
-    txn_table_note_written(t, &p, m->written);
-    txn_table_note_replicated(t, &p, m->replicated);
+    txn_table_report(t, &p,
+                     (struct due_report){.written = m->written, .replicated = m->replicated});
     return NULL;
 }
 

@@ -299,6 +299,40 @@ struct pmap_item *pmap_at(const struct pmap *m, int32_t rank)
     return n->item;
 }
 
+struct change_walk {
+    void (*visit)(void *ctx, const struct pmap_item *item);
+    void *ctx;
+};
+
+/* The keys of `n` lie between those of `low` and `high`, which may be NULL. `old` holds all keys
+ * that the other version has in that range. */
+static void walk_changed(const struct change_walk *w, const struct pmap_node *old,
+                         const struct pmap_node *n, const struct pmap_node *low,
+                         const struct pmap_node *high)
+{
+    for (; n != NULL; low = n, n = n->right) {
+        while (old != NULL && old != n) {
+            if (low != NULL && compare_at(low->item->key, low->prefix, old) >= 0)
+                old = old->right;
+            else if (high != NULL && compare_at(high->item->key, high->prefix, old) <= 0)
+                old = old->left;
+            else
+                break;
+        }
+        if (old == n)
+            return;
+        walk_changed(w, old, n->left, low, n);
+        if (old == NULL || old->item != n->item)
+            w->visit(w->ctx, n->item);
+    }
+}
+
+void pmap_each_changed(const struct pmap *before, const struct pmap *m,
+                       void (*visit)(void *ctx, const struct pmap_item *item), void *ctx)
+{
+    walk_changed(&(struct change_walk){visit, ctx}, before->root, m->root, NULL, NULL);
+}
+
 void pmap_put(struct pmap *m, struct pmap_item *item)
 {
     m->root = insert(m->root, &(struct insertion){.item = item, .prefix = prefix_of(item->key)});

@@ -57,6 +57,10 @@ struct pmap_item *pmap_next(const struct pmap *m, struct bytes after, bool or_eq
 struct pmap_item *pmap_previous(const struct pmap *m, struct bytes before);
 /* The item with `rank` lesser keys before it. `rank` must be below the count. */
 struct pmap_item *pmap_at(const struct pmap *m, int32_t rank);
+/* Visits, in their order, at least the items of `m` that `before` does not share. It skips the
+ * subtrees that the two versions have in common. */
+void pmap_each_changed(const struct pmap *before, const struct pmap *m,
+                       void (*visit)(void *ctx, const struct pmap_item *item), void *ctx);
 
 /* Takes over the caller's reference; replaces an item with the same key. */
 void pmap_put(struct pmap *m, struct pmap_item *item);

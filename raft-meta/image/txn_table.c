@@ -1,7 +1,7 @@
 /* raft-meta/image/txn_table.c -- see txn_table.h.
  *
- * `ongoing`, `recent`, `unretired`, `unreplicated` and the counts are derived from `ids` and `due`,
- * so snapshots do not hold them.
+ * The due markers are in txn_markers.c. `ongoing`, `owed` and the counts are derived from `ids` and
+ * `due`, so snapshots do not hold them.
  */
 #include "raft-meta/image/txn_table.h"
 
@@ -11,15 +11,14 @@
 #include "protocol/base/hmap.h"
 #include "raft-meta/image/txn_family.h"
 
-#define GROUP_HASH_SEED    0x757375616cULL
-#define NUMBER_KEY_SIZE    8
-#define PARTITION_KEY_SIZE 20 /* topic id, partition */
-#define RECENT_KEY_SIZE    (NUMBER_KEY_SIZE + PARTITION_KEY_SIZE)
+#define GROUP_HASH_SEED  0x757375616cULL
+#define NUMBER_KEY_SIZE  8
+#define CHUNK_KEY_SIZE   20 /* topic id, number of the chunk */
+#define CHUNK_PARTITIONS 256
 
 /* What each thing takes, with its tree node and the allocator's overhead, without its texts. */
 #define ID_BYTES        200
 #define ENROLMENT_BYTES 144
-#define MARKER_BYTES    144
 #define BUCKET_BYTES    96
 
 static void free_item(struct pmap_item *item)
@@ -40,27 +39,11 @@ static struct bytes number_key(uint8_t key[NUMBER_KEY_SIZE], uint64_t number)
     return (struct bytes){key, NUMBER_KEY_SIZE};
 }
 
-/* Partition -1 gives a key that sorts before all partitions of the topic. */
-static struct bytes partition_key(uint8_t key[PARTITION_KEY_SIZE], const struct topic_partition *p)
+static struct bytes chunk_key(uint8_t key[CHUNK_KEY_SIZE], const struct topic_partition *p)
 {
     memcpy(key, p->topic.b, sizeof p->topic.b);
-    store_be32(key + sizeof p->topic.b, (uint32_t)p->partition);
-    return (struct bytes){key, p->partition >= 0 ? PARTITION_KEY_SIZE : (int32_t)sizeof p->topic.b};
-}
-
-static struct topic_partition partition_of_key(const uint8_t *key)
-{
-    struct topic_partition p = {.partition = (int32_t)load_be32(key + sizeof p.topic.b)};
-
-    memcpy(p.topic.b, key, sizeof p.topic.b);
-    return p;
-}
-
-static struct bytes recent_key(uint8_t key[RECENT_KEY_SIZE], uint64_t decision,
-                               const struct topic_partition *p)
-{
-    store_be64(key, decision);
-    return (struct bytes){key, NUMBER_KEY_SIZE + partition_key(key + NUMBER_KEY_SIZE, p).len};
+    store_be32(key + sizeof p->topic.b, (uint32_t)p->partition / CHUNK_PARTITIONS);
+    return (struct bytes){key, CHUNK_KEY_SIZE};
 }
 
 /* ---- entries that hold only a key and a text ---- */
@@ -99,7 +82,8 @@ static struct str text_of(const struct pmap_item *item)
 struct txn_item {
     struct pmap_item item;
     struct txn_image pub;
-    struct pmap partitions, groups;
+    struct pmap partitions, groups; /* of struct enrolled_chunk, and of texts */
+    int32_t partition_count;
     int64_t enrolled_bytes;
     char id[];
 };
@@ -130,6 +114,7 @@ static struct txn_item *txn_new(const struct txn_image *from, const struct txn_i
     if (enrolled != NULL) {
         x->partitions = pmap_share(&enrolled->partitions);
         x->groups = pmap_share(&enrolled->groups);
+        x->partition_count = enrolled->partition_count;
         x->enrolled_bytes = enrolled->enrolled_bytes;
     }
     return x;
@@ -235,6 +220,61 @@ void txn_table_remove(struct txn_table *t, struct str id)
 
 /* ---- enrolments ---- */
 
+struct enrolled_chunk {
+    struct pmap_item item;
+    uint8_t key[CHUNK_KEY_SIZE];
+    uint32_t bits[CHUNK_PARTITIONS / 32]; /* one for each partition; never all 0 */
+};
+
+static struct pmap_item *chunk_clone(const struct pmap_item *item);
+
+static const struct pmap_item_type chunk_type = {.clone = chunk_clone, .free = free_item};
+
+static const struct enrolled_chunk *chunk_of(const struct pmap_item *item)
+{
+    return CONTAINER_OF(item, const struct enrolled_chunk, item);
+}
+
+static struct enrolled_chunk *chunk_new(struct bytes key)
+{
+    struct enrolled_chunk *c = xmalloc(sizeof *c);
+
+    *c = (struct enrolled_chunk){.item.key = {c->key, sizeof c->key}};
+    pmap_item_init(&c->item, &chunk_type);
+    memcpy(c->key, key.ptr, sizeof c->key);
+    return c;
+}
+
+static struct pmap_item *chunk_clone(const struct pmap_item *item)
+{
+    struct enrolled_chunk *c = chunk_new(item->key);
+
+    memcpy(c->bits, chunk_of(item)->bits, sizeof c->bits);
+    return &c->item;
+}
+
+static uint32_t place_of(const struct topic_partition *p)
+{
+    return (uint32_t)p->partition % CHUNK_PARTITIONS;
+}
+
+static bool chunk_has(const struct enrolled_chunk *c, uint32_t place)
+{
+    return (c->bits[place / 32] >> place % 32 & 1) != 0;
+}
+
+/* The first enrolled place that is not less than `place`, or CHUNK_PARTITIONS. */
+static uint32_t chunk_next(const struct enrolled_chunk *c, uint32_t place)
+{
+    for (; place < CHUNK_PARTITIONS; place = (place | 31) + 1) {
+        uint32_t rest = c->bits[place / 32] >> place % 32;
+
+        if (rest != 0)
+            return place + (uint32_t)__builtin_ctz(rest);
+    }
+    return CHUNK_PARTITIONS;
+}
+
 int64_t txn_enrolled_bytes(const struct txn_image *x, int64_t more_partitions)
 {
     return item_of(x)->enrolled_bytes + more_partitions * ENROLMENT_BYTES;
@@ -242,25 +282,37 @@ int64_t txn_enrolled_bytes(const struct txn_image *x, int64_t more_partitions)
 
 bool txn_has_partition(const struct txn_image *x, const struct topic_partition *p)
 {
-    uint8_t key[PARTITION_KEY_SIZE];
+    uint8_t key[CHUNK_KEY_SIZE];
+    const struct pmap_item *item = pmap_find(&item_of(x)->partitions, chunk_key(key, p));
 
-    return pmap_find(&item_of(x)->partitions, partition_key(key, p)) != NULL;
+    return item != NULL && chunk_has(chunk_of(item), place_of(p));
 }
 
 int32_t txn_partition_count(const struct txn_image *x)
 {
-    return pmap_count(&item_of(x)->partitions);
+    return item_of(x)->partition_count;
 }
 
-bool txn_partition_next(const struct txn_image *x, struct topic_partition *at)
+struct txn_walk txn_walk_of(const struct txn_image *x)
 {
-    uint8_t key[PARTITION_KEY_SIZE];
-    const struct pmap_item *item =
-        pmap_next(&item_of(x)->partitions, partition_key(key, at), false);
+    return (struct txn_walk){.partitions = &item_of(x)->partitions};
+}
 
-    if (item != NULL)
-        *at = partition_of_key(item->key.ptr);
-    return item != NULL;
+bool txn_walk_next(struct txn_walk *w)
+{
+    uint32_t place =
+        w->chunk != NULL ? chunk_next(chunk_of(w->chunk), place_of(&w->at) + 1) : CHUNK_PARTITIONS;
+
+    if (place == CHUNK_PARTITIONS) {
+        w->chunk = pmap_next(w->partitions, w->chunk != NULL ? w->chunk->key : BYTES_NULL, false);
+        if (w->chunk == NULL)
+            return false;
+        memcpy(w->at.topic.b, w->chunk->key.ptr, sizeof w->at.topic.b);
+        place = chunk_next(chunk_of(w->chunk), 0);
+    }
+    w->at.partition =
+        (int32_t)(load_be32(w->chunk->key.ptr + sizeof w->at.topic.b) * CHUNK_PARTITIONS + place);
+    return true;
 }
 
 bool txn_has_group(const struct txn_image *x, struct str group)
@@ -314,11 +366,21 @@ static void count_enrolled(struct txn_table *t, struct txn_image *x, int64_t byt
 void txn_table_enrol_partition(struct txn_table *t, struct txn_image *x,
                                const struct topic_partition *p)
 {
-    uint8_t key[PARTITION_KEY_SIZE];
+    uint8_t key[CHUNK_KEY_SIZE];
+    struct txn_item *own = own_item_of(x);
+    struct pmap_item *item = pmap_modify(&own->partitions, chunk_key(key, p));
 
-    if (txn_has_partition(x, p))
+    if (item == NULL) {
+        item = &chunk_new(chunk_key(key, p))->item;
+        pmap_put(&own->partitions, item);
+    }
+
+    struct enrolled_chunk *c = CONTAINER_OF(item, struct enrolled_chunk, item);
+
+    if (chunk_has(c, place_of(p)))
         return;
-    put_text(&own_item_of(x)->partitions, partition_key(key, p), STR_EMPTY);
+    c->bits[place_of(p) / 32] |= 1u << place_of(p) % 32;
+    own->partition_count++;
     count_enrolled(t, x, ENROLMENT_BYTES);
 }
 
@@ -412,238 +474,44 @@ void txn_table_note_evicted(struct txn_table *t, int32_t bucket, int64_t produce
     count_add(&t->evicted, bucket, producer_id - before);
 }
 
-/* ---- the number of due markers of each producer ---- */
-
-static void count_marker(struct txn_table *t, int64_t producer_id, int64_t change)
-{
-    t->marker_count += change;
-    t->bytes += change * MARKER_BYTES;
-    count_add(&t->unretired, producer_id, change);
-}
-
-bool txn_table_has_unretired(const struct txn_table *t, int64_t producer_id)
-{
-    return count_of(&t->unretired, producer_id) != 0;
-}
-
-bool txn_table_has_unreplicated(const struct txn_table *t, int64_t producer_id)
-{
-    return count_of(&t->unreplicated, producer_id) != 0;
-}
-
-/* ---- due markers ---- */
-
-struct marker_item {
-    struct pmap_item item;
-    uint8_t key[NUMBER_KEY_SIZE];
-    struct due_marker pub;
-};
-
-static const struct pmap_item_type marker_type = {.free = free_item};
-
-struct due_markers {
-    struct pmap_item item;
-    uint8_t key[PARTITION_KEY_SIZE];
-    uint64_t newest, written, replicated;
-    struct pmap markers; /* by decision */
-};
-
-static struct pmap_item *due_clone(const struct pmap_item *item);
-
-static void due_free(struct pmap_item *item)
-{
-    struct due_markers *d = CONTAINER_OF(item, struct due_markers, item);
-
-    pmap_drop(&d->markers);
-    free(d);
-}
-
-static const struct pmap_item_type due_type = {.clone = due_clone, .free = due_free};
-
-static struct due_markers *due_new(struct bytes key)
-{
-    struct due_markers *d = xcalloc(1, sizeof *d);
-
-    pmap_item_init(&d->item, &due_type);
-    memcpy(d->key, key.ptr, sizeof d->key);
-    d->item.key = (struct bytes){d->key, sizeof d->key};
-    return d;
-}
-
-static struct pmap_item *due_clone(const struct pmap_item *item)
-{
-    const struct due_markers *from = CONTAINER_OF(item, const struct due_markers, item);
-    struct due_markers *d = due_new(item->key);
-
-    d->newest = from->newest;
-    d->written = from->written;
-    d->replicated = from->replicated;
-    d->markers = pmap_share(&from->markers);
-    return &d->item;
-}
-
-static struct due_markers *due_of(struct pmap_item *item)
-{
-    return item != NULL ? CONTAINER_OF(item, struct due_markers, item) : NULL;
-}
-
-const struct due_markers *txn_table_due(const struct txn_table *t, const struct topic_partition *p)
-{
-    uint8_t key[PARTITION_KEY_SIZE];
-
-    return due_of(pmap_find(&t->due, partition_key(key, p)));
-}
-
-int32_t due_markers_count(const struct due_markers *d)
-{
-    return d != NULL ? pmap_count(&d->markers) : 0;
-}
-
-const struct due_marker *due_markers_next(const struct due_markers *d, uint64_t after)
-{
-    uint8_t key[NUMBER_KEY_SIZE];
-    const struct pmap_item *item =
-        d != NULL ? pmap_next(&d->markers, number_key(key, after), false) : NULL;
-
-    return item != NULL ? &CONTAINER_OF(item, const struct marker_item, item)->pub : NULL;
-}
-
-uint64_t due_markers_written(const struct due_markers *d)
-{
-    return d != NULL ? d->written : 0;
-}
-
-uint64_t due_markers_replicated(const struct due_markers *d)
-{
-    return d != NULL ? d->replicated : 0;
-}
-
-bool due_markers_may_be_unseen(const struct due_markers *d, int64_t producer_id)
-{
-    for (const struct due_marker *m = due_markers_next(d, due_markers_written(d)); m != NULL;
-         m = due_markers_next(d, m->decision)) {
-        if (m->producer_id == producer_id && m->same_epoch)
-            return true;
-    }
-    return false;
-}
-
-void txn_table_note_written(struct txn_table *t, const struct topic_partition *p, uint64_t decision)
-{
-    uint8_t key[PARTITION_KEY_SIZE];
-    const struct due_markers *d = txn_table_due(t, p);
-
-    if (d == NULL || MIN(decision, d->newest) <= d->written)
-        return;
-    decision = MIN(decision, d->newest);
-    due_of(pmap_modify(&t->due, partition_key(key, p)))->written = decision;
-}
-
-void txn_table_note_replicated(struct txn_table *t, const struct topic_partition *p,
-                               uint64_t decision)
-{
-    uint8_t key[PARTITION_KEY_SIZE];
-    const struct due_markers *d = txn_table_due(t, p);
-
-    if (d == NULL || MIN(decision, d->newest) <= d->replicated)
-        return;
-    decision = MIN(decision, d->newest);
-    for (const struct due_marker *m = due_markers_next(d, d->replicated);
-         m != NULL && m->decision <= decision; m = due_markers_next(d, m->decision))
-        count_add(&t->unreplicated, m->producer_id, -1);
-    due_of(pmap_modify(&t->due, partition_key(key, p)))->replicated = decision;
-}
-
-bool txn_table_due_next(const struct txn_table *t, struct due_cursor *at)
-{
-    uint8_t key[RECENT_KEY_SIZE];
-    const struct pmap_item *item =
-        pmap_next(&t->recent, recent_key(key, at->decision, &at->partition), false);
-
-    if (item == NULL)
-        return false;
-    at->decision = load_be64(item->key.ptr);
-    at->partition = partition_of_key(item->key.ptr + NUMBER_KEY_SIZE);
-    return true;
-}
-
-void txn_table_add_marker(struct txn_table *t, const struct topic_partition *p,
-                          const struct due_marker *m)
-{
-    uint8_t key[RECENT_KEY_SIZE];
-    struct due_markers *d = due_of(pmap_modify(&t->due, partition_key(key, p)));
-    struct marker_item *n = xmalloc(sizeof *n);
-
-    if (d == NULL) {
-        d = due_new(partition_key(key, p));
-        pmap_put(&t->due, &d->item);
-    } else {
-        (void)pmap_remove(&t->recent, recent_key(key, d->newest, p));
-    }
-    CHECK(m->decision > d->newest);
-    d->newest = m->decision;
-    put_text(&t->recent, recent_key(key, d->newest, p), STR_EMPTY);
-    pmap_item_init(&n->item, &marker_type);
-    n->item.key = number_key(n->key, m->decision);
-    n->pub = *m;
-    pmap_put(&d->markers, &n->item);
-    count_marker(t, m->producer_id, 1);
-    count_add(&t->unreplicated, m->producer_id, 1);
-}
-
-void txn_table_retire(struct txn_table *t, const struct topic_partition *p, uint64_t decision)
-{
-    uint8_t key[RECENT_KEY_SIZE];
-    const struct due_marker *m = due_markers_next(txn_table_due(t, p), 0);
-
-    if (m == NULL || m->decision > decision)
-        return;
-
-    struct due_markers *d = due_of(pmap_modify(&t->due, partition_key(key, p)));
-
-    for (; m != NULL && m->decision <= decision; m = due_markers_next(d, 0)) {
-        count_marker(t, m->producer_id, -1);
-        if (m->decision > d->replicated)
-            count_add(&t->unreplicated, m->producer_id, -1);
-        (void)pmap_remove(&d->markers, number_key(key, m->decision));
-    }
-    if (m != NULL)
-        return;
-    (void)pmap_remove(&t->recent, recent_key(key, d->newest, p));
-    (void)pmap_remove(&t->due, partition_key(key, p));
-}
-
 /* ---- deleted topics ---- */
 
-/* The first partition of the topic among the keys of `m`. */
-static bool first_of_topic(const struct pmap *m, const struct uuid *topic,
-                           struct topic_partition *out)
+/* The transaction's first chunk of the topic, or NULL. */
+static const struct pmap_item *first_of_topic(const struct txn_image *x, const struct uuid *topic)
 {
-    const struct pmap_item *item = pmap_next(m, (struct bytes){topic->b, sizeof topic->b}, false);
+    const struct pmap_item *item =
+        pmap_next(&item_of(x)->partitions, (struct bytes){topic->b, sizeof topic->b}, false);
 
-    if (item != NULL)
-        *out = partition_of_key(item->key.ptr);
-    return item != NULL && uuid_eq(&out->topic, topic);
+    return item != NULL && memcmp(item->key.ptr, topic->b, sizeof topic->b) == 0 ? item : NULL;
+}
+
+static void remove_chunk(struct txn_table *t, struct txn_image *x, const struct enrolled_chunk *c)
+{
+    uint8_t key[CHUNK_KEY_SIZE];
+    int32_t count = 0;
+
+    for (size_t i = 0; i < ARRAY_COUNT(c->bits); i++)
+        count += __builtin_popcount(c->bits[i]);
+    own_item_of(x)->partition_count -= count;
+    count_enrolled(t, x, -(int64_t)count * ENROLMENT_BYTES);
+    memcpy(key, c->key, sizeof key);
+    (void)pmap_remove(&own_item_of(x)->partitions, (struct bytes){key, sizeof key});
 }
 
 void txn_table_remove_topic(struct txn_table *t, const struct uuid *topic)
 {
-    uint8_t key[PARTITION_KEY_SIZE];
-    struct topic_partition p;
-
-    while (first_of_topic(&t->due, topic, &p))
-        txn_table_retire(t, &p, UINT64_MAX);
+    for (struct topic_partition p = {*topic, -1};
+         txn_table_due_next(t, &p) && uuid_eq(&p.topic, topic);)
+        txn_table_report(t, &p, (struct due_report){.retired = UINT64_MAX});
     for (const struct txn_image *x = txn_table_next_ongoing(t, -1); x != NULL;
          x = txn_table_next_ongoing(t, x->producer_id)) {
-        if (!first_of_topic(&item_of(x)->partitions, topic, &p))
+        if (first_of_topic(x, topic) == NULL)
             continue;
 
         struct txn_image *own = txn_table_modify(t, x->id);
 
-        while (first_of_topic(&item_of(own)->partitions, topic, &p)) {
-            (void)pmap_remove(&own_item_of(own)->partitions, partition_key(key, &p));
-            count_enrolled(t, own, -ENROLMENT_BYTES);
-        }
+        for (const struct pmap_item *item; (item = first_of_topic(own, topic)) != NULL;)
+            remove_chunk(t, own, chunk_of(item));
         x = own;
     }
 }
@@ -662,9 +530,7 @@ struct txn_table txn_table_share(const struct txn_table *t)
     n.ids = pmap_share(&t->ids);
     n.ongoing = pmap_share(&t->ongoing);
     n.due = pmap_share(&t->due);
-    n.recent = pmap_share(&t->recent);
-    n.unretired = pmap_share(&t->unretired);
-    n.unreplicated = pmap_share(&t->unreplicated);
+    n.owed = pmap_share(&t->owed);
     n.evicted = pmap_share(&t->evicted);
     return n;
 }
@@ -674,8 +540,6 @@ void txn_table_drop(struct txn_table *t)
     pmap_drop(&t->ids);
     pmap_drop(&t->ongoing);
     pmap_drop(&t->due);
-    pmap_drop(&t->recent);
-    pmap_drop(&t->unretired);
-    pmap_drop(&t->unreplicated);
+    pmap_drop(&t->owed);
     pmap_drop(&t->evicted);
 }

@@ -35,13 +35,11 @@ enum txn_result {
 };
 
 struct txn_table {
-    struct pmap ids;       /* transactional id -> struct txn_image */
-    struct pmap ongoing;   /* producer id -> transactional id */
-    struct pmap due;       /* topic id, partition -> due markers */
-    struct pmap recent;    /* newest decision, topic id, partition: one entry for each of `due` */
-    struct pmap unretired; /* producer id -> the number of its due markers */
-    struct pmap unreplicated; /* the same, of those above due_markers_replicated() */
-    struct pmap evicted;      /* bucket -> the highest producer id that was evicted from it */
+    struct pmap ids;     /* transactional id -> struct txn_image */
+    struct pmap ongoing; /* producer id -> transactional id */
+    struct pmap due;     /* topic id, chunk of partitions -> their due markers */
+    struct pmap owed;    /* chunk of producer ids -> the numbers of their due markers */
+    struct pmap evicted; /* bucket -> the highest producer id that was evicted from it */
     /* Decisions are numbered from 1 in Raft order. This is the number of the last one. */
     uint64_t decisions;
     /* An InitProducerId waits for markers up to this decision. Leaders retire them at once. */
@@ -120,8 +118,15 @@ int64_t txn_table_evicted(const struct txn_table *t, int32_t bucket);
 int64_t txn_enrolled_bytes(const struct txn_image *x, int64_t more_partitions);
 bool txn_has_partition(const struct txn_image *x, const struct topic_partition *p);
 int32_t txn_partition_count(const struct txn_image *x);
-/* Moves `at` to the next partition. Start with {.partition = -1}. False ends. */
-bool txn_partition_next(const struct txn_image *x, struct topic_partition *at);
+/* A walk over the partitions, in their order. The transaction must not change during it. */
+struct txn_walk {
+    struct topic_partition at;
+    const struct pmap *partitions;
+    const struct pmap_item *chunk;
+};
+struct txn_walk txn_walk_of(const struct txn_image *x);
+/* Moves `at` to the next partition. False ends. */
+bool txn_walk_next(struct txn_walk *w);
 bool txn_has_group(const struct txn_image *x, struct str group);
 int32_t txn_group_count(const struct txn_image *x);
 /* Moves `at` to the next group. Start with the null string. False ends. */
@@ -148,6 +153,12 @@ const struct due_markers *txn_table_due(const struct txn_table *t, const struct 
 int32_t due_markers_count(const struct due_markers *d);
 /* The first marker of a decision greater than `after`. Start with 0. NULL ends. `d` may be NULL. */
 const struct due_marker *due_markers_next(const struct due_markers *d, uint64_t after);
+struct due_span {
+    const struct due_marker *v;
+    int32_t n;
+};
+/* The markers of the decisions greater than `after` and at most `up_to`. `d` may be NULL. */
+struct due_span due_markers_between(const struct due_markers *d, uint64_t after, uint64_t up_to);
 /* A leader of the partition has appended the markers up to this decision, so it and every later
  * leader have applied those decisions. 0: none has said so. `d` may be NULL. */
 uint64_t due_markers_written(const struct due_markers *d);
@@ -158,18 +169,12 @@ uint64_t due_markers_replicated(const struct due_markers *d);
  * would take a batch of the same epoch for a part of it. `d` may be NULL. */
 bool due_markers_may_be_unseen(const struct due_markers *d, int64_t producer_id);
 
-/* A walk over the partitions that have a due marker of a decision greater than some number. It
- * visits each once, and costs nothing for other partitions. */
-struct due_cursor {
-    uint64_t decision; /* the partition's newest */
-    struct topic_partition partition;
-};
-/* Pass 0 for all partitions, or `decisions` of the table that was walked last. */
-static inline struct due_cursor due_cursor_after(uint64_t decision)
-{
-    return (struct due_cursor){.decision = decision + 1, .partition.partition = -1};
-}
-bool txn_table_due_next(const struct txn_table *t, struct due_cursor *at);
+/* Moves `at` to the next partition with due markers. Start with {.partition = -1}. False ends. */
+bool txn_table_due_next(const struct txn_table *t, struct topic_partition *at);
+/* Visits each partition that has a due marker of a decision which the older table `before` lacks.
+ * The cost depends on what differs between the tables. If `before` is NULL, it visits all. */
+void txn_table_each_decided(const struct txn_table *before, const struct txn_table *t,
+                            void (*visit)(void *ctx, const struct topic_partition *p), void *ctx);
 
 /* Whether any partition has a due marker of this producer. */
 bool txn_table_has_unretired(const struct txn_table *t, int64_t producer_id);
@@ -200,13 +205,17 @@ void txn_table_enrol_group(struct txn_table *t, struct txn_image *x, struct str 
 /* The marker's decision must be greater than those of the partition's other markers. */
 void txn_table_add_marker(struct txn_table *t, const struct topic_partition *p,
                           const struct due_marker *m);
-void txn_table_retire(struct txn_table *t, const struct topic_partition *p, uint64_t decision);
-/* Raises due_markers_written(), at most to the partition's newest decision. */
-void txn_table_note_written(struct txn_table *t, const struct topic_partition *p,
-                            uint64_t decision);
-/* The same for due_markers_replicated(). */
-void txn_table_note_replicated(struct txn_table *t, const struct topic_partition *p,
-                               uint64_t decision);
+/* The same for each partition of the transaction. */
+void txn_table_add_markers(struct txn_table *t, const struct txn_image *x,
+                           const struct due_marker *m);
+/* What a partition's leader says of the markers up to each of these decisions. */
+struct due_report {
+    uint64_t retired;
+    /* These raise due_markers_written() and due_markers_replicated(), at most to the partition's
+     * newest decision. */
+    uint64_t written, replicated;
+};
+void txn_table_report(struct txn_table *t, const struct topic_partition *p, struct due_report r);
 /* Drops the due markers and the enrolments of a deleted topic. */
 void txn_table_remove_topic(struct txn_table *t, const struct uuid *topic);
 

@@ -129,16 +129,17 @@ static void warn_of_due_marker(const struct init *init)
     if (w->txns->waits.closed || now_ns < w->txns->next_warning_ns)
         return;
     w->txns->next_warning_ns = after_ms(now_ns, WARNING_PAUSE_MS);
-    for (struct due_cursor at = due_cursor_after(0); txn_table_due_next(image_txns(i), &at);) {
-        const struct topic_image *topic = image_topic_by_id(i, &at.partition.topic);
+    for (struct topic_partition at = TOPIC_PARTITION_FIRST;
+         txn_table_due_next(image_txns(i), &at);) {
+        const struct topic_image *topic = image_topic_by_id(i, &at.topic);
 
-        if (topic == NULL || !has_marker_of(txn_table_due(image_txns(i), &at.partition), init))
+        if (topic == NULL || !has_marker_of(txn_table_due(image_txns(i), &at), init))
             continue;
         log_warn(w->node->logger, "txn",
                  "%.*s: InitProducerId got CONCURRENT_TRANSACTIONS, because an earlier transaction "
                  "waits for the marker in %.*s-%d; check with `fluxmq status` that this partition "
                  "has a leader, its min ISR and disk space",
-                 STR_ARG(logged_id(init)), STR_ARG(topic->name), at.partition.partition);
+                 STR_ARG(logged_id(init)), STR_ARG(topic->name), at.partition);
         return;
     }
 }

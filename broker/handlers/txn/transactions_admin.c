@@ -208,14 +208,16 @@ static bool describe_partitions(struct request *r, const struct image *i, const 
     struct uuid last = {{0}};
     int32_t topic_count = 0;
 
-    for (struct topic_partition p = TOPIC_PARTITION_FIRST; txn_partition_next(x, &p);
-         p.partition = INT32_MAX)
-        topic_count++;
+    for (struct txn_walk w = txn_walk_of(x); txn_walk_next(&w); last = w.at.topic)
+        topic_count += topic_count == 0 || !uuid_eq(&w.at.topic, &last) ? 1 : 0;
     if (numbers == NULL || !CODEC_ARRAY(&r->arena, out->topics, topic_count,
                                         describe_transactions_response_topic_data))
         return false;
     out->topics.n = 0;
-    for (struct topic_partition p = TOPIC_PARTITION_FIRST; txn_partition_next(x, &p);) {
+    last = (struct uuid){{0}};
+    for (struct txn_walk w = txn_walk_of(x); txn_walk_next(&w);) {
+        struct topic_partition p = w.at;
+
         if (!uuid_eq(&p.topic, &last)) {
             const struct topic_image *t = image_topic_by_id(i, &p.topic);
 

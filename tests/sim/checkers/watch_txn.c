@@ -21,19 +21,19 @@ static bool must_retire(const struct run *r, const struct image *image,
 /* NULL if the node shows nothing that is due. */
 static const char *what_is_due(const struct run *r, int node, char text[80])
 {
-    struct due_cursor at = due_cursor_after(0);
+    struct topic_partition at = TOPIC_PARTITION_FIRST;
     const char *due = NULL;
     struct image *image = run_image(r, node);
 
     if (image == NULL)
         return "its image cannot be read";
     while (due == NULL && txn_table_due_next(image_txns(image), &at)) {
-        const struct topic_image *t = image_topic_by_id(image, &at.partition.topic);
+        const struct topic_image *t = image_topic_by_id(image, &at.topic);
         struct str name = t != NULL ? t->name : STR_LIT("(deleted topic)");
 
-        if (!must_retire(r, image, &at.partition))
+        if (!must_retire(r, image, &at))
             continue;
-        snprintf(text, 80, "%.*s-%d still has due markers", STR_ARG(name), at.partition.partition);
+        snprintf(text, 80, "%.*s-%d still has due markers", STR_ARG(name), at.partition);
         due = text;
     }
     image_unref(image);

@@ -16,6 +16,7 @@
 
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/controller/controller.h"
+#include "raft-meta/fsm/concerns.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/fsm/snapshot.h"
@@ -33,6 +34,7 @@ struct meta {
     MetaOutcome *outcome;
     int topics_changed, configs_changed;
     bool brokers_changed, features_changed;
+    struct concerns concerns;
 };
 
 UNUSED static bool meta_is_voter(void *ctx, int32_t node)
@@ -81,6 +83,8 @@ UNUSED static enum err meta_do(struct meta *m, MetaCommand *c)
     assert_non_null(read);
 
     s = fsm_begin(m->image, ++m->index);
+    m->concerns = (struct concerns){0};
+    fsm_note_concerns(s, &m->concerns);
     if (m->outcome != NULL)
         meta_outcome__free_unpacked(m->outcome, NULL);
     m->outcome = fsm_apply(s, read);

@@ -86,8 +86,11 @@ static void end_writes(struct fixture *f)
 
 static void publish(struct fixture *f)
 {
+    struct image *before = image_slot_acquire(&f->node.images);
+
     image_slot_publish(&f->node.images, f->image);
-    marker_writer_on_txns(f->writer, f->image);
+    marker_writer_on_txns(f->writer, image_txns(before), f->image);
+    image_unref(before);
     end_writes(f);
 }
 
@@ -229,9 +232,9 @@ static void expect_report(struct fixture *f, uint64_t retire, uint64_t written, 
     if (taken) {
         struct txn_table *t = edit(f);
 
-        txn_table_retire(t, &f->id, retire);
-        txn_table_note_written(t, &f->id, written);
-        txn_table_note_replicated(t, &f->id, p->command->retire_markers->items[0]->replicated);
+        txn_table_report(
+            t, &f->id,
+            (struct due_report){retire, written, p->command->retire_markers->items[0]->replicated});
         publish(f);
     }
     f->proposal = NULL;

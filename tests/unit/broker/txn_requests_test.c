@@ -246,8 +246,9 @@ static void report_markers(struct fixture *f, bool retired)
     struct image *i = edit(f);
     struct topic_partition p = {image_topic(i, STR_LIT("t"))->id, 0};
 
-    txn_table_note_written(image_edit_txns(i), &p, UINT64_MAX);
-    txn_table_retire(image_edit_txns(i), &p, retired ? UINT64_MAX : 0);
+    txn_table_report(
+        image_edit_txns(i), &p,
+        (struct due_report){.retired = retired ? UINT64_MAX : 0, .written = UINT64_MAX});
     txn_service_on_image(&f->node);
     (void)test_env_run(&f->t);
 }
@@ -382,7 +383,7 @@ static void init_does_not_wait_for_the_sync_of_a_replicated_marker(void **state)
 
     add_partition(f, &f->conn, 0);
     assert_int_equal(commit(f, &f->conn), ERR_NONE);
-    txn_table_note_replicated(image_edit_txns(edit(f)), &p, UINT64_MAX);
+    txn_table_report(image_edit_txns(edit(f)), &p, (struct due_report){.replicated = UINT64_MAX});
     begin_init(f);
     assert_int_equal(init_error(f), ERR_NONE);
 }

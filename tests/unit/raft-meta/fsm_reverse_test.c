@@ -73,7 +73,7 @@ static void a_comparison_counts_only_if_the_logs_could_not_change(void **state)
 
     txn_table_add_marker(image_edit_txns(edit(m)), &place, &(struct due_marker){.decision = 1});
     assert_int_equal(meta_do(m, reverse(m, "t", GO(FINISH), 10)), ERR_CONCURRENT_TRANSACTIONS);
-    txn_table_retire(image_edit_txns(edit(m)), &place, 1);
+    txn_table_report(image_edit_txns(edit(m)), &place, (struct due_report){.retired = 1});
 
     struct txn_table *txns = image_edit_txns(edit(m));
 

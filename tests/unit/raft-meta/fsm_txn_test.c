@@ -27,18 +27,28 @@ static int setup(void **state)
     return 0;
 }
 
+/* One bit for each of the first producer ids. */
+static uint64_t unreplicated_producers(const struct image *i)
+{
+    uint64_t bits = 0;
+
+    for (int id = 0; id < 64; id++)
+        bits |= (uint64_t)txn_table_has_unreplicated(image_txns(i), id) << id;
+    return bits;
+}
+
 /* Whatever a test has made survives a snapshot, with all that is derived from it. */
 static int teardown(void **state)
 {
     struct meta *m = *state;
     uint64_t digest = snapshot_digest(m->image);
     int64_t markers = image_txns(m->image)->marker_count;
-    int32_t unreplicated = pmap_count(&image_txns(m->image)->unreplicated);
+    uint64_t unreplicated = unreplicated_producers(m->image);
 
     meta_reload(m);
     assert_int_equal(snapshot_digest(m->image), digest);
     assert_int_equal(image_txns(m->image)->marker_count, markers);
-    assert_int_equal(pmap_count(&image_txns(m->image)->unreplicated), unreplicated);
+    assert_int_equal(unreplicated_producers(m->image), unreplicated);
     meta_free(m);
     return 0;
 }
@@ -325,6 +335,11 @@ static void a_decision_queues_a_marker_for_each_partition(void **state)
     assert_int_equal(second->producer_epoch, p.epoch + 1);
 }
 
+static void list_partition(void *ctx, const struct topic_partition *p)
+{
+    partition_set_add(ctx, p);
+}
+
 static void a_leader_finds_only_the_partitions_with_new_markers(void **state)
 {
     struct meta *m = *state;
@@ -333,15 +348,17 @@ static void a_leader_finds_only_the_partitions_with_new_markers(void **state)
     assert_int_equal(enrol_at(m, p, 1, 0, 4, NULL), ERR_NONE);
     assert_int_equal(end(m, p, true, V1), ERR_NONE);
 
-    struct due_cursor at = due_cursor_after(table(m)->decisions);
+    struct image *before = image_ref(m->image);
+    struct partition_set found = {0};
 
     for (int i = 0; i < 2; i++) {
         assert_int_equal(enrol(m, p, 2), ERR_NONE);
         assert_int_equal(end(m, p, true, V1), ERR_NONE);
     }
-    assert_true(txn_table_due_next(table(m), &at));
-    assert_int_equal(at.partition.partition, 2);
-    assert_false(txn_table_due_next(table(m), &at));
+    txn_table_each_decided(image_txns(before), table(m), list_partition, &found);
+    assert_true(found.n == 1 && found.v[0].partition == 2);
+    partition_set_clear(&found);
+    image_unref(before);
 }
 
 static void only_the_leader_retires_markers(void **state)
@@ -410,6 +427,49 @@ static void a_transaction_is_complete_when_all_its_markers_are_replicated(void *
     assert_int_equal(table(m)->marker_count, 138);
     retire(m, 0, 0, 70, 0);
     assert_false(txn_table_has_unreplicated(table(m), p.id));
+}
+
+static void move_shard(struct meta *m, const char *id, int32_t node)
+{
+    image_edit_groups(edit(m))->shards[group_shard_of(str_from(id))].node = node;
+}
+
+static void an_entry_concerns_the_brokers_that_act_on_it(void **state)
+{
+    enum { NODE_1 = 1 << 1, LEADER = 1 << 5, GROUP_COORDINATOR = 1 << 6, NEW_COORDINATOR = 1 << 7 };
+    struct meta *m = *state;
+    MetaTxnProducer p = init(m, ID);
+    struct partition_image moved = *partition_of(m, "t", 1);
+    struct uuid topic = place(m, 1).topic;
+
+    set_level(m, REPLICATED_MARKERS_LEVEL);
+    assert_int_equal(m->concerns.bits[0], NODE_1);
+    moved.leader = 5;
+    image_put_partition(edit(m), &topic, 1, &moved);
+    move_shard(m, "g", 6);
+    assert_int_equal(enrol_at(m, p, 1, 0, 2, "g"), ERR_NONE);
+    assert_int_equal(m->concerns.bits[0], NODE_1 | LEADER);
+    assert_int_equal(end(m, p, true, V1), ERR_NONE);
+    assert_int_equal(m->concerns.bits[0], NODE_1 | LEADER | GROUP_COORDINATOR);
+    report(m, 0, 0, 0, 1, 0);
+    assert_int_equal(m->concerns.bits[0], 0); /* no AddPartitionsToTxn waits */
+
+    assert_int_equal(enrol(m, p, 0), ERR_NONE);
+    assert_int_equal(end(m, p, true, V1), ERR_NONE);
+    assert_int_equal(enrol(m, p, 0), ERR_NONE);
+    move_shard(m, ID, 7);
+    report(m, 0, 0, 0, 2, 1);
+    assert_int_equal(m->concerns.bits[0], NEW_COORDINATOR);
+    move_shard(m, ID, 1);
+
+    (void)init(m, ID);
+    assert_true(concerns_has(&m->concerns, 1000));
+    report(m, 0, 0, 0, 0, 3);
+    assert_true(concerns_has(&m->concerns, 1000));
+    report(m, 0, 0, 3, 3, 3);
+    assert_int_equal(m->concerns.bits[0], 0);
+    moved = *partition_of(m, "t", 0);
+    image_put_partition(edit(m), &topic, 1, &moved);
 }
 
 /* X2, M14 */
@@ -799,6 +859,7 @@ int main(void)
         TEST(only_the_leader_retires_markers),
         TEST(a_deposed_leader_retires_no_marker),
         TEST(a_transaction_is_complete_when_all_its_markers_are_replicated),
+        TEST(an_entry_concerns_the_brokers_that_act_on_it),
         TEST(a_late_command_does_not_reach_the_next_transaction),
         TEST(a_timeout_aborts_and_fences),
         TEST(an_idle_id_is_forgotten_unless_it_was_used_meanwhile),
