@@ -69,6 +69,7 @@
 #include "raft-meta/image/commit_history.h"
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/image/tier_delta.h"
+#include "raft-meta/quorum/raft_feed.h"
 #include "replication/replica_job.h"
 #include "storage/dir/log_dir_health.h"
 #include "storage/dir/log_late.h"
@@ -639,8 +640,10 @@ static void on_listening(struct message *m)
         start_failed(n, e, why.text);
         return;
     }
-    if (p->options.stream_detach != NULL)
+    if (p->options.stream_detach != NULL) {
         acceptor_take_controller_clients(p->acceptor, p->options.stream_detach);
+        raft_feed_use_thread(n->raft, p->options.stream_detach);
+    }
     node_watch_tick(p->watch);
     raft_node_register_metrics(n->raft, n->metrics);
     p->cluster_metrics = cluster_metrics_new(n, p->options.software);

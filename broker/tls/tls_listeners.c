@@ -141,8 +141,10 @@ static bool admits_node(struct stream_layer *layer, struct stream *s)
     struct tls_listener *l = CONTAINER_OF(layer, struct tls_listener, layer);
     struct tls_failure failure = {0};
 
-    if (may_join(l, tls_stream_user(s), &failure))
+    if (may_join(l, tls_stream_user(s), &failure)) {
+        tls_stream_mark_node(s);
         return true;
+    }
     on_failure(&l->owner, s, NULL, &failure);
     return false;
 }

@@ -408,12 +408,18 @@ static void tls_attach(struct stream *s)
 {
     struct tls_stream *t = tls_of(s);
 
-    t->handshakes = t->owner->handshakes_of(t->owner, s->loop);
+    if (!t->is_node)
+        t->handshakes = t->owner->handshakes_of(t->owner, s->loop);
     stream_attach(t->inner, s->loop, on_socket_event, t);
     if (t->state == TLS_HANDSHAKING)
         tls_handshake_start(t);
-    else
+    else if (!t->is_node)
         t->owner->on_moved(t->owner, s);
+}
+
+void tls_stream_mark_node(struct stream *s)
+{
+    tls_of(s)->is_node = true;
 }
 
 bool tls_stream_detach(struct stream *s, stream_detach_fn *detach_socket)

@@ -55,6 +55,9 @@ struct stream *tls_stream_new(struct tls_owner *owner, struct tls_context *conte
 void tls_stream_prefer(struct stream *s);
 /* After the handshake of an accepted stream: the user of the peer's certificate, or NULL. */
 const char *tls_stream_user(const struct stream *s);
+/* The peer of this accepted stream is a node. It sends no files and has no client connection, so
+ * it can move to any loop, and `on_moved` is not called. */
+void tls_stream_mark_node(struct stream *s);
 /* The `detach` of struct stream_layer. */
 bool tls_stream_detach(struct stream *s, stream_detach_fn *detach_socket);
 

@@ -27,6 +27,7 @@ struct tls_stream {
     char *dialed_host;
     enum tls_state state;
     bool is_for_nodes; /* as in struct tls_owner */
+    bool is_node;      /* tls_stream_mark_node() */
     unsigned wanted;
     struct message notice; /* delivers an event that the socket will not report */
     bool notice_is_posted;

@@ -6,10 +6,14 @@
 #include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "protocol/wire/api.h"
+#include "raft-meta/fsm/concerns.h"
 #include "raft-meta/quorum/feed_offer.h"
+#include "raft-meta/quorum/feed_run.h"
 #include "raft-meta/quorum/feed_window.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 #include "raft-meta/quorum/stalled_log.h"
+#include "raft-meta/transport/relay.h"
+#include "raft-meta/transport/transport_feed.h"
 
 #define MS 1000000ull
 /* An observer for which there is no news gets an empty response after this long. */
@@ -30,9 +34,11 @@ struct observer {
     struct peer_identity who;
     int64_t stream; /* 0: it runs an older release, and polls */
     struct feed_window window;
-    uint64_t asked_ns;
+    uint64_t asked_ns, sent_ns;
     struct peer_feed_request asked; /* its latest request, without unknown tags */
     uint64_t sent_index;            /* it has been sent a snapshot or entries up to this */
+    uint64_t due_index;             /* no entry up to this is held back */
+    size_t held_bytes;              /* of the entries after both indexes */
     struct feed_transfer *transfer; /* NULL: none */
     int32_t told_leader;
     uint64_t told_term;
@@ -41,8 +47,12 @@ struct observer {
 struct feed_server {
     struct raft_node *n;
     struct list observers;
-    int observer_count;
+    struct counter observer_count; /* a gauge */
     struct feed_offers *offers;
+    struct feed_cache cache;
+    struct relays *relays;    /* NULL: sockets cannot move */
+    uint64_t reviewed_ns;     /* when all observers were last looked at */
+    uint64_t snapshot_ns;     /* the node's, at that time */
     struct counter transfers; /* in progress */
 };
 
@@ -79,11 +89,23 @@ static bool begin_transfer(struct feed_server *s, struct observer *o)
     return true;
 }
 
+/* A voter's connection also carries Raft's messages, which must not wait for the observers. */
+static void place_socket(struct feed_server *s, const struct observer *o, bool is_fed)
+{
+    struct raft_node *n = s->n;
+
+    if (s->relays != NULL && n->transport != NULL)
+        transport_relay(n->transport, o->who.node_id, s->relays,
+                        is_fed && !node_is_member(n, o->who.node_id) &&
+                            image_voter_of_node(n->image, o->who.node_id) == NULL);
+}
+
 static void forget(struct feed_server *s, struct observer *o)
 {
+    place_socket(s, o, false);
     end_transfer(s, o);
     list_remove(&o->node);
-    s->observer_count--;
+    counter_add(&s->observer_count, (uint64_t)-1);
     free(o);
 }
 
@@ -102,20 +124,57 @@ void feed_server_free(struct feed_server *s)
     list_for_each_safe (node, &s->observers)
         forget(s, list_entry(node, struct observer, node));
     feed_offers_free(s->offers);
+    feed_cache_clear(&s->cache);
+    if (s->relays != NULL)
+        relays_free(s->relays);
     free(s);
 }
 
 bool feed_server_is_busy(const struct feed_server *s)
 {
-    return feed_offers_are_busy(s->offers);
+    return feed_offers_are_busy(s->offers) || (s->relays != NULL && relays_are_busy(s->relays));
 }
 
-/* ---- responses ---- */
+void feed_server_use_thread(struct feed_server *s, stream_detach_fn *detach)
+{
+    CHECK(s->relays == NULL);
+    s->relays = relays_new(s->n->o.loop, s->n->o.logger, s->n->o.layer, detach);
+}
+
+/* ---- batches ---- */
 
 static uint64_t log_applied(struct raft_node *n)
 {
     return n->guard != NULL ? raft_last_applied(&n->raft) : 0;
 }
+
+static void release(struct observer *o, uint64_t index)
+{
+    o->due_index = MAX(o->due_index, index);
+    o->held_bytes = 0;
+}
+
+void feed_server_on_entry(struct feed_server *s, uint64_t index, size_t size,
+                          const struct concerns *who)
+{
+    list_for_each (node, &s->observers) {
+        struct observer *o = list_entry(node, struct observer, node);
+
+        o->held_bytes += size;
+        if (who == NULL || (concerns_has(who, o->who.node_id) && !MUTANT(57)) ||
+            o->held_bytes >= FEED_BATCH_BYTES)
+            release(o, index);
+    }
+}
+
+/* Whom an entry concerns is known only when it has been applied. */
+static bool is_held(struct raft_node *n, const struct observer *o)
+{
+    return o->asked.takes_batches && o->transfer == NULL && o->sent_index >= o->due_index &&
+           log_applied(n) <= node_applied(n);
+}
+
+/* ---- responses ---- */
 
 static bool may_send(const struct observer *o)
 {
@@ -152,50 +211,64 @@ static void init_response(struct raft_node *n, int64_t stream, struct peer_feed 
     m->stream = stream;
 }
 
-static void send_response(struct raft_node *n, struct observer *o, struct peer_feed *m,
-                          size_t bytes)
+static void number_response(struct raft_node *n, struct observer *o, struct peer_feed *m,
+                            size_t bytes)
 {
-    feed_window_on_sent(&o->window, bytes, node_now_ns(n));
+    o->sent_ns = node_now_ns(n);
+    if (o->asked.takes_batches && o->transfer == NULL)
+        m->needs_no_ack = feed_window_on_sent_lazily(&o->window, bytes, o->sent_ns);
+    else
+        feed_window_on_sent(&o->window, bytes, o->sent_ns);
     if (o->stream != 0) {
         m->sequence = (int64_t)o->window.sent;
         m->transfer_index = o->transfer != NULL ? (int64_t)feed_transfer_index(o->transfer) : 0;
     }
     o->told_leader = n->leader_id;
     o->told_term = n->leader_term;
-    /* If it is lost, the observer misses a sequence number or hears nothing, and begins again. */
+}
+
+/* If a response is lost, the observer misses its number or hears nothing, and begins again. */
+static void send_response(struct raft_node *n, struct observer *o, struct peer_feed *m,
+                          size_t bytes)
+{
+    number_response(n, o, m, bytes);
     (void)transport_answer_bulk(n->transport, o->who.node_id, PEER_FEED, &peer_feed_desc, m);
 }
 
 /* Returns false if there is no entry to send. An entry that is too large is sent alone. */
-static bool send_entries(struct raft_node *n, struct observer *o)
+static bool send_entries(struct feed_server *s, struct observer *o)
 {
-    struct peer_feed_peer_feed_entry entries[FEED_RESPONSE_ENTRIES_MAX];
+    struct raft_node *n = s->n;
+    struct ioqueue frame = {0};
+    struct feed_run run = {0};
     size_t bytes = 0;
     struct peer_feed m;
 
-    if (o->sent_index == 0 || o->sent_index >= log_applied(n) ||
+    if (o->sent_index == 0 || o->sent_index >= log_applied(n) || is_held(n, o) ||
         (o->stream == 0 && o->transfer != NULL))
         return false;
     init_response(n, o->stream, &m);
     m.first_index = (int64_t)o->sent_index + 1;
-    m.entries.v = entries;
-    while (o->sent_index < log_applied(n) && m.entries.n < FEED_RESPONSE_ENTRIES_MAX) {
+    release(o, (uint64_t)m.applied_index);
+    while (o->sent_index < (uint64_t)m.applied_index && run.count < FEED_RESPONSE_ENTRIES_MAX) {
         const struct raft_entry *e = guard_entry(n->guard, o->sent_index + 1);
         bool holds_commands = e != NULL && e->type == RAFT_COMMAND;
         size_t size = holds_commands ? e->buf.len : 0;
 
-        if (e == NULL || (m.entries.n > 0 && bytes + size > response_bytes_max(o)))
+        if (e == NULL || (run.count > 0 && bytes + size > response_bytes_max(o)))
             break;
-        codec_init(&peer_feed_peer_feed_entry_desc, &entries[m.entries.n]);
-        entries[m.entries.n++].data =
-            holds_commands ? (struct bytes){e->buf.base, to_int32_checked((int64_t)size)}
-                           : BYTES_NULL;
+        feed_run_add(&run, &s->cache, ++o->sent_index,
+                     holds_commands ? (struct bytes){e->buf.base, to_int32_checked((int64_t)size)}
+                                    : BYTES_NULL);
         bytes += size;
-        o->sent_index++;
     }
-    if (m.entries.n > 0)
-        send_response(n, o, &m, bytes);
-    return m.entries.n > 0;
+    if (run.count == 0)
+        return false;
+    number_response(n, o, &m, bytes);
+    feed_run_finish(&run, &m, &frame);
+    transport_answer_frame(n->transport, o->who.node_id, &frame);
+    ioqueue_deinit(&frame);
+    return true;
 }
 
 /* Returns false if no piece is ready. */
@@ -233,7 +306,7 @@ static bool empty_response_is_due(const struct raft_node *n, const struct observ
 {
     return leader_has_changed(n, o) || (o->stream != 0 && o->window.sent == 0) ||
            (feed_window_is_empty(&o->window) &&
-            elapsed_ns(node_now_ns(n), o->asked_ns) >= KEEP_ALIVE_NS);
+            elapsed_ns(node_now_ns(n), MAX(o->asked_ns, o->sent_ns)) >= KEEP_ALIVE_NS);
 }
 
 static bool pool_is_stuck(struct raft_node *n, const struct observer *o)
@@ -254,7 +327,7 @@ static void serve(struct feed_server *s, struct observer *o)
     if (pool_is_stuck(n, o))
         return;
     /* Entries go first, because the log may drop them, while an offer keeps its image. */
-    while (may_send(o) && (send_entries(n, o) || send_piece(s, o)))
+    while (may_send(o) && (send_entries(s, o) || send_piece(s, o)))
         continue;
     if (may_send(o) && empty_response_is_due(n, o)) {
         init_response(n, o->stream, &m);
@@ -270,11 +343,14 @@ static bool has_news(struct raft_node *n, const struct observer *o)
         return false;
     if (leader_has_changed(n, o))
         return true;
-    return o->sent_index < log_applied(n) && (o->stream != 0 || o->transfer == NULL);
+    return o->sent_index < log_applied(n) && (o->stream != 0 || o->transfer == NULL) &&
+           !is_held(n, o);
 }
 
 bool feed_server_has_news(const struct feed_server *s)
 {
+    if (!list_empty(&s->observers) && s->snapshot_ns != s->n->snapshot_ns)
+        return true;
     list_for_each (node, &s->observers) {
         if (has_news(s->n, list_entry(node, struct observer, node)))
             return true;
@@ -290,24 +366,42 @@ static bool is_connected(const struct raft_node *n, const struct observer *o)
     return caller != NULL && uuid_eq(&caller->incarnation, &o->who.incarnation);
 }
 
+/* Most calls follow one commit, so they only visit the observers that wait for something. A
+ * snapshot releases all batches, because the log may drop their entries. */
 void feed_server_update(struct feed_server *s)
 {
-    uint64_t now_ns = node_now_ns(s->n);
+    struct raft_node *n = s->n;
+    uint64_t now_ns = node_now_ns(n);
+    bool compacts = s->snapshot_ns != n->snapshot_ns;
+    bool reviews = compacts || elapsed_ns(now_ns, s->reviewed_ns) >= SWEEP_NS / 2;
 
     list_for_each_safe (node, &s->observers) {
         struct observer *o = list_entry(node, struct observer, node);
 
-        if (!is_connected(s->n, o) || elapsed_ns(now_ns, o->asked_ns) >= ABSENT_NS)
+        if (!reviews && o->transfer == NULL && !needs_snapshot(n, o) && !has_news(n, o))
+            continue;
+        if (!is_connected(n, o) || elapsed_ns(now_ns, o->asked_ns) >= ABSENT_NS) {
             forget(s, o);
-        else
-            serve(s, o);
+            continue;
+        }
+        if (compacts || elapsed_ns(now_ns, o->sent_ns) >= FEED_BATCH_NS)
+            release(o, log_applied(n));
+        if (reviews)
+            place_socket(s, o, true);
+        serve(s, o);
     }
+    if (!reviews)
+        return;
+    s->reviewed_ns = now_ns;
+    s->snapshot_ns = n->snapshot_ns;
     feed_offers_expire(s->offers, now_ns);
+    if (list_empty(&s->observers))
+        feed_cache_clear(&s->cache);
 }
 
 /* ---- requests ---- */
 
-static struct observer *find_observer(struct feed_server *s, int32_t node_id)
+static struct observer *find_observer(const struct feed_server *s, int32_t node_id)
 {
     list_for_each (node, &s->observers) {
         struct observer *o = list_entry(node, struct observer, node);
@@ -318,6 +412,15 @@ static struct observer *find_observer(struct feed_server *s, int32_t node_id)
     return NULL;
 }
 
+uint64_t feed_server_held_after(const struct feed_server *s, const struct peer_identity *who)
+{
+    const struct observer *o = find_observer(s, who->node_id);
+
+    return o != NULL && uuid_eq(&o->who.incarnation, &who->incarnation) && is_held(s->n, o)
+               ? o->sent_index
+               : 0;
+}
+
 static struct observer *add_observer(struct feed_server *s, const struct peer_identity *from,
                                      int64_t stream)
 {
@@ -326,9 +429,10 @@ static struct observer *add_observer(struct feed_server *s, const struct peer_id
     o->who = *from;
     o->stream = stream;
     o->told_leader = -1;
+    o->due_index = MAX(node_applied(s->n), log_applied(s->n));
     feed_window_init(&o->window);
     list_push_back(&s->observers, &o->node);
-    s->observer_count++;
+    counter_add(&s->observer_count, 1);
     return o;
 }
 
@@ -348,6 +452,7 @@ static void take_request(struct feed_server *s, struct observer *o,
 
     o->asked = *m;
     o->asked.unknown_tags = NULL;
+    o->asked.takes_batches = m->takes_batches && o->stream != 0;
     o->asked_ns = node_now_ns(s->n);
     feed_window_on_received(&o->window, o->stream != 0 ? (uint64_t)m->received : o->window.sent,
                             share_bytes, o->asked_ns);
@@ -366,7 +471,9 @@ bool feed_server_on_request(struct feed_server *s, const struct peer_identity *f
     if (m->index < 0 || m->snapshot_index < 0 || m->snapshot_offset < 0 || m->stream < 0 ||
         m->received < 0 || m->backlog_index < 0)
         return false;
-    if (m->index == FEED_PARKING_INDEX)
+    if (m->closes && o != NULL && o->stream == m->stream)
+        forget(s, o);
+    if (m->closes || m->index == FEED_PARKING_INDEX)
         return true;
     if (o != NULL && (o->stream != m->stream || (m->stream != 0 && m->received == 0) ||
                       !uuid_eq(&o->who.incarnation, &from->incarnation))) {
@@ -379,7 +486,7 @@ bool feed_server_on_request(struct feed_server *s, const struct peer_identity *f
                                     &unknown);
         return true;
     }
-    if (o == NULL && s->observer_count == SESSIONS_MAX)
+    if (o == NULL && counter_get(&s->observer_count) == SESSIONS_MAX)
         return true;
     if (o == NULL)
         o = add_observer(s, from, m->stream);
@@ -392,6 +499,8 @@ bool feed_server_on_request(struct feed_server *s, const struct peer_identity *f
 
 void feed_server_register_metrics(struct feed_server *s, struct metrics *m)
 {
+    metrics_add(m, METRIC_GAUGE, "fluxmq_raft_observers", "",
+                "Observers that get the metadata log from this voter", &s->observer_count);
     metrics_add(m, METRIC_COUNTER, "fluxmq_raft_observer_snapshots_total", "",
                 "Snapshots that this voter has prepared for observers",
                 feed_offers_made(s->offers));

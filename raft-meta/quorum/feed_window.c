@@ -18,14 +18,34 @@ bool feed_window_is_open(const struct feed_window *w)
 
 bool feed_window_is_empty(const struct feed_window *w)
 {
-    return w->sent == w->acknowledged;
+    return w->acknowledged >= w->awaited;
+}
+
+static void add(struct feed_window *w, struct feed_window_response r)
+{
+    CHECK(feed_window_is_open(w));
+    w->in_flight[w->sent++ % FEED_WINDOW_RESPONSES] = r;
+    w->in_flight_bytes += r.bytes;
 }
 
 void feed_window_on_sent(struct feed_window *w, size_t bytes, uint64_t now_ns)
 {
-    CHECK(feed_window_is_open(w));
-    w->in_flight[w->sent++ % FEED_WINDOW_RESPONSES] = (struct feed_window_response){bytes, now_ns};
-    w->in_flight_bytes += bytes;
+    add(w, (struct feed_window_response){bytes, now_ns, true});
+    w->awaited = w->sent;
+    w->awaited_ns = now_ns;
+}
+
+bool feed_window_on_sent_lazily(struct feed_window *w, size_t bytes, uint64_t now_ns)
+{
+    bool skips = w->sent > 0 && w->sent + 1 - w->awaited < FEED_ACK_RESPONSES &&
+                 w->in_flight_bytes + bytes < FEED_WINDOW_BYTES_MIN / 2 &&
+                 elapsed_ns(now_ns, w->awaited_ns) < FEED_ACK_NS;
+
+    if (skips)
+        add(w, (struct feed_window_response){bytes, now_ns, false});
+    else
+        feed_window_on_sent(w, bytes, now_ns);
+    return skips;
 }
 
 void feed_window_on_received(struct feed_window *w, uint64_t received, size_t share_bytes,
@@ -38,7 +58,7 @@ void feed_window_on_received(struct feed_window *w, uint64_t received, size_t sh
 
         w->shortest_round_trip_ns = MIN(w->shortest_round_trip_ns, round_trip_ns);
         /* A window that is hardly used says nothing about the link, so it does not grow. */
-        if (round_trip_ns - w->shortest_round_trip_ns > FEED_QUEUE_NS)
+        if (r.is_awaited && round_trip_ns - w->shortest_round_trip_ns > FEED_QUEUE_NS)
             w->limit_bytes -= MIN(r.bytes, w->limit_bytes) / 2;
         else if (w->in_flight_bytes >= w->limit_bytes / 4)
             w->limit_bytes += r.bytes;

@@ -9,6 +9,8 @@
 #include "raft-meta/image/txn_table.h"
 #include "raft-meta/libraft/raft_snapshot_policy.h"
 #include "raft-meta/quorum/apply_watcher.h"
+#include "raft-meta/quorum/feed_concerns.h"
+#include "raft-meta/quorum/feed_server.h"
 
 #define FOLLOWER_SILENCE_MS 10000 /* after this, no snapshot waits for the follower */
 
@@ -39,7 +41,8 @@ static void take_outcome(struct raft_node *n, MetaCommand *c, uint64_t index, Me
 }
 
 static enum err apply_commands(struct raft_node *n, struct fsm_step *s, uint64_t index,
-                               const void *bytes, size_t size, struct watched_entry *watched)
+                               const void *bytes, size_t size, struct watched_entry *watched,
+                               struct concerns *who)
 {
     struct entry_reader r;
     MetaCommand *c;
@@ -59,6 +62,7 @@ static enum err apply_commands(struct raft_node *n, struct fsm_step *s, uint64_t
         }
         if (c == NULL)
             return ERR_NONE;
+        feed_concerns_add(who, c);
         if (command_is_watched(c)) {
             take_outcome(n, c, index, watched_entry_apply(watched, s, c));
         } else {
@@ -84,13 +88,16 @@ enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size
 {
     const struct image_delta *d;
     struct watched_entry watched = {0};
+    struct concerns who = {0};
     struct fsm_step *s;
     enum err e;
 
     if (index <= image_index(n->image)) /* it came by the other way */
         return ERR_NONE;
     s = fsm_begin(n->image, index);
-    e = apply_commands(n, s, index, bytes, size, &watched);
+    if (n->guard != NULL)
+        fsm_note_concerns(s, &who);
+    e = apply_commands(n, s, index, bytes, size, &watched, &who);
     if (e != ERR_NONE) {
         watched_entry_clear(&watched);
         fsm_step_free(s);
@@ -104,6 +111,7 @@ enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size
         fsm_step_free(s);
         return ERR_UNSUPPORTED_VERSION;
     }
+    feed_server_on_entry(feed_server_of(n), index, size, &who);
     image_unref(n->image);
     n->image = image_ref(fsm_step_image(s));
     atomic_store_explicit(&n->applied_index.value, index, memory_order_relaxed);
@@ -260,6 +268,7 @@ enum err node_install(struct raft_node *n, struct image *i)
         image_unref(i);
         return ERR_UNSUPPORTED_VERSION;
     }
+    feed_server_on_entry(feed_server_of(n), image_index(i), 0, NULL);
     n->image = i;
     atomic_store_explicit(&n->applied_index.value, image_index(i), memory_order_relaxed);
     cluster_time_follow(&n->o.slot->time, image_time_ms(i), node_now_ns(n));

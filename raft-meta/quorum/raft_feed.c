@@ -1,7 +1,7 @@
 /* raft-meta/quorum/raft_feed.c -- an observer follows the committed log; see raft_node_internal.h.
  * The voter's side is feed_server.c, and the messages are in protocol/schema/peer/feed.msg.
  *
- * An observer opens a stream at one voter, its *source*, and acknowledges each response. It applies
+ * An observer opens a stream at one voter, its *source*, and acknowledges its responses. It applies
  * entries as libraft would, with the same image and the same deltas. The committed log is the same
  * everywhere, so the two must agree only on an index.
  *
@@ -10,16 +10,24 @@
  * the observer moves to the next voter [H20]. Entries and snapshot pieces always count as fresh.
  * Only the source can continue its snapshot, so during a transfer the observer waits longer, also
  * for a lost connection to come back.
+ *
+ * Once the quorum is calm, the observer moves to the voter that feed_choice.h prefers.
  */
+#include "raft-meta/quorum/raft_feed.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "protocol/base/elapsed.h"
+#include "protocol/base/mutant.h"
 #include "protocol/wire/api.h"
+#include "raft-meta/fsm/demotion.h"
+#include "raft-meta/quorum/feed_choice.h"
 #include "raft-meta/quorum/feed_download.h"
 #include "raft-meta/quorum/feed_server.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 #include "raft-meta/quorum/stalled_log.h"
+#include "raft-meta/transport/transport_feed.h"
 
 #define MS       1000000ull
 #define STALE_NS (1000 * MS)
@@ -27,6 +35,13 @@
 #define TRANSFER_GRACE_NS (4000 * MS)
 /* If a source begins its snapshot again this often, the observer tries the next voter. */
 #define RESTARTS_MAX 3
+/* The preferred voter is chosen this often, and must stay the same for SETTLED_NS. */
+#define REVIEW_NS  (500 * MS)
+#define SETTLED_NS (2000 * MS)
+/* After leaving a stale source, the observer stays with the next one for a while. That time doubles
+ * if the stale source was the preferred one, and lasted less than STAY_NS_MAX. */
+#define STAY_NS_MIN (4000 * MS)
+#define STAY_NS_MAX (256000 * MS)
 /* This much of the backlog is applied in one turn of the loop. */
 #define BACKLOG_TURN_BYTES   (1 << 20)
 #define BACKLOG_TURN_ENTRIES FEED_RESPONSE_ENTRIES_MAX
@@ -43,6 +58,10 @@ struct feed {
     uint64_t fresh_ns;
     int64_t stream, received;
     bool stream_is_open;
+    bool takes_batches; /* as the source was last told */
+    int32_t preferred;  /* -1: none */
+    uint64_t reviewed_ns, preferred_ns, moved_ns;
+    uint64_t stay_ns, stays_until_ns;
     struct feed_download download;
     uint64_t download_began_ns;
     int restarts;
@@ -53,7 +72,7 @@ struct feed {
 void feed_init(struct raft_node *n)
 {
     n->feed = xcalloc(1, sizeof *n->feed);
-    n->feed->source = n->feed->last_source = n->feed->leader_id = -1;
+    n->feed->source = n->feed->last_source = n->feed->leader_id = n->feed->preferred = -1;
     n->feed->server = feed_server_new(n);
     feed_download_init(&n->feed->download);
 }
@@ -63,6 +82,11 @@ void feed_free(struct raft_node *n)
     feed_server_free(n->feed->server);
     feed_download_reset(&n->feed->download, 0);
     free(n->feed);
+}
+
+void raft_feed_use_thread(struct raft_node *n, stream_detach_fn *detach)
+{
+    feed_server_use_thread(n->feed->server, detach);
 }
 
 bool feed_is_busy(const struct raft_node *n)
@@ -78,6 +102,16 @@ bool feed_has_news(const struct raft_node *n)
 void feed_register_metrics(struct raft_node *n, struct metrics *m)
 {
     feed_server_register_metrics(n->feed->server, m);
+}
+
+struct feed_server *feed_server_of(const struct raft_node *n)
+{
+    return n->feed->server;
+}
+
+bool feed_takes_batches(const struct raft_node *n)
+{
+    return n->feed->stream_is_open && n->feed->takes_batches;
 }
 
 uint64_t feed_index(const struct raft_node *n)
@@ -113,6 +147,15 @@ static bool parks_requests(const struct feed *f)
     return !f->source_streams && (complete_index(f) == 0 || f->download.index != 0);
 }
 
+/* Q50. A barrier names an index, and the source does not know who waits for it. So the observer
+ * asks for all entries as soon as it asks for the barrier, and the read takes no longer. */
+static bool may_take_batches(const struct raft_node *n)
+{
+    return n->guard == NULL && n->state == STATE_READY && n->feed->received > 0 &&
+           ((list_empty(&n->barriers_asked) && list_empty(&n->barriers_known)) || MUTANT(58)) &&
+           image_feature(n->image, "fluxmq.version") >= FEED_BATCH_LEVEL;
+}
+
 static bool send_request(struct raft_node *n)
 {
     struct feed *f = n->feed;
@@ -125,6 +168,7 @@ static bool send_request(struct raft_node *n)
     m.backlog_index = (int64_t)f->download.backlog_index;
     m.stream = f->stream;
     m.received = f->received;
+    m.takes_batches = f->takes_batches = may_take_batches(n);
     if (!transport_tell(n->transport, f->source, false, PEER_FEED_REQUEST, &peer_feed_request_desc,
                         &m))
         return false;
@@ -153,6 +197,22 @@ static void leave_source(struct feed *f)
         feed_download_reset(&f->download, 0);
 }
 
+static bool is_available(const struct raft_node *n, const struct seen_peer *s)
+{
+    return s->heard && s->state.formed && transport_peer(n->transport, s->node_id) != NULL &&
+           transport_silence_ns(n->transport, s->node_id) < SILENCE_LATE_NS;
+}
+
+static void set_source(struct raft_node *n, int32_t source, uint64_t now_ns)
+{
+    struct feed *f = n->feed;
+
+    f->source = source;
+    f->fresh_ns = now_ns;
+    if (source >= 0)
+        f->source_incarnation = transport_peer(n->transport, source)->incarnation;
+}
+
 /* The next in a ring of those that are there; observers begin at different ones. A lost leader
  * makes every source stale, and its own connection is still open, so silent voters are skipped. */
 static void choose_source(struct raft_node *n, uint64_t now_ns)
@@ -163,18 +223,106 @@ static void choose_source(struct raft_node *n, uint64_t now_ns)
     for (int i = 0; i < n->seen_count; i++) {
         int32_t id = n->seen[i].node_id;
 
-        if (!n->seen[i].heard || !n->seen[i].state.formed ||
-            transport_peer(n->transport, id) == NULL ||
-            transport_silence_ns(n->transport, id) >= SILENCE_LATE_NS)
+        if (!is_available(n, &n->seen[i]))
             continue;
         first = first < 0 ? id : MIN(first, id);
         if (id > after && (next < 0 || id < next))
             next = id;
     }
-    f->source = next >= 0 ? next : first;
-    f->fresh_ns = now_ns;
-    if (f->source >= 0)
-        f->source_incarnation = transport_peer(n->transport, f->source)->incarnation;
+    set_source(n, next >= 0 ? next : first, now_ns);
+}
+
+static bool share_rack(const struct broker_image *a, const struct broker_image *b)
+{
+    return a != NULL && b != NULL && a->rack.len > 0 && b->rack.len > 0 && str_eq(a->rack, b->rack);
+}
+
+/* The controller unfences a voter only when it has caught up. */
+static struct feed_candidate candidate_of(const struct raft_node *n, const struct seen_peer *s)
+{
+    const struct broker_image *b = image_broker(n->image, s->node_id);
+
+    return (struct feed_candidate){
+        .node_id = s->node_id,
+        .is_current = b != NULL && uuid_eq(&b->incarnation, &s->who.incarnation) && !b->fenced &&
+                      !b->in_controlled_shutdown &&
+                      metadata_directory_state(n->image, b->id) == DIRECTORY_HEALTHY,
+        .shares_rack = share_rack(b, image_broker(n->image, n->o.node_id)),
+        .leads = s->node_id == n->leader_id,
+        .round_trip_ns = transport_shortest_round_trip_ns(n->transport, s->node_id)};
+}
+
+static int32_t preferred_source(const struct raft_node *n)
+{
+    const struct broker_image *own = image_broker(n->image, n->o.node_id);
+    struct feed_candidate candidates[TRANSPORT_VOTERS_MAX];
+    struct feed_rank rank = {0};
+    int count = 0;
+
+    for (int i = 0; i < n->seen_count; i++) {
+        const struct voter_image *v = image_voter_of_node(n->image, n->seen[i].node_id);
+
+        if (is_available(n, &n->seen[i]) &&
+            (v != NULL ? v->stage == VOTER_MEMBER : image_voter_count(n->image) == 0))
+            candidates[count++] = candidate_of(n, &n->seen[i]);
+    }
+    for (const struct broker_image *b = image_broker_next(n->image, -1);
+         b != NULL && b->id < n->o.node_id; b = image_broker_next(n->image, b->id)) {
+        if (image_voter_of_node(n->image, b->id) != NULL)
+            continue;
+        rank.in_cluster++;
+        rank.in_rack += share_rack(b, own);
+    }
+    return feed_choose(candidates, count, rank);
+}
+
+/* An older release ignores the request, and forgets the stream when nothing is acknowledged. */
+static void close_stream(struct raft_node *n)
+{
+    struct peer_feed_request m;
+
+    codec_init(&peer_feed_request_desc, &m);
+    m.index = FEED_PARKING_INDEX;
+    m.stream = n->feed->stream;
+    m.closes = true;
+    (void)transport_tell(n->transport, n->feed->source, false, PEER_FEED_REQUEST,
+                         &peer_feed_request_desc, &m);
+}
+
+/* A move costs one round trip. It never happens during an election or a transfer. */
+static void move_to_preferred(struct raft_node *n, uint64_t now_ns)
+{
+    struct feed *f = n->feed;
+
+    if (elapsed_ns(now_ns, f->reviewed_ns) < REVIEW_NS)
+        return;
+
+    bool is_calm = n->guard == NULL && n->state == STATE_READY && n->leader_id >= 0 &&
+                   !feed_download_is_active(&f->download);
+    int32_t preferred = is_calm ? preferred_source(n) : -1;
+
+    f->reviewed_ns = now_ns;
+    if (preferred != f->preferred)
+        f->preferred_ns = now_ns;
+    f->preferred = preferred;
+    if (preferred < 0 || preferred == f->source || now_ns < f->stays_until_ns ||
+        elapsed_ns(now_ns, f->preferred_ns) < SETTLED_NS)
+        return;
+    log_info(n->o.logger, "raft", "this observer now gets its metadata from node %d", preferred);
+    close_stream(n);
+    leave_source(f);
+    set_source(n, preferred, now_ns);
+    f->moved_ns = now_ns;
+}
+
+/* The source is still connected, so nothing else may show that it is a bad choice. */
+static void delay_return(struct feed *f, uint64_t now_ns)
+{
+    if (f->moved_ns == 0 || elapsed_ns(now_ns, f->moved_ns) >= STAY_NS_MAX)
+        f->stay_ns = STAY_NS_MIN;
+    else if (f->moved_ns > f->stays_until_ns)
+        f->stay_ns = MIN(MAX(2 * f->stay_ns, STAY_NS_MIN), STAY_NS_MAX);
+    f->stays_until_ns = now_ns + f->stay_ns;
 }
 
 /* Why the observer must leave its source, as a clause; NULL if it stays. */
@@ -224,15 +372,23 @@ static void follow(struct raft_node *n)
     if (reason != NULL) {
         if (!stalled_log_needs_feed(n)) /* among slow disks, the source often has nothing newer */
             log_switch(n, reason, now_ns);
+        if (transport_peer(n->transport, f->source) != NULL) {
+            delay_return(f, now_ns);
+            close_stream(n);
+        }
         leave_source(f);
         f->leader_id = -1;
     }
     if (f->source < 0)
         choose_source(n, now_ns);
+    else
+        move_to_preferred(n, now_ns);
     if (f->source < 0 || transport_peer(n->transport, f->source) == NULL)
         f->stream_is_open = false;
     else if (!f->stream_is_open)
         open_stream(n);
+    else if (f->takes_batches && !may_take_batches(n))
+        f->stream_is_open = send_request(n);
 }
 
 /* ---- applying ---- */
@@ -427,7 +583,7 @@ static bool on_response(struct raft_node *n, int32_t node_id, const struct peer_
     }
     /* A voter that is still encoding its snapshot names it in empty responses. */
     note_freshness(n, m, m->snapshot_index > 0 || m->entries.n > 0 || m->transfer_index > 0);
-    if (n->state != STATE_FAILED)
+    if (n->state != STATE_FAILED && !m->needs_no_ack)
         f->stream_is_open = send_request(n);
     return true;
 }

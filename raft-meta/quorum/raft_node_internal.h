@@ -368,6 +368,9 @@ bool feed_is_busy(const struct raft_node *n); /* it may not be freed yet */
 bool feed_has_news(const struct raft_node *n);
 /* Answers those who wait; as an observer, asks. */
 void feed_update(struct raft_node *n);
+struct feed_server *feed_server_of(const struct raft_node *n);
+/* Whether this observer has allowed its source to hold entries back. */
+bool feed_takes_batches(const struct raft_node *n);
 uint64_t feed_index(const struct raft_node *n); /* everything up to it has come this way */
 int32_t feed_source(const struct raft_node *n); /* whom this observer follows; -1: nobody */
 /* Who leads, as the voter says that this observer follows; -1: unknown. */

@@ -10,6 +10,8 @@
 #include "protocol/wire/api.h"
 #include "raft-meta/transport/raft_wire.h"
 #include "protocol/base/stream_layer.h"
+#include "raft-meta/transport/relay.h"
+#include "raft-meta/transport/transport_feed.h"
 
 struct refusal_text {
     const char *label, *text;
@@ -1044,6 +1046,22 @@ bool transport_answer_bulk(struct transport *t, int32_t node_id, enum peer_frame
     return answer(t, node_id, true, type, d, message);
 }
 
+void transport_answer_frame(struct transport *t, int32_t node_id, struct ioqueue *frame)
+{
+    (void)conn_send(transport_accepted_of(t, node_id), frame, true);
+    ioqueue_consume(frame, frame->bytes_total);
+}
+
+void transport_relay(struct transport *t, int32_t node_id, struct relays *relays, bool away)
+{
+    struct peer_conn *c = transport_accepted_of(t, node_id);
+
+    if (c == NULL)
+        return;
+    c->stream = relay_move(relays, c->stream, away);
+    want_events(c);
+}
+
 void transport_pause_reading(struct transport *t, int32_t node_id, bool paused)
 {
     struct peer_conn *c = transport_accepted_of(t, node_id);
@@ -1109,6 +1127,13 @@ int64_t transport_slow_round_trip_ms(const struct transport *t, int32_t node_id)
     const struct peer *p = transport_peer_of(t, node_id);
 
     return p != NULL && p->conn != NULL ? round_trip_slow_ms(&p->round_trip) : 0;
+}
+
+uint64_t transport_shortest_round_trip_ns(const struct transport *t, int32_t node_id)
+{
+    const struct peer *p = transport_peer_of(t, node_id);
+
+    return p != NULL && p->round_trip.shortest_ns != 0 ? p->round_trip.shortest_ns : UINT64_MAX;
 }
 
 const struct peer_identity *transport_caller(const struct transport *t, int32_t node_id)

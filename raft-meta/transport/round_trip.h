@@ -1,7 +1,8 @@
 /* raft-meta/transport/round_trip.h -- notices that a connection's pings keep returning late.
  *
  * A peer returns each ping, in order. One ping is timed at a time, so a single stall of either side
- * gives a single late sample. The result is only for reports.
+ * gives a single late sample. Late samples are only for reports. The shortest one tells an observer
+ * how near a voter is.
  *
  * A pure core. A zeroed struct is a new peer. Units: `*_ns` are monotonic.
  */
@@ -21,6 +22,7 @@ struct round_trip {
     uint64_t timed, timed_ns; /* the number of the ping that is timed, and when it was sent */
     uint64_t late, timely_in_a_row;
     int64_t last_late_ms;
+    uint64_t shortest_ns; /* of this connection; 0: none yet */
 };
 
 static inline void round_trip_on_ping(struct round_trip *r, uint64_t now_ns)
@@ -40,8 +42,11 @@ static inline void round_trip_on_return(struct round_trip *r, uint64_t now_ns)
     if (r->returned != r->timed)
         return;
 
-    int64_t took_ms = (int64_t)(elapsed_ns(now_ns, r->timed_ns) / 1000000);
+    uint64_t took_ns = elapsed_ns(now_ns, r->timed_ns) + 1; /* never 0 */
+    int64_t took_ms = (int64_t)(took_ns / 1000000);
 
+    if (r->shortest_ns == 0 || took_ns < r->shortest_ns)
+        r->shortest_ns = took_ns;
     if (took_ms >= ROUND_TRIP_SLOW_MS) {
         r->late++;
         r->last_late_ms = took_ms;
@@ -60,6 +65,7 @@ static inline void round_trip_on_close(struct round_trip *r, uint64_t now_ns)
         round_trip_on_return(r, now_ns);
     }
     r->returned = r->sent;
+    r->shortest_ns = 0;
 }
 
 /* Returns the last late round trip if the connection is slow, and otherwise 0. */

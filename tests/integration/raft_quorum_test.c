@@ -1267,6 +1267,32 @@ static void start_registered(struct member *m)
     register_node(m);
 }
 
+struct source_question {
+    struct on_loop loop;
+    int32_t source, leader;
+};
+
+static void run_source_question(struct message *message)
+{
+    struct source_question *q = CONTAINER_OF(message, struct source_question, loop.message);
+
+    q->source = feed_source(q->loop.m->raft);
+    q->leader = q->loop.m->raft->leader_id;
+    flag(q->loop.m->c, &q->loop.done);
+}
+
+/* The only observer ends up with the first follower, and stays there. */
+static int32_t settled_source(struct member *o)
+{
+    struct cluster *c = o->c;
+    struct source_question q;
+
+    UNTIL((q = (struct source_question){0}, post(o, &q.loop, run_source_question),
+           flag_wait(c, &q.loop.done, WAIT_S) && q.leader > 0 &&
+               q.source == (q.leader == 1 ? 2 : 1)));
+    return q.source;
+}
+
 /* A node that no voter list names gets what is committed, and changes the cluster like any other:
  * also when the voter that it follows, and the one that leads, die. */
 static void observer_follows(void **state)
@@ -1324,7 +1350,7 @@ static void observer_leaves_a_stale_voter(void **state)
     for (int k = 0; k < NODES; k++)
         register_node(&c->members[k]);
     start_registered(o);
-    source = &c->members[feed_source(o->raft) - 1];
+    source = &c->members[settled_source(o) - 1];
     for (int k = 0; k < NODES; k++) {
         struct on_loop cut = {.ms = 0};
 
@@ -1406,7 +1432,7 @@ static void observer_believes_no_nonsense(void **state)
     for (int k = 0; k < NODES; k++)
         register_node(&c->members[k]);
     start_registered(o);
-    source = feed_source(o->raft);
+    source = settled_source(o);
     codec_init(&peer_feed_desc, &good);
     codec_init(&peer_feed_peer_feed_entry_desc, &entry);
     entry.data = (struct bytes){data, sizeof data};

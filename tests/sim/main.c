@@ -98,6 +98,8 @@ static const char *const expected_later[] = {
     "static member replaced",
     "written with one node down",
     "observers from the start",
+    "observer changed its source",
+    "entries held back from an observer",
     "founder replaced",
     "a restored copy serves",
     "a twin of a node gives up",

@@ -118,6 +118,11 @@ def test_seeds_with_lost_and_late_nodes(extras):
     assert subprocess.call([SIMULATOR, "--seeds", "4", "--first", "1", "--plan", plan]) == 0
 
 
+def test_seeds_with_batched_observers():
+    plan = "n=3,w=42005,f=180011,s=3000,e=8"
+    assert subprocess.call([SIMULATOR, "--seeds", "3", "--first", "1", "--plan", plan]) == 0
+
+
 def test_seeds_that_damage_all_copies():
     assert subprocess.call([SIMULATOR, "--seeds", "6", "--first", "8", "--plan", "n=3,w=1,f=1,s=1000,e=20000"]) == 0
 

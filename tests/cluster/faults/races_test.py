@@ -1,6 +1,7 @@
 """Three nodes built with ThreadSanitizer serve producers, consumers, a group and scrapes.
 
-One node is killed and another is stopped meanwhile. No node may report a data race.
+One node is killed and another is stopped meanwhile. In a second cluster, voters feed observers over TLS, and
+the observers change their voters. No node may report a data race.
 """
 
 import subprocess
@@ -9,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.operations import observers_test as observers
+from tests.cluster.operations.separate_roles import SeparateRoles
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
 from tests.support.harness.wait import patiently
@@ -16,6 +19,7 @@ from tests.support.harness.wire import groups
 
 BINARY = Path(__file__).resolve().parents[3] / "build/tsan/fluxmq"
 SUPPRESSIONS = Path(__file__).resolve().parents[2] / "support/tsan.supp"
+ENVIRONMENT = {"TSAN_OPTIONS": f"suppressions={SUPPRESSIONS} atexit_sleep_ms=0"}
 RECORDS = 3000
 # Segments roll, and checkpoints and retention run, several times during the test.
 PROPERTIES = {"log.flush.offset.checkpoint.interval.ms": 200, "log.retention.check.interval.ms": 200,
@@ -55,12 +59,17 @@ def work(c, rounds_before):
     check(len(read.split()) == RECORDS * (rounds_before + 1), f"round {rounds_before + 1}: every record is read")
 
 
+def stop_without_race(c, i):
+    code = c.stop(i)
+    _, found, report = Path(c.nodes[i].log_path).read_text(errors="replace").partition("ThreadSanitizer")
+    check(code == 0 and not found, f"node {i} stops cleanly and reports no race", f"{code} {report[:5000]}")
+
+
 @pytest.mark.build("tsan", "fluxmq")
 @pytest.mark.heavy
 def test_no_data_race():
     check(b"__tsan_init" in BINARY.read_bytes(), "the binary is built with ThreadSanitizer")
-    environment = {"TSAN_OPTIONS": f"suppressions={SUPPRESSIONS} atexit_sleep_ms=0"}
-    with Cluster(fluxmq=BINARY, properties=PROPERTIES, environment=environment) as c:
+    with Cluster(fluxmq=BINARY, properties=PROPERTIES, environment=ENVIRONMENT) as c:
         c.start()
         c.create("plain", 6, configs={"segment.ms": "100"})
         c.create("synced", 3, configs={"flush.messages": "1"})
@@ -71,7 +80,23 @@ def test_no_data_race():
         work(c, 1)
         c.start([leader])
         work(c, 2)
-        for i, node in c.nodes.items():
-            code = c.stop(i)
-            _, found, report = Path(node.log_path).read_text(errors="replace").partition("ThreadSanitizer")
-            check(code == 0 and not found, f"node {i} stops cleanly and reports no race", f"{code} {report[:5000]}")
+        for i in c.nodes:
+            stop_without_race(c, i)
+
+
+@pytest.mark.build("tsan", "fluxmq")
+@pytest.mark.heavy
+def test_no_data_race_in_the_feed(tmp_path):
+    with SeparateRoles(3, 2, fluxmq=BINARY, workers=1, environment=ENVIRONMENT) as c:
+        observers.secure(c, tmp_path)
+        observers.start(c)
+        observers.wait_until_spread(c)
+        for broker in c.brokers:
+            observers.commit(c, broker, 100)
+        leader = c.raft_leader()
+        stop_without_race(c, leader)
+        c.launch([leader])
+        observers.wait_until_spread(c)
+        observers.commit(c, c.brokers[0], 100)
+        for i in c.brokers[:1] + c.controllers + c.brokers[1:]:
+            stop_without_race(c, i)

@@ -9,6 +9,7 @@
 #include "storage/log/log.h"
 #include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/watch_events.h"
+#include "tests/sim/checkers/watch_feed.h"
 #include "tests/sim/checkers/watch_time.h"
 #include "tests/sim/tier/tiered.h"
 
@@ -74,6 +75,7 @@ struct watch {
     int64_t unclean_elections;
     uint64_t next_events_ns;
     struct time_watch time;
+    struct feed_watch feed;
     char cluster_id[CLUSTER_ID_TEXT_MAX]; /* of the first node that was seen ready */
     char complaint[500];
 };
@@ -574,12 +576,26 @@ static void check_events(struct watch *w)
     }
 }
 
+static void check_feeds(struct watch *w)
+{
+    for (int i = 1; i <= w->run->node_count; i++) {
+        for (int k = 1; k <= w->run->node_count; k++) {
+            const struct view *a = &w->views[i], *b = &w->views[k];
+
+            if (a->image != NULL && b->image != NULL)
+                feed_watch_look(&w->feed, sim_of(w), (struct feed_view){a->node, a->image},
+                                (struct feed_view){b->node, b->image});
+        }
+    }
+}
+
 static void watch_once(struct watch *w, bool digests)
 {
     struct image *image;
 
     take_views(w);
     check_events(w);
+    check_feeds(w);
     image = newest_image(w);
     if (image != NULL) {
         for (int node = 1; node <= w->run->node_count; node++)

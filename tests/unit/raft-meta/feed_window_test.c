@@ -86,12 +86,52 @@ static void silent_observer_is_sent_a_bounded_number_of_responses(void **state)
     assert_true(feed_window_is_empty(&w));
 }
 
+static void small_responses_share_an_acknowledgement(void **state)
+{
+    struct feed_window w;
+    int acknowledgements = 0;
+    (void)state;
+
+    feed_window_init(&w);
+    for (int i = 0; i < 10 * FEED_ACK_RESPONSES; i++) {
+        if (!feed_window_on_sent_lazily(&w, 100, 0)) {
+            feed_window_on_received(&w, w.sent, SIZE_MAX, 1);
+            acknowledgements++;
+        }
+        assert_true(feed_window_is_empty(&w));
+    }
+    assert_int_equal(acknowledgements, 10);
+    assert_false(feed_window_on_sent_lazily(&w, 0, 0));
+    assert_true(feed_window_on_sent_lazily(&w, 0, FEED_ACK_NS - 1));
+    assert_false(feed_window_on_sent_lazily(&w, 0, FEED_ACK_NS));
+}
+
+/* Otherwise the voter and the observer would wait for each other. */
+static void closed_window_awaits_an_acknowledgement(void **state)
+{
+    (void)state;
+    for (size_t bytes = 1; bytes <= 2 * FEED_WINDOW_BYTES_MIN; bytes *= 2) {
+        struct feed_window w;
+
+        feed_window_init(&w);
+        for (int round = 0; round < 5; round++) {
+            while (feed_window_is_open(&w))
+                (void)feed_window_on_sent_lazily(&w, bytes, 0);
+            assert_false(feed_window_is_empty(&w));
+            feed_window_on_received(&w, w.awaited, 0, 1);
+            assert_true(feed_window_is_open(&w));
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(window_fills_the_link_and_keeps_its_queue_short),
         cmocka_unit_test(window_stays_within_its_share),
         cmocka_unit_test(silent_observer_is_sent_a_bounded_number_of_responses),
+        cmocka_unit_test(small_responses_share_an_acknowledgement),
+        cmocka_unit_test(closed_window_awaits_an_acknowledgement),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
