@@ -7,6 +7,10 @@
 #include "raft-meta/image/link_table.h"
 #include "raft-meta/image/txn_table.h"
 
+/* A report of more newly written markers concerns every broker, which saves the search for each
+ * marker's coordinator. */
+#define TRACED_MARKERS_MAX 256
+
 /* One item while it is applied. */
 struct change {
     struct fsm_step *step;
@@ -94,24 +98,26 @@ static void concern_leaders(const struct fsm_step *s, const struct txn_image *x)
 /* An InitProducerId waits for urgent markers, and the table does not say on which broker. An
  * AddPartitionsToTxn waits on the coordinator, and only after it has begun a transaction (X5). */
 static void concern_waiting(const struct fsm_step *s, const struct topic_partition *at,
-                            struct due_report r)
+                            struct due_report r, int32_t *traced)
 {
     const struct txn_table *t = image_txns(s->after);
     const struct due_markers *d = txn_table_due(t, at);
     struct due_span written =
         due_markers_between(d, due_markers_written(d), MAX(r.written, r.retired));
-    int64_t last_producer_id = -1;
 
     if (due_markers_between(d, due_markers_replicated(d),
                             MIN(MAX(r.replicated, r.retired), t->urgent_decision))
             .n > 0)
         concern_everyone(s);
     for (int32_t i = 0; i < written.n; i++) {
-        if (!written.v[i].same_epoch || written.v[i].producer_id == last_producer_id)
+        if (!written.v[i].same_epoch)
             continue;
-        last_producer_id = written.v[i].producer_id;
+        if (++*traced > TRACED_MARKERS_MAX) {
+            concern_everyone(s);
+            return;
+        }
 
-        const struct txn_image *x = txn_table_find_ongoing(t, last_producer_id);
+        const struct txn_image *x = txn_table_find_ongoing(t, written.v[i].producer_id);
 
         if (x != NULL)
             concern_coordinator(s, x->id);
@@ -530,6 +536,7 @@ MetaOutcome *fsm_txn_batch(struct fsm_step *s, int32_t node, const MetaGroupBatc
 MetaOutcome *fsm_retire_markers(struct fsm_step *s, int32_t node, const MetaRetireMarkers *c)
 {
     bool takes_replicated = image_feature(s->after, "fluxmq.version") >= REPLICATED_MARKERS_LEVEL;
+    int32_t traced = 0;
 
     for (size_t i = 0; i < c->n_items; i++) {
         const MetaRetireMarkers__Item *item = c->items[i];
@@ -548,7 +555,7 @@ MetaOutcome *fsm_retire_markers(struct fsm_step *s, int32_t node, const MetaReti
                                     takes_replicated ? item->replicated : 0};
 
         if (s->concerns != NULL)
-            concern_waiting(s, &at, report);
+            concern_waiting(s, &at, report, &traced);
         txn_table_report(image_edit_txns(s->after), &at, report);
     }
     return outcome_new(ERR_NONE, NULL);

@@ -57,9 +57,9 @@ struct image {
     struct kept_table kept;
     struct acl_table acls;
     struct txn_table txns;
-    struct pmap features; /* name; flattened for image_features() */
-    struct feature_image *feature_list;
-    int32_t feature_count;
+    struct pmap features;              /* name; flattened for image_features() */
+    struct feature_list *feature_list; /* or NULL */
+    int16_t own_level;        /* of fluxmq.version, which nearly every item of a command asks for */
     struct image_usage usage; /* without the tables, which count for themselves */
 };
 
@@ -1022,22 +1022,37 @@ struct feature_item {
 
 static const struct pmap_item_type feature_type = {.free = free_item};
 
+/* The images share it for as long as they share the features, which its names point into. */
+struct feature_list {
+    struct pmap_item item;
+    struct feature_image features[];
+};
+
+static void drop_feature_list(struct image *i)
+{
+    if (i->feature_list != NULL)
+        pmap_item_unref(&i->feature_list->item);
+}
+
 static void flatten_features(struct image *i)
 {
-    free(i->feature_list);
-    i->feature_count = 0;
-    i->feature_list = xcalloc((size_t)pmap_count(&i->features) + 1, sizeof *i->feature_list);
-    for (struct pmap_item *at = pmap_next(&i->features, BYTES_NULL, false); at != NULL;
-         at = pmap_next(&i->features, at->key, false)) {
-        struct feature_image *f = &i->feature_list[i->feature_count++];
+    struct feature_list *list =
+        xmalloc(sizeof *list + (size_t)pmap_count(&i->features) * sizeof *list->features);
+    struct feature_image *f = list->features;
 
-        f->name = (struct str){(const char *)at->key.ptr, at->key.len};
-        f->level = CONTAINER_OF(at, struct feature_item, item)->level;
-    }
+    pmap_item_init(&list->item, &feature_type);
+    for (struct pmap_item *at = pmap_next(&i->features, BYTES_NULL, false); at != NULL;
+         at = pmap_next(&i->features, at->key, false))
+        *f++ = (struct feature_image){.name = {(const char *)at->key.ptr, at->key.len},
+                                      .level = CONTAINER_OF(at, struct feature_item, item)->level};
+    drop_feature_list(i);
+    i->feature_list = list;
 }
 
 void image_put_feature(struct image *i, struct str name, int16_t level)
 {
+    if (str_eq(name, STR_LIT("fluxmq.version")))
+        i->own_level = level;
     if (level == 0) {
         (void)pmap_remove(&i->features, str_key(name));
     } else {
@@ -1054,12 +1069,15 @@ void image_put_feature(struct image *i, struct str name, int16_t level)
 
 int32_t image_features(const struct image *i, const struct feature_image **out)
 {
-    *out = i->feature_list;
-    return i->feature_count;
+    *out = i->feature_list != NULL ? i->feature_list->features : NULL;
+    return pmap_count(&i->features);
 }
 
 int16_t image_feature(const struct image *i, const char *name)
 {
+    if (strcmp(name, "fluxmq.version") == 0)
+        return i->own_level;
+
     struct pmap_item *item = pmap_find(&i->features, str_key(str_from(name)));
 
     return item != NULL ? CONTAINER_OF(item, struct feature_item, item)->level : 0;
@@ -1195,11 +1213,14 @@ struct image *image_edit(const struct image *base)
         .acls = acl_table_share(&base->acls),
         .txns = txn_table_share(&base->txns),
         .features = pmap_share(&base->features),
+        .feature_list = base->feature_list,
+        .own_level = base->own_level,
         .usage = base->usage,
     };
     atomic_init(&i->refs, 1);
     memcpy(i->cluster_id, base->cluster_id, sizeof i->cluster_id);
-    flatten_features(i);
+    if (i->feature_list != NULL)
+        (void)pmap_item_ref(&i->feature_list->item);
     return i;
 }
 
@@ -1245,7 +1266,7 @@ void image_unref(struct image *i)
     acl_table_drop(&i->acls);
     txn_table_drop(&i->txns);
     pmap_drop(&i->features);
-    free(i->feature_list);
+    drop_feature_list(i);
     free(i);
 }
 

@@ -9,6 +9,7 @@
 
 /* Fixed for ever: every node must build the same shape. */
 #define PRIORITY_SEED 0x666c75786d71ull
+#define SHORT_KEY_MAX 32
 
 struct pmap_node {
     atomic_int refs;
@@ -19,12 +20,23 @@ struct pmap_node {
     struct pmap_node *left, *right;
 };
 
-static int compare(struct bytes a, struct bytes b)
+/* The keys have the same prefix. Most keys are so short that a call of memcmp() would cost more
+ * than the comparison. */
+static inline int compare_rest(struct bytes a, struct bytes b)
 {
     int32_t n = MIN(a.len, b.len);
-    int c = n > 0 ? memcmp(a.ptr, b.ptr, (size_t)n) : 0;
+    int c = n > SHORT_KEY_MAX ? memcmp(a.ptr, b.ptr, (size_t)n) : 0;
 
-    return c != 0 ? c : (a.len > b.len) - (a.len < b.len);
+    if (c != 0)
+        return c;
+    for (int32_t at = 8; at < n && n <= SHORT_KEY_MAX; at += 8) {
+        int32_t word = MIN(at, n - 8); /* the last word overlaps the one before */
+        uint64_t x = load_be64(a.ptr + word), y = load_be64(b.ptr + word);
+
+        if (x != y)
+            return x < y ? -1 : 1;
+    }
+    return (a.len > b.len) - (a.len < b.len);
 }
 
 /* Numbers in the order of their keys, but for those that begin alike. */
@@ -42,13 +54,11 @@ static inline uint64_t prefix_of(struct bytes key)
     return prefix;
 }
 
-static int compare_at(struct bytes key, uint64_t prefix, const struct pmap_node *n)
+static inline int compare_at(struct bytes key, uint64_t prefix, const struct pmap_node *n)
 {
     if (prefix != n->prefix)
         return prefix < n->prefix ? -1 : 1;
-    if (key.len <= 8 && key.len == n->item->key.len)
-        return 0;
-    return compare(key, n->item->key);
+    return compare_rest(key, n->item->key);
 }
 
 void pmap_item_init(struct pmap_item *item, const struct pmap_item_type *type)
@@ -348,16 +358,20 @@ bool pmap_remove(struct pmap *m, struct bytes key)
 
 struct pmap_item *pmap_modify(struct pmap *m, struct bytes key)
 {
-    if (pmap_find(m, key) == NULL)
-        return NULL;
-
     struct pmap_node **at = &m->root;
     uint64_t prefix = prefix_of(key);
+    int c = 1;
 
+    /* After the first change of an item, no other version shares the nodes above it. */
+    while (*at != NULL && atomic_load_explicit(&(*at)->refs, memory_order_acquire) == 1 &&
+           (c = compare_at(key, prefix, *at)) != 0)
+        at = c < 0 ? &(*at)->left : &(*at)->right;
+    if (c != 0 && pmap_find(&(struct pmap){*at}, key) == NULL)
+        return NULL;
     for (;;) {
         struct pmap_node *n = *at = own(*at);
-        int c = compare_at(key, prefix, n);
 
+        c = c != 0 ? compare_at(key, prefix, n) : 0;
         if (c != 0) {
             at = c < 0 ? &n->left : &n->right;
             continue;

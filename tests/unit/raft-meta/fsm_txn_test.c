@@ -468,6 +468,14 @@ static void an_entry_concerns_the_brokers_that_act_on_it(void **state)
     assert_true(concerns_has(&m->concerns, 1000));
     report(m, 0, 0, 3, 3, 3);
     assert_int_equal(m->concerns.bits[0], 0);
+
+    p = current(m, ID);
+    for (int i = 0; i < 300; i++) {
+        assert_int_equal(enrol(m, p, 0), ERR_NONE);
+        assert_int_equal(end(m, p, true, V1), ERR_NONE);
+    }
+    report(m, 0, 0, 0, UINT64_MAX, 0); /* too many to search for their coordinators */
+    assert_true(concerns_has(&m->concerns, 1000));
     moved = *partition_of(m, "t", 0);
     image_put_partition(edit(m), &topic, 1, &moved);
 }

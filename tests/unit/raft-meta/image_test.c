@@ -11,7 +11,7 @@
 
 struct entry {
     struct pmap_item item;
-    char key[16];
+    char key[48];
     int value;
 };
 
@@ -98,6 +98,34 @@ static void versions_are_independent(void **state)
     assert_int_equal(seen, COUNT / 2);
     pmap_drop(&m);
     pmap_drop(&old);
+}
+
+/* Each key is zeros, with at most one other byte. So many keys differ only in their length. */
+static void keys_of_any_length_are_in_bytewise_order(void **state)
+{
+    enum { LENGTH_MAX = 40 };
+    struct pmap m = {NULL};
+    int count = 0;
+
+    (void)state;
+    for (int length = 1; length <= LENGTH_MAX; length++) {
+        for (int at = 0; at <= length; at++, count++) {
+            struct entry *e = entry_new(0, 0);
+
+            memset(e->key, 0, sizeof e->key);
+            e->key[at] = (char)0xf0;
+            e->item.key.len = length;
+            pmap_put(&m, &e->item);
+        }
+    }
+    assert_int_equal(pmap_count(&m), count);
+    for (int32_t rank = 1; rank < count; rank++) {
+        struct bytes a = pmap_at(&m, rank - 1)->key, b = pmap_at(&m, rank)->key;
+        int order = memcmp(a.ptr, b.ptr, (size_t)MIN(a.len, b.len));
+
+        assert_true(order < 0 || (order == 0 && a.len < b.len));
+    }
+    pmap_drop(&m);
 }
 
 /* ---- images ---- */
@@ -265,6 +293,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(versions_are_independent),
+        cmocka_unit_test(keys_of_any_length_are_in_bytewise_order),
         cmocka_unit_test(old_images_do_not_change),
         cmocka_unit_test(images_live_until_the_turn_is_over),
         cmocka_unit_test(only_equal_partitions_share_their_state),
