@@ -28,6 +28,7 @@
 struct env_uv {
     struct env env;
     struct pools *pools;
+    atomic_uint loop_count;
     struct loop_threads *loop_threads;
     struct resolver *resolver;
     struct disk_ops disk;
@@ -85,7 +86,9 @@ static void env_uv_random(struct env *env, void *out, size_t size)
 
 static void env_uv_pool_submit(struct env *env, enum job_class class, struct job *j)
 {
-    pools_submit(CONTAINER_OF(env, struct env_uv, env)->pools, class, j);
+    unsigned origin = j->report_to != NULL ? loop_of(j->report_to)->number : 0;
+
+    pools_submit(CONTAINER_OF(env, struct env_uv, env)->pools, class, origin, j);
 }
 
 /* ---- loops ---- */
@@ -386,6 +389,7 @@ static enum err env_uv_loop_new(struct env *env, const char *name,
 
     l->loop.ops = &uv_loop_ops;
     l->loop.env = env;
+    l->number = atomic_fetch_add(&CONTAINER_OF(env, struct env_uv, env)->loop_count, 1);
     (void)snprintf(l->name, sizeof l->name, "%s", name);
     l->loop.name = l->name;
     l->on_start = on_start;

@@ -12,6 +12,7 @@
 
 struct uv_env_loop {
     struct loop loop;
+    unsigned number; /* in the order of creation */
     uv_loop_t uv;
     uv_poll_t wake; /* of `wake_fd`, an eventfd */
     int wake_fd;

@@ -17,22 +17,36 @@
 /* The kernel's own time slice is at most 3 ms. */
 #define LONG_SLICE_NS 4000000
 
+#define LANE_THREADS_MIN 4
+#define LANES_MAX        32 /* one bit for each in `struct lanes` */
+
 struct pool_kind {
     const char *name;
     int extra_threads; /* Threads that mostly wait for the disk need no core of their own. */
     int nice;          /* If cores are few, the workers go first. */
-    bool serves_clients, has_one_thread;
+    bool serves_clients, has_one_thread, has_lanes;
 };
 
 static const struct pool_kind KINDS[JOB_CLASSES] = {
     [JOB_SYNC] = {.name = "fluxmq-pool", .extra_threads = 2},
     [JOB_LONG] = {.name = "fluxmq-pool", .nice = 5},
-    [JOB_READ] = {.name = "fluxmq-read", .extra_threads = 8, .nice = 5, .serves_clients = true},
-    [JOB_CATCH_UP] = {.name = "fluxmq-catchup", .extra_threads = 2, .serves_clients = true},
-    [JOB_REQUEST] = {.name = "fluxmq-request", .serves_clients = true},
-    [JOB_VALIDATE] = {.name = "fluxmq-validate", .serves_clients = true},
+    [JOB_READ] = {.name = "fluxmq-read",
+                  .extra_threads = 8,
+                  .nice = 5,
+                  .serves_clients = true,
+                  .has_lanes = true},
+    [JOB_CATCH_UP] = {.name = "fluxmq-catchup",
+                      .extra_threads = 2,
+                      .serves_clients = true,
+                      .has_lanes = true},
+    [JOB_REQUEST] = {.name = "fluxmq-request", .serves_clients = true, .has_lanes = true},
+    [JOB_VALIDATE] = {.name = "fluxmq-validate", .serves_clients = true, .has_lanes = true},
     /* With extra threads, a few large schemas leave a thread for the small ones. */
-    [JOB_SCHEMA] = {.name = "fluxmq-schema", .extra_threads = 2, .nice = 5, .serves_clients = true},
+    [JOB_SCHEMA] = {.name = "fluxmq-schema",
+                    .extra_threads = 2,
+                    .nice = 5,
+                    .serves_clients = true,
+                    .has_lanes = true},
     [JOB_COSTLY] = {.name = "fluxmq-costly", .nice = 10, .serves_clients = true},
     /* broker/tier/ limits how many of these jobs run, by the configured numbers of threads. */
     [JOB_TIER_READ] = {.name = "fluxmq-tier-get",
@@ -49,9 +63,14 @@ static const struct pool_kind KINDS[JOB_CLASSES] = {
 };
 static const struct pool_kind STARTER = {.name = "fluxmq-starter"};
 
+/* One lane. */
 struct pool {
     struct pools *all;
     const struct pool_kind *kind;
+    struct lanes *lanes; /* NULL if it is the only one */
+    unsigned index;
+    /* A job can be submitted to one lane and finished by another, so only the sums agree. */
+    _Atomic uint64_t submitted, finished;
     pthread_mutex_t lock; /* for all that follows */
     pthread_cond_t wake;
     struct fair_queue jobs;
@@ -60,8 +79,17 @@ struct pool {
     size_t thread_count, threads_max, busy_count;
 };
 
+struct lanes {
+    unsigned count;
+    struct pool *pools;
+    /* A lane is full if it has a job for each thread that it may have, and overloaded if it has
+     * more. It writes its bits under its lock, and only when they change. A thread that has set an
+     * overloaded bit or cleared a full bit calls balance() afterwards, so one of them sees both. */
+    _Atomic uint32_t full, overloaded;
+};
+
 struct pool_set {
-    struct pool of[JOB_CLASSES]; /* from JOB_SYNC on */
+    struct lanes of[JOB_CLASSES]; /* from JOB_SYNC on */
 };
 
 struct pools {
@@ -69,15 +97,39 @@ struct pools {
     struct elastic_pool *flush;
     struct pool starter;                            /* J7 */
     _Atomic(struct pool_set *) sets[POOL_SETS_MAX]; /* each is NULL until its first job */
-    _Atomic size_t unfinished; /* the jobs that wait or run, and one more until pools_free() */
-    sem_t drained;
+    atomic_bool is_draining;
+    sem_t job_finished; /* is posted only while it drains */
 };
 
-static void count_finished(struct pools *all)
+static void count_finished(struct pool *p)
 {
-    if (atomic_fetch_sub(&all->unfinished, 1) == 1)
-        sem_post(&all->drained);
+    atomic_fetch_add(&p->finished, 1);
+    if (atomic_load(&p->all->is_draining))
+        sem_post(&p->all->job_finished);
 }
+
+static void set_bit(_Atomic uint32_t *bits, unsigned index, bool value)
+{
+    if ((atomic_load(bits) >> index & 1) != value)
+        atomic_fetch_xor(bits, UINT32_C(1) << index);
+}
+
+/* The caller holds the pool's lock. */
+static size_t load_of(const struct pool *p)
+{
+    return p->busy_count + fair_queue_count(&p->jobs);
+}
+
+/* The caller holds the pool's lock. */
+static void publish_load(struct pool *p)
+{
+    if (p->lanes == NULL)
+        return;
+    set_bit(&p->lanes->full, p->index, load_of(p) >= p->threads_max);
+    set_bit(&p->lanes->overloaded, p->index, load_of(p) > p->threads_max);
+}
+
+static void balance(struct lanes *l, unsigned first);
 
 static void await_post(sem_t *s)
 {
@@ -134,15 +186,20 @@ static void *run_jobs(void *arg)
         uint64_t began_ns = monotonic_ns();
 
         j->work(j);
-        count_finished(p->all);
+        count_finished(p);
         pthread_mutex_lock(&p->lock);
         p->busy_count--; /* before the report, so that the job that follows starts no thread (J3) */
-        if (report_to == NULL)
+        publish_load(p);
+        if (report_to == NULL && p->lanes == NULL)
             continue;
         pthread_mutex_unlock(&p->lock);
-        j->cost_ns = monotonic_ns() - began_ns;
-        j->message.run = report;
-        loop_post(report_to, &j->message);
+        if (report_to != NULL) {
+            j->cost_ns = monotonic_ns() - began_ns;
+            j->message.run = report;
+            loop_post(report_to, &j->message);
+        }
+        if (p->lanes != NULL)
+            balance(p->lanes, p->index);
         pthread_mutex_lock(&p->lock);
     }
     pthread_mutex_unlock(&p->lock);
@@ -161,9 +218,9 @@ static int add_thread(struct pool *p)
 /* The caller holds the pool's lock. */
 static void push(struct pool *p, struct job *j)
 {
-    atomic_fetch_add(&p->all->unfinished, 1);
     heap_node_init(&j->place);
     fair_queue_push(&p->jobs, &j->place, p->kind->serves_clients ? j->cost_ns : 0);
+    publish_load(p);
 }
 
 struct thread_start {
@@ -204,8 +261,7 @@ static void grow(struct pool *p)
 static bool enqueue(struct pool *p, struct job *j)
 {
     pthread_mutex_lock(&p->lock);
-    if (p->busy_count + fair_queue_count(&p->jobs) >= p->thread_count &&
-        p->thread_count < p->threads_max)
+    if (load_of(p) >= p->thread_count && p->thread_count < p->threads_max)
         grow(p);
 
     bool has_thread = p->thread_count > 0;
@@ -215,6 +271,61 @@ static bool enqueue(struct pool *p, struct job *j)
     pthread_mutex_unlock(&p->lock); /* first, or the thread would wake only to wait for it */
     pthread_cond_signal(&p->wake);
     return has_thread;
+}
+
+/* The first lane from `first` on whose bit is set, or NULL. */
+static struct pool *lane_in(const struct lanes *l, uint32_t bits, unsigned first)
+{
+    for (unsigned k = 0; bits != 0 && k < l->count; k++) {
+        if ((bits >> (first + k) % l->count & 1) != 0)
+            return &l->pools[(first + k) % l->count];
+    }
+    return NULL;
+}
+
+static struct job *take_excess(struct pool *p)
+{
+    struct job *j = NULL;
+
+    pthread_mutex_lock(&p->lock);
+    if (load_of(p) > p->threads_max)
+        j = CONTAINER_OF(fair_queue_pop(&p->jobs), struct job, place);
+    publish_load(p);
+    pthread_mutex_unlock(&p->lock);
+    return j;
+}
+
+/* J9: moves waiting jobs to lanes that have a thread for them. The caller holds no lock. */
+static void balance(struct lanes *l, unsigned first)
+{
+    for (;;) {
+        struct pool *from = lane_in(l, atomic_load(&l->overloaded), first);
+        struct pool *to = from != NULL ? lane_in(l, ~atomic_load(&l->full), first) : NULL;
+
+        if (to == NULL)
+            return;
+
+        struct job *j = take_excess(from);
+
+        if (j != NULL && !enqueue(to, j)) { /* the system has refused a thread */
+            CHECK(enqueue(from, j));
+            return;
+        }
+    }
+}
+
+/* Returns false if no lane has a thread or can start one. */
+static bool enqueue_in_lanes(struct lanes *l, unsigned origin, struct job *j)
+{
+    for (unsigned k = 0; k < l->count; k++) {
+        unsigned index = (origin + k) % l->count;
+
+        if (enqueue(&l->pools[index], j)) {
+            balance(l, index);
+            return true;
+        }
+    }
+    return false;
 }
 
 static void pool_init(struct pool *p, struct pools *all, const struct pool_kind *kind,
@@ -229,7 +340,7 @@ static void pool_init(struct pool *p, struct pools *all, const struct pool_kind 
     p->threads = xcalloc(p->threads_max, sizeof *p->threads);
 }
 
-static void pool_deinit(struct pool *p)
+static void pool_stop(struct pool *p)
 {
     pthread_mutex_lock(&p->lock);
     p->stopping = true;
@@ -237,16 +348,45 @@ static void pool_deinit(struct pool *p)
     pthread_mutex_unlock(&p->lock);
     for (size_t i = 0; i < p->thread_count; i++)
         pthread_join(p->threads[i], NULL);
+}
+
+static void pool_deinit(struct pool *p)
+{
     free(p->threads);
     fair_queue_deinit(&p->jobs);
     pthread_cond_destroy(&p->wake);
     pthread_mutex_destroy(&p->lock);
 }
 
+static void lanes_init(struct lanes *l, struct pools *all, enum job_class class)
+{
+    int threads = pools_threads_max(class, all->threads);
+    int wanted = KINDS[class].has_lanes ? MIN(all->threads, threads) / LANE_THREADS_MIN : 1;
+    int count = MIN(MAX(wanted, 1), LANES_MAX);
+
+    l->count = (unsigned)count;
+    l->pools = xcalloc(l->count, sizeof *l->pools);
+    for (int k = 0; k < count; k++) {
+        l->pools[k].lanes = count > 1 ? l : NULL;
+        l->pools[k].index = (unsigned)k;
+        pool_init(&l->pools[k], all, &KINDS[class], (threads + k) / count);
+    }
+}
+
+/* A thread may lock any lane of its class, so all threads end first. */
+static void lanes_deinit(struct lanes *l)
+{
+    for (unsigned k = 0; k < l->count; k++)
+        pool_stop(&l->pools[k]);
+    for (unsigned k = 0; k < l->count; k++)
+        pool_deinit(&l->pools[k]);
+    free(l->pools);
+}
+
 static void set_free(struct pool_set *s)
 {
     for (int i = JOB_SYNC; s != NULL && i < JOB_CLASSES; i++)
-        pool_deinit(&s->of[i]);
+        lanes_deinit(&s->of[i]);
     free(s);
 }
 
@@ -260,7 +400,7 @@ static struct pool_set *set_at(struct pools *all, int index)
     struct pool_set *s = xcalloc(1, sizeof *s);
 
     for (int i = JOB_SYNC; i < JOB_CLASSES; i++)
-        pool_init(&s->of[i], all, &KINDS[i], pools_threads_max((enum job_class)i, all->threads));
+        lanes_init(&s->of[i], all, (enum job_class)i);
     if (atomic_compare_exchange_strong(&all->sets[index], &known, s))
         return s;
     set_free(s);
@@ -276,15 +416,19 @@ static enum job_class fallback_of(enum job_class class)
     return KINDS[class].serves_clients ? JOB_LONG : class;
 }
 
-void pools_submit(struct pools *p, enum job_class class, struct job *j)
+void pools_submit(struct pools *p, enum job_class class, unsigned origin, struct job *j)
 {
     if (class == JOB_FLUSH) {
         if (elastic_pool_run(p->flush, j))
             return;
         class = JOB_SYNC;
     }
-    if (!enqueue(&set_at(p, j->pool_set)->of[class], j))
-        CHECK(enqueue(&set_at(p, 0)->of[fallback_of(class)], j));
+
+    struct lanes *l = &set_at(p, j->pool_set)->of[class];
+
+    atomic_fetch_add(&l->pools[origin % l->count].submitted, 1);
+    if (!enqueue_in_lanes(l, origin, j))
+        CHECK(enqueue_in_lanes(&set_at(p, 0)->of[fallback_of(class)], origin, j));
 }
 
 int pools_threads_max(enum job_class class, int threads)
@@ -301,15 +445,14 @@ enum err pools_new(int threads, struct pools **out, struct errmsg *why)
     all->threads = threads;
     all->nice = getpriority(PRIO_PROCESS, 0);
     all->flush = elastic_pool_new("fluxmq-flush", JOB_FLUSH_THREADS_MAX, FLUSH_IDLE_NS);
-    atomic_init(&all->unfinished, 1);
-    CHECK(sem_init(&all->drained, 0, 0) == 0);
+    CHECK(sem_init(&all->job_finished, 0, 0) == 0);
     pool_init(&all->starter, all, &STARTER, 1);
 
     int error = add_thread(&all->starter);
 
     for (enum job_class c = JOB_SYNC; c < JOB_CLASSES && error == 0; c++)
         if (fallback_of(c) == c)
-            error = add_thread(&set_at(all, 0)->of[c]);
+            error = add_thread(set_at(all, 0)->of[c].pools);
     if (error != 0) {
         errmsg_set(why, "cannot start a pool thread: %s", strerror(error));
         pools_free(all);
@@ -319,15 +462,40 @@ enum err pools_new(int threads, struct pools **out, struct errmsg *why)
     return ERR_NONE;
 }
 
+static uint64_t count_jobs(struct pools *all, bool only_finished)
+{
+    uint64_t count = 0;
+
+    for (int i = 0; i < POOL_SETS_MAX; i++) {
+        const struct pool_set *s = atomic_load(&all->sets[i]);
+
+        for (int c = JOB_SYNC; s != NULL && c < JOB_CLASSES; c++) {
+            for (const struct pool *p = s->of[c].pools; p < s->of[c].pools + s->of[c].count; p++)
+                count += atomic_load(only_finished ? &p->finished : &p->submitted);
+        }
+    }
+    return count;
+}
+
+/* The finished jobs are counted first, so equal counts mean that no job waits or runs. */
+static bool is_drained(struct pools *all)
+{
+    uint64_t finished = count_jobs(all, true);
+
+    return finished == count_jobs(all, false);
+}
+
 void pools_free(struct pools *p)
 {
     elastic_pool_stop(p->flush);
-    count_finished(p);
-    await_post(&p->drained);
+    atomic_store(&p->is_draining, true);
+    while (!is_drained(p))
+        await_post(&p->job_finished);
     for (int i = 0; i < POOL_SETS_MAX; i++)
         set_free(p->sets[i]);
+    pool_stop(&p->starter);
     pool_deinit(&p->starter);
     elastic_pool_free(p->flush);
-    sem_destroy(&p->drained);
+    sem_destroy(&p->job_finished);
     free(p);
 }

@@ -68,7 +68,7 @@ static struct test_job *submit(struct fixture *f, enum job_class class, struct t
     *t = job;
     t->fixture = f;
     t->job.pool_set = f->pool_set;
-    pools_submit(f->pools, class, &t->job);
+    pools_submit(f->pools, class, 0, &t->job);
     return t;
 }
 
@@ -208,6 +208,68 @@ static void a_cheap_job_overtakes_expensive_ones(void **state)
     assert_int_equal(cheap->started_as, 1);
 }
 
+/* Makes pools that are large enough for several lanes. */
+static int use_lanes(struct fixture *f)
+{
+    enum { THREADS = 17 };
+    struct errmsg why;
+
+    pools_free(f->pools);
+    assert_int_equal(pools_new(THREADS, &f->pools, &why), ERR_NONE);
+    return pools_threads_max(JOB_VALIDATE, THREADS);
+}
+
+/* J9 */
+static void one_loop_gets_the_threads_of_all_lanes(void **state)
+{
+    struct fixture *f = *state;
+    int threads = use_lanes(f);
+
+    for (int i = 0; i < 3 * threads; i++)
+        (void)submit(f, JOB_VALIDATE, (struct test_job){.job.work = start_and_block});
+    await_starts(f, threads);
+    for (int i = 0; i < 2 * threads; i++) { /* whichever thread ends a job takes a waiting one */
+        assert_int_equal(f->start_count, threads + i);
+        sem_post(&f->gate);
+        await_starts(f, 1);
+    }
+}
+
+struct relay {
+    struct job job;
+    struct fixture *fixture;
+    unsigned laps;
+};
+
+static void run_lap(struct job *j)
+{
+    struct relay *r = CONTAINER_OF(j, struct relay, job);
+
+    atomic_fetch_add(&r->fixture->start_count, 1);
+    if (--r->laps > 0)
+        pools_submit(r->fixture->pools, r->laps % 3 == 0 ? JOB_REQUEST : JOB_VALIDATE, r->laps / 8,
+                     j);
+}
+
+static void freeing_waits_for_jobs_that_move_between_lanes(void **state)
+{
+    enum { RELAYS = 40, LAPS = 200 };
+    struct fixture *f = *state;
+    struct relay relays[RELAYS];
+
+    (void)use_lanes(f);
+    for (int i = 0; i < RELAYS; i++) {
+        relays[i] = (struct relay){.job.work = run_lap, .fixture = f, .laps = LAPS};
+        pools_submit(f->pools, JOB_VALIDATE, 0, &relays[i].job);
+    }
+
+    struct errmsg why;
+
+    pools_free(f->pools);
+    assert_int_equal(pools_new(1, &f->pools, &why), ERR_NONE);
+    assert_int_equal(f->start_count, RELAYS * LAPS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -220,6 +282,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(only_threads_of_low_priority_have_a_long_slice, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_cheap_job_overtakes_expensive_ones, setup, teardown),
+        cmocka_unit_test_setup_teardown(one_loop_gets_the_threads_of_all_lanes, setup, teardown),
+        cmocka_unit_test_setup_teardown(freeing_waits_for_jobs_that_move_between_lanes, setup,
+                                        teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
