@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "protocol/base/late_directory.h"
+#include "protocol/base/striped_map.h"
 #include "storage/log/log_internal.h"
 
 const char log_dir_late_reason[] = LATE_DIRECTORY_REASON;
@@ -92,11 +93,18 @@ struct log **log_dir_active_logs(struct log_dir *d, size_t *count)
     return v;
 }
 
+#define SLOTS_PER_CACHE_LINE 8
+
 int log_dir_io_begin(struct log_dir *d)
 {
     uint64_t now = env_now_ns(d->env);
 
-    for (int i = 0; i < IO_SLOTS; i++) {
+    /* Every append comes here. Each thread has its own stack, so that address spreads the threads
+     * over the cache lines of the slots. The choice of a slot changes no result. */
+    uint64_t line = ((uintptr_t)__builtin_frame_address(0) >> 16) * STRIPE_SPREAD >> 56;
+
+    for (int k = 0; k < IO_SLOTS; k++) {
+        int i = (int)((line * SLOTS_PER_CACHE_LINE + (uint64_t)k) % IO_SLOTS);
         uint64_t none = 0;
 
         if (atomic_compare_exchange_strong(&d->io_began_ns[i], &none, MAX(now, (uint64_t)1)))
