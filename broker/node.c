@@ -761,6 +761,15 @@ static void start_fetchers(struct node *n)
 static void on_left(void *ctx);
 static void on_worker_quiet(struct node *n);
 
+static struct fetch_limits fetch_limits_of(const struct node_options *o)
+{
+    struct fetch_limits limits = fetch_limits_of_memory(o->memory_bytes);
+
+    if (config_is_set(o->config, "max.incremental.fetch.session.cache.slots"))
+        limits.slots = o->config->fetch_session_slots;
+    return limits;
+}
+
 enum err node_start(const struct node_options *o, struct node **out, struct errmsg *why)
 {
     struct node *n = xcalloc(1, sizeof *n);
@@ -825,7 +834,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         .on_offline = membership_report_offline,
         .ctx = p->membership,
     });
-    n->fetch_sessions = fetch_session_cache_new(n->env, n->config->fetch_session_slots);
+    n->fetch_sessions = fetch_session_cache_new(n->env, fetch_limits_of(o));
     n->transitions = transitions_new(n);
     n->dir_mover =
         dir_mover_new(n, load_be64(membership_incarnation(p->membership)->b), on_replica_moved);

@@ -38,6 +38,7 @@ struct node_options {
     const char *software;
     /* The limit of the process, which protocol/base/descriptors.h divides. 0: no limit. */
     int64_t descriptors;
+    int64_t memory_bytes; /* that the process may use; 0: unknown */
     /* A group's decision that is larger goes to the quorum in parts of this size. 0: the default.
      * The simulator sets a small size, so that its small groups take that path. */
     size_t group_part_bytes;

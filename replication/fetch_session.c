@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
 #include "protocol/base/striped_map.h"
@@ -11,8 +10,9 @@
 #include "replication/replica_manager.h"
 #include "replication/replica_watch.h"
 
-/* Kafka's min.incremental.fetch.session.eviction.ms. */
-#define EVICTION_NS (120ull * 1000000000u)
+/* A partition counts once more for each so many bytes of its topic's name. Legal names are shorter.
+ */
+#define NAME_BYTES_PER_PARTITION 250
 
 /* Request epochs with a meaning of their own (KIP-227). */
 #define EPOCH_INITIAL 0
@@ -44,23 +44,21 @@ struct cached {
     char name[];
 };
 
-/* The lock order is cache, session, replica. Nothing is locked under a stripe of `by_id`.
+/* A session is locked before a replica. Nothing is locked under a stripe of `by_id`.
  * The cache has a reference while `cached_here` is set, and each context has one. */
 struct fetch_session {
     struct hmap_node node; /* in the cache's `by_id` */
-    struct list_node link; /* in the cache's `sessions` */
+    struct fetch_slot slot;
     atomic_int refs;
-    bool cached_here; /* changed under the cache's lock and the session's */
-    int32_t id;
     uint64_t owner;
     bool privileged, by_topic_id;
-    uint64_t created_ns;
-    /* These are written under the session's lock, and the cache reads them without it. */
-    _Atomic uint64_t used_ns;
-    _Atomic int32_t size; /* its share of the cache's partition_count */
+    /* These two are written under the session's lock, and the cache reads them without it. */
+    _Atomic int32_t size;
     struct counter visits;
     struct mutex lock; /* for all that follows */
+    bool cached_here;
     int32_t epoch;
+    int64_t weight;           /* its partitions, as they count against the limits */
     struct list active, idle; /* of struct cached */
     uint64_t next_rank;
     struct fetch_reader reader; /* of the last incremental request */
@@ -72,16 +70,11 @@ struct fetch_session {
 struct fetch_session_cache {
     struct follower_lags *lags;
     struct env *env;
-    int32_t slots;
     uint64_t seed;
-    struct striped_map by_id; /* changed under `lock` */
-    struct mutex lock;
-    struct list sessions GUARDED_BY(lock); /* the oldest first */
-    _Atomic int64_t session_count;         /* changed under `lock` */
-    /* In all sessions. It exceeds the limit only while a request that added some makes room. */
-    _Atomic int64_t partition_count;
-    struct counter evictions GUARDED_BY(lock);
-    uint64_t closed_visits GUARDED_BY(lock); /* of the sessions that have left the cache */
+    struct fetch_slots *slots;
+    struct striped_map by_id;
+    struct counter evictions;
+    _Atomic uint64_t closed_visits; /* of the sessions that have left the cache */
 };
 
 enum context_kind { CONTEXT_SESSIONLESS, CONTEXT_FULL, CONTEXT_INCREMENTAL };
@@ -159,6 +152,11 @@ static void cached_request(struct cached *e, const struct fetch_partition *p, bo
     }
 }
 
+static int32_t weight_of(const struct fetch_partition *p, bool by_topic_id)
+{
+    return 1 + (by_topic_id ? 0 : MAX(p->topic_name.len, 0) / NAME_BYTES_PER_PARTITION);
+}
+
 static struct cached *session_add(struct fetch_session *s, const struct fetch_partition *p)
 {
     size_t name_size = s->by_topic_id ? 0 : (size_t)MAX(p->topic_name.len, 0);
@@ -175,6 +173,7 @@ static struct cached *session_add(struct fetch_session *s, const struct fetch_pa
         e->at.topic_name = (struct str){e->name, (int32_t)name_size};
     }
     cached_request(e, p, s->privileged);
+    s->weight += weight_of(p, s->by_topic_id);
     e->rank = s->next_rank++;
     list_push_back(&s->active, &e->link);
     hmap_insert(&s->partitions, &e->node, partition_hash(s->partitions.seed, p, s->by_topic_id));
@@ -271,6 +270,7 @@ static void session_remove(struct fetch_session *s, struct cached *e)
     activate(s, e);
     list_remove(&e->link);
     hmap_remove(&s->partitions, &e->node);
+    s->weight -= weight_of(&e->at, s->by_topic_id);
     cached_unref(e);
 }
 
@@ -292,17 +292,35 @@ static void session_unref(struct fetch_session *s)
 
 /* ---- the cache ---- */
 
-struct fetch_session_cache *fetch_session_cache_new(struct env *env, int32_t slots)
+/* Drops the cache's reference to a session whose slot has left the order. */
+static void cache_remove(struct fetch_session_cache *c, struct fetch_session *s)
+{
+    striped_map_remove(&c->by_id, &s->node);
+    mutex_lock(&s->lock);
+    s->cached_here = false;
+    fetch_slots_release(c->slots, &s->slot);
+    c->closed_visits += counter_get(&s->visits);
+    mutex_unlock(&s->lock);
+    session_unref(s);
+}
+
+static void evict(void *cache, struct fetch_slot *slot)
+{
+    struct fetch_session_cache *c = cache;
+
+    cache_remove(c, CONTAINER_OF(slot, struct fetch_session, slot));
+    (void)atomic_fetch_add_explicit(&c->evictions.value, 1, memory_order_relaxed);
+}
+
+struct fetch_session_cache *fetch_session_cache_new(struct env *env, struct fetch_limits limits)
 {
     struct fetch_session_cache *c = xcalloc(1, sizeof *c);
 
     c->env = env;
-    c->slots = slots;
+    c->slots = fetch_slots_new(env, limits, evict, c);
     c->lags = follower_lags_new(env);
     c->seed = env_random_u64(env);
-    mutex_init(&c->lock, env);
     striped_map_init(&c->by_id, env);
-    list_init(&c->sessions);
     return c;
 }
 
@@ -330,41 +348,26 @@ static struct fetch_session *cache_find(struct fetch_session_cache *c, int32_t i
     return s;
 }
 
-static void cache_remove(struct fetch_session_cache *c, struct fetch_session *s) REQUIRES(c->lock)
-{
-    striped_map_remove(&c->by_id, &s->node);
-    list_remove(&s->link);
-    c->session_count--;
-    mutex_lock(&s->lock);
-    s->cached_here = false;
-    c->partition_count -= s->size;
-    c->closed_visits += counter_get(&s->visits);
-    mutex_unlock(&s->lock);
-    session_unref(s);
-}
-
 /* The caller has a reference, and keeps it. */
 static void cache_close(struct fetch_session_cache *c, struct fetch_session *s)
 {
-    mutex_lock(&c->lock);
-    if (s->cached_here)
+    if (fetch_slots_remove(c->slots, &s->slot))
         cache_remove(c, s);
-    mutex_unlock(&c->lock);
 }
 
 void fetch_session_cache_free(struct fetch_session_cache *c)
 {
-    struct list_node *n;
-
     if (c == NULL)
         return;
-    mutex_lock(&c->lock);
-    while ((n = list_first(&c->sessions)) != NULL)
-        cache_remove(c, list_entry(n, struct fetch_session, link));
-    mutex_unlock(&c->lock);
+    for (struct stripe *t = c->by_id.stripes; t < c->by_id.stripes + STRIPE_COUNT; t++) {
+        for (struct hmap_node *n = hmap_begin(&t->map), *next; n != NULL; n = next) {
+            next = hmap_after(&t->map, n);
+            cache_close(c, CONTAINER_OF(n, struct fetch_session, node));
+        }
+    }
+    fetch_slots_free(c->slots);
     follower_lags_free(c->lags);
     striped_map_deinit(&c->by_id);
-    mutex_deinit(&c->lock);
     free(c);
 }
 
@@ -377,14 +380,33 @@ static double read_sessions(void *ctx)
 {
     struct fetch_session_cache *c = ctx;
 
-    return (double)atomic_load_explicit(&c->session_count, memory_order_relaxed);
+    return fetch_slots_count(c->slots);
+}
+
+struct totals {
+    uint64_t partitions, visits;
+};
+
+static struct totals add_up(struct fetch_session_cache *c)
+{
+    struct totals sum = {0};
+
+    for (struct stripe *t = c->by_id.stripes; t < c->by_id.stripes + STRIPE_COUNT; t++) {
+        mutex_lock(&t->lock);
+        for (struct hmap_node *n = hmap_begin(&t->map); n != NULL; n = hmap_after(&t->map, n)) {
+            const struct fetch_session *s = CONTAINER_OF(n, struct fetch_session, node);
+
+            sum.partitions += (uint64_t)atomic_load_explicit(&s->size, memory_order_relaxed);
+            sum.visits += counter_get(&s->visits);
+        }
+        mutex_unlock(&t->lock);
+    }
+    return sum;
 }
 
 static double read_partitions(void *ctx)
 {
-    struct fetch_session_cache *c = ctx;
-
-    return (double)atomic_load_explicit(&c->partition_count, memory_order_relaxed);
+    return (double)add_up(ctx).partitions;
 }
 
 void fetch_session_cache_register_metrics(struct fetch_session_cache *c, struct metrics *m)
@@ -402,120 +424,28 @@ void fetch_session_cache_register_metrics(struct fetch_session_cache *c, struct 
 
 uint64_t fetch_session_cache_visits(struct fetch_session_cache *c)
 {
-    mutex_lock(&c->lock);
-
-    uint64_t visits = c->closed_visits;
-
-    list_for_each (n, &c->sessions)
-        visits += counter_get(&list_entry(n, struct fetch_session, link)->visits);
-    mutex_unlock(&c->lock);
-    return visits;
+    return add_up(c).visits + c->closed_visits;
 }
 
-/* As in Kafka, a session's age counts as of its last use. */
-static bool is_evictable(const struct fetch_session *s, bool for_privileged)
+/* Gives the session an id that no other has, and returns it. */
+static int32_t cache_add(struct fetch_session_cache *c, struct fetch_session *s)
 {
-    return elapsed_ns(s->used_ns, s->created_ns) > EVICTION_NS ||
-           (for_privileged && !s->privileged);
-}
+    int32_t id = 0;
 
-static struct fetch_session *longest_unused(struct fetch_session_cache *c) REQUIRES(c->lock)
-{
-    struct fetch_session *found = NULL;
+    for (bool is_free = false; !is_free;) {
+        id = (int32_t)(env_random_u64(c->env) & INT32_MAX);
+        s->slot.id = id;
 
-    list_for_each (n, &c->sessions) {
-        struct fetch_session *s = list_entry(n, struct fetch_session, link);
+        struct stripe *stripe = striped_map_stripe(&c->by_id, id_hash(id));
 
-        if (found == NULL || s->used_ns < found->used_ns)
-            found = s;
+        mutex_lock(&stripe->lock);
+        is_free = id != 0 && hmap_first_with_hash(&stripe->map, id_hash(id)) == NULL;
+        if (is_free)
+            hmap_insert(&stripe->map, &s->node, id_hash(id));
+        mutex_unlock(&stripe->lock);
     }
-    return found;
-}
-
-/* Less valuable: not a follower's before a follower's, fewer partitions before more, older id. */
-static bool less_valuable(const struct fetch_session *a, const struct fetch_session *b)
-{
-    if (a->privileged != b->privileged)
-        return !a->privileged;
-    if (a->size != b->size)
-        return a->size < b->size;
-    return a->id < b->id;
-}
-
-static struct fetch_session *least_valuable(struct fetch_session_cache *c, bool for_privileged)
-    REQUIRES(c->lock)
-{
-    struct fetch_session *least = NULL;
-
-    list_for_each (n, &c->sessions) {
-        struct fetch_session *s = list_entry(n, struct fetch_session, link);
-
-        if (is_evictable(s, for_privileged) && (least == NULL || less_valuable(s, least)))
-            least = s;
-    }
-    return least;
-}
-
-/* Kafka's rule: first one that was not used for two minutes, then the least valuable of those
- * that may be evicted, if a session of `size` partitions is worth more. */
-static bool evict_one(struct fetch_session_cache *c, bool privileged, int32_t size, uint64_t now_ns)
-    REQUIRES(c->lock)
-{
-    struct fetch_session *s = longest_unused(c);
-
-    if (s == NULL)
-        return false;
-    if (elapsed_ns(now_ns, s->used_ns) <= EVICTION_NS) {
-        s = least_valuable(c, privileged);
-        if (s == NULL || (s->privileged && !privileged) ||
-            (s->privileged == privileged && s->size >= size))
-            return false;
-    }
-    cache_remove(c, s);
-    counter_add(&c->evictions, 1);
-    return true;
-}
-
-/* For a new session of `size` partitions. */
-static bool make_room(struct fetch_session_cache *c, bool privileged, int32_t size, uint64_t now_ns)
-    REQUIRES(c->lock)
-{
-    while (c->session_count >= c->slots ||
-           c->partition_count + size > FETCH_SESSION_PARTITIONS_MAX) {
-        if (!evict_one(c, privileged, size, now_ns))
-            return false;
-    }
-    return true;
-}
-
-/* For a session that has grown past the cache's limit. It is not worth more than itself, so only
- * others are evicted for it. If that is not enough, it is closed, and the result is false. */
-static bool make_room_for_growth(struct fetch_session_cache *c, struct fetch_session *s,
-                                 uint64_t now_ns)
-{
-    mutex_lock(&c->lock);
-    while (s->cached_here && c->partition_count > FETCH_SESSION_PARTITIONS_MAX) {
-        if (!evict_one(c, s->privileged, s->size, now_ns))
-            cache_remove(c, s);
-    }
-
-    bool is_kept = s->cached_here;
-
-    mutex_unlock(&c->lock);
-    return is_kept;
-}
-
-static int32_t new_session_id(struct fetch_session_cache *c) REQUIRES(c->lock)
-{
-    for (;;) {
-        int32_t id = (int32_t)(env_random_u64(c->env) & INT32_MAX);
-        struct fetch_session *other = cache_find(c, id);
-
-        if (other != NULL)
-            session_unref(other);
-        else if (id != 0)
-            return id;
-    }
+    fetch_slots_add(c->slots, &s->slot);
+    return id;
 }
 
 static int32_t next_epoch(int32_t epoch)
@@ -670,10 +600,9 @@ static struct fetch_context *context_of_session(struct fetch_session_cache *c,
     return x;
 }
 
-/* Applies what the request adds, changes and forgets. Returns whether the session has grown past
- * the cache's limit. */
-static bool session_update(struct fetch_session_cache *c, struct fetch_session *s,
-                           const struct fetch_request_view *q) REQUIRES(s->lock)
+/* Applies what the request adds, changes and forgets. */
+static void session_update(struct fetch_session *s, const struct fetch_request_view *q)
+    REQUIRES(s->lock)
 {
     for (int32_t i = 0; i < q->partition_count; i++) {
         struct cached *e = session_find(s, &q->partitions[i]);
@@ -692,16 +621,7 @@ static bool session_update(struct fetch_session_cache *c, struct fetch_session *
         if (e != NULL)
             session_remove(s, e);
     }
-
-    int32_t growth = (int32_t)s->partitions.count - s->size;
-
-    if (growth == 0)
-        return false;
-    s->size += growth;
-
-    int64_t total = atomic_fetch_add(&c->partition_count, growth) + growth;
-
-    return growth > 0 && total > FETCH_SESSION_PARTITIONS_MAX;
+    atomic_store_explicit(&s->size, (int32_t)s->partitions.count, memory_order_relaxed);
 }
 
 static bool reader_eq(const struct fetch_reader *a, const struct fetch_reader *b)
@@ -719,7 +639,6 @@ static void begin_request(struct fetch_session *s, const struct fetch_request_vi
         activate_all(s);
     s->reader = q->reader;
     s->epoch = next_epoch(s->epoch);
-    atomic_store_explicit(&s->used_ns, now_ns, memory_order_relaxed);
     atomic_store(&s->watches.fetched_ns, now_ns);
 }
 
@@ -755,14 +674,16 @@ static enum err begin_incremental(struct fetch_session_cache *c, const struct fe
         return e;
     }
 
-    bool needs_room = session_update(c, s, q);
-
+    session_update(s, q);
     begin_request(s, q, now_ns);
 
+    bool fits = s->weight <= FETCH_SESSION_PARTITIONS_MAX, has_grown = s->weight > s->slot.share;
+    bool must_settle = fits && fetch_slots_use(c->slots, &s->slot, (int32_t)s->weight, now_ns);
     struct fetch_context *x = context_of_session(c, q, s);
 
     mutex_unlock(&s->lock);
-    if (needs_room && !make_room_for_growth(c, s, now_ns)) {
+    if (!fits || (must_settle && !fetch_slots_settle(c->slots, &s->slot, has_grown, now_ns))) {
+        cache_close(c, s);
         fetch_session_end(x);
         return ERR_FETCH_SESSION_ID_NOT_FOUND;
     }
@@ -968,8 +889,7 @@ static struct fetch_session *session_new(const struct fetch_context *x,
     s->owner = x->owner;
     s->privileged = x->privileged;
     s->by_topic_id = x->by_topic_id;
-    s->created_ns = now_ns;
-    s->used_ns = now_ns;
+    s->cached_here = true;
     s->size = x->count;
     mutex_init(&s->lock, x->cache->env);
     list_init(&s->active);
@@ -978,26 +898,8 @@ static struct fetch_session *session_new(const struct fetch_context *x,
     hmap_init(&s->partitions, x->cache->seed);
     for (int32_t i = 0; i < x->count; i++)
         cached_told(session_add(s, &x->items[i].at), &outcomes[i]);
+    fetch_slot_init(&s->slot, s->privileged, (int32_t)s->weight, now_ns);
     return s;
-}
-
-/* Returns its id, or 0 where there is no room for it. */
-static int32_t cache_add(struct fetch_session_cache *c, struct fetch_session *s, uint64_t now_ns)
-    REQUIRES(c->lock)
-{
-    int32_t count = (int32_t)s->partitions.count;
-
-    if (!make_room(c, s->privileged, count, now_ns)) {
-        session_unref(s);
-        return 0;
-    }
-    s->cached_here = true;
-    s->id = new_session_id(c);
-    c->partition_count += count;
-    c->session_count++;
-    list_push_back(&c->sessions, &s->link);
-    striped_map_insert(&c->by_id, &s->node, id_hash(s->id));
-    return s->id;
 }
 
 enum err fetch_session_commit(struct fetch_context *x, const struct fetch_outcome *outcomes,
@@ -1007,16 +909,19 @@ enum err fetch_session_commit(struct fetch_context *x, const struct fetch_outcom
 
     *session_id = 0;
     if (x->kind == CONTEXT_INCREMENTAL) {
-        *session_id = x->session->id;
+        *session_id = x->session->slot.id;
         return commit_incremental(x, outcomes);
     }
     if (x->kind == CONTEXT_SESSIONLESS || x->count == 0)
         return ERR_NONE;
 
-    struct fetch_session *s = session_new(x, outcomes, now_ns);
+    int64_t weight = 0;
 
-    mutex_lock(&c->lock);
-    *session_id = cache_add(c, s, now_ns);
-    mutex_unlock(&c->lock);
+    for (int32_t i = 0; i < x->count; i++)
+        weight += weight_of(&x->items[i].at, x->by_topic_id);
+    /* A Java consumer without a session asks again in each Fetch, so a refusal builds nothing. */
+    if (weight <= FETCH_SESSION_PARTITIONS_MAX &&
+        fetch_slots_reserve(c->slots, x->privileged, (int32_t)weight, now_ns))
+        *session_id = cache_add(c, session_new(x, outcomes, now_ns));
     return ERR_NONE;
 }

@@ -4,8 +4,8 @@
  * requests carry only changes and answers only news. What a session shows is what full fetches
  * would show [H48 g].
  *
- * Rules [H32]: sessions are evicted by Kafka's rule (slots; one unused for 2 minutes, or a
- * smaller unprivileged one, makes room); FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH,
+ * Rules [H32]: sessions are evicted by Kafka's rules (fetch_slots.h);
+ * FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH,
  * FETCH_SESSION_TOPIC_ID_ERROR; a session made with topic ids (v13+) never mixes with one by
  * names; partitions that gave records rotate to the end of the order.
  *
@@ -18,7 +18,7 @@
  * changes. So a partition that is not visited has nothing to report (R18). Builds without NDEBUG,
  * such as the simulator's, check that for some idle partitions in each request.
  *
- * Thread: all workers share the cache. Its lock is taken only to open, close or evict a session.
+ * Thread: all workers share the cache, and any of them may serve a session's next request.
  * A context belongs to the request that made it.
  */
 #ifndef FLUXMQ_REPLICATION_FETCH_SESSION_H
@@ -29,17 +29,17 @@
 #include "protocol/base/err.h"
 #include "protocol/base/metrics.h"
 #include "protocol/wire/cleaning_offsets.h"
+#include "replication/fetch_slots.h"
 
-/* Partitions that all sessions together remember. Where it is reached others make room, as where
- * the slots run out; else no session is made (clients then send full requests), and one that would
- * grow past it is closed. No single request may name more. */
+/* The partitions of one request, and of one session. A session that would grow past it is closed.
+ */
 #define FETCH_SESSION_PARTITIONS_MAX 200000
 
 struct fetch_session_cache;
 struct follower_lags;
 struct replica;
 
-struct fetch_session_cache *fetch_session_cache_new(struct env *env, int32_t slots);
+struct fetch_session_cache *fetch_session_cache_new(struct env *env, struct fetch_limits limits);
 void fetch_session_cache_free(struct fetch_session_cache *c);
 void fetch_session_cache_register_metrics(struct fetch_session_cache *c, struct metrics *m);
 /* What the followers' requests show about their progress. The cache owns it. */

@@ -320,6 +320,7 @@ static int run(struct process *p, const struct config_arguments *a)
     p->started_ns = env_now_ns(p->env);
     logger_init(&p->logger, p->env, p->config->log_level, p->config->log_json, write_line, NULL);
     bound_queued_bytes(p->config);
+    o.memory_bytes = memory_bytes() < INT64_MAX ? memory_bytes() : 0;
     (void)snprintf(p->software, sizeof p->software, FLUXMQ_VERSION " (commit %s)",
                    p->program->commit);
     log_info(&p->logger, "main", "fluxmq %s, node %d, %d workers", p->software, p->config->node_id,

@@ -535,7 +535,8 @@ const struct config_key config_broker_keys[] = {
           "max.decompressed.message.bytes", DYNAMIC,
           "Default of max.decompressed.message.bytes of topics, which limits one record."),
     WORKS("max.incremental.fetch.session.cache.slots", INT, "1000", "[0,]", NULL, 0,
-          "Maximum number of fetch sessions that this node caches."),
+          "Maximum number of fetch sessions that this node caches. If it is not set, the node "
+          "allows one for each MiB of its memory, and at least 1,000."),
     WORKS("max.request.partition.size.limit", INT, "2000", "[1,]", NULL, 0,
           "Maximum number of partitions in one DescribeTopicPartitions response."),
     WORKS("message.max.bytes", INT, "1048588", "[0,]", "max.message.bytes", DYNAMIC,

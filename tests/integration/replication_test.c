@@ -402,7 +402,8 @@ static void start(struct peer *p)
     image_slot_init(&p->node.images, c->env);
     connection_limits_init(&p->node.connections, c->env);
     offences_init(&p->node.offences, c->env);
-    p->node.fetch_sessions = fetch_session_cache_new(c->env, 100);
+    p->node.fetch_sessions =
+        fetch_session_cache_new(c->env, (struct fetch_limits){100, FETCH_SLOTS_PARTITIONS_MIN});
     p->node.commit_history = commit_history_new(c->env, 1);
     p->node.worker_count = 1;
     p->node.workers = &p->worker;

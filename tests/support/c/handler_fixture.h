@@ -495,7 +495,8 @@ static int fixture_setup(void **state)
                                                               .on_alter_isr = on_alter_isr,
                                                               .on_offline = on_offline,
                                                               .ctx = f});
-    f->node.fetch_sessions = fetch_session_cache_new(&f->t.env, 10);
+    f->node.fetch_sessions =
+        fetch_session_cache_new(&f->t.env, (struct fetch_limits){10, FETCH_SLOTS_PARTITIONS_MIN});
     f->worker.node = &f->node;
     f->worker.loop = test_env_loop(&f->t);
     f->frame = iobuf_new(1);

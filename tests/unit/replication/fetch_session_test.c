@@ -23,7 +23,8 @@ static int setup_slots(void **state, int32_t slots)
     struct fixture *f = xcalloc(1, sizeof *f);
 
     test_env_init(&f->t);
-    f->cache = fetch_session_cache_new(&f->t.env, slots);
+    f->cache = fetch_session_cache_new(&f->t.env,
+                                       (struct fetch_limits){slots, FETCH_SLOTS_PARTITIONS_MIN});
     f->now_ns = 10 * MINUTE_NS;
     *state = f;
     return 0;
@@ -481,6 +482,89 @@ static void followers_partitions_come_first(void **state)
     assert_false(is_alive(f, consumer));
 }
 
+static void use_limits(struct fixture *f, int32_t slots, int32_t partitions)
+{
+    fetch_session_cache_free(f->cache);
+    f->cache = fetch_session_cache_new(&f->t.env, (struct fetch_limits){slots, partitions});
+}
+
+static void the_limits_follow_the_memory(UNUSED void **state)
+{
+    struct fetch_limits unknown = fetch_limits_of_memory(0);
+    struct fetch_limits large = fetch_limits_of_memory(INT64_C(64) << 30);
+
+    assert_true(unknown.slots == 1000 && unknown.partitions == 200000);
+    assert_true(large.slots == 65536 && large.partitions == 4194304);
+    assert_true(fetch_limits_of_memory(INT64_MAX).partitions > large.partitions);
+}
+
+/* The sessions lie in different shards, and still leave in one order. */
+static void evictions_follow_one_order_on_the_node(void **state)
+{
+    enum { SLOTS = 100 };
+    struct fixture *f = *state;
+    int32_t ids[SLOTS];
+
+    use_limits(f, SLOTS, FETCH_SLOTS_PARTITIONS_MIN);
+    for (int32_t i = 0; i < SLOTS; i++, f->now_ns++)
+        ids[i] = new_session(f, SLOTS - i, false);
+    for (int32_t i = SLOTS - 1; i >= SLOTS / 2; i--) { /* the smallest first */
+        assert_true(is_alive(f, ids[i]));
+        assert_true(new_session(f, 1, true) != 0);
+        assert_false(is_alive(f, ids[i]));
+    }
+    f->now_ns += MINUTE_NS / 2;
+    fetch_session_end(begin(f, view(.session_id = ids[0], .session_epoch = 1)));
+    f->now_ns += 2 * MINUTE_NS;
+    for (int32_t i = 1; i < SLOTS / 2; i++) { /* the longest unused first */
+        assert_true(is_alive(f, ids[i]));
+        assert_true(new_session(f, 1, false) != 0);
+        assert_false(is_alive(f, ids[i]));
+    }
+    assert_true(is_alive(f, ids[0]));
+}
+
+/* What a session has forgotten goes to others after 10 s. */
+static void a_session_gives_back_partitions_later(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_partition gone = named("t", 0, 0);
+
+    use_limits(f, 10, 3);
+
+    int32_t id = new_session(f, 2, false);
+
+    for (int32_t epoch = 1; epoch < 4; epoch++) /* forgets it, adds it, and forgets it */
+        fetch_session_end(begin(f, view(.session_id = id, .session_epoch = epoch,
+                                        .partitions = &gone, .partition_count = 1 - epoch % 2,
+                                        .forgotten = &gone, .forgotten_count = epoch % 2)));
+    assert_int_equal(new_session(f, 2, false), 0);
+    f->now_ns += MINUTE_NS / 6;
+    fetch_session_end(begin(f, view(.session_id = id, .session_epoch = 4)));
+    assert_true(new_session(f, 2, false) != 0);
+}
+
+/* A session stores its topics' names, which a client can make 32 KiB long. */
+static void long_names_count_against_the_partitions(void **state)
+{
+    struct fixture *f = *state;
+    char name[1001] = {0};
+    struct fetch_outcome o = quiet(1);
+
+    use_limits(f, 10, 4);
+
+    struct fetch_partition p = named(memset(name, 'x', sizeof name - 1), 0, 0);
+    int32_t id = new_session(f, 1, false);
+
+    assert_int_equal(begin_error(f, view(.session_id = id, .session_epoch = 1, .partitions = &p,
+                                         .partition_count = 1)),
+                     ERR_FETCH_SESSION_ID_NOT_FOUND);
+    assert_int_equal(commit(f, begin(f, view(.partitions = &p, .partition_count = 1)), &o), 0);
+    p.topic_name.len = 249;
+    assert_true(commit(f, begin(f, view(.partitions = &p, .partition_count = 1)), &o) != 0);
+    assert_true(new_session(f, 3, false) != 0);
+}
+
 /* Epochs run to INT32_MAX and begin again at 1: 0 and -1 mean something else. */
 static void a_session_lasts_many_requests(void **state)
 {
@@ -586,6 +670,10 @@ int main(void)
         t(stale_sessions_make_room_for_partitions),
         t(followers_partitions_come_first),
         t(sessions_can_be_closed_while_other_threads_use_them),
+        t(the_limits_follow_the_memory),
+        t(evictions_follow_one_order_on_the_node),
+        t(a_session_gives_back_partitions_later),
+        t(long_names_count_against_the_partitions),
         t(a_session_lasts_many_requests),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

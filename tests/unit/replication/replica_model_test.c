@@ -1119,7 +1119,8 @@ static void start(struct world *w, int n)
     enlist(w, n);
     node->up = true;
     node->applied = w->decree_count - 1; /* it begins with the image of its registration */
-    node->sessions = fetch_session_cache_new(&w->env.env, 10);
+    node->sessions =
+        fetch_session_cache_new(&w->env.env, (struct fetch_limits){10, FETCH_SLOTS_PARTITIONS_MIN});
     for (int p = 0; p < PARTITIONS; p++)
         node->replicas[p].p =
             partition_new(n, MIN(node->replicas[p].checkpoint, node->replicas[p].log.end));
