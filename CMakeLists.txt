@@ -114,7 +114,7 @@ function(room name)
 endfunction()
 
 room(protocol dep_zstd dep_lz4 dep_snappy dep_zlib)
-set(STRAIGHT_SCHEMAS protocol/schema/produce.msg protocol/schema/fetch.msg)
+set(STRAIGHT_SCHEMAS protocol/schema/produce.msg protocol/schema/fetch.msg protocol/schema/metadata.msg)
 add_custom_command(
     OUTPUT ${GENERATED}/straight.c
     COMMAND ${Python3_EXECUTABLE} -B -m protocol.gen.straight --out ${GENERATED}/straight.c ${STRAIGHT_SCHEMAS}

@@ -835,6 +835,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         .ctx = p->membership,
     });
     n->fetch_sessions = fetch_session_cache_new(n->env, fetch_limits_of(o));
+    api_table_new_caches(n);
     n->transitions = transitions_new(n);
     n->dir_mover =
         dir_mover_new(n, load_be64(membership_incarnation(p->membership)->b), on_replica_moved);
@@ -1109,6 +1110,7 @@ void node_free(struct node *n)
     load_report_free(n->load_report);
     share_sessions_free(n->share_sessions);
     fetch_session_cache_free(n->fetch_sessions);
+    api_table_free_caches(n);
     share_leader_free(n);
     replica_manager_free(n->replicas);
     if (n->fetchers != NULL)

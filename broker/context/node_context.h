@@ -84,6 +84,7 @@ struct node {
     struct repairer *repairer;     /* NULL until the node has started */
     struct fetch_session_cache *fetch_sessions;
     struct share_sessions *share_sessions;
+    struct metadata_listings *metadata_listings; /* NULL in unit tests */
     struct image_slot images;
     struct commit_history *commit_history;
     struct backup_slot *backup_slot;

@@ -1,6 +1,8 @@
 #include "broker/handlers/api_table.h"
 
+#include "broker/context/node_context.h"
 #include "broker/handlers/audit_changes.h"
+#include "broker/handlers/cluster/metadata_listing.h"
 #include "broker/handlers/handlers.h"
 
 #define API(key, handler, rule) [API_##key] = {handler, rule}
@@ -95,3 +97,13 @@ static const struct api_row rows[] = {
 
 const struct api_table api_table = {
     .rows = rows, .count = ARRAY_COUNT(rows), .audit = audit_changes};
+
+void api_table_new_caches(struct node *n)
+{
+    n->metadata_listings = metadata_listings_new(n->env);
+}
+
+void api_table_free_caches(struct node *n)
+{
+    metadata_listings_free(n->metadata_listings);
+}

@@ -7,4 +7,8 @@
 
 extern const struct api_table api_table;
 
+/* The caches that the handlers keep for the whole node. */
+void api_table_new_caches(struct node *n);
+void api_table_free_caches(struct node *n);
+
 #endif

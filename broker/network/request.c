@@ -16,6 +16,9 @@
 #include "raft-meta/fsm/command.h"
 #include "protocol/wire/frame.h"
 
+/* Of a response of request_send_made() whose handler has no estimate. */
+#define UNKNOWN_COST_NS UINT64_C(10000000)
+
 /* ---- life ---- */
 
 static void request_free(struct request *r)
@@ -132,18 +135,20 @@ static void on_made(struct request *r);
 /* On the pool. */
 static void make(struct request *r)
 {
-    if (r->make(r, r->worker->made_from))
+    if (!r->make(r, r->worker->made_from))
+        r->make = NULL;
+    else if (r->out.count == 0)
         encode(r);
     else
-        r->make = NULL;
+        request_metrics_on_response(r);
 }
 
 static void make_next(struct worker *w)
 {
-    struct list_node *n;
+    struct heap_node *n;
 
-    while (w->made_from == NULL && (n = list_pop_front(&w->to_make)) != NULL) {
-        struct request *r = CONTAINER_OF(n, struct request, job.node);
+    while (w->made_from == NULL && (n = fair_queue_pop(&w->to_make)) != NULL) {
+        struct request *r = CONTAINER_OF(n, struct request, job.place);
 
         if (r->conn == NULL) { /* nobody waits for it any more */
             request_end(r);
@@ -172,7 +177,9 @@ void request_send_made(struct request *r,
 {
     settle_quotas(r);
     r->make = make_answer;
-    list_push_back(&r->worker->to_make, &r->job.node);
+    heap_node_init(&r->job.place);
+    fair_queue_push(&r->worker->to_make, &r->job.place,
+                    r->job.cost_ns != 0 ? r->job.cost_ns : UNKNOWN_COST_NS);
     make_next(r->worker);
 }
 

@@ -108,7 +108,8 @@ void request_send(struct request *r);
 void request_send_large(struct request *r);
 /* The same for one that is made there, too: make(r, i) fills r->response from the newest image;
  * false: no memory. One at a time for each worker: the pool has others to serve, and much memory
- * goes into each. */
+ * goes into each. Cheap responses overtake expensive ones, so the caller may put its estimate into
+ * r->job.cost_ns. If make() encodes the response into r->out itself, that is sent. */
 void request_send_made(struct request *r, bool (*make)(struct request *r, const struct image *i));
 /* acks=0: no answer; with `failed`, earlier answers are flushed and the connection closes. */
 void request_finish_silent(struct request *r, bool failed);

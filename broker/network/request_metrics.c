@@ -66,6 +66,11 @@ void request_metrics_on_response(const struct request *r)
         count_other_schema(r, &m->errors);
 }
 
+void request_metrics_add_codes(const struct request *r, enum err code, uint64_t count)
+{
+    metrics_of(r)->errors.by_index[err_to_wire(code) + 1] += count;
+}
+
 void request_metrics_on_silent_end(const struct request *r, bool failed)
 {
     int login = failed ? ERROR_INDEX_SASL_AUTHENTICATION_FAILED : ERROR_INDEX_NONE;

@@ -12,6 +12,9 @@
 
 /* Counts the error codes in r->response. It may run on the pool. */
 void request_metrics_on_response(const struct request *r);
+/* Counts `count` codes that the response has beyond those in r->response. It may run on the pool.
+ */
+void request_metrics_add_codes(const struct request *r, enum err code, uint64_t count);
 /* Counts the result of a request that ends without an encoded response. */
 void request_metrics_on_silent_end(const struct request *r, bool failed);
 /* Records the request's times, also if its client has given up: those are the slowest requests. */

@@ -185,7 +185,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     w->run_postponed.run = on_run_postponed;
     list_init(&w->orphans);
     list_init(&w->spare_requests);
-    list_init(&w->to_make);
+    fair_queue_init(&w->to_make);
     list_init(&w->producer_id_waiters);
     w->seed = env_random_u64(n->env);
     image_cache_init(&w->images, &n->images);
@@ -255,6 +255,7 @@ void worker_free(struct worker *w)
         w->batch->destroy(w->batch);
     request_pool_free(w);
     fair_queue_deinit(&w->postponed);
+    fair_queue_deinit(&w->to_make);
     image_cache_deinit(&w->images);
     authorizer_cache_free(w->authorizer_cache);
     frame_cache_deinit(&w->frames);

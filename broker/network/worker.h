@@ -102,11 +102,11 @@ struct worker {
     struct fair_queue postponed; /* connections whose next step waits for another turn */
     struct message run_postponed;
     bool run_postponed_posted;
-    struct conn *finishing;  /* the one that may receive beyond inflight_bytes_max; see conn.c */
-    struct list flush;       /* connections with answers to send at the end of this turn */
-    struct list orphans;     /* requests whose connection has gone, until their handler ends them */
-    struct list to_make;     /* requests (job.node) that wait in request_send_made() */
-    struct image *made_from; /* of the one whose answer is being made; NULL: none is */
+    struct conn *finishing; /* the one that may receive beyond inflight_bytes_max; see conn.c */
+    struct list flush;      /* connections with answers to send at the end of this turn */
+    struct list orphans;    /* requests whose connection has gone, until their handler ends them */
+    struct fair_queue to_make; /* requests (job.place) that wait in request_send_made() */
+    struct image *made_from;   /* of the one whose answer is being made; NULL: none is */
     struct loop_timer tick;
     uint8_t *scratch; /* WORKER_SCRATCH_BYTES */
     struct frame_cache frames;

@@ -7,6 +7,7 @@
 #include "raft-meta/image/image.h"
 #include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/image_edit.h"
+#include "raft-meta/image/image_layout.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -1238,6 +1239,23 @@ struct image_usage image_usage(const struct image *i)
     return u;
 }
 
+void image_layout_init(struct image_layout *l, const struct image *i)
+{
+    *l = (struct image_layout){pmap_share(&i->topics), pmap_share(&i->brokers)};
+}
+
+void image_layout_deinit(struct image_layout *l)
+{
+    pmap_drop(&l->topics);
+    pmap_drop(&l->brokers);
+}
+
+/* The layout shares the roots, so an edit copies them, and no other node gets their addresses. */
+bool image_layout_is_of(const struct image_layout *l, const struct image *i)
+{
+    return l->topics.root == i->topics.root && l->brokers.root == i->brokers.root;
+}
+
 struct image *image_ref(struct image *i)
 {
     atomic_fetch_add_explicit(&i->refs, 1, memory_order_relaxed);
@@ -1503,6 +1521,7 @@ void image_cache_deinit(struct image_cache *c)
     image_unref(atomic_exchange(&c->offered, NULL));
     image_cache_turn_over(c);
     free(c->replaced);
+    image_hold_release(c->hold);
     image_unref(c->image);
     c->image = NULL;
 }
@@ -1525,6 +1544,8 @@ struct image *image_cache_get(struct image_cache *c)
         }
         c->replaced[c->replaced_count++] = c->image;
         c->image = offered;
+        image_hold_release(c->hold);
+        c->hold = NULL;
     }
     return c->image;
 }

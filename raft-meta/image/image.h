@@ -354,6 +354,7 @@ struct image_cache {
     uint64_t version;
     struct image **replaced;
     size_t replaced_count, replaced_capacity;
+    struct image_hold *hold; /* of `image`, or NULL */
 };
 void image_cache_init(struct image_cache *c, struct image_slot *s);
 void image_cache_deinit(struct image_cache *c);
@@ -361,5 +362,9 @@ void image_cache_deinit(struct image_cache *c);
 struct image *image_cache_get(struct image_cache *c);
 /* Nobody holds an image from before this turn's end. */
 void image_cache_turn_over(struct image_cache *c);
+/* Keeps an image beyond the turn, for the cache's thread only. Holds of the newest image share one
+ * reference, so they do not write the count that all threads share. */
+struct image_hold *image_cache_hold(struct image_cache *c, struct image *i);
+void image_hold_release(struct image_hold *h); /* NULL is harmless */
 
 #endif

@@ -383,6 +383,7 @@ static struct raft_node *node_new(const struct raft_node_options *o, struct loop
     n->pump.run = on_pump;
     loop_timer_init(&n->sweep, o->loop, on_sweep);
     mutex_init(&n->view_lock, o->env);
+    atomic_init(&n->view_leader_id, -1);
     choose_cluster_id(n);
     n->o.voters = n->o.bootstrap_servers = NULL; /* borrowed only until here */
     n->advertised = (struct voter){.node_id = o->node_id, .port = o->advertised_port};

@@ -228,6 +228,8 @@ struct quorum_view {
     struct quorum_voter_view voters[QUORUM_VOTERS_MAX], observers[QUORUM_OBSERVERS_MAX];
 };
 void raft_node_quorum(struct raft_node *n, struct quorum_view *out);
+/* That view's `leader_id`, without a lock. Any thread. */
+int32_t raft_node_leader_id(const struct raft_node *n);
 
 /* The time since this node's image was last known to be current, or -1 if it never was. */
 static inline int64_t quorum_view_age_ms(const struct quorum_view *v, uint64_t now_ns)

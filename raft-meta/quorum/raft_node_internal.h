@@ -162,6 +162,7 @@ struct raft_node {
     struct loop *ready_loop, *closed_loop;
     struct message freeing;
 
+    _Atomic int32_t view_leader_id; /* a copy from `view` */
     struct mutex view_lock;
     struct quorum_view view GUARDED_BY(view_lock);
     struct quorum_view leader_view; /* what the leader told last */

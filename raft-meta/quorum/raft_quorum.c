@@ -417,6 +417,11 @@ void raft_node_quorum(struct raft_node *n, struct quorum_view *out)
         include_applied_entries(n, out);
 }
 
+int32_t raft_node_leader_id(const struct raft_node *n)
+{
+    return atomic_load(&n->view_leader_id);
+}
+
 static void encode_views(const struct quorum_voter_view *from, int count,
                          struct peer_quorum_view_peer_quorum_voter *to)
 {
@@ -571,6 +576,8 @@ void quorum_update(struct raft_node *n)
 
     bool observers_changed = observers_differ(&v, &n->view);
 
+    if (v.leader_id != raft_node_leader_id(n))
+        atomic_store(&n->view_leader_id, v.leader_id);
     copy_view(&n->view, &v);
     mutex_unlock(&n->view_lock);
     if (n->transport == NULL)

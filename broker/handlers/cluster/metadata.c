@@ -13,9 +13,11 @@
 #include "broker/handlers/cluster/share_calls.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
+#include "broker/handlers/cluster/metadata_listing.h"
 #include "broker/handlers/cluster/healing_view.h"
 #include "broker/handlers/cluster/node_view.h"
 #include "broker/handlers/cluster/own_calls.h"
+#include "broker/handlers/cluster/topic_view.h"
 #include "broker/handlers/cluster/traffic.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/links/link_rounds.h"
@@ -40,6 +42,10 @@
 /* A Metadata response names each partition at most once, so its memory may grow with the cluster.
  * This much holds a partition with 16 replicas and a topic of its own. */
 #define RESPONSE_BYTES_PER_PARTITION ((size_t)512)
+
+/* About what a topic and a partition cost to describe. Large responses are queued by that. */
+#define TOPIC_NS     1000
+#define PARTITION_NS 100
 
 /* ---- brokers ---- */
 
@@ -81,11 +87,8 @@ static bool lingers(const struct request *r, const struct broker_image *b)
 static int32_t controller_of(struct request *r, const struct image *i)
 {
     const char *listener = request_listener(r)->name;
-    struct quorum_view quorum;
-    const struct broker_image *b;
+    const struct broker_image *b = image_broker(i, raft_node_leader_id(r->home->raft));
 
-    raft_node_quorum(r->home->raft, &quorum);
-    b = image_broker(i, quorum.leader_id);
     if (b != NULL && shown(b, listener, false))
         return b->id;
     for (b = image_broker_next(i, -1); b != NULL; b = image_broker_next(i, b->id))
@@ -102,66 +105,7 @@ static int32_t cluster_operations(const struct request *r, const struct image *i
     return ((uint32_t)operations & ACL_BIT(ACL_DESCRIBE)) != 0 ? operations : 0;
 }
 
-/* ---- partitions ---- */
-
-static enum err leader_error(const struct image *i, const struct partition_image *p,
-                             const struct listener_config *listener, int16_t version,
-                             int32_t *leader)
-{
-    const struct broker_image *b = p->leader >= 0 ? image_broker(i, p->leader) : NULL;
-
-    *leader = -1;
-    if (b == NULL || b->fenced)
-        return ERR_LEADER_NOT_AVAILABLE;
-    if (node_endpoint(b, listener->name) == NULL && !listener->controller)
-        return version >= 6 ? ERR_LISTENER_NOT_FOUND : ERR_LEADER_NOT_AVAILABLE;
-    *leader = p->leader;
-    return ERR_NONE;
-}
-
-static bool is_offline(const struct image *i, const struct partition_image *p, int32_t replica)
-{
-    const struct broker_image *b = image_broker(i, replica);
-
-    if (b == NULL || b->fenced)
-        return true;
-    for (int32_t k = 0; k < p->offline_count; k++)
-        if (p->offline[k] == replica)
-            return true;
-
-    const struct uuid *home = replica_directory(p, replica);
-
-    return !uuid_is_zero(home) && !broker_has_directory(b, home);
-}
-
-static bool copy_offline(struct request *r, struct int32_array *out, const struct image *i,
-                         const struct partition_image *p)
-{
-    int32_t n = 0;
-
-    if (!CODEC_ARRAY_PLAIN(&r->arena, *out, p->replica_count))
-        return false;
-    for (int32_t k = 0; k < p->replica_count; k++)
-        if (is_offline(i, p, p->replicas[k]))
-            out->v[n++] = p->replicas[k];
-    out->n = n;
-    return true;
-}
-
 /* ---- Metadata ---- */
-
-static bool fill_partition(struct request *r, const struct image *i,
-                           const struct partition_image *p, int32_t index,
-                           struct metadata_response_metadata_response_partition *out)
-{
-    out->partition_index = index;
-    out->error_code =
-        err_to_wire(leader_error(i, p, request_listener(r), r->version, &out->leader_id));
-    out->leader_epoch = p->leader_epoch;
-    return target_copy_ids(r, &out->replica_nodes, p->replicas, p->replica_count) &&
-           target_copy_ids(r, &out->isr_nodes, p->isr, p->isr_count) &&
-           copy_offline(r, &out->offline_replicas, i, p);
-}
 
 /* A link of the mirror's source must not copy the topic back. */
 static bool tag_mirror(struct request *r, const struct image *i, const struct topic_image *t,
@@ -178,25 +122,17 @@ static bool tag_mirror(struct request *r, const struct image *i, const struct to
                                     l->source_cluster_id.ptr, (size_t)l->source_cluster_id.len);
 }
 
-static bool fill_topic(struct request *r, const struct image *i, const struct topic_image *t,
+static bool fill_topic(struct request *r, struct topic_view *v, const struct topic_image *t,
                        struct metadata_response_metadata_response_topic *out)
 {
     const struct metadata_request *in = r->body;
 
-    out->name = t->name;
-    out->topic_id = t->id;
-    out->is_internal = target_topic_is_internal(t);
-    if (own_tag_find(in->unknown_tags, OWN_TAG_MIRROR_OF) != NULL && !tag_mirror(r, i, t, out))
+    if (own_tag_find(in->unknown_tags, OWN_TAG_MIRROR_OF) != NULL &&
+        !tag_mirror(r, v->image, t, out))
         return false;
     if (in->include_topic_authorized_operations)
-        out->topic_authorized_operations = authorize_operations(r, i, ACL_TOPIC, t->name);
-    if (!CODEC_ARRAY(&r->arena, out->partitions, t->partition_count,
-                     metadata_response_metadata_response_partition))
-        return false;
-    for (int32_t p = 0; p < t->partition_count; p++)
-        if (!fill_partition(r, i, topic_partition(t, p), p, &out->partitions.v[p]))
-            return false;
-    return true;
+        out->topic_authorized_operations = authorize_operations(r, v->image, ACL_TOPIC, t->name);
+    return topic_view_fill(v, t, out);
 }
 
 static bool wants_all(const struct request *r)
@@ -220,14 +156,14 @@ static const struct topic_image *find_named(
 }
 
 /* One topic that the client named. If it is not authorized, `out` has its error already. */
-static bool fill_named(struct request *r, const struct image *i,
+static bool fill_named(struct request *r, struct topic_view *v,
                        const struct metadata_request_metadata_request_topic *in,
                        struct metadata_response_metadata_response_topic *out)
 {
-    const struct topic_image *t = find_named(i, in);
+    const struct topic_image *t = find_named(v->image, in);
 
     if (t != NULL && out->error_code == 0)
-        return fill_topic(r, i, t, out);
+        return fill_topic(r, v, t, out);
     out->name = in->name;
     out->topic_id = in->topic_id;
     if (out->error_code != 0)
@@ -263,8 +199,9 @@ static bool tag_deleted_mirrors(struct request *r, const struct image *i,
                        count * sizeof *ids);
 }
 
-static bool fill_all(struct request *r, const struct image *i, struct metadata_response *out)
+static bool fill_all(struct request *r, struct topic_view *v, struct metadata_response *out)
 {
+    const struct image *i = v->image;
     struct str after = STR_NULL;
     const struct topic_image *t;
     int32_t n = 0;
@@ -274,7 +211,7 @@ static bool fill_all(struct request *r, const struct image *i, struct metadata_r
         return false;
     while ((t = image_topic_next(i, after)) != NULL && n < out->topics.n) {
         if (authorize_allows_in(r, i, ACL_DESCRIBE, ACL_TOPIC, t->name) &&
-            !fill_topic(r, i, t, &out->topics.v[n++]))
+            !fill_topic(r, v, t, &out->topics.v[n++]))
             return false;
         after = t->name;
     }
@@ -308,8 +245,8 @@ static int32_t sort_out_duplicates(struct metadata_request *in)
     return n;
 }
 
-/* On the worker, or on the pool. */
-static bool fill_metadata(struct request *r, const struct image *i)
+/* Fills in all but the topics. */
+static bool fill_cluster(struct request *r, const struct image *i)
 {
     const struct metadata_request *in = r->body;
     struct metadata_response *out = r->response;
@@ -336,12 +273,39 @@ static bool fill_metadata(struct request *r, const struct image *i)
         out->brokers.v[n++].rack = b->rack;
     }
     out->brokers.n = n;
+    return true;
+}
+
+/* On the worker, or on the pool. */
+static bool fill_metadata(struct request *r, const struct image *i)
+{
+    const struct metadata_request *in = r->body;
+    struct metadata_response *out = r->response;
+    struct topic_view v = {i, request_listener(r), r->version, &r->arena, {{0}}};
+
+    if (!fill_cluster(r, i))
+        return false;
     if (wants_all(r))
-        return fill_all(r, i, out) && tag_deleted_mirrors(r, i, out);
+        return fill_all(r, &v, out) && tag_deleted_mirrors(r, i, out);
     for (int32_t k = 0; k < in->topics.n; k++)
-        if (!fill_named(r, i, &in->topics.v[k], &out->topics.v[k]))
+        if (!fill_named(r, &v, &in->topics.v[k], &out->topics.v[k]))
             return false;
     return true;
+}
+
+/* A listing has neither the principal's operations nor the tags for links. */
+static bool can_use_listing(const struct request *r)
+{
+    const struct metadata_request *in = r->body;
+
+    return wants_all(r) && !in->include_topic_authorized_operations &&
+           own_tag_find(in->unknown_tags, OWN_TAG_MIRROR_OF) == NULL &&
+           r->home->metadata_listings != NULL;
+}
+
+static bool encode_from_listing(struct request *r, const struct image *i)
+{
+    return fill_cluster(r, i) && metadata_listings_encode(r->home->metadata_listings, r, i);
 }
 
 /* Topic ids came with v10, lookup by them with v12: in between a client that names none, or an id,
@@ -370,31 +334,38 @@ static void refuse_metadata(struct request *r)
     request_send(r);
 }
 
-static bool asks_for_much(const struct request *r, const struct image *i)
+/* Of a long list of topics, it looks only at the first ones, and takes the rest to be like them. */
+static int64_t partitions_named(const struct request *r, const struct image *i)
 {
     const struct metadata_request *in = r->body;
-    int64_t size = wants_all(r)
-                       ? image_partition_count(i) + pmap_count(&image_links(i)->deletions.topics)
-                       : in->topics.n;
+    int32_t sampled = MIN(in->topics.n, WORKER_TURN_ITEMS);
+    int64_t count = 0;
 
-    for (int32_t k = 0; k < in->topics.n && size <= WORKER_TURN_ITEMS; k++) {
+    for (int32_t k = 0; k < sampled; k++) {
         const struct topic_image *t = find_named(i, &in->topics.v[k]);
 
-        size += t != NULL ? t->partition_count : 0;
+        count += t != NULL ? t->partition_count : 0;
     }
-    return size > WORKER_TURN_ITEMS;
+    return sampled > 0 ? count * in->topics.n / sampled : 0;
 }
 
 static void send_metadata(struct request *r)
 {
+    const struct metadata_request *in = r->body;
     const struct image *i = request_image(r);
+    bool all = wants_all(r);
+    int64_t topics = all ? image_topic_count(i) : in->topics.n;
+    int64_t partitions = all ? image_partition_count(i) : partitions_named(r, i);
+    int64_t others = all ? pmap_count(&image_links(i)->deletions.topics) : topics;
 
-    if (asks_for_much(r, i))
-        request_send_made(r, fill_metadata);
-    else if (fill_metadata(r, i))
+    if (partitions + others > WORKER_TURN_ITEMS) {
+        r->job.cost_ns = (uint64_t)(topics * TOPIC_NS + partitions * PARTITION_NS);
+        request_send_made(r, can_use_listing(r) ? encode_from_listing : fill_metadata);
+    } else if (fill_metadata(r, i)) {
         request_send(r);
-    else
+    } else {
         request_overflow(r);
+    }
 }
 
 /* ---- auto-creation: the answer waits for the topic, so that the client need not ask again ---- */
@@ -547,24 +518,23 @@ void handle_metadata(struct request *r)
 /* ---- DescribeTopicPartitions (KIP-966): pages of topics sorted by name ---- */
 
 static bool describe_partition(
-    struct request *r, const struct image *i, const struct partition_image *p, int32_t index,
+    struct request *r, struct topic_view *v, const struct partition_image *p, int32_t index,
     struct describe_topic_partitions_response_describe_topic_partitions_response_partition *out)
 {
     out->partition_index = index;
-    out->error_code =
-        err_to_wire(leader_error(i, p, request_listener(r), INT16_MAX, &out->leader_id));
+    out->error_code = err_to_wire(topic_view_leader(v, p, &out->leader_id));
     out->leader_epoch = p->leader_epoch;
     return target_copy_ids(r, &out->replica_nodes, p->replicas, p->replica_count) &&
            target_copy_ids(r, &out->isr_nodes, p->isr, p->isr_count) &&
            target_copy_ids(r, &out->eligible_leader_replicas, p->elr, p->elr_count) &&
            target_copy_ids(r, &out->last_known_elr, p->last_known_elr,
                            p->leader < 0 ? p->last_known_elr_count : 0) &&
-           copy_offline(r, &out->offline_replicas, i, p);
+           topic_view_offline(v, p, &out->offline_replicas);
 }
 
 /* From partition `first` on, at most *room; sets the cursor where it had to stop. */
 static bool describe_topic(
-    struct request *r, const struct image *i, const struct topic_image *t, int32_t first,
+    struct request *r, struct topic_view *v, const struct topic_image *t, int32_t first,
     int32_t *room,
     struct describe_topic_partitions_response_describe_topic_partitions_response_topic *out)
 {
@@ -574,13 +544,13 @@ static bool describe_topic(
     out->name = t->name;
     out->topic_id = t->id;
     out->is_internal = target_topic_is_internal(t);
-    out->topic_authorized_operations = authorize_operations(r, i, ACL_TOPIC, t->name);
+    out->topic_authorized_operations = authorize_operations(r, v->image, ACL_TOPIC, t->name);
     if (!CODEC_ARRAY(
             &r->arena, out->partitions, n,
             describe_topic_partitions_response_describe_topic_partitions_response_partition))
         return false;
     for (int32_t k = 0; k < n; k++)
-        if (!describe_partition(r, i, topic_partition(t, first + k), first + k,
+        if (!describe_partition(r, v, topic_partition(t, first + k), first + k,
                                 &out->partitions.v[k]))
             return false;
     *room -= n;
@@ -669,6 +639,7 @@ void handle_describe_topic_partitions(struct request *r)
         MIN(in->response_partition_limit, r->home->config->max_request_partition_size_limit), 1);
     int32_t count = 0, n = 0;
     struct str *names = NULL;
+    struct topic_view view = {i, request_listener(r), INT16_MAX, &r->arena, {{0}}};
 
     if (!cursor_is_valid(in)) {
         refuse_cursor(r);
@@ -694,7 +665,7 @@ void handle_describe_topic_partitions(struct request *r)
             if (e != ERR_TOPIC_AUTHORIZATION_FAILED)
                 out->topics.v[n].topic_authorized_operations =
                     authorize_operations(r, i, ACL_TOPIC, names[n]);
-        } else if (!describe_topic(r, i, t, resumed ? in->cursor->partition_index : 0, &room,
+        } else if (!describe_topic(r, &view, t, resumed ? in->cursor->partition_index : 0, &room,
                                    &out->topics.v[n])) {
             request_overflow(r);
             return;

@@ -17,8 +17,7 @@ static void release_input(struct produce_write *w)
 {
     if (w->buffer != NULL)
         iobuf_unref(w->buffer);
-    if (w->image != NULL)
-        image_unref(w->image);
+    image_hold_release(w->image);
     w->buffer = NULL;
     w->image = NULL;
 }
@@ -57,7 +56,7 @@ struct produce_write *produce_write_start(struct request *r, struct replica *rep
     if (a->txn != NULL) {
         w->txn = *a->txn;
         w->append.txn = &w->txn;
-        w->image = image_ref(image);
+        w->image = image_cache_hold(&r->worker->images, image);
     }
     replica_job_start(&w->job, replica, r->worker->loop);
     return w;

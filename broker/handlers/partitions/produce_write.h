@@ -25,8 +25,8 @@ struct produce_write {
     struct replica_append append;
     struct record_batch batch;
     struct replica_txn txn;
-    struct iobuf *buffer; /* has the batch */
-    struct image *image;  /* has the due markers of `txn`; or NULL */
+    struct iobuf *buffer;     /* has the batch */
+    struct image_hold *image; /* has the due markers of `txn`; or NULL */
 };
 
 /* The batch must lie in `buffer`. `image` is the one that a->txn was verified against, or NULL. The

@@ -1,4 +1,4 @@
-"""In the steady state, Produce and Fetch take no node-wide lock (docs/internals/locks.md).
+"""In the steady state, Produce, Fetch and Metadata take no node-wide lock (docs/internals/locks.md).
 
 Sixteen clients use a partition each, on a leader and a follower with sixteen workers. They take turns, and the test
 counts the locks that the workers take in each turn. The clients have nothing in common, so a lock that most of them
@@ -18,7 +18,7 @@ from tests.support.harness.cluster import Cluster
 from tests.support.harness.lock_count import LockCounter, counting
 from tests.support.harness.wire import acls, groups, quotas, txn
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire.schema import call
+from tests.support.harness.wire.schema import call, encode
 
 WORKERS = 16
 ROUNDS = 16
@@ -133,6 +133,38 @@ def test_no_node_wide_lock(fluxmq, tmp_path, kind):
             turns.append([counter.take() for counter in counters])
         for i, role in enumerate(["leader", "follower"]):
             judge(role, counters[i], [turn[i] for turn in turns])
+
+
+def test_full_caches_and_pools_take_no_node_wide_lock(fluxmq):
+    """Each round has a refused fetch session, a batch for the validate pool, and a small and a large Metadata."""
+    slots = 8
+    # A worker decompresses at most 1 MiB. The batch itself is small, so its log rarely needs preallocation.
+    compressed = wire.encode_batch([(None, bytes(600000), ())] * 2, compression=wire.GZIP)
+    unknown = [f"unknown-{i}" for i in range(1001)]
+    large_metadata = encode("Metadata", 12, {"Topics": [{"Name": name} for name in unknown],
+                                             "AllowAutoTopicCreation": False})
+    properties = {"max.incremental.fetch.session.cache.slots": slots}
+    with Cluster(1, properties, fluxmq=fluxmq, workers=WORKERS) as cluster, contextlib.ExitStack() as stack:
+        counter = LockCounter(cluster.nodes[1])
+        cluster.start()
+        cluster.create("t", replicas=[[1]] * WORKERS)
+        conns = [stack.enter_context(cluster.nodes[1].connect()) for _ in range(WORKERS)]
+
+        def open_session(conn, partition):
+            body = wire.fetch_body([("t", [(partition, 0)])], partition_bytes=1, session_epoch=0)
+            return wire.read_fetch(conn.call(wire.FETCH, 12, body), 12)[1]
+
+        assert all(open_session(conns[0], 0) for _ in range(slots))
+        turns = []
+        for partition, conn in enumerate(conns):
+            with counting([counter]):
+                for _ in range(ROUNDS):
+                    assert not open_session(conn, partition)
+                    wire.produce(conn, "t", partition, compressed)
+                    assert wire.metadata(conn, ["t"]).topics[0].partitions
+                    conn.call(wire.METADATA, 12, large_metadata)
+            turns.append(counter.take())
+        judge("leader", counter, turns)
 
 
 def test_share_consumers_take_no_node_wide_lock(fluxmq):

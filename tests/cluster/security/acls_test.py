@@ -408,3 +408,18 @@ def test_below_the_level(fluxmq, old_fluxmq):
         create_acls(conn, [FILE_ACL])
         broker.kill()
         check(count_acls(broker.start().connect()) == 1, "at level 10 an ACL is stored")
+
+
+def test_the_kept_list_of_all_topics_shows_each_user_its_own(fluxmq):
+    """The list has more than 1,000 partitions, so all users get it from the same encoded bytes."""
+    with SecuredBroker(USERS, fluxmq=fluxmq) as broker:
+        broker.start()
+        with broker.connect() as admin, broker.log_in("alice") as alice, broker.log_in("bob") as bob:
+            create(admin, "a", "c", "d")
+            wire.create_topics(admin, [wire.Topic("b", 1001)])
+            create_acls(admin, [Acl("alice", "Describe", "Topic", name) for name in "ac"])
+            assert [t.name for t in wire.metadata(admin).topics] == list("abcd")
+            assert wire.metadata(alice).topics == wire.metadata(alice, ["a", "c"]).topics
+            assert not wire.metadata(bob).topics
+            create_acls(admin, [Acl("bob", "Describe", "Topic", "*")])
+            assert wire.metadata(bob).topics == wire.metadata(bob, list("abcd")).topics

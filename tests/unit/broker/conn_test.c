@@ -46,6 +46,7 @@ struct fixture {
     int produce_count;
     uint64_t work_ns; /* not 0: each takes this long and is over then */
     int made;         /* answers by request_send_made() */
+    const struct request *made_last;
     struct config config;
     struct node node;
     struct worker *worker;
@@ -945,6 +946,7 @@ static void many_configs_take_several_turns(void **state)
 static bool make(struct request *r, const struct image *i)
 {
     CONTAINER_OF(r->home, struct fixture, node)->made++;
+    CONTAINER_OF(r->home, struct fixture, node)->made_last = r;
     return i != NULL;
 }
 
@@ -976,6 +978,34 @@ static void large_answers_are_made_one_by_one(void **state)
     assert_int_equal(f->made, 2);
     assert_true(first->out_size > 0 && f->script->out_size > 0);
     close_other(first);
+}
+
+static void a_cheap_large_answer_overtakes_expensive_ones(void **state)
+{
+    struct fixture *f = *state;
+    struct script *others[2];
+
+    for (int i = 0; i < 3; i++) {
+        if (i > 0)
+            others[i - 1] = open_another(f);
+        feed_produce(f, i, 1);
+        run(f);
+    }
+
+    const struct request *expensive = f->produce[1];
+
+    f->t.pool_at_once = false;
+    for (int i = 0; i < 3; i++) {
+        (void)request_response(f->produce[i]);
+        f->produce[i]->job.cost_ns = i < 2 ? 0 : 100000;
+        request_send_made(f->produce[i], make);
+    }
+    (void)test_env_run(&f->t);
+    assert_int_equal(f->made, 3);
+    assert_ptr_equal(f->made_last, expensive);
+    conn_flush_all(f->worker);
+    close_other(others[0]);
+    close_other(others[1]);
 }
 
 /* Nobody counts what a request holds whose connection has gone: if it only waits, it ends. */
@@ -1551,6 +1581,7 @@ int main(void)
         CASE(many_requests_take_several_turns),
         CASE(many_configs_take_several_turns),
         CASE(large_answers_are_made_one_by_one),
+        CASE(a_cheap_large_answer_overtakes_expensive_ones),
         CASE(a_parked_request_ends_with_its_connection),
         CASE(a_peer_that_has_ended_does_not_stay),
         CASE(requests_that_arrived_are_served_after_a_reset),

@@ -7,14 +7,18 @@
 #include "broker/handlers/cluster/healing_view.h"
 #include "broker/handlers/cluster/load_admin.h"
 #include "broker/handlers/cluster/link_admin.h"
+#include "broker/handlers/cluster/metadata_listing.h"
 #include "broker/handlers/cluster/share_calls.h"
 #include "broker/handlers/handlers.h"
 #include "broker/links/link_rounds.h"
 #include "broker/network/acceptor.h"
+#include "broker/network/request_metrics.h"
 #include "broker/node.h"
 #include "broker/groups/topic_search.h"
 #include "broker/replicas/transitions.h"
 #include "broker/share/share_survey.h"
+#include "protocol/base/buffer.h"
+#include "protocol/wire/frame.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_group_parts.h"
@@ -37,6 +41,7 @@ struct fixture {
     struct proposal *held;     /* the one that waits */
     MetaCommand *held_command; /* it may be applied after its proposer has given up */
     int barriers;
+    uint64_t codes[ERR_LISTENER_NOT_FOUND + 1];
     const MetaCommand *proposed; /* by a request, which then waits */
     bool cut_off;                /* no barrier ends well */
 };
@@ -250,6 +255,17 @@ void raft_node_quorum(struct raft_node *n, struct quorum_view *out)
 {
     (void)n;
     *out = (struct quorum_view){.leader_id = 1};
+}
+
+int32_t raft_node_leader_id(const struct raft_node *n)
+{
+    (void)n;
+    return 1;
+}
+
+void request_metrics_add_codes(const struct request *r, enum err code, uint64_t count)
+{
+    fixture_of(r)->codes[code] += count;
 }
 
 void raft_node_barrier(struct raft_node *n, struct barrier_wait *w)
@@ -748,6 +764,80 @@ static void long_lists_are_made_on_the_pool(void **state)
     assert_int_equal(f->pool_jobs, 3);
 }
 
+/* Returns the frame of a response that lists all topics. `topics` gets its largest buffer. */
+static struct buffer list_all(struct fixture *f, int16_t version, struct metadata_listings *all,
+                              struct iobuf **topics)
+{
+    struct metadata_request *in = request(f, API_METADATA, version);
+    struct ioqueue *out = &f->r.out;
+    struct buffer frame;
+
+    in->topics.n = version > 0 ? -1 : 0;
+    f->node.metadata_listings = all;
+    f->r.correlation_id = 7;
+    handle_metadata(&f->r);
+    f->node.metadata_listings = NULL;
+    if (all == NULL)
+        assert_int_equal(response_encode(f->r.api, version, 7, f->r.response, out), ERR_NONE);
+    else
+        *topics = iobuf_ref(ioqueue_at(out, 1)->buf);
+    buffer_init(&frame, INT32_MAX);
+    for (size_t k = 0; k < out->count; k++)
+        buffer_add(&frame, ioqueue_at(out, k)->buf->ptr + ioqueue_at(out, k)->offset,
+                   ioqueue_at(out, k)->len);
+    ioqueue_deinit(out);
+    return frame;
+}
+
+/* Checks the response against the codec's. Returns whether it shares *topics, which it replaces. */
+static bool lists_kept_bytes(struct fixture *f, int16_t version, struct metadata_listings *all,
+                             struct iobuf **topics)
+{
+    struct iobuf *before = *topics;
+    struct buffer expected = list_all(f, version, NULL, NULL);
+    struct buffer got = list_all(f, version, all, topics);
+    bool is_shared = *topics == before;
+
+    assert_int_equal(got.size, expected.size);
+    assert_memory_equal(got.ptr, expected.ptr, got.size);
+    buffer_deinit(&expected);
+    buffer_deinit(&got);
+    if (before != NULL)
+        iobuf_unref(before);
+    return is_shared;
+}
+
+/* The bytes of the topics serve until a topic or a broker changes, in every version. */
+static void listings_are_kept_and_equal_the_codec(void **state)
+{
+    struct fixture *f = *state;
+    struct metadata_listings *all = metadata_listings_new(&f->t.env);
+    struct iobuf *topics = NULL;
+    char name[16];
+
+    assert_int_equal(meta_do(f->m, create_topic("large", 1000, 1)), ERR_NONE);
+    for (int k = 0; k < 130; k++) { /* their count needs two bytes in a flexible version */
+        (void)snprintf(name, sizeof name, "small%d", k);
+        assert_int_equal(meta_do(f->m, create_topic(name, 1, 1)), ERR_NONE);
+    }
+    for (int16_t version = 0; version <= metadata_response_desc.version_max; version++) {
+        assert_int_equal(lists_kept_bytes(f, version, all, &topics), version > 10);
+        assert_true(lists_kept_bytes(f, version, all, &topics));
+    }
+    commit(f, "g");
+    assert_true(lists_kept_bytes(f, 12, all, &topics));
+    assert_int_equal(meta_do(f->m, create_topic("new", 1, 1)), ERR_NONE);
+    assert_false(lists_kept_bytes(f, 12, all, &topics));
+    fence_now(f, FENCE_CAUSE_GONE);
+    memset(f->codes, 0, sizeof f->codes);
+    assert_false(lists_kept_bytes(f, 12, all, &topics));
+    assert_int_equal(f->codes[ERR_NONE] + f->codes[ERR_LEADER_NOT_AVAILABLE] +
+                         f->codes[ERR_LISTENER_NOT_FOUND],
+                     image_topic_count(f->m->image) + image_partition_count(f->m->image));
+    iobuf_unref(topics);
+    metadata_listings_free(all);
+}
+
 /* With the request's own memory nearly used up, the responses about what exists still fit. */
 static void descriptions_grow_with_the_cluster(void **state)
 {
@@ -1058,6 +1148,7 @@ int main(void)
         T(a_dead_node_is_listed_a_moment_longer),
         T(metadata_waits_for_a_lost_leader),
         T(long_lists_are_made_on_the_pool),
+        T(listings_are_kept_and_equal_the_codec),
         T(descriptions_grow_with_the_cluster),
         T(auto_creation_stays_within_one_command),
         T(offsets_of_all_groups_are_told),

@@ -176,6 +176,11 @@ static void images_live_until_the_turn_is_over(void **state)
         assert_int_equal(meta_do(m, create_topic("t", 5, 1)), ERR_NONE);
         image_slot_publish(&slot, m->image);
         topic = image_topic(image_cache_get(&cache), STR_LIT("t"));
+
+        struct image_hold *hold = image_cache_hold(&cache, cache.image);
+
+        assert_ptr_equal(image_cache_hold(&cache, cache.image), hold);
+        image_hold_release(hold);
         for (int k = 0; k < 20; k++) {
             assert_int_equal(meta_do(m, k % 2 ? create_topic("t", 6, 1) : delete_topic("t")),
                              ERR_NONE);
@@ -185,6 +190,8 @@ static void images_live_until_the_turn_is_over(void **state)
         }
         assert_int_equal(meta_do(m, delete_topic("t")), ERR_NONE);
         image_cache_turn_over(&cache);
+        assert_int_equal(topic->partition_count, 5); /* a hold outlasts the turn */
+        image_hold_release(hold);
     }
     image_cache_deinit(&cache);
     image_slot_deinit(&slot);
