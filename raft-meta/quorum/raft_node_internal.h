@@ -168,6 +168,8 @@ struct raft_node {
     struct quorum_view leader_view; /* what the leader told last */
     uint64_t leader_view_term, leader_view_ns, view_told_ns;
     struct view_age view_age;
+    /* The leader visits all brokers after a sweep or a heartbeat, but not after each commit. */
+    bool observers_are_current, sessions_are_current;
 
     struct feed *feed;
     _Atomic size_t feed_piece_bytes; /* tests: the largest snapshot piece; 0: the default */

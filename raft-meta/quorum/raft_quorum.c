@@ -387,12 +387,28 @@ static void make_view(const struct raft_node *n, struct quorum_view *v)
         }
         if (!has_configuration)
             fill_from_image(n, v);
-        if (leads)
-            fill_observers(n, v);
     }
     v->leader_epoch = (int32_t)MIN(n->leader_term, (uint64_t)INT32_MAX);
     if (n->guard != NULL)
         v->high_watermark = MAX(v->high_watermark, (int64_t)n->raft.commit_index + 1);
+}
+
+/* As the leader. The observers of the last view serve until they may have changed. */
+static void add_observers(struct raft_node *n, struct quorum_view *v)
+{
+    mutex_lock(&n->view_lock);
+
+    bool reuses = n->observers_are_current && n->view.leader_id == v->leader_id &&
+                  n->view.voter_count == v->voter_count;
+
+    if (reuses) {
+        v->observer_count = n->view.observer_count;
+        memcpy(v->observers, n->view.observers, (size_t)v->observer_count * sizeof *v->observers);
+    }
+    mutex_unlock(&n->view_lock);
+    if (!reuses)
+        fill_observers(n, v);
+    n->observers_are_current = true;
 }
 
 /* The meta loop acknowledges an entry when it applies it, and publishes the view later. A client
@@ -571,6 +587,8 @@ void quorum_update(struct raft_node *n)
     quorum_refresh_leader(n);
     raft_metrics_update(n);
     make_view(n, &v);
+    if (n->leader_id == n->o.node_id)
+        add_observers(n, &v);
     view_age_fill(n, &v.contact);
     mutex_lock(&n->view_lock);
 
@@ -900,6 +918,7 @@ void quorum_sweep(struct raft_node *n, uint64_t now_ns)
     forming_consider(n);
     founding_sweep(n);
     view_age_sweep(n, now_ns);
+    n->observers_are_current = n->sessions_are_current = false;
     quorum_update(n);
     waiting_sweep(n, now_ns);
     node_sessions_sweep(n, now_ns);

@@ -284,6 +284,7 @@ static void look(struct raft_node *n)
         n->may_hold_unclean = raft_id_generation(image_next_raft_id(n->image)) > 0;
         n->recovering = false;
     }
+    n->sessions_are_current = true;
     count = sessions_decide(n->sessions, n->image, now_ns, decisions, DECISIONS_PER_LOOK);
     for (int i = 0; i < count; i++)
         carry_out(n, &decisions[i]);
@@ -361,6 +362,7 @@ static bool take_heartbeat(struct raft_node *n, const struct peer_identity *from
                                   .has_directories = m->directories.n > 0};
 
     sessions_on_heartbeat(n->sessions, n->image, from, &h, session_now_ns(n));
+    n->observers_are_current = n->sessions_are_current = false;
     return !is_controller(n) || raft_disks_on_heartbeat(n, from, m);
 }
 
@@ -435,7 +437,8 @@ void node_sessions_update(struct raft_node *n)
         n->was_fenced = fenced;
         beat(n);
     }
-    look(n);
+    if (!n->sessions_are_current || !is_controller(n) || n->sessions_term != n->raft.current_term)
+        look(n);
 }
 
 /* A suspicion is repeated until the fence, because a controller that is only just being elected
