@@ -39,6 +39,7 @@
 #include "broker/config/config_authorizer.h"
 #include "broker/config/config_bitnami.h"
 #include "broker/config/config_dynamic.h"
+#include "broker/config/config_workers.h"
 #include "broker/context/backup_slot.h"
 #include "broker/context/features.h"
 #include "broker/replicas/fetchers.h"
@@ -70,6 +71,7 @@
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/image/tier_delta.h"
 #include "raft-meta/quorum/raft_feed.h"
+#include "replication/fetch_memo.h"
 #include "replication/replica_job.h"
 #include "storage/dir/log_dir_health.h"
 #include "storage/dir/log_late.h"
@@ -78,7 +80,6 @@
 #define REPLICA_TICK_NS    1000000000u
 #define REPLICA_SLICE_NS   1000000u /* others on the meta thread have their turn */
 #define CONNECT_TIMEOUT_NS 2000000000u
-#define WORKERS_MAX        1024
 #define OVERRIDES          "max.connections.per.ip.overrides"
 #define LOOKUP_RETRY_NS    60000000000u
 #define START_PATIENCE_MS  5000 /* for a stalled log directory */
@@ -715,24 +716,21 @@ static void start_fetchers(struct node *n)
 {
     const struct config *c = n->config;
     struct loop *loops[WORKERS_MAX];
-    struct frame_cache *frames[WORKERS_MAX];
     int count = MIN(n->worker_count, WORKERS_MAX);
 
     /* Even a node without peers must salvage a damaged tail, or the partition stays offline. */
     n->repairer = repairer_new(n, n->workers[count - 1]->loop);
     if (c->is_alone && !c->hears_peers)
         return;
-    for (int i = 0; i < count; i++) {
+    for (int i = 0; i < count; i++)
         loops[i] = n->workers[i]->loop;
-        frames[i] = &n->workers[i]->frames;
-    }
     n->fetchers = fetchers_new(&(struct fetchers_options){
         .env = n->env,
         .logger = n->logger,
         .replicas = n->replicas,
         .node_id = c->node_id,
         .loops = loops,
-        .frames = frames,
+        .workers = n->workers,
         .loop_count = count,
         .shards = (int)config_number(c, NULL, "num.replica.fetchers"),
         .fetch = {.max_wait_ms =
@@ -786,6 +784,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     p->node = n;
     p->options = *o;
     n->group_part_bytes = o->group_part_bytes;
+    n->fetch_memo_room = FETCH_MEMO_NODE_PARTITIONS_MAX;
     connection_limits_init(&n->connections, n->env);
     offences_init(&n->offences, n->env);
     image_slot_init(&n->images, n->env);
@@ -804,7 +803,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     p->logs_ready.run = on_logs_ready;
     p->listening.run = on_listening;
     name_wait_init(&p->name_wait, n, join);
-    p->acceptor = acceptor_new(n, o->descriptors);
+    n->connections.descriptors = o->descriptors;
 
     p->membership = membership_new(n, &(struct membership_options){.on_joined = on_joined,
                                                                    .on_left = on_left,
@@ -846,7 +845,9 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     p->offset_export = offset_export_new(n);
     n->healing = healing_agent_new(n);
 
-    e = env_loop_new(n->env, "fluxmq-meta", on_meta_start, n, &n->meta_loop, why);
+    e = acceptor_new(n, &p->acceptor, why);
+    if (e == ERR_NONE)
+        e = env_loop_new(n->env, "fluxmq-meta", on_meta_start, n, &n->meta_loop, why);
     if (e != ERR_NONE)
         return e;
 
@@ -856,7 +857,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         .services = {&group_service, &txn_service, &share_leader_service, &share_store_service,
                      &dead_letter_service},
         .on_quiet = on_worker_quiet,
-        .stream_batch_new = o->stream_batch_new};
+        .stream_batch_new = o->stream_batch_new,
+        .moves = o->moves};
 
     n->workers = xcalloc((size_t)n->config->workers, sizeof *n->workers);
     for (int i = 0; i < n->config->workers; i++) {
@@ -866,6 +868,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         n->worker_count++;
         worker_register_metrics(n->workers[i]);
     }
+    for (int i = 0; i < n->worker_count; i++)
+        worker_load_start(n->workers[i]);
     if (o->store != NULL)
         n->tier = tier_new(n, o->store, config_tier_store_prefix(n->config));
     start_fetchers(n);
@@ -1096,6 +1100,7 @@ void node_free(struct node *n)
 {
     struct node_private *p = n->private;
 
+    acceptor_stop(p->acceptor);
     tls_listeners_stop(n->tls);
     for (int i = 0; i < n->worker_count; i++)
         worker_free(n->workers[i]);

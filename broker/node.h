@@ -28,6 +28,7 @@ struct node_options {
     struct uv_loop_s *(*uv_loop)(struct loop *loop);
     stream_batch_new_fn *stream_batch_new; /* for each worker; NULL without io.uring.enable */
     stream_detach_fn *stream_detach;       /* NULL: the controller listener takes no clients */
+    struct move_options moves;             /* for connections and fetchers between workers */
     struct raft_io *(*raft_disk_new)(void *ctx, struct raft_node *n); /* NULL: raft_disk_uv */
     void *raft_disk_ctx;
     /* What this software says that it knows; NULL: supported_features. Older software has lower

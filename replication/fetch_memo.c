@@ -32,7 +32,7 @@ struct entry {
 
 struct fetch_memo {
     int refs;
-    int32_t *room; /* it has been charged for `capacity` */
+    _Atomic int32_t *room; /* it has been charged for `capacity` */
     bool by_topic_id;
     struct fetch_reader reader;
     /* The entries in the order of the request. A new request moves them from `order` to `spare` as
@@ -107,7 +107,6 @@ static void set_capacity(struct fetch_memo *m, int32_t capacity)
 {
     size_t size = (size_t)MAX(capacity, 1) * sizeof(struct entry *);
 
-    *m->room -= capacity - m->capacity;
     m->capacity = capacity;
     m->order = xrealloc(m->order, size);
     m->spare = xrealloc(m->spare, size);
@@ -123,10 +122,12 @@ static void forget_all(struct fetch_memo *m)
     hmap_init(&m->entries, seed);
     list_init(&m->due);
     m->count = m->due_count = 0;
+    if (m->capacity > 0)
+        atomic_fetch_add(m->room, m->capacity);
     set_capacity(m, 0);
 }
 
-struct fetch_memo *fetch_memo_new(struct env *env, uint64_t seed, int32_t *room)
+struct fetch_memo *fetch_memo_new(struct env *env, uint64_t seed, _Atomic int32_t *room)
 {
     struct fetch_memo *m = xcalloc(1, sizeof *m);
 
@@ -158,6 +159,15 @@ void fetch_memo_unref(struct fetch_memo *m)
 
 /* ---- the request ---- */
 
+static bool charge(_Atomic int32_t *room, int32_t count)
+{
+    int32_t left = atomic_load(room);
+
+    while (left >= count && !atomic_compare_exchange_weak(room, &left, left - count))
+        continue;
+    return left >= count;
+}
+
 static bool make_room(struct fetch_memo *m, const struct fetch_request *in)
 {
     int64_t count = 0;
@@ -169,12 +179,15 @@ static bool make_room(struct fetch_memo *m, const struct fetch_request *in)
             return false;
         count += in->topics.v[t].partitions.n;
     }
-    if (count > FETCH_MEMO_PARTITIONS_MAX || count - m->capacity > *m->room)
+    if (count > FETCH_MEMO_PARTITIONS_MAX)
         return false;
     if (MAX(count, m->count) < m->capacity / 4) /* The consumer has given up most partitions. */
         forget_all(m);
-    if (count > m->capacity)
-        set_capacity(m, (int32_t)count);
+    if (count <= m->capacity)
+        return true;
+    if (!charge(m->room, (int32_t)count - m->capacity))
+        return false;
+    set_capacity(m, (int32_t)count);
     return true;
 }
 

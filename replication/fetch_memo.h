@@ -18,15 +18,15 @@
 #include "messages.h"
 #include "replication/fetch_session.h"
 
-/* The partitions that all memos of a node hold. The workers have equal shares. */
+/* The partitions that all memos of a node hold. */
 #define FETCH_MEMO_NODE_PARTITIONS_MAX 200000
 /* The partitions of one memo. A worker can forget that many in a few milliseconds. */
 #define FETCH_MEMO_PARTITIONS_MAX 20000
 
 struct fetch_memo;
 
-/* `room` counts the partitions that the worker's memos may still add, and outlives the memo. */
-struct fetch_memo *fetch_memo_new(struct env *env, uint64_t seed, int32_t *room);
+/* `room` counts the partitions that the node's memos may still add, and outlives the memo. */
+struct fetch_memo *fetch_memo_new(struct env *env, uint64_t seed, _Atomic int32_t *room);
 struct fetch_memo *fetch_memo_ref(struct fetch_memo *m);
 void fetch_memo_unref(struct fetch_memo *m); /* NULL is harmless */
 

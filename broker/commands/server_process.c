@@ -312,8 +312,10 @@ static int run(struct process *p, const struct config_arguments *a)
     mallopt(M_MMAP_THRESHOLD, 1024 * 1024);
     mallopt(M_ARENA_MAX, p->config->workers + 2);
 
-    /* One more than workers: each of these may have a long answer in the making. */
-    if (env_uv_new(p->config->workers + 1, &p->env, &why) != ERR_NONE) {
+    int cores = (int)MIN((int64_t)cli_core_count(), cli_cpu_limit());
+
+    /* A pool can use every core, and has a thread to spare if each worker has given it a job. */
+    if (env_uv_new(MAX(p->config->workers + 1, cores), &p->env, &why) != ERR_NONE) {
         fprintf(stderr, "fluxmq server: %s\n", why.text);
         return EXIT_FINDING;
     }
@@ -331,6 +333,8 @@ static int run(struct process *p, const struct config_arguments *a)
 
     o.env = p->env;
     o.stream_detach = env_uv_stream_detach;
+    if (str_eq_nocase(config_value(p->config, NULL, "workers.balance.enable"), "true"))
+        o.moves = (struct move_options){env_uv_stream_detach, env_thread_cpu_ns, cores};
     if (str_eq_nocase(config_value(p->config, NULL, "io.uring.enable"), "true"))
         o.stream_batch_new = env_uv_ring_new;
 

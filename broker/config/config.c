@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "broker/config/config_workers.h"
 #include "broker/os/cli_machine.h"
 #include "broker/config/ip_address.h"
 #include "broker/config/config_registry.h"
@@ -399,7 +400,7 @@ static void resolve_numbers(struct config *c)
     for (size_t i = 0; i < ARRAY_COUNT(large); i++)
         *large[i].out = config_static_number(c, large[i].key);
     if (c->workers == 0)
-        c->workers = (int)MIN((int64_t)MAX(1, cli_core_count() / 2), cli_cpu_limit());
+        c->workers = config_default_workers(cli_core_count(), cli_cpu_limit());
     c->default_replication_factor = (int16_t)config_static_number(c, "default.replication.factor");
 }
 

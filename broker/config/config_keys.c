@@ -1006,8 +1006,9 @@ const struct config_key config_broker_keys[] = {
              "Upper bound of the time to set up a connection to a peer."),
     ACCEPTED("socket.connection.setup.timeout.ms", LONG, "10000", "", NULL, 0,
              "Time to set up a connection to a peer."),
-    WORKS("socket.listen.backlog.size", INT, "50", "[1,]", NULL, 0,
-          "Length of the queue of connections that wait to be accepted."),
+    WORKS("socket.listen.backlog.size", INT, "4096", "[1,]", NULL, DEVIATES,
+          "Length of the queue of connections that wait to be accepted. The kernel limits it to "
+          "net.core.somaxconn. Kafka's default is 50."),
     ACCEPTED("socket.receive.buffer.bytes", INT, "102400", "", NULL, 0,
              "Receive buffer of client sockets; fluxmq lets the kernel tune it."),
     WORKS("socket.request.max.bytes", INT, "104857600", "[1,]", NULL, 0,
@@ -1132,8 +1133,11 @@ const struct config_key config_broker_keys[] = {
           "How long a partition without an ISR and an ELR waits for missing replicas, counted from "
           "the return of its first replica."),
     WORKS("workers", INT, "0", "[0,1024]", NULL, OURS,
-          "The number of threads that serve clients. With 0, it is half of the cores, or the "
-          "container's CPU limit rounded up if that is less, and at least 1."),
+          "The number of threads that serve clients. With 0, it is 15 in 16 of the cores, rounded "
+          "down, or the container's CPU limit rounded up if that is less, and at least 1."),
+    WORKS("workers.balance.enable", BOOLEAN, "true", "", NULL, OURS | UNLISTED,
+          "Lets connections move between workers. A light load then uses few workers, and a heavy "
+          "load uses all evenly."),
 };
 
 const int config_broker_key_count = (int)ARRAY_COUNT(config_broker_keys);

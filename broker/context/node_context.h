@@ -83,6 +83,7 @@ struct node {
     struct scrubber *scrubber;     /* likewise */
     struct repairer *repairer;     /* NULL until the node has started */
     struct fetch_session_cache *fetch_sessions;
+    _Atomic int32_t fetch_memo_room; /* the partitions that fetch memos may still add */
     struct share_sessions *share_sessions;
     struct metadata_listings *metadata_listings; /* NULL in unit tests */
     struct image_slot images;

@@ -17,6 +17,8 @@
 
 struct acceptor {
     struct node *node;
+    struct loop *loop;
+    struct counter refusals;
     struct listener *listeners[RESERVED + 1];
     struct listener_context *contexts[RESERVED + 1];
     struct message open_listeners, turn_away, accept_listeners, close_listeners;
@@ -27,7 +29,7 @@ struct acceptor {
     /* For the controller listener. */
     stream_detach_fn *detach;
     bool takes_arrivals;  /* only the meta thread uses it */
-    _Atomic int arrivals; /* on their way to worker 0 */
+    _Atomic int arrivals; /* on their way to `loop` */
 };
 
 struct handover {
@@ -83,23 +85,31 @@ static void on_resume(struct loop_timer *t)
     listener_pause(a->acceptor->listeners[a->index], false);
 }
 
+static void count_refusal(struct acceptor *p)
+{
+    counter_add(&p->refusals, 1);
+    p->node->connections.refusals++;
+}
+
 /* If it returns false, it has taken over the stream. */
-static bool is_within_rates(struct listener_context *a, struct stream *s)
+static bool is_within_rates(struct listener_context *a, const struct image *image, struct stream *s)
 {
     struct acceptor *p = a->acceptor;
     const struct config *c = p->node->config;
 
     if (!connection_limits_spare(c, a->listener)) {
-        if (!connection_rate_admit(&p->rate, s))
+        if (!connection_rate_admit(&p->rate, image, s)) {
+            count_refusal(p);
             return false;
+        }
 
-        uint64_t pause_ns = connection_rate_charge_node(&p->rate);
+        uint64_t pause_ns = connection_rate_charge_node(&p->rate, image);
 
         for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
             if (p->listeners[i] != NULL && !connection_limits_spare(c, &c->listeners[i]))
                 pause_for(p->contexts[i], pause_ns);
     }
-    pause_for(a, connection_rate_charge_listener(&p->rate, a->listener->name));
+    pause_for(a, connection_rate_charge_listener(&p->rate, image, a->listener->name));
     return true;
 }
 
@@ -137,18 +147,17 @@ const struct listener_config *acceptor_full_listener(struct worker *w,
 
 /* KIP-402. Only this thread raises the counts, so the limit is never exceeded. If it returns false,
  * it has closed the stream. */
-static bool listener_has_room(const struct listener_context *a, struct stream *s)
+static bool listener_has_room(const struct listener_context *a, const struct image *image,
+                              struct stream *s)
 {
     struct node *n = a->node;
-    struct worker *w = n->workers[0];
     int64_t count = count_connections(n, a->index);
-    int64_t max =
-        config_listener_limit(n->config, worker_image(w), a->listener->name, "max.connections");
+    int64_t max = config_listener_limit(n->config, image, a->listener->name, "max.connections");
 
     if (count < max)
         return true;
-    worker_count_refusal(w);
-    if (worker_first_offence(w, stream_peer_host(s), "max.connections of a listener"))
+    count_refusal(a->acceptor);
+    if (offences_first(&n->offences, stream_peer_host(s), "max.connections of a listener"))
         log_warn(n->logger, "conn",
                  "%s: closing the connection: listener %s has %lld connections, and "
                  "listener.name.%s.max.connections allows %lld (logged once per peer)",
@@ -158,13 +167,9 @@ static bool listener_has_room(const struct listener_context *a, struct stream *s
     return false;
 }
 
-static void on_accept(void *ctx, struct stream *s)
+static void admit(struct listener_context *a, const struct image *image, struct stream *s)
 {
-    struct listener_context *a = ctx;
     struct node *n = a->node;
-    struct worker *w = n->workers[0];
-
-    const struct image *image = worker_image(w);
     int64_t max = connection_limits_max(n->config, image, a->listener, n->connections.descriptors);
     int64_t max_per_ip = config_number(n->config, image, "max.connections.per.ip");
 
@@ -174,7 +179,8 @@ static void on_accept(void *ctx, struct stream *s)
     }
     if (a->index == RESERVED)
         max = max_per_ip = connection_limits_max_reserved(n->config, n->connections.descriptors);
-    else if (!listener_has_room(a, s) || (!a->listener->controller && !is_within_rates(a, s)))
+    else if (!listener_has_room(a, image, s) ||
+             (!a->listener->controller && !is_within_rates(a, image, s)))
         return;
 
     bool is_over = !connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip);
@@ -185,8 +191,8 @@ static void on_accept(void *ctx, struct stream *s)
 
     if (is_over &&
         !connection_limits_open(&n->connections, stream_peer_host(s), max_for_nodes, max_per_ip)) {
-        worker_count_refusal(w);
-        if (worker_first_offence(w, stream_peer_host(s), "max.connections"))
+        count_refusal(a->acceptor);
+        if (offences_first(&n->offences, stream_peer_host(s), "max.connections"))
             log_warn(
                 n->logger, "conn",
                 "%s: closing the connection: too many connections; listener %s accepts %lld in "
@@ -196,9 +202,9 @@ static void on_accept(void *ctx, struct stream *s)
         stream_close(s);
         return;
     }
-    for (int i = 1; i < n->worker_count; i++) /* ties go to the lowest index */
-        if (atomic_load(&n->workers[i]->conn_count) < atomic_load(&w->conn_count))
-            w = n->workers[i];
+
+    struct worker *w = worker_load_place(n);
+
     atomic_fetch_add(&w->conn_count, 1);
     worker_count_connection(w, a->listener, 1);
 
@@ -210,6 +216,15 @@ static void on_accept(void *ctx, struct stream *s)
         .worker = w, .stream = s, .listener = a->listener, .on_probation = is_over};
     h->message.run = on_handover;
     loop_post(w->loop, &h->message);
+}
+
+static void on_accept(void *ctx, struct stream *s)
+{
+    struct listener_context *a = ctx;
+    struct image *image = image_slot_acquire(&a->node->images);
+
+    admit(a, image, s);
+    image_unref(image);
 }
 
 /* ---- the controller listener ---- */
@@ -225,7 +240,8 @@ static int controller_index(const struct config *c)
     return (int)(config_controller_listener(c) - c->listeners);
 }
 
-/* On worker 0. The stream has its layer already, and listener_layers[] has none for it. */
+/* On the acceptor's loop. The stream has its layer already, and listener_layers[] has none for it.
+ */
 static void on_arrival(struct message *m)
 {
     struct arrival *a = CONTAINER_OF(m, struct arrival, message);
@@ -254,9 +270,7 @@ static const char *detach_arrival(struct arrival *a)
     if (arrivals + count_connections(n, controller_index(n->config)) >=
         controller_clients_max(n->config)) /* CC3 */
         return "the listener has too many clients; see " CLIENT_ACCESS_KEY;
-    if (n->controller_layer == NULL)
-        a->stream = p->detach(a->stream);
-    else if (!n->controller_layer->detach(a->stream, p->detach))
+    if (!stream_layer_detach(n->controller_layer, &a->stream, p->detach))
         return "clients must use TLS, also with controller.plaintext.mode";
     return NULL;
 }
@@ -270,7 +284,7 @@ static void leave_meta_loop(struct message *m)
     if (refusal == NULL) {
         atomic_fetch_add(&a->acceptor->arrivals, 1);
         m->run = on_arrival;
-        loop_post(n->workers[0]->loop, m);
+        loop_post(a->acceptor->loop, m);
         return;
     }
     if (offences_first(&n->offences, stream_peer_host(a->stream), refusal))
@@ -317,8 +331,8 @@ static bool open_port(struct acceptor *p, const struct listener_config *c, int i
                                .ctx = a};
 
     *a = (struct listener_context){.acceptor = p, .node = n, .listener = c, .index = index};
-    loop_timer_init(&a->resume, n->workers[0]->loop, on_resume);
-    if (env_listen(n->workers[0]->loop, &o, &p->listeners[index], &p->listen_error) != ERR_NONE) {
+    loop_timer_init(&a->resume, p->loop, on_resume);
+    if (env_listen(p->loop, &o, &p->listeners[index], &p->listen_error) != ERR_NONE) {
         free(a);
         return false;
     }
@@ -333,7 +347,7 @@ static void on_open_listeners(struct message *m)
     struct node *n = p->node;
     int reserved_port = n->config->reserved_port;
 
-    connection_rate_init(&p->rate, n->workers[0]);
+    connection_rate_init(&p->rate, n, p->loop);
     for (int i = 0; i < n->config->listener_count; i++) {
         const struct listener_config *c = &n->config->listeners[i];
 
@@ -381,17 +395,27 @@ static void on_close_listeners(struct message *m)
     }
 }
 
-struct acceptor *acceptor_new(struct node *n, int64_t descriptors)
+enum err acceptor_new(struct node *n, struct acceptor **out, struct errmsg *why)
 {
     struct acceptor *p = xcalloc(1, sizeof *p);
 
     p->node = n;
-    n->connections.descriptors = descriptors;
     p->open_listeners.run = on_open_listeners;
     p->turn_away.run = on_turn_away;
     p->accept_listeners.run = on_accept_listeners;
     p->close_listeners.run = on_close_listeners;
-    return p;
+    if (env_loop_new(n->env, "fluxmq-accept", NULL, NULL, &p->loop, why) != ERR_NONE) {
+        free(p);
+        return ERR_IO;
+    }
+    worker_register_refusals(n->metrics, &p->refusals);
+    *out = p;
+    return ERR_NONE;
+}
+
+void acceptor_stop(struct acceptor *p)
+{
+    env_loop_stop(p->loop);
 }
 
 void acceptor_free(struct acceptor *p)
@@ -404,7 +428,7 @@ void acceptor_free(struct acceptor *p)
 void acceptor_open(struct acceptor *p, struct message *opened)
 {
     p->opened = opened;
-    loop_post(p->node->workers[0]->loop, &p->open_listeners);
+    loop_post(p->loop, &p->open_listeners);
 }
 
 const char *acceptor_error(const struct acceptor *p)
@@ -414,17 +438,17 @@ const char *acceptor_error(const struct acceptor *p)
 
 void acceptor_turn_away(struct acceptor *p)
 {
-    loop_post(p->node->workers[0]->loop, &p->turn_away);
+    loop_post(p->loop, &p->turn_away);
 }
 
 void acceptor_start(struct acceptor *p)
 {
     p->takes_arrivals = true;
-    loop_post(p->node->workers[0]->loop, &p->accept_listeners);
+    loop_post(p->loop, &p->accept_listeners);
 }
 
 void acceptor_close(struct acceptor *p)
 {
     p->takes_arrivals = false;
-    loop_post(p->node->workers[0]->loop, &p->close_listeners);
+    loop_post(p->loop, &p->close_listeners);
 }

@@ -1,8 +1,9 @@
 /* broker/network/acceptor.h -- the client listeners of a node, and the clients that the quorum has
  * accepted on the controller listener.
  *
- * Worker 0 accepts each connection and hands it to the worker that has the fewest. Open, start and
- * close only post a message to worker 0. Call each of them at most once, on the meta thread.
+ * A thread of its own accepts each connection, and hands it to a worker (WP1 of conn_placement.h).
+ * Open, start and close only post a message to it. Call each of them at most once, on the meta
+ * thread.
  */
 #ifndef FLUXMQ_BROKER_ACCEPTOR_H
 #define FLUXMQ_BROKER_ACCEPTOR_H
@@ -15,9 +16,10 @@ struct listener_config;
 struct node;
 struct worker;
 
-/* `descriptors` is the limit of the process; 0 means no limit. */
-struct acceptor *acceptor_new(struct node *n, int64_t descriptors);
-/* After the loop of worker 0 has ended. */
+MUST_USE enum err acceptor_new(struct node *n, struct acceptor **out, struct errmsg *why);
+/* Ends its thread. Call it after acceptor_close(), and before the workers are freed. */
+void acceptor_stop(struct acceptor *p);
+/* After the meta loop has ended. */
 void acceptor_free(struct acceptor *p);
 
 /* Binds the ports without accepting yet, and then posts `opened` to the meta loop. */

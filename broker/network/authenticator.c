@@ -305,6 +305,13 @@ struct authenticator *authenticator_new(struct conn *c, struct worker *w,
     return a;
 }
 
+void authenticator_move(struct authenticator *a, struct worker *w)
+{
+    CHECK(a->reserved_bytes == 0 && !loop_timer_is_set(&a->deadline));
+    a->worker = w;
+    loop_timer_init(&a->deadline, w->loop, on_deadline);
+}
+
 void authenticator_free(struct authenticator *a)
 {
     if (a == NULL)

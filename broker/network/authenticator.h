@@ -58,6 +58,9 @@ struct authenticator *authenticator_new(struct conn *c, struct worker *w,
 /* `a` may be NULL. */
 void authenticator_free(struct authenticator *a);
 
+/* Its connection has moved to `w`, in the state AUTHENTICATOR_OPEN. */
+void authenticator_move(struct authenticator *a, struct worker *w);
+
 /* Whether AN1 applies. `a` may be NULL. */
 static inline bool authenticator_is_pending(const struct authenticator *a)
 {

@@ -89,7 +89,7 @@ struct fetch_memo *conn_fetch_memo(struct conn *c)
     struct worker *w = c->worker;
 
     if (c->fetch_memo == NULL)
-        c->fetch_memo = fetch_memo_new(w->node->env, w->seed, &w->fetch_memo_room);
+        c->fetch_memo = fetch_memo_new(w->node->env, w->seed, &w->node->fetch_memo_room);
     return c->fetch_memo;
 }
 
@@ -154,24 +154,15 @@ static void drop_request(struct conn *c, struct request *r)
     request_detach(r);
 }
 
-void conn_close(struct conn *c)
+void conn_unlist(struct conn *c)
 {
     struct worker *w = c->worker;
 
     list_for_each_safe (n, &c->requests)
         drop_request(c, list_entry(n, struct request, node));
-    if (c->attachment != NULL)
-        c->attachment->on_close(c->attachment);
-    account(c, -(int64_t)c->frame_have);
-    DCHECK(c->inflight_bytes == 0);
-    if (c->frame != NULL)
-        iobuf_unref(c->frame);
-    if (c->leftover != NULL)
-        iobuf_unref(c->leftover);
     loop_timer_stop(&c->unmute);
-    client_quotas_unref(c->quotas.quotas);
-    ioqueue_deinit(&c->out);
     list_remove(&c->node);
+    movable_unlist(&c->movable);
     if (w->finishing == c)
         w->finishing = NULL;
     if (list_linked(&c->flush_node))
@@ -182,10 +173,27 @@ void conn_close(struct conn *c)
         list_remove(&c->starved_node);
     if (conn_is_postponed(c))
         fair_queue_remove(&w->postponed, &c->postponed_node);
+}
+
+void conn_close(struct conn *c)
+{
+    struct worker *w = c->worker;
+
+    conn_unlist(c);
+    if (c->attachment != NULL)
+        c->attachment->on_close(c->attachment);
+    account(c, -(int64_t)c->frame_have);
+    DCHECK(c->inflight_bytes == 0);
+    if (c->frame != NULL)
+        iobuf_unref(c->frame);
+    if (c->leftover != NULL)
+        iobuf_unref(c->leftover);
+    client_quotas_unref(c->quotas.quotas);
+    ioqueue_deinit(&c->out);
     atomic_fetch_sub(&w->conn_count, 1);
     connection_limits_close(&w->node->connections, stream_peer_host(c->stream));
     counter_add(&w->metrics.connections_closed, 1);
-    worker_count_connection(w, c->listener, -1);
+    worker_count_connection(c->first_worker, c->listener, -1);
     stream_close(c->stream);
     principal_unref(c->principal);
     authenticator_free(c->authenticator);
@@ -226,6 +234,7 @@ static void hang_up(struct conn *c)
 {
     c->hung_up = c->quotas.cannot_be_muted = true;
     c->muted_until_ns = 0; /* what has arrived is served, so that its memory is given back */
+    c->movable.destination = NULL;
     c->blocked = false;
     drop_output(c);
 }
@@ -244,7 +253,7 @@ static void update_interest(struct conn *c);
 static void pump(struct conn *c);
 static void receive_together(struct worker *w);
 
-static void schedule_flush(struct conn *c)
+void conn_schedule_flush(struct conn *c)
 {
     if (!list_linked(&c->flush_node))
         list_push_back(&c->worker->flush, &c->flush_node);
@@ -260,6 +269,7 @@ static void gather(struct conn *c)
 
         if (r->state != REQUEST_ANSWERED)
             return;
+        movable_count(&c->movable, &c->worker->load, r->out.bytes_total);
         ioqueue_splice(&c->out, &r->out);
         if (c->hung_up)
             drop_output(c);
@@ -326,7 +336,7 @@ void conn_flush_all(struct worker *w)
     while ((n = list_pop_front(&w->flush)) != NULL) {
         struct conn *c = list_entry(n, struct conn, flush_node);
 
-        if (!conn_postpones_send(c) && conn_flush(c))
+        if (!conn_postpones_send(c) && conn_flush(c) && !conn_leave(c))
             pump(c); /* room in the output: what was held back may start */
     }
     conn_resume_starved(w);
@@ -335,12 +345,15 @@ void conn_flush_all(struct worker *w)
 void conn_request_answered(struct conn *c, const struct request *r)
 {
     c->is_follower = c->is_follower || r->is_from_follower;
+    if (r->is_from_follower && r->api->key == API_DESCRIBE_CLUSTER)
+        c->movable.is_pinned = true; /* this worker has the session of its share calls */
+    c->worker->load.waits += r->waited_ns > 0;
     if (r->close_after)
         c->passed = NULL;
     if (c->frame != NULL || c->peer_ended) /* it may have waited for this: its silence was ours */
         touch(c);
     gather(c);
-    schedule_flush(c);
+    conn_schedule_flush(c);
     pump(c);
 }
 
@@ -422,7 +435,7 @@ static bool may_take_more(const struct conn *c)
 
     if (authenticator_is_pending(c->authenticator) && c->request_count > 0)
         return false; /* AN1: the outcome of one frame decides how the next is read */
-    return !c->reading_over && c->muted_until_ns == 0 &&
+    return !c->reading_over && c->muted_until_ns == 0 && !conn_holds_input(c) &&
            (c->request_count < config->connection_inflight_requests_max || may_exceed_default(c)) &&
            (c->request_count == 0 || c->inflight_bytes < config->connection_inflight_bytes_max) &&
            c->out.bytes_total < OUT_BYTES_MAX;
@@ -465,8 +478,8 @@ void conn_pump(struct conn *c, bool must)
     }
     c->pumping = false;
     update_interest(c);
-    if (is_finished(c))
-        schedule_flush(c); /* which closes it */
+    if (is_finished(c) || (c->movable.destination != NULL && conn_is_between_requests(c)))
+        conn_schedule_flush(c); /* which closes or moves it */
 }
 
 static void pump(struct conn *c)
@@ -571,6 +584,7 @@ static void frame_whole(struct conn *c)
     struct iobuf *frame = c->frame;
     bool may_hold_password = is_stray_sasl_message(c, frame);
 
+    movable_count(&c->movable, &c->worker->load, WORKER_LOAD_REQUEST_WORK + frame->len);
     c->large_frames = frame->len >= LARGE_FRAME_BYTES;
     c->frame = NULL;
     c->length_have = 0;
@@ -812,8 +826,10 @@ static bool begin_reading(struct conn *c)
 {
     if (!conn_may_read(c))
         return false;
-    if (conn_is_starved(c))
+    if (conn_is_starved(c)) {
         c->worker->finishing = c;
+        c->worker->load.was_starved = true;
+    }
     return true;
 }
 
@@ -966,6 +982,8 @@ static void on_event(struct stream *s, unsigned events)
 {
     struct conn *c = s->ctx;
 
+    if (events & STREAM_HANGUP)
+        c->movable.destination = NULL;
     if ((events & (STREAM_READABLE | STREAM_HANGUP)) != 0 && conn_watches_for_end(c)) {
         look_for_end(c, (events & STREAM_HANGUP) != 0);
         return;
@@ -978,7 +996,7 @@ static void on_event(struct stream *s, unsigned events)
     }
     if (events & STREAM_WRITABLE) {
         c->blocked = false;
-        schedule_flush(c);
+        conn_schedule_flush(c);
         update_interest(c);
     }
     if ((events & STREAM_READABLE) == 0 || list_linked(&c->readable_node))
@@ -991,11 +1009,16 @@ static void on_event(struct stream *s, unsigned events)
 
 /* ---- life ---- */
 
+void conn_attach_stream(struct conn *c)
+{
+    stream_attach(c->stream, c->worker->loop, on_event, c);
+}
+
 void conn_open(struct worker *w, struct stream *s, const struct listener_config *listener)
 {
     struct conn *c = xcalloc(1, sizeof *c);
 
-    c->worker = w;
+    c->worker = c->first_worker = w;
     c->stream = s;
     c->listener = listener;
     c->principal = principal_new_anonymous(stream_peer_host(s));
@@ -1013,6 +1036,8 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
         c->on_probation = true;
         loop_timer_set(&c->unmute, after_ms(c->active_ns, CONTROLLER_PROBATION_MS));
     }
-    stream_attach(s, w->loop, on_event, c);
+    c->movable = (struct movable){.on_review = conn_on_review, .is_pinned = listener->controller};
+    movable_stay(&c->movable, c->active_ns);
+    conn_attach_stream(c);
     update_interest(c);
 }

@@ -32,6 +32,10 @@
  *      exception is one byte between two frames, which shows whether the peer has closed. Requests
  *      that have arrived still wait then, unless the peer has reset and all of them are Fetches.
  *      In spite of C6, a quota may close a new or reset connection unserved (client_quota.h).
+ *  CW  A connection moves to another worker only when it has no request, no part of a frame and
+ *      no unsent response, so C1 and C2 hold across a move. To get there, it takes no new frame. If
+ *      input has waited for that until the next review (worker_load.h), it gives up the move. A
+ *      follower's frames never wait. Bytes that were read, the login and a mute move with it.
  *
  * Thread: the worker's.
  */

@@ -30,8 +30,8 @@ bool conn_has_unserved_request(const struct conn *c)
 
 bool conn_watches_for_end(const struct conn *c)
 {
-    return c->muted_until_ns != 0 && !c->reading_over && !c->blocked && c->frame == NULL &&
-           c->leftover == NULL;
+    return (c->muted_until_ns != 0 || conn_holds_input(c)) && !c->reading_over && !c->blocked &&
+           c->frame == NULL && c->leftover == NULL;
 }
 
 bool conn_has_only_fetches_queued(const struct conn *c)

@@ -15,6 +15,9 @@ struct conn {
     struct list_node starved_node;   /* worker->starved */
     struct heap_node postponed_node; /* worker->postponed */
     struct worker *worker;
+    struct worker *first_worker; /* which counts it for its listener */
+    struct movable movable;
+    struct message move;
     struct stream *stream;
     const struct listener_config *listener;
     struct principal *principal;
@@ -67,13 +70,31 @@ void conn_pump(struct conn *c, bool must);
 /* Sends what it can. Returns false if that has closed the connection. */
 bool conn_flush(struct conn *c);
 
+/* It sends, closes or moves at the end of the turn. */
+void conn_schedule_flush(struct conn *c);
+/* Drops its requests, and takes it out of its worker's lists and timers. */
+void conn_unlist(struct conn *c);
+void conn_attach_stream(struct conn *c);
+
+/* ---- conn_move.c ---- */
+
+/* Whether it takes no new frame, because it is about to move (CW). */
+static inline bool conn_holds_input(const struct conn *c)
+{
+    return c->movable.destination != NULL && !c->is_follower;
+}
+bool conn_is_between_requests(const struct conn *c);
+void conn_on_review(struct movable *m, bool is_new);
+/* At the end of a turn. If it returns true, the connection is on its way to another worker. */
+bool conn_leave(struct conn *c);
+
 /* ---- conn_end.c ---- */
 
 /* Whether a request has not started, or a Produce has not appended its records (C6). */
 bool conn_has_unserved_request(const struct conn *c);
 /* Whether every request that has not started is a Fetch. */
 bool conn_has_only_fetches_queued(const struct conn *c);
-/* Whether a muted connection reads one byte to see if its peer has closed (CQ). */
+/* Whether it reads only one byte, to see if its peer has closed (CQ, CW). */
 bool conn_watches_for_end(const struct conn *c);
 /* The once-a-second check of a connection whose peer has ended its side. It may close it (C9). */
 void conn_check_ended(struct conn *c, uint64_t now_ns);

@@ -4,7 +4,6 @@
 
 #include "broker/config/config_listener_keys.h"
 #include "broker/context/node_context.h"
-#include "broker/network/worker.h"
 #include "broker/security/quota_buckets.h"
 
 #define DELAY_NS UINT64_C(1000000000)
@@ -28,13 +27,13 @@ static void on_timer(struct loop_timer *t)
 {
     struct connection_rate *c = CONTAINER_OF(t, struct connection_rate, timer);
 
-    close_until(c, env_now_ns(c->worker->node->env));
+    close_until(c, env_now_ns(c->node->env));
 }
 
-void connection_rate_init(struct connection_rate *c, struct worker *w)
+void connection_rate_init(struct connection_rate *c, struct node *n, struct loop *loop)
 {
-    *c = (struct connection_rate){.worker = w};
-    loop_timer_init(&c->timer, w->loop, on_timer);
+    *c = (struct connection_rate){.node = n};
+    loop_timer_init(&c->timer, loop, on_timer);
 }
 
 void connection_rate_deinit(struct connection_rate *c)
@@ -65,34 +64,32 @@ static uint64_t pause_of(struct node *n, struct str name, int64_t limit)
     return limit == 0 ? DELAY_NS : MIN(take(n, name, (double)limit, false), DELAY_NS);
 }
 
-uint64_t connection_rate_charge_node(struct connection_rate *c)
+uint64_t connection_rate_charge_node(struct connection_rate *c, const struct image *i)
 {
-    struct node *n = c->worker->node;
+    struct node *n = c->node;
 
-    return pause_of(n, STR_NULL, config_number(n->config, worker_image(c->worker), RATE_KEY));
+    return pause_of(n, STR_NULL, config_number(n->config, i, RATE_KEY));
 }
 
-uint64_t connection_rate_charge_listener(struct connection_rate *c, const char *listener)
+uint64_t connection_rate_charge_listener(struct connection_rate *c, const struct image *i,
+                                         const char *listener)
 {
-    struct node *n = c->worker->node;
+    struct node *n = c->node;
     char name[128];
 
     (void)snprintf(name, sizeof name, "listener %s", listener);
-    return pause_of(n, str_from(name),
-                    config_listener_limit(n->config, worker_image(c->worker), listener, RATE_KEY));
+    return pause_of(n, str_from(name), config_listener_limit(n->config, i, listener, RATE_KEY));
 }
 
-bool connection_rate_admit(struct connection_rate *c, struct stream *s)
+bool connection_rate_admit(struct connection_rate *c, const struct image *i, struct stream *s)
 {
-    struct worker *w = c->worker;
     const char *address = stream_peer_host(s);
-    double limit = quota_of_address(worker_image(w), address);
+    double limit = quota_of_address(i, address);
 
-    if (limit == 0 || take(w->node, str_from(address), limit, true) == 0)
+    if (limit == 0 || take(c->node, str_from(address), limit, true) == 0)
         return true;
-    worker_count_refusal(w);
-    if (worker_first_offence(w, address, "connection_creation_rate"))
-        log_warn(w->node->logger, "conn",
+    if (offences_first(&c->node->offences, address, "connection_creation_rate"))
+        log_warn(c->node->logger, "conn",
                  "%s: closing the connection: this address opens more than %.0f connections per "
                  "second, which is its connection_creation_rate quota (logged once per peer)",
                  stream_peer(s), limit);
@@ -105,7 +102,7 @@ bool connection_rate_admit(struct connection_rate *c, struct stream *s)
         &c->delayed[(c->delayed_first + c->delayed_count) % CONNECTION_RATE_DELAYED_MAX];
 
     d->stream = s;
-    d->close_ns = env_now_ns(w->node->env) + DELAY_NS;
+    d->close_ns = env_now_ns(c->node->env) + DELAY_NS;
     if (c->delayed_count++ == 0)
         loop_timer_set(&c->timer, d->close_ns);
     return false;

@@ -324,6 +324,34 @@ static void on_event(struct stream *s, unsigned events)
     l->options.on_turn(l->options.ctx);
 }
 
+bool peer_link_may_pause(const struct peer_link *l)
+{
+    return l->connecting.attempt == NULL && l->sasl == NULL && l->in_have == 0 &&
+           l->sending.bytes_total == 0;
+}
+
+void peer_link_pause(struct peer_link *l)
+{
+    if (l->buffer != NULL) /* it belongs to this loop's cache */
+        iobuf_unref(l->buffer);
+    l->buffer = NULL;
+    l->in = NULL;
+    l->in_capacity = 0;
+    if (l->stream != NULL)
+        stream_want(l->stream, 0);
+}
+
+void peer_link_resume(struct peer_link *l, struct loop *loop, struct frame_cache *frames)
+{
+    l->options.loop = loop;
+    l->options.frames = frames;
+    if (l->stream == NULL)
+        return;
+    if (l->stream->loop == NULL)
+        stream_attach(l->stream, loop, on_event, l);
+    stream_want(l->stream, STREAM_READABLE);
+}
+
 static void connect_to_next_port(struct peer_link *l)
 {
     bool is_reserved = l->options.reserved_port != 0 && !l->doubts_reserved_port;

@@ -81,6 +81,11 @@ void peer_link_send(struct peer_link *l);
 void peer_link_refuse(struct peer_link *l, const char *reason);
 /* Gives up a receive buffer that has grown, unless a frame is arriving. Not inside a callback. */
 void peer_link_release_buffer(struct peer_link *l);
+/* These move a link with on_frame() to another loop. It may pause between two frames, if it is not
+ * connecting or logging in. The caller then detaches `stream`, if there is one. */
+bool peer_link_may_pause(const struct peer_link *l);
+void peer_link_pause(struct peer_link *l);
+void peer_link_resume(struct peer_link *l, struct loop *loop, struct frame_cache *frames);
 /* Without a word to on_change(). */
 void peer_link_hang_up(struct peer_link *l);
 

@@ -13,7 +13,6 @@
 #include "protocol/wire/api.h"
 #include "protocol/records/compress.h"
 #include "raft-meta/image/commit_history.h"
-#include "replication/fetch_memo.h"
 
 #define TICK_NS       1000000000u
 #define DRAIN_TICK_NS 5000000u
@@ -103,7 +102,8 @@ static bool services_are_quiet(const struct worker *w)
  * once the last one has ended, and the last decision of a group, which no request waits for. */
 static void drain(struct worker *w)
 {
-    if (list_empty(&w->orphans) && w->fetch_load_jobs == 0 && services_are_quiet(w)) {
+    if (list_empty(&w->orphans) && w->fetch_load_jobs == 0 &&
+        atomic_load(&w->load.departures) == 0 && services_are_quiet(w)) {
         loop_timer_stop(&w->tick);
         w->options.on_quiet(w->node);
         return;
@@ -124,6 +124,7 @@ static void on_tick(struct loop_timer *t)
     }
     conn_check_idle(w, now_ns);
     frame_cache_tick(&w->frames);
+    worker_load_tick(w);
     decompressor_spares_clear(&w->pool_decompressors);
     if (w->index == 0) {
         struct image *i = worker_image(w);
@@ -187,6 +188,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     list_init(&w->spare_requests);
     fair_queue_init(&w->to_make);
     list_init(&w->producer_id_waiters);
+    worker_load_init(w);
     w->seed = env_random_u64(n->env);
     image_cache_init(&w->images, &n->images);
     w->scratch = xmalloc(WORKER_SCRATCH_BYTES);
@@ -197,7 +199,6 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
         w->options.services[i]->create(w);
     w->inflight_bytes_max = n->config->queued_max_request_bytes / n->config->workers;
     frame_cache_init(&w->frames, (size_t)MAX(w->inflight_bytes_max, INT64_C(0)));
-    w->fetch_memo_room = (int32_t)(FETCH_MEMO_NODE_PARTITIONS_MAX / n->config->workers);
 
     (void)snprintf(name, sizeof name, "fluxmq-worker%d", index);
 
@@ -230,6 +231,7 @@ static void on_close(struct message *m)
     struct list_node *n;
 
     w->closing = true;
+    worker_load_stop(w);
     list_splice_back(&w->conns, &w->dormant);
     while ((n = list_first(&w->conns)) != NULL)
         conn_close(conn_of_node(n));

@@ -1,8 +1,7 @@
 /* broker/network/worker.h -- one event loop with the connections that live on it.
  *
- * A connection goes at accept to the worker with the fewest and lives and dies there. The worker
- * owns what its connections share: the image cache, counters, the block of producer ids, the
- * budget of bytes in flight.
+ * conn_placement.h decides which worker serves a connection. The worker owns what its connections
+ * share: the image cache, counters, the block of producer ids, the budget of bytes in flight.
  *
  * Thread: its own, but for worker_post_* and the counters.
  */
@@ -12,6 +11,7 @@
 #include "broker/config/config.h"
 #include "broker/context/token_cache.h"
 #include "broker/network/frame_cache.h"
+#include "broker/network/worker_load.h"
 #include "protocol/base/env.h"
 #include "protocol/base/fair_queue.h"
 #include "protocol/base/list.h"
@@ -44,6 +44,7 @@ struct worker_metrics {
     struct counter produce_requests, fetch_requests;
     struct counter failed_produce_requests, failed_fetch_requests;
     struct counter connections_accepted, connections_closed, connections_rejected;
+    struct counter connections_moved;            /* to this worker, with the fetchers */
     struct counter bad_requests;                 /* closed for what they sent (P9) */
     struct counter requests[128];                /* by API key */
     struct histogram latency[128];               /* by API key */
@@ -78,6 +79,7 @@ struct worker_options {
      * request left and its services are quiet. */
     void (*on_quiet)(struct node *n);
     stream_batch_new_fn *stream_batch_new; /* NULL: each socket has its own system calls */
+    struct move_options moves;
 };
 
 struct worker {
@@ -112,9 +114,8 @@ struct worker {
     struct frame_cache frames;
     struct list spare_requests; /* see request_pool.h */
     int spare_request_count;
-    int32_t fetch_memo_room; /* partitions that its connections' memos may still add */
-    int fetch_load_jobs;     /* of its connections, the closed ones too */
-    uint64_t seed;           /* of what it hashes */
+    int fetch_load_jobs; /* of its connections, the closed ones too */
+    uint64_t seed;       /* of what it hashes */
     bool closing;
     int64_t producer_id_next, producer_id_end; /* the block in hand */
     struct list producer_id_waiters;
@@ -130,6 +131,7 @@ struct worker {
     struct share_server *share_server;
     struct dead_letters *dead_letters;
     struct authorizer_cache *authorizer_cache; /* NULL until the first decision */
+    struct worker_load load;
     struct worker_metrics metrics;
 };
 
@@ -155,6 +157,8 @@ struct image *worker_image(struct worker *w);
 MUST_USE enum err worker_new(struct node *n, int index, const struct worker_options *o,
                              struct worker **out, struct errmsg *why);
 void worker_register_metrics(struct worker *w);
+/* Adds a counter to the metric of the connections that were closed at a limit. */
+void worker_register_refusals(struct metrics *m, const struct counter *refusals);
 /* `change` is 1 for a connection that was opened, and -1 for one that was closed. */
 void worker_count_connection(struct worker *w, const struct listener_config *listener, int change);
 /* Closes all connections; requests under way end as orphans. From any thread. */

@@ -17,6 +17,12 @@ void worker_count_connection(struct worker *w, const struct listener_config *lis
     }
 }
 
+void worker_register_refusals(struct metrics *m, const struct counter *refusals)
+{
+    metrics_add(m, METRIC_COUNTER, "fluxmq_connections_rejected_total", "",
+                "Connections closed at max.connections or max.connections.per.ip", refusals);
+}
+
 void worker_register_metrics(struct worker *w)
 {
     struct metrics *m = w->node->metrics;
@@ -39,8 +45,9 @@ void worker_register_metrics(struct worker *w)
           "Fetch requests in which a partition failed; a topic's series counts each one");
     COUNT(connections_accepted, "fluxmq_connections_accepted_total", "Connections accepted");
     COUNT(connections_closed, "fluxmq_connections_closed_total", "Connections closed");
-    COUNT(connections_rejected, "fluxmq_connections_rejected_total",
-          "Connections closed at max.connections or max.connections.per.ip");
+    COUNT(connections_moved, "fluxmq_connections_moved_total",
+          "Times that a connection moved to another worker thread");
+    worker_register_refusals(m, &w->metrics.connections_rejected);
     COUNT(bad_requests, "fluxmq_bad_requests_total",
           "Connections closed because of an invalid request; the log has the reasons");
     COUNT(duplicate_batches, "fluxmq_duplicate_batches_total",

@@ -57,12 +57,19 @@ void env_uv_review_start(struct address_review *v, struct loop *loop)
     loop_timer_set(&v->timer, monotonic_ns() + HOST_DIAL_RETRY_NS);
 }
 
+void env_uv_review_stop(struct address_review *v)
+{
+    if (v == NULL || v->timer.loop == NULL)
+        return;
+    loop_timer_stop(&v->timer);
+    v->timer.loop = NULL;
+}
+
 void env_uv_review_free(struct address_review *v)
 {
     if (v == NULL)
         return;
-    if (v->timer.loop != NULL)
-        loop_timer_stop(&v->timer);
+    env_uv_review_stop(v);
     (void)resolver_lock(v->resolver);
     resolver_unwatch(&v->watch);
     resolver_unlock(v->resolver);

@@ -101,6 +101,7 @@ void env_uv_end_lookups(struct uv_env_loop *l);
 /* Shuts a connection down if a late answer shows that its host has moved. NULL is harmless. */
 struct address_review;
 void env_uv_review_start(struct address_review *v, struct loop *loop);
+void env_uv_review_stop(struct address_review *v);
 void env_uv_review_free(struct address_review *v);
 
 /* The stream takes over the socket and the review. */

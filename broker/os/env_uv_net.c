@@ -332,6 +332,9 @@ struct stream *env_uv_stream_detach(struct stream *stream)
     s->fd = old->fd;
     memcpy(s->peer, old->peer, sizeof s->peer);
     memcpy(s->host, old->host, sizeof s->host);
+    s->review = old->review;
+    env_uv_review_stop(s->review);
+    old->review = NULL;
     old->fd = -1;
     uv_stream_close(stream);
     return &s->stream;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/replicas/fetcher_move.h"
 #include "broker/replicas/peer_fetch.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/metric_set.h"
@@ -35,7 +36,6 @@ struct fetchers {
     struct fetchers_options options;
     struct line_budget truncation_lines, trouble_lines;
     struct loop **loops;
-    struct frame_cache **frames;
     struct mutex lock;
     struct list peers GUARDED_BY(lock);
     struct hmap followed GUARDED_BY(lock);
@@ -93,6 +93,7 @@ static void carry_out(struct message *m)
         peer_fetch_close(o->at, on_quiet, o->owner);
         break;
     }
+    fetcher_move_end_order(peer_fetch_move(o->at));
     free(o);
 }
 
@@ -110,7 +111,7 @@ static struct order *new_order(enum order_kind kind, struct fetchers *f, struct 
 /* In the order in which they were given: under the lock. */
 static void give(struct order *o)
 {
-    loop_post(peer_fetch_loop(o->at), &o->message);
+    fetcher_move_post(peer_fetch_move(o->at), &o->message);
 }
 
 static void give_self(struct fetchers *f, const struct peer *p, struct peer_fetch *at)
@@ -163,7 +164,7 @@ static struct peer_fetch *new_shard(struct fetchers *f, const struct peer *p, in
         .truncation_lines = &f->truncation_lines,
         .trouble_lines = &f->trouble_lines,
         .loop = f->loops[loop],
-        .frames = f->frames[loop],
+        .worker = o->workers != NULL ? o->workers[loop] : NULL,
         .replicas = o->replicas,
         .node_id = o->node_id,
         .leader = p->id,
@@ -377,11 +378,8 @@ struct fetchers *fetchers_new(const struct fetchers_options *o)
     f->options = *o;
     f->options.shards = MAX(o->shards, 1);
     f->loops = xcalloc((size_t)o->loop_count, sizeof *f->loops);
-    f->frames = xcalloc((size_t)o->loop_count, sizeof(struct frame_cache *));
-    for (int i = 0; i < o->loop_count; i++) {
+    for (int i = 0; i < o->loop_count; i++)
         f->loops[i] = o->loops[i];
-        f->frames[i] = o->frames != NULL ? o->frames[i] : NULL;
-    }
     mutex_init(&f->lock, o->env);
     list_init(&f->peers);
     hmap_init(&f->followed, env_random_u64(o->env));
@@ -444,7 +442,6 @@ void fetchers_free(struct fetchers *f) NO_LOCK_CHECK
         free(CONTAINER_OF(e, struct followed, node));
     hmap_deinit(&f->followed);
     mutex_deinit(&f->lock);
-    free(f->frames);
     free(f->loops);
     free(f);
 }

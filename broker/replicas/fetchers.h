@@ -1,7 +1,7 @@
 /* broker/replicas/fetchers.h -- whom this node follows, for all its replicas (Kafka's
  * ReplicaFetcherManager).
  *
- * Each leader has num.replica.fetchers connections (peer_fetch), each on a worker's loop; a
+ * Each leader has num.replica.fetchers connections (peer_fetch), on the workers' loops; a
  * partition is always on the same one of them. The replica manager tells of every change of a
  * replica's state; what follows from it is posted to the loops.
  *
@@ -18,15 +18,15 @@
 #include "replication/replica_manager.h"
 
 struct fetchers;
-struct frame_cache;
+struct worker;
 
 struct fetchers_options {
     struct env *env;
     struct logger *logger;
     struct replica_manager *replicas; /* observed from now on */
     int32_t node_id;
-    struct loop *const *loops;         /* copied */
-    struct frame_cache *const *frames; /* one for each loop, or NULL; copied */
+    struct loop *const *loops;     /* copied */
+    struct worker *const *workers; /* of those loops; NULL: no fetcher moves */
     int loop_count;
     int shards;                          /* num.replica.fetchers */
     struct replica_fetcher_config fetch; /* replica.fetch.*, replica.socket.timeout.ms */

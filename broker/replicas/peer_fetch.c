@@ -7,6 +7,8 @@
 
 #include "broker/network/frame_cache.h"
 #include "broker/network/peer_link.h"
+#include "broker/network/worker.h"
+#include "broker/replicas/fetcher_move.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/loop_submit.h"
 #include "protocol/wire/fetch_tags.h"
@@ -47,6 +49,7 @@ struct peer_fetch {
     struct str client_id;
     char client_id_text[32];
     struct peer_link link;
+    struct fetcher_move move;
     bool leader_responded;    /* on the current connection */
     uint64_t asking_since_ns; /* the first connect or request since the last response, or 0 */
     bool is_unused;           /* it has connected, and has sent no request yet */
@@ -56,7 +59,7 @@ struct peer_fetch {
     bool driving;
     /* what is under way */
     struct list deferred; /* struct deferred_follow */
-    int jobs;
+    int jobs, takes;
     size_t retained_bytes;
     struct loan loans[POOL_SETS_MAX];
     /* The next Fetch waits for this job, which follows the appends of a response. So it reports all
@@ -316,6 +319,7 @@ static enum err take_frame(void *ctx, const uint8_t *frame, size_t size)
     size_t used, body;
     enum err e = response_header_read(f->api, f->version, frame, size, &correlation_id, &used);
 
+    fetcher_move_count(&f->move, WORKER_LOAD_REQUEST_WORK + size);
     note_leader_responds(f, true);
     f->asking_since_ns = 0;
     if (e != ERR_NONE)
@@ -374,6 +378,7 @@ static void end_loan(struct take *t)
 static void take_free(struct take *t)
 {
     end_loan(t);
+    t->fetch->takes--;
     replica_unref(t->replica);
     if (t->copy != NULL) {
         t->fetch->retained_bytes -= t->copy->len;
@@ -418,7 +423,7 @@ static void retain(struct take *t)
 
     if (e->kind == FETCH_EFFECT_RESTART ||
         f->retained_bytes + e->records_size <= RETAINED_BYTES_MAX) {
-        t->copy = frame_cache_take(f->options.frames, e->records_size);
+        t->copy = frame_cache_take(f->link.options.frames, e->records_size);
         e->records = memcpy(frame_cache_bytes(t->copy), e->records, e->records_size);
         f->retained_bytes += e->records_size;
     } else {
@@ -494,6 +499,7 @@ static struct take *take_new(struct peer_fetch *f, const struct fetch_effect *e,
     t->waiter = (struct log_room_waiter){.ready = on_log_has_room};
     t->message = (struct message){.run = on_room};
     t->fetch = f;
+    f->takes++;
     t->replica = replica_ref(r);
     t->effect = *e;
     t->loan = NULL;
@@ -878,6 +884,7 @@ static void drive(struct peer_fetch *f)
             peer_link_hang_up(&f->link);
     } while (action != FETCH_NOTHING);
     f->driving = false;
+    fetcher_move_on_progress(&f->move);
     set_timer(f);
 }
 
@@ -1029,12 +1036,13 @@ struct peer_fetch *peer_fetch_new(const struct peer_fetch_options *o)
                                  .reserved_port = o->reserved_port,
                                  .layer = o->layer,
                                  .login = o->login,
-                                 .frames = o->frames,
+                                 .frames = o->worker != NULL ? &o->worker->frames : NULL,
                                  .on_change = on_link,
                                  .on_frame = take_frame,
                                  .on_turn = on_turn,
                                  .ctx = f,
                              });
+    fetcher_move_init(&f->move, f, o->loop, o->worker);
     list_init(&f->deferred);
     mutex_init(&f->lock, o->env);
     loop_timer_init(&f->timer, o->loop, on_timer);
@@ -1043,15 +1051,42 @@ struct peer_fetch *peer_fetch_new(const struct peer_fetch_options *o)
     return f;
 }
 
-struct loop *peer_fetch_loop(const struct peer_fetch *f)
+struct fetcher_move *peer_fetch_move(struct peer_fetch *f)
 {
-    return f->options.loop;
+    return &f->move;
+}
+
+bool peer_fetch_may_pause(const struct peer_fetch *f)
+{
+    return f->jobs == 0 && f->takes == 0 && peer_link_may_pause(&f->link);
+}
+
+void peer_fetch_pause(struct peer_fetch *f)
+{
+    loop_timer_stop(&f->timer);
+    f->timer_ns = UINT64_MAX;
+    peer_link_pause(&f->link);
+}
+
+bool peer_fetch_detach(struct peer_fetch *f, stream_detach_fn *detach_socket)
+{
+    return f->link.stream == NULL ||
+           stream_layer_detach(f->options.layer, &f->link.stream, detach_socket);
+}
+
+void peer_fetch_resume(struct peer_fetch *f, struct worker *w)
+{
+    f->options.loop = w->loop;
+    loop_timer_init(&f->timer, w->loop, on_timer);
+    peer_link_resume(&f->link, w->loop, &w->frames);
+    set_timer(f);
 }
 
 void peer_fetch_close(struct peer_fetch *f, void (*quiet)(void *ctx), void *ctx)
 {
     CHECK(!f->closing);
     f->closing = true;
+    fetcher_move_close(&f->move);
     f->quiet = quiet;
     f->quiet_ctx = ctx;
     drop_deferred(f, NULL);
@@ -1068,6 +1103,7 @@ void peer_fetch_free(struct peer_fetch *f)
     CHECK(f->closing && f->jobs == 0);
     replica_fetcher_free(f->core);
     arena_deinit(&f->arena);
+    fetcher_move_deinit(&f->move);
     mutex_deinit(&f->lock);
     free(f);
 }

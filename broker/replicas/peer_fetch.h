@@ -18,18 +18,20 @@
 #include "protocol/base/env.h"
 #include "protocol/base/line_budget.h"
 #include "protocol/base/logger.h"
+#include "protocol/base/stream_layer.h"
 #include "replication/replica_fetcher.h"
 #include "replication/replica_manager.h"
 
-struct frame_cache;
+struct fetcher_move;
 struct peer_fetch;
+struct worker;
 
 struct peer_fetch_options {
     struct env *env;
     struct logger *logger;
     struct line_budget *truncation_lines, *trouble_lines; /* of all fetchers of the node */
     struct loop *loop;
-    struct frame_cache *frames; /* the loop's; may be NULL */
+    struct worker *worker; /* of that loop; may be NULL */
     struct replica_manager *replicas;
     int32_t node_id; /* this node */
     int32_t leader;  /* the other one */
@@ -47,7 +49,14 @@ struct peer_fetch *peer_fetch_new(const struct peer_fetch_options *o);
 /* After it is quiet, and its loop has ended. */
 void peer_fetch_free(struct peer_fetch *f);
 
-struct loop *peer_fetch_loop(const struct peer_fetch *f);
+/* It brings orders to the loop that has the fetcher. Any thread. */
+struct fetcher_move *peer_fetch_move(struct peer_fetch *f);
+/* The steps of a move. After the pause, nothing may call the fetcher until it has resumed. If the
+ * detach returns false, it must resume on its present worker. */
+bool peer_fetch_may_pause(const struct peer_fetch *f);
+void peer_fetch_pause(struct peer_fetch *f);
+bool peer_fetch_detach(struct peer_fetch *f, stream_detach_fn *detach_socket);
+void peer_fetch_resume(struct peer_fetch *f, struct worker *w);
 
 /* This node's registration: nothing is asked for before it is known. */
 void peer_fetch_set_self(struct peer_fetch *f, int64_t broker_epoch, const struct uuid *token);

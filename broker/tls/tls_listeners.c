@@ -80,6 +80,13 @@ static void set_principal(struct tls_owner *o, struct stream *s)
         conn_set_principal(conn_of_stream(s), str_from(user), STR_EMPTY);
 }
 
+/* A client of the controller listener gets its connection only after its first move. */
+static void on_moved(struct tls_owner *o, struct stream *s)
+{
+    if (CONTAINER_OF(o, struct tls_listener, owner)->use == FOR_CONTROLLERS)
+        set_principal(o, s);
+}
+
 static bool may_join(const struct tls_listener *l, const char *user, struct tls_failure *failure)
 {
     if (config_tls_admits_peer(l->all->node->config, user))
@@ -265,7 +272,7 @@ static struct stream_layer *add(struct tls_listeners *all, const char *name, int
     l->owner = (struct tls_owner){
         .handshakes_of = handshakes_of,
         .admit = admit,
-        .on_moved = set_principal,
+        .on_moved = on_moved,
         .on_failure = on_failure,
         .is_for_nodes = use == FOR_CLIENTS && connection_limits_spare(all->node->config, config),
         .accepts_plaintext =

@@ -165,6 +165,7 @@
     X(540, "n=3,w=5,f=1,s=1,e=100000", "the controller's suspicion alone fences a node")           \
     X(541, "n=3,w=5,f=1,s=1,e=100000", "voters suspect a node although delays are usual")          \
     X(542, "n=3,w=5,f=1,s=1,e=100000", "a lost node keeps its whole session")                      \
+    X(810, "n=3,w=5,f=1", "a connection moves before its responses are sent")                      \
     X(340, "n=1,w=5,f=1", "a restarted log shows consumers an early end")                          \
     X(341, "n=1,w=5,f=100", "a running sync leaves no mark for recovery")                          \
     X(342, "n=1,w=5,f=100", "recovery rewrites nothing after a failed sync")                       \

@@ -81,6 +81,7 @@ static const char *const expected_of_clusters[] = {
 
 /* The same of what plans that were written down may lack (plan_draw()). */
 static const char *const expected_later[] = {
+    "look at a worker that has got connections",
     "metadata snapshot installed",
     "reassignment done",
     "reassignment cancelled",

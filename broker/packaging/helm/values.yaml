@@ -102,7 +102,7 @@ terminationGracePeriodSeconds: 120
 antiAffinity: required
 
 # A node's page cache counts towards a memory limit, so a low limit makes consumers read from the disk.
-# A CPU limit also bounds the number of worker threads. Without one, a node has a worker for every second core.
+# A CPU limit also bounds the number of worker threads. Without one, a node has a worker for nearly every core.
 resources:
   requests:
     cpu: 250m

@@ -27,7 +27,9 @@ NEEDED = ROUNDS // 2
 HIGH_RATE = 10**9
 BROKER_RESOURCE = 4
 SMALL, LARGE = (wire.encode_batch([(None, bytes(size), ())]) for size in (10, 40000))
-PROPERTIES = {"num.replica.fetchers": WORKERS, "replica.fetch.wait.max.ms": 10000}
+# A light load would be packed on one worker, which shares no lock with another.
+APART = {"workers.balance.enable": "false"}
+PROPERTIES = {"num.replica.fetchers": WORKERS, "replica.fetch.wait.max.ms": 10000, **APART}
 
 
 class Client:
@@ -144,7 +146,7 @@ def test_full_caches_and_pools_take_no_node_wide_lock(fluxmq):
     large_metadata = encode("Metadata", 12, {"Topics": [{"Name": name} for name in unknown],
                                              "AllowAutoTopicCreation": False})
     properties = {"max.incremental.fetch.session.cache.slots": slots}
-    with Cluster(1, properties, fluxmq=fluxmq, workers=WORKERS) as cluster, contextlib.ExitStack() as stack:
+    with Cluster(1, properties | APART, fluxmq=fluxmq, workers=WORKERS) as cluster, contextlib.ExitStack() as stack:
         counter = LockCounter(cluster.nodes[1])
         cluster.start()
         cluster.create("t", replicas=[[1]] * WORKERS)
@@ -169,7 +171,7 @@ def test_full_caches_and_pools_take_no_node_wide_lock(fluxmq):
 
 def test_share_consumers_take_no_node_wide_lock(fluxmq):
     """A node's share partitions are spread over the default number of stores."""
-    with Cluster(1, fluxmq=fluxmq, workers=WORKERS) as cluster, contextlib.ExitStack() as stack:
+    with Cluster(1, APART, fluxmq=fluxmq, workers=WORKERS) as cluster, contextlib.ExitStack() as stack:
         counter = LockCounter(cluster.nodes[1])
         cluster.start()
         queues = [stack.enter_context(scenario.Queue(cluster.nodes[1])) for _ in range(WORKERS)]

@@ -98,6 +98,8 @@ static void check_memory(struct watch *w, int node)
         int64_t most = k->inflight_bytes_max + REQUEST_BYTES_MAX +
                        2 * WORKER_SCRATCH_BYTES * (int64_t)atomic_load(&k->conn_count);
 
+        if (counter_get(&k->metrics.connections_moved) > 0)
+            sim_count(sim_of(w), "look at a worker that has got connections");
         sim_checked(sim_of(w), "H48p");
         if (k->inflight_bytes > most)
             sim_violation(sim_of(w), "H48p",

@@ -28,6 +28,7 @@ struct thread {
     struct sim_loop *loop; /* NULL: a pool thread, or the main one */
     int held;              /* locks */
     bool is_worker, is_write_blocked;
+    uint64_t invented_cpu_ns, invented_at_ns;
 };
 
 struct pool {
@@ -191,6 +192,18 @@ void env_sim_set_write_blocked(struct env *env, bool is_blocked)
 void env_sim_starve(struct env *env, bool on)
 {
     of(env)->starved = on;
+}
+
+uint64_t env_sim_invent_cpu_ns(struct env *env)
+{
+    struct thread *t = thread_of(env);
+    struct sim *s = of(env)->sim;
+    uint64_t now_ns = sim_now(s), period_ns = now_ns - t->invented_at_ns;
+    bool is_heavy = now_ns / SIM_S(8) % 3 != 1;
+
+    t->invented_cpu_ns += sim_below(s, DICE_SCHEDULE, period_ns / (is_heavy ? 1 : 50) + 1);
+    t->invented_at_ns = now_ns;
+    return t->invented_cpu_ns;
 }
 
 static void yield(struct env *env)

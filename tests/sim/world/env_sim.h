@@ -32,6 +32,9 @@ bool env_sim_had_slow_reads(struct env *env, uint64_t since_ns);
 /* Each turn of a worker waits for a core, up to 60 ms; the other threads go on. */
 void env_sim_starve(struct env *env, bool on);
 
+/* An erratic CPU clock for the calling worker, so that connections move often. Of every 24 seconds,
+ * it shows a light load for 8. */
+uint64_t env_sim_invent_cpu_ns(struct env *env);
 /* The stream_detach_fn of protocol/base/stream_layer.h. */
 struct stream *env_sim_stream_detach(struct stream *stream);
 

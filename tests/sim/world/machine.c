@@ -151,6 +151,7 @@ static enum err boot(struct incarnation *i, struct errmsg *why)
                              .raft_disk_new = raft_disk,
                              .raft_disk_ctx = i,
                              .stream_detach = env_sim_stream_detach,
+                             .moves = {env_sim_stream_detach, env_sim_invent_cpu_ns, m->o.workers},
                              .features = i->features,
                              .group_part_bytes = m->o.number % 2 == 1 ? GROUP_PART_BYTES : 0,
                              .write_back_unit_bytes = m->o.real_write_back ? 0 : WRITE_BACK_UNIT,

@@ -46,7 +46,7 @@ struct subject {
 /* The broker keys that are the default of a topic key form a subject without patterns. */
 static const struct subject working_subjects[] = {
     {"Node and cluster", "[The guide to a cluster](../deploy/cluster.md) shows these keys in use.",
-     "node.id,broker.*,process.roles,controller.quorum.*,raft.*,workers,maintenance.nodes,"
+     "node.id,broker.*,process.roles,controller.quorum.*,raft.*,workers*,maintenance.nodes,"
      "config.providers,cluster.healing*"},
     {"Listeners and connections", "[Limits](limits.md#connections-and-requests) has the errors.",
      "listener*,advertised.*,host,port,controller.listener.names,inter.broker.*,"

@@ -500,8 +500,8 @@ static int fixture_setup(void **state)
     f->worker.node = &f->node;
     f->worker.loop = test_env_loop(&f->t);
     f->frame = iobuf_new(1);
-    f->worker.fetch_memo_room = FETCH_MEMO_NODE_PARTITIONS_MAX;
-    f->memo = fetch_memo_new(&f->t.env, 1, &f->worker.fetch_memo_room);
+    f->node.fetch_memo_room = FETCH_MEMO_NODE_PARTITIONS_MAX;
+    f->memo = fetch_memo_new(&f->t.env, 1, &f->node.fetch_memo_room);
     list_init(&f->worker.producer_id_waiters);
     f->worker.topic_settings = topic_settings_cache_new(&f->config, 1);
     f->worker.decompressor = xmalloc(sizeof *f->worker.decompressor);
@@ -525,7 +525,7 @@ static int fixture_teardown(void **state)
     iobuf_unref(f->frame);
     principal_unref(f->principal);
     fetch_memo_unref(f->memo);
-    assert_int_equal(f->worker.fetch_memo_room, FETCH_MEMO_NODE_PARTITIONS_MAX);
+    assert_int_equal(f->node.fetch_memo_room, FETCH_MEMO_NODE_PARTITIONS_MAX);
     txn_table_drop(&f->image.txns);
     fetch_session_cache_free(f->node.fetch_sessions);
     topic_settings_cache_free(f->worker.topic_settings);

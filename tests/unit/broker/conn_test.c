@@ -11,7 +11,7 @@
 
 #include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
-#include "broker/network/conn.h"
+#include "broker/network/conn_internal.h"
 #include "broker/network/dispatch.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
@@ -50,6 +50,7 @@ struct fixture {
     struct config config;
     struct node node;
     struct worker *worker;
+    struct worker *former; /* if the connection has moved */
     struct listener_config listener;
     struct script *script;
 };
@@ -180,7 +181,15 @@ static enum err batch_new(struct stream_batch **out, struct errmsg *why)
 
 /* ---- the fixture ---- */
 
-static struct worker_options worker_options = {.apis = &api_table, .services = {&group_service}};
+static struct stream *script_detach(struct stream *s)
+{
+    assert_int_equal(script_of(s)->wanted, 0);
+    s->loop = NULL;
+    return s;
+}
+
+static struct worker_options worker_options = {
+    .apis = &api_table, .services = {&group_service}, .moves.detach = script_detach};
 
 static int setup(void **state)
 {
@@ -221,6 +230,12 @@ static int teardown(void **state)
     assert_int_equal(f->worker->inflight_bytes, 0);
     loop_timer_stop(&f->worker->tick);
     worker_free(f->worker);
+    if (f->former != NULL) {
+        assert_int_equal(f->former->inflight_bytes, 0);
+        assert_int_equal(f->former->load.departures, 0);
+        loop_timer_stop(&f->former->tick);
+        worker_free(f->former);
+    }
     commit_history_free(f->node.commit_history);
     connection_limits_deinit(&f->node.connections);
     offences_deinit(&f->node.offences);
@@ -1553,6 +1568,149 @@ static void an_offence_is_news_once(void **state)
     assert_true(told <= OFFENCES_REMEMBERED);
 }
 
+/* ---- moves (CW) ---- */
+
+/* Does what a review does. Until has_moved(), `former` is the destination. */
+static struct conn *order_move(struct fixture *f)
+{
+    struct conn *c = conn_of_stream(&f->script->stream);
+    struct errmsg why = {""};
+
+    f->config.listeners[0] = f->listener;
+    c->listener = &f->config.listeners[0];
+    assert_int_equal(worker_new(&f->node, 1, &worker_options, &f->former, &why), ERR_NONE);
+    c->movable.destination = f->former;
+    conn_on_review(&c->movable, true);
+    conn_flush_all(f->worker);
+    return c;
+}
+
+static bool has_moved(struct fixture *f)
+{
+    struct worker *to = f->former;
+
+    (void)test_env_run(&f->t);
+    if (f->script->stream.loop != to->loop)
+        return false;
+    assert_int_equal(f->worker->conn_count, 0);
+    assert_int_equal(counter_get(&to->metrics.connections_moved), 1);
+    f->former = f->worker;
+    f->worker = to;
+    return true;
+}
+
+static void a_pipelining_producer_moves_between_two_requests(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_produce(f, 1, -1);
+    feed_produce(f, 2, -1);
+    run(f);
+    request_appended(f->produce[0]);
+    order_move(f);
+    feed_produce(f, 3, -1);
+    request_appended(f->produce[1]);
+    run(f);
+    answer_produce(f, 1);
+    assert_false(has_moved(f));
+    assert_int_equal(f->produce_count, 2);
+    answer_produce(f, 0);
+    assert_true(has_moved(f));
+    run(f);
+    assert_ptr_equal(f->produce[2]->worker, f->worker);
+    answer_produce(f, 2);
+    check_answers(f, (const uint32_t[]){1, 2, 3}, 3);
+}
+
+static void a_move_that_holds_up_a_request_is_given_up(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_produce(f, 1, -1);
+    run(f);
+    request_appended(f->produce[0]);
+
+    struct conn *c = order_move(f);
+
+    conn_on_review(&c->movable, false);
+    assert_non_null(c->movable.destination); /* a long poll would wait like this */
+    feed_produce(f, 2, -1);
+    run(f);
+    conn_on_review(&c->movable, false);
+    conn_flush_all(f->worker);
+    run(f);
+    assert_int_equal(f->produce_count, 2);
+    answer_produce(f, 0);
+    answer_produce(f, 1);
+    assert_false(has_moved(f));
+    check_answers(f, (const uint32_t[]){1, 2}, 2);
+}
+
+static void a_move_waits_for_a_frame_and_for_unsent_responses(void **state)
+{
+    struct fixture *f = *state;
+    uint8_t request[REQUEST_BYTES];
+
+    feed(f, request, unknown_versions(request, 1) - 1);
+    run(f);
+    order_move(f);
+    assert_false(has_moved(f));
+    f->script->send_room = 1;
+    feed(f, request + REQUEST_BYTES - 1, 1);
+    run(f);
+    assert_false(has_moved(f));
+    f->script->send_room = SIZE_MAX;
+    run(f);
+    assert_true(has_moved(f));
+    check_answers(f, (const uint32_t[]){1}, 1);
+}
+
+static void a_mute_moves_with_its_connection(void **state)
+{
+    struct fixture *f = *state;
+    uint8_t request[REQUEST_BYTES];
+
+    conn_mute(conn_of_stream(&f->script->stream), after_ms(f->t.now_ns, 500));
+    feed(f, request, unknown_versions(request, 1));
+    run(f);
+    order_move(f);
+    assert_true(has_moved(f));
+    test_env_advance_ms(&f->t, 499);
+    run(f);
+    check_answers(f, NULL, 0);
+    test_env_advance_ms(&f->t, 1);
+    run(f);
+    check_answers(f, (const uint32_t[]){1}, 1);
+}
+
+/* C6 */
+static void a_reset_ends_a_move_and_loses_no_request(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_produce(f, 1, 0);
+    run(f);
+    order_move(f);
+    feed_produce(f, 2, 0);
+    f->script->stream.on_event(&f->script->stream, STREAM_HANGUP);
+    request_finish_silent(f->produce[0], false);
+    assert_int_equal(f->produce_count, 2);
+    request_finish_silent(f->produce[1], false);
+    conn_flush_all(f->worker);
+    assert_true(f->script->closed);
+}
+
+static void a_connection_that_arrives_at_a_closing_worker_is_closed(void **state)
+{
+    struct fixture *f = *state;
+
+    order_move(f);
+    assert_int_equal(f->worker->load.departures, 1);
+    f->former->closing = true;
+    assert_true(has_moved(f));
+    assert_true(f->script->closed);
+}
+
 int main(void)
 {
 #define CASE(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -1615,6 +1773,12 @@ int main(void)
         CASE(a_dormant_connection_can_still_stall),
         CASE(a_connection_with_a_waiting_request_is_not_dormant),
         CASE(an_offence_is_news_once),
+        CASE(a_pipelining_producer_moves_between_two_requests),
+        CASE(a_move_that_holds_up_a_request_is_given_up),
+        CASE(a_move_waits_for_a_frame_and_for_unsent_responses),
+        CASE(a_mute_moves_with_its_connection),
+        CASE(a_reset_ends_a_move_and_loses_no_request),
+        CASE(a_connection_that_arrives_at_a_closing_worker_is_closed),
     };
 
     int failed = cmocka_run_group_tests(tests, NULL, NULL);

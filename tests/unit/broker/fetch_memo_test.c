@@ -101,7 +101,7 @@ static void expect_same_without_memo(struct fixture *f, struct consumer c)
 {
     char with[PRINTED_SIZE], without[PRINTED_SIZE];
     struct fetch_memo *memo = f->memo;
-    int32_t no_room = 0;
+    _Atomic int32_t no_room = 0;
 
     print_response(f, with);
     f->memo = fetch_memo_new(&f->t.env, 2, &no_room);
