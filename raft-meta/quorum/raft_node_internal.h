@@ -170,6 +170,7 @@ struct raft_node {
     struct view_age view_age;
     /* The leader visits all brokers after a sweep or a heartbeat, but not after each commit. */
     bool observers_are_current, sessions_are_current;
+    int32_t viewed_broker_count;
 
     struct feed *feed;
     _Atomic size_t feed_piece_bytes; /* tests: the largest snapshot piece; 0: the default */

@@ -399,7 +399,8 @@ static void add_observers(struct raft_node *n, struct quorum_view *v)
     mutex_lock(&n->view_lock);
 
     bool reuses = n->observers_are_current && n->view.leader_id == v->leader_id &&
-                  n->view.voter_count == v->voter_count;
+                  n->view.voter_count == v->voter_count &&
+                  n->viewed_broker_count == image_broker_count(n->image);
 
     if (reuses) {
         v->observer_count = n->view.observer_count;
@@ -409,6 +410,7 @@ static void add_observers(struct raft_node *n, struct quorum_view *v)
     if (!reuses)
         fill_observers(n, v);
     n->observers_are_current = true;
+    n->viewed_broker_count = image_broker_count(n->image);
 }
 
 /* The meta loop acknowledges an entry when it applies it, and publishes the view later. A client
