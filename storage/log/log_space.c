@@ -13,6 +13,8 @@
 #define SMALL_FILES_BYTES          (4 * BLOCK_BYTES)
 #define WARN_INTERVAL_MS           60000
 #define LOW_SPACE_PART             4
+#define LOGS_PER_STEP_SECOND       128
+#define STEP_SECONDS_MAX           8
 #define COMPACTED_SEGMENT_PART_MIN 64 /* SP5 */
 #define TIERED_SEGMENTS_PART       8  /* what the active segments of all logs may take (TS14) */
 
@@ -212,6 +214,16 @@ static uint64_t grant_preallocation(struct log *l, uint64_t wanted, uint64_t usa
     return granted;
 }
 
+uint64_t log_space_step_bytes(const struct space_budget *b, uint64_t second_bytes,
+                              uint64_t bytes_max)
+{
+    uint64_t logs = (uint64_t)atomic_load(&b->preallocating_logs);
+    uint64_t seconds = MIN(logs / LOGS_PER_STEP_SECOND, (uint64_t)STEP_SECONDS_MAX);
+    uint64_t share = log_space_preallocation_max(atomic_load(&b->usable_bytes)) / (logs + 1);
+
+    return MAX(second_bytes, MIN(second_bytes * seconds, MIN(bytes_max, share / 2)));
+}
+
 void log_space_lower_preallocation(struct log *l, uint64_t bytes)
 {
     uint64_t own = atomic_load(&l->preallocated_bytes);
@@ -240,6 +252,15 @@ static uint64_t register_claim(struct log_dir *d, uint64_t bytes)
     return space.usable_bytes - MIN(space.usable_bytes, others);
 }
 
+/* Whether the last reading leaves so much space that a claim of `bytes`, which may not be granted,
+ * keeps no append of another log from its space. */
+static bool has_plenty(const struct space_budget *b, uint64_t bytes)
+{
+    return atomic_load(&b->reclaims) == 0 &&
+           atomic_load(&b->claimed_bytes) + bytes <=
+               log_space_preallocation_max(atomic_load(&b->usable_bytes));
+}
+
 static enum err claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
                       uint64_t wanted_end, uint64_t margin_bytes, struct space_claim *out,
                       struct errmsg *why)
@@ -248,9 +269,13 @@ static enum err claim(struct log *l, uint64_t allocated_end, uint64_t needed_end
     /* The rest of a block costs no space, and saves small appends a claim each. */
     uint64_t end = block_ceiling(MAX(allocated_end, needed_end));
     uint64_t needed = end - block_ceiling(allocated_end);
-    uint64_t usable = register_claim(d, needed);
+    uint64_t wanted = MAX(block_ceiling(wanted_end), end) - end;
+    /* If the preallocation is registered together with the needed bytes, one reading serves both.
+     */
+    uint64_t early = has_plenty(d->budget, wanted) ? wanted : 0;
+    uint64_t usable = register_claim(d, needed + early);
 
-    *out = (struct space_claim){.budget = d->budget, .end = end, .claimed_bytes = needed};
+    *out = (struct space_claim){.budget = d->budget, .end = end, .claimed_bytes = needed + early};
     usable -= MIN(usable, margin_bytes);
     if (needed > usable) {
         log_space_end_claim(out);
@@ -262,16 +287,17 @@ static enum err claim(struct log *l, uint64_t allocated_end, uint64_t needed_end
     }
 
     uint64_t before = atomic_load(&l->preallocated_bytes);
-    uint64_t extra =
-        grant_preallocation(l, MAX(block_ceiling(wanted_end), end) - end, usable - needed);
+    uint64_t extra = grant_preallocation(l, wanted, usable - needed);
 
-    /* The needed bytes are registered already, so they count among the other claims here. */
-    if (extra > 0 && register_claim(d, extra) < extra) {
+    if (early > 0) {
+        atomic_fetch_sub(&d->budget->claimed_bytes, early - extra);
+    } else if (extra > 0 && register_claim(d, extra) < extra) {
+        /* The needed bytes are registered already, so they have counted among the other claims. */
         atomic_fetch_sub(&d->budget->claimed_bytes, extra);
         log_space_lower_preallocation(l, before);
         extra = 0;
     }
-    out->claimed_bytes += extra;
+    out->claimed_bytes = needed + extra;
     out->end = MIN(end + extra, MAX(wanted_end, needed_end));
     return ERR_NONE;
 }

@@ -69,8 +69,14 @@ struct space_claim {
 /* The bound of SP2, given how many bytes records may still take, preallocated ones included. */
 static inline uint64_t log_space_preallocation_max(uint64_t usable_bytes)
 {
-    return MIN(usable_bytes / 8, UINT64_C(1) << 30);
+    return MAX(MIN(usable_bytes / 8, UINT64_C(1) << 30), usable_bytes / 64);
 }
+
+/* The step of a log that appends `second_bytes` in a second. It is longer than that if many logs
+ * preallocate, because each step costs several system calls, but then it is at most `bytes_max` and
+ * half of the log's share. */
+uint64_t log_space_step_bytes(const struct space_budget *b, uint64_t second_bytes,
+                              uint64_t bytes_max);
 
 /* Before the directory's logs are opened. The first finds its file system, and waits for its disk.
  * The second gives it the budget of that file system, and runs for one directory at a time. */

@@ -303,6 +303,15 @@ static uint64_t next_step(struct log *l) REQUIRES(l->lock)
     return step;
 }
 
+/* How far the segment grows, given next_step(). A step of the smallest size stays so, because it is
+ * seldom mapped. A step grows to no more than a unit, above which it would be populated at once. */
+static uint64_t lengthen_step(const struct log *l, uint64_t step) REQUIRES(l->lock)
+{
+    uint64_t bytes_max = MIN(l->burst_bytes / 2, WRITE_BACK_UNIT_BYTES);
+
+    return step > STEP_BYTES_MIN ? log_space_step_bytes(l->dir->budget, step, bytes_max) : step;
+}
+
 /* Allocates all that was claimed. If another process has taken the space, the needed part will do.
  */
 static enum err ready(struct file *f, const struct space_claim *claim, uint64_t end_needed,
@@ -672,7 +681,7 @@ static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t 
     log_space_end_claim(&claim);
     if (claim.end < wanted) { /* the next step is asked for when half of this smaller one is left */
         mutex_lock(&l->lock);
-        l->step_bytes = claim.end - MIN(claim.end, MAX(there, needed));
+        l->step_bytes = MIN(l->step_bytes, claim.end - MIN(claim.end, MAX(there, needed)));
         log_unlock(l);
     }
     if (e != ERR_NONE)
@@ -692,7 +701,7 @@ static enum err grow(struct log *l, struct segment *s, uint64_t want, struct err
     mutex_lock(&l->lock);
     struct file *f = s->file != NULL ? file_ref(s->file) : NULL;
     uint64_t size = s->size_bytes, limit = (uint64_t)l->config->segment_bytes;
-    uint64_t step = next_step(l);
+    uint64_t step = next_step(l), length = lengthen_step(l, step);
 
     remember_producers(l, s);
     log_unlock(l);
@@ -700,7 +709,7 @@ static enum err grow(struct log *l, struct segment *s, uint64_t want, struct err
         return ERR_NONE; /* put to rest meanwhile: the waiter asks again */
 
     uint64_t there = file_ready_end(f), needed = size + want;
-    uint64_t end = MAX(needed, MIN(there + step, MAX(limit, needed)));
+    uint64_t end = MAX(needed, MIN(there + length, MAX(limit, needed)));
 
     count_preallocation(l, want);
     if (needed > there || there - size < step / 2)

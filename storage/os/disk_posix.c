@@ -52,6 +52,10 @@
 #define DENSE_FROM_BYTES      ((uint64_t)64 << 10)
 #define DENSE_DESCRIPTORS_MAX 4096
 
+/* See may_map_again(). */
+#define MANY_MAPPINGS        1024
+#define PAUSE_PER_MAPPING_NS UINT64_C(100000)
+
 /* See write_zeros(). In a larger step, the kernel's read-ahead makes large folios by itself. */
 #define FOLIO_BYTES           ((uint64_t)32 << 10)
 #define ZEROED_STEP_BYTES_MAX ((uint64_t)2 << 20)
@@ -95,6 +99,7 @@ struct posix_file {
     _Atomic uint64_t synced_size, bytes_per_sync;
     _Atomic uint64_t synced_ns, small_syncs; /* the last sync, and how many in a row were small */
     _Atomic uint64_t padded_end;
+    _Atomic uint64_t mapped_ns; /* when its last step was mapped, or 0 */
 };
 
 struct posix_view {
@@ -541,6 +546,21 @@ static bool is_dense(struct posix_file *f, uint64_t begin)
            f->fd < DENSE_DESCRIPTORS_MAX;
 }
 
+/* All mappings of the process share a lock, and each release interrupts the other cores. So if
+ * there are many, a step is mapped only if that `saves_much`. A file then also pauses between two
+ * steps, the longer the more mappings there are. All files together thus map at most 10,000 steps a
+ * second, and need no shared counter for it. */
+static bool may_map_again(const struct posix_file *f, bool saves_much)
+{
+    int64_t mappings = f->base.env->mappings;
+    uint64_t mapped_ns = atomic_load(&f->mapped_ns);
+
+    if (mappings < MANY_MAPPINGS)
+        return true;
+    return saves_much &&
+           (mapped_ns == 0 || coarse_ns() >= mapped_ns + (uint64_t)mappings * PAUSE_PER_MAPPING_NS);
+}
+
 /* Takes the space that fallocate has not. The bytes are random, so that they cannot be compressed.
  */
 static enum err write_filler(struct posix_file *f, uint64_t begin, uint64_t end, struct errmsg *why)
@@ -581,9 +601,12 @@ static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
     prepare_for_appends(f);
 
     /* An unmapped step leaves the file's size alone: it then ends with its last record. */
-    bool dense = is_dense(f, begin) && end - begin == DISK_STEP_UNMAPPED_BYTES;
-    bool map = is_written_in_small_pieces(f) && (dense || end - begin > DISK_STEP_UNMAPPED_BYTES) &&
-               fills_between_syncs(f, end - begin) && !f->no_fallocate && !f->is_reserving;
+    uint64_t step = end - begin;
+    bool dense = is_dense(f, begin);
+    bool map = is_written_in_small_pieces(f) &&
+               (step > DISK_STEP_UNMAPPED_BYTES || (dense && step == DISK_STEP_UNMAPPED_BYTES)) &&
+               fills_between_syncs(f, step) && !f->no_fallocate && !f->is_reserving &&
+               may_map_again(f, dense || step > ZEROED_STEP_BYTES_MAX);
 
     if (!f->no_fallocate && allocate(f, map ? 0 : FALLOC_FL_KEEP_SIZE, begin, end) != 0) {
         if (errno != EOPNOTSUPP && errno != ENOSYS)
@@ -602,6 +625,7 @@ static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
         struct window *gone = NULL;
 
         if (w != NULL) {
+            atomic_store(&f->mapped_ns, coarse_ns());
             mutex_lock(&f->lock);
             gone = window_push(f, w);
             mutex_unlock(&f->lock);

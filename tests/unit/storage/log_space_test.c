@@ -28,6 +28,7 @@ struct fixture {
     struct log *logs[LOG_COUNT]; /* in both directories; base.log is one of them */
     uint64_t total_bytes, foreign_bytes;
     uint64_t least_free_bytes; /* that the node has seen */
+    int readings;
 };
 
 struct walk {
@@ -78,6 +79,7 @@ static enum err small_disk(struct env *env, const char *path, struct disk_space 
     (void)why;
     *out = (struct disk_space){.total_bytes = f->total_bytes, .free_bytes = free_bytes(f)};
     f->least_free_bytes = MIN(f->least_free_bytes, out->free_bytes);
+    f->readings++;
     return ERR_NONE;
 }
 
@@ -199,6 +201,63 @@ static void preallocation_is_bounded_per_file_system(void **state)
     pass_seconds(f, 2 * IDLE_TICKS_MAX);
     assert_int_equal(atomic_load(&f->logs[0]->dir->budget->preallocated_bytes), 0);
     assert_int_equal(atomic_load(&f->logs[0]->dir->budget->preallocating_logs), 0);
+}
+
+/* SP2 */
+static void the_bound_grows_with_a_large_disk(UNUSED void **state)
+{
+    const uint64_t gib = 1024 * MIB;
+
+    assert_int_equal(log_space_preallocation_max(80 * MIB), 10 * MIB);
+    assert_int_equal(log_space_preallocation_max(64 * gib), gib);
+    assert_int_equal(log_space_preallocation_max(6400 * gib), 100 * gib);
+}
+
+/* Appends 100 KB a second to the first log, beside `other_logs` that preallocate. Returns the
+ * number of its steps. */
+static int count_steps(struct fixture *f, int other_logs, int seconds)
+{
+    int steps = 0;
+
+    atomic_fetch_add(&f->logs[0]->dir->budget->preallocating_logs, other_logs);
+    for (int i = 0; i < seconds * 10; i++) {
+        const struct segment *s = log_active(f->logs[0]);
+        uint64_t end = s != NULL ? file_ready_end(s->file) : 0;
+
+        f->base.t.now_ns += 100000000; /* without a tick, which would read the free space too */
+        assert_int_equal(append(f, 0, 10000), ERR_NONE);
+        steps += file_ready_end(log_active(f->logs[0])->file) > end;
+    }
+    atomic_fetch_sub(&f->logs[0]->dir->budget->preallocating_logs, other_logs);
+    return steps;
+}
+
+static void a_step_reads_the_free_space_once(void **state)
+{
+    struct fixture *f = *state;
+
+    f->total_bytes = 1000000 * MIB;
+    (void)count_steps(f, 0, 5);
+    f->readings = 0;
+
+    int steps = count_steps(f, 0, 20);
+
+    assert_in_range(steps, 15, 25);
+    assert_int_equal(f->readings, steps);
+    assert_int_equal(atomic_load(&f->logs[0]->dir->budget->claimed_bytes), 0);
+}
+
+static void many_logs_take_longer_steps_unless_space_is_short(void **state)
+{
+    struct fixture *f = *state;
+
+    f->total_bytes = 1000000 * MIB;
+    (void)count_steps(f, 0, 20);
+    assert_in_range(count_steps(f, 2000, 40), 4, 6);
+    f->total_bytes = 3000 * MIB; /* a log's share is about 190 KB */
+    (void)count_steps(f, 2000, 10);
+    assert_in_range(count_steps(f, 2000, 20), 15, 25);
+    assert_int_equal(atomic_load(&f->logs[0]->dir->budget->claimed_bytes), 0);
 }
 
 /* SP1, SP3: no tick comes in between, and the records get all the space above the reserve. */
@@ -760,6 +819,9 @@ int main(void)
         TEST(burst_preallocates_less_than_it_wrote),
         TEST(a_full_disk_is_reported_after_a_restart),
         TEST(preallocation_is_bounded_per_file_system),
+        TEST(the_bound_grows_with_a_large_disk),
+        TEST(a_step_reads_the_free_space_once),
+        TEST(many_logs_take_longer_steps_unless_space_is_short),
         TEST(records_fill_the_disk_up_to_the_reserve),
         TEST(preallocation_of_other_logs_is_released_for_an_append),
         TEST(batch_that_does_not_fit_stops_no_smaller_ones),

@@ -215,6 +215,39 @@ static void a_small_step_is_mapped_after_tiny_writes(void **state)
     file_unref(f);
 }
 
+static void a_file_maps_fewer_steps_if_the_process_has_many_mappings(void **state)
+{
+    enum { MANY = 100000000 }; /* the pause is then hours long */
+    struct test_env *t = *state;
+    struct file *f = open_new(t);
+
+    t->env.mappings += MANY;
+    assert_false(fill_small_step(f, 256)); /* the file is still short */
+    assert_true(fill_small_step(f, 256));
+    assert_false(fill_small_step(f, 256));
+    t->env.mappings -= MANY;
+    assert_true(fill_small_step(f, 256));
+    file_unref(f);
+}
+
+static void with_many_mappings_a_step_after_medium_writes_is_not_mapped(void **state)
+{
+    enum { MANY = 1024, STEP = 2 * DISK_STEP_UNMAPPED_BYTES };
+    struct test_env *t = *state;
+    struct file *f = open_new(t);
+    struct errmsg why;
+
+    t->env.mappings += MANY;
+    assert_false(fill_small_step(f, 8192));
+    assert_int_equal(file_ready(f, file_ready_end(f) + STEP, &why), ERR_NONE);
+    t->env.mappings -= MANY;
+    assert_int_equal(t->env.mappings, 0);
+    assert_false(fill_small_step(f, 8192));
+    assert_int_equal(file_ready(f, file_ready_end(f) + STEP, &why), ERR_NONE);
+    assert_int_equal(t->env.mappings, 1);
+    file_unref(f);
+}
+
 /* The zeros that create a mapped step's pages must never replace data. Here steps begin inside
  * pages, appends cross steps, large appends pass the mapping by, and old bytes are written again.
  */
@@ -411,6 +444,8 @@ int main(void)
         TEST(small_steps_do_not_show),
         TEST(small_syncs_overwrite_zeros),
         TEST(a_small_step_is_mapped_after_tiny_writes),
+        TEST(a_file_maps_fewer_steps_if_the_process_has_many_mappings),
+        TEST(with_many_mappings_a_step_after_medium_writes_is_not_mapped),
         TEST(a_mapped_page_may_refuse_a_store),
         TEST(what_was_loaded_is_there_without_a_page_cache),
         TEST(errors_have_names),
