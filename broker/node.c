@@ -697,6 +697,7 @@ static enum err open_logs(struct node *n, struct errmsg *why)
         .sync_behind_ms = 30000,
         .start_patience_ms = START_PATIENCE_MS,
         .write_back_unit_bytes = n->private->options.write_back_unit_bytes,
+        .write_back_jobs_max = c->workers + 1, /* which leaves the sync pool two threads */
         .incarnation = *membership_incarnation(n->private->membership),
         .open_logs_max = n->private->options.descriptors / 4,
         .stray_cause = stray_cause,

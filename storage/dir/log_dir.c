@@ -206,7 +206,7 @@ void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *p
     list_init(&d->sync_awaited);
     list_init(&d->sync_behind);
     list_init(&d->active);
-    log_write_back_init(d, m->options.write_back_unit_bytes);
+    log_write_back_init(d, m->options.write_back_unit_bytes, m->options.write_back_jobs_max);
     hmap_init(&d->names_left, m->by_id.seed);
 }
 

@@ -48,6 +48,7 @@ struct log_manager_options {
     int64_t sync_behind_ms;         /* every written partition is fdatasynced within this: 30 s */
     /* 0: the default. Tests set a small power of two; see storage/log/log_write_back.h. */
     uint64_t write_back_unit_bytes;
+    int write_back_jobs_max; /* of a directory, which always has two; see write_depth.h */
     /* The logs' share of the file descriptors (storage/log/log_descriptors.h); 0: no limit. With
      * more logs than this in use, the idle ones are closed sooner. */
     int64_t open_logs_max;

@@ -304,18 +304,22 @@ bool log_write_back_is_small(const struct log *l, const struct segment *s)
 
 /* ---- writing ---- */
 
-/* A much smaller write says little about the time that a whole piece would take. */
+static bool has_queued_logs(const struct dir_write_back *d)
+{
+    return !list_empty(&d->queues[WRITE_BACK_IN_SYNC]) ||
+           !list_empty(&d->queues[WRITE_BACK_CATCHING_UP]);
+}
+
 static void time_piece(struct log *l, uint64_t piece, uint64_t size, uint64_t began_ns)
 {
     struct dir_write_back *d = &l->dir->write_back;
-
-    if (size < piece / 2)
-        return;
-
     uint64_t took_ns = elapsed_ns(env_now_ns(l->env), began_ns);
 
     mutex_lock(&l->dir->lock);
-    if (piece == piece_of(l))
+    if (has_queued_logs(d))
+        write_depth_on_written(&d->depth, d->jobs_max, size, took_ns);
+    /* A much smaller write says little about the time that a whole piece would take. */
+    if (size >= piece / 2 && piece == piece_of(l))
         piece_size_on_written(&d->piece_size, took_ns * piece / size);
     d->piece_halvings = d->piece_size.halvings;
     mutex_unlock(&l->dir->lock);
@@ -457,6 +461,7 @@ static struct log *take_turn(struct write_back_job *j)
         list_pop_front(&d->queues[catching_up ? WRITE_BACK_CATCHING_UP : WRITE_BACK_IN_SYNC]);
 
     j->busy = n != NULL;
+    d->busy_jobs -= !j->busy;
     mutex_unlock(&j->dir->lock);
     return n != NULL ? list_entry(n, struct log, write_back.node) : NULL;
 }
@@ -486,12 +491,6 @@ static void serve(const struct log_dir *d, struct log *l)
         l->dir->calls->request_sync(l->dir, l, SYNC_BEHIND);
 }
 
-static bool has_queued_logs(const struct dir_write_back *d)
-{
-    return !list_empty(&d->queues[WRITE_BACK_IN_SYNC]) ||
-           !list_empty(&d->queues[WRITE_BACK_CATCHING_UP]);
-}
-
 static void run_job(struct job *job)
 {
     struct write_back_job *j = CONTAINER_OF(job, struct write_back_job, job);
@@ -506,9 +505,16 @@ static void run_job(struct job *job)
     wake_held(d);
     log_unref(l);
     mutex_lock(&d->lock);
-    bool goes_on = j->busy = has_queued_logs(&d->write_back);
+    struct dir_write_back *w = &d->write_back;
+    int jobs = write_depth_jobs(&w->depth);
+    bool goes_on = j->busy = has_queued_logs(w) && w->busy_jobs <= jobs;
+    /* If all busy logs are queued already, no append starts a job that was just added. */
+    bool adds_job = goes_on && jobs > WRITE_DEPTH_MIN && w->busy_jobs < jobs;
 
+    w->busy_jobs -= !goes_on;
     mutex_unlock(&d->lock);
+    if (adds_job)
+        log_write_back_start(d);
     if (goes_on)
         log_dir_submit(d, JOB_SYNC, job); /* behind the syncs that wait for a thread */
     else
@@ -522,14 +528,16 @@ void log_write_back_start(struct log_dir *d)
 
     wake_held(d);
     mutex_lock(&d->lock);
-    bool queued = has_queued_logs(w);
+    bool starts = has_queued_logs(w) && w->busy_jobs < write_depth_jobs(&w->depth);
 
-    for (int i = 0; queued && idle == NULL && i < WRITE_BACK_JOBS; i++) {
+    for (int i = 0; starts && idle == NULL && i < WRITE_DEPTH_MAX; i++) {
         if (!w->jobs[i].busy)
             idle = &w->jobs[i];
     }
-    if (idle != NULL)
+    if (idle != NULL) {
         idle->busy = true;
+        w->busy_jobs++;
+    }
     mutex_unlock(&d->lock);
     if (idle == NULL)
         return;
@@ -537,16 +545,17 @@ void log_write_back_start(struct log_dir *d)
     log_dir_submit(d, JOB_SYNC, &idle->job);
 }
 
-void log_write_back_init(struct log_dir *d, uint64_t unit_bytes)
+void log_write_back_init(struct log_dir *d, uint64_t unit_bytes, int jobs_max)
 {
     struct dir_write_back *w = &d->write_back;
 
     CHECK((unit_bytes & (unit_bytes - 1)) == 0);
     w->unit_bytes = unit_bytes > 0 ? unit_bytes : WRITE_BACK_UNIT_BYTES;
     w->budget_bytes = w->step_bytes_max = UINT64_MAX;
+    w->jobs_max = jobs_max;
     for (int i = 0; i < WRITE_BACK_QUEUES; i++)
         list_init(&w->queues[i]);
-    for (int i = 0; i < WRITE_BACK_JOBS; i++)
+    for (int i = 0; i < WRITE_DEPTH_MAX; i++)
         w->jobs[i] = (struct write_back_job){.job.work = run_job, .dir = d};
 }
 

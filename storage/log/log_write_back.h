@@ -30,6 +30,7 @@
 
 #include "protocol/base/env.h"
 #include "storage/log/piece_size.h"
+#include "storage/log/write_depth.h"
 
 struct log;
 struct log_dir;
@@ -39,7 +40,6 @@ struct segment;
 #define WRITE_BACK_UNIT_BYTES  ((uint64_t)2 << 20)
 #define WRITE_BACK_PIECE_UNITS 2
 #define WRITE_BACK_PIECE_BYTES (WRITE_BACK_PIECE_UNITS * WRITE_BACK_UNIT_BYTES)
-#define WRITE_BACK_JOBS        2 /* of one directory */
 #define WRITE_BACK_PACE_NS     UINT64_C(250000000)
 
 enum write_back_queue { WRITE_BACK_IN_SYNC, WRITE_BACK_CATCHING_UP, WRITE_BACK_QUEUES };
@@ -72,7 +72,9 @@ struct dir_write_back {
     uint64_t backlog_bytes[WRITE_BACK_QUEUES];
     int throttled_logs;
     unsigned turns;
-    struct write_back_job jobs[WRITE_BACK_JOBS];
+    struct write_back_job jobs[WRITE_DEPTH_MAX];
+    int busy_jobs, jobs_max;
+    struct write_depth depth;
     struct piece_size piece_size;
     struct log **held; /* the logs that have met a ceiling, in that order; each is referenced */
     size_t held_count, held_capacity;
@@ -87,7 +89,7 @@ struct dir_write_back {
 };
 
 /* A unit of 0 stands for WRITE_BACK_UNIT_BYTES. */
-void log_write_back_init(struct log_dir *d, uint64_t unit_bytes);
+void log_write_back_init(struct log_dir *d, uint64_t unit_bytes, int jobs_max);
 
 /* ---- under log.lock ---- */
 

@@ -632,11 +632,46 @@ static void many_logs_take_turns_in_their_background_syncs(void **state)
     assert_int_equal(before, 45);
 }
 
+static int waiting_sync_jobs(struct fixture *x)
+{
+    int count = 0;
+
+    list_for_each (n, &x->f.t.jobs[JOB_SYNC])
+        count++;
+    return count;
+}
+
+static void run_pieces(struct fixture *x, int count)
+{
+    for (int i = 0; i < count; i++)
+        assert_true(test_env_run_job(&x->f.t, JOB_SYNC));
+}
+
+static void a_quick_disk_gets_more_jobs_until_it_slows_down(void **state)
+{
+    struct fixture *x = *state;
+
+    dir_of(x)->write_back.jobs_max = 4;
+    x->latency_ms = 2;
+    for (int i = 0; i < 10; i++)
+        (void)fill(x, add_log(x), 16 * PIECE, false);
+    assert_int_equal(waiting_sync_jobs(x), 2);
+    run_pieces(x, 100);
+    assert_int_equal(waiting_sync_jobs(x), 4);
+    x->latency_ms = 200;
+    run_pieces(x, 4);
+    assert_int_equal(waiting_sync_jobs(x), 2);
+    (void)test_env_run(&x->f.t);
+    assert_int_equal(log_write_back_backlog(dir_of(x)), 0);
+    assert_int_equal(dir_of(x)->write_back.busy_jobs, 0);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(appends_are_written_back_as_they_come),
+        TEST(a_quick_disk_gets_more_jobs_until_it_slows_down),
         TEST(many_logs_and_rolled_segments_are_written_back),
         TEST(a_sync_of_a_backlog_goes_piece_by_piece),
         TEST(a_clean_stop_goes_piece_by_piece),
