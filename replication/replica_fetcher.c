@@ -3,11 +3,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/heap.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
 #include "protocol/base/mutant.h"
 #include "protocol/records/record_batch.h"
+#include "replication/fetch_growth.h"
 
 /* The first pause where waiting a moment is likely to help: the peer does not know yet what we
  * know, or is starting. Later ones double, up to the configured one. */
@@ -50,6 +52,7 @@ struct followed {
     bool wanted;     /* can take what a request would bring (F6) */
     bool in_session; /* as the last request left it */
     bool is_awaited; /* consumers read here, and the log goes beyond the high watermark (F15) */
+    bool is_lagging; /* as fetch_growth.h means it, by the last response that had the partition */
     struct fetch_ask told;
     int32_t slice_bytes; /* limits the next request after a pause for the throttle; 0: no limit */
     struct asked asked[OUTSTANDING_MAX]; /* newest first */
@@ -97,6 +100,7 @@ struct replica_fetcher {
     struct outstanding outstanding[OUTSTANDING_MAX];
     int outstanding_count;
     uint64_t seq; /* of the last request */
+    struct fetch_growth growth;
 
     int32_t session_id, session_epoch; /* of the next request */
     bool sessionless;                  /* the last attempt to get a session was refused */
@@ -623,7 +627,7 @@ static int32_t take_slice(const struct replica_fetcher *f, struct followed *p)
     int32_t bytes = p->slice_bytes > 0 && is_throttled(p) ? MIN(p->slice_bytes, whole) : whole;
 
     p->slice_bytes = bytes < whole / 2 ? 2 * bytes : 0;
-    return bytes;
+    return p->is_lagging && !p->follow.throttled ? MAX(bytes, f->growth.bytes) : bytes; /* F17 */
 }
 
 static void add_ask(struct replica_fetcher *f, struct followed *p, struct fetch_order *out)
@@ -708,7 +712,7 @@ static void make_request(struct replica_fetcher *f, uint64_t now_ns, struct fetc
         .session_id = f->session_id,
         .full = full,
         .bytes_max = f->config.response_bytes_max,
-        .partition_bytes_max = f->config.partition_bytes_max,
+        .partition_bytes_max = MAX(f->config.partition_bytes_max, f->config.lagging_bytes_max),
     };
     if (!full)
         f->session_epoch = f->session_epoch == INT32_MAX ? 1 : f->session_epoch + 1;
@@ -724,6 +728,7 @@ static void lose_link(struct replica_fetcher *f, uint64_t now_ns)
 {
     f->link = LINK_DOWN;
     f->outstanding_count = 0;
+    f->growth = (struct fetch_growth){0};
     f->link_failures++;
     f->link_retry_ns = now_ns + growing_backoff(f, f->link_failures);
     reset_session(f, f->session_id); /* the leader may keep the old one for minutes: close it */
@@ -1061,6 +1066,11 @@ static void take_records(struct replica_fetcher *f, struct followed *p,
     p->handed_records = part->records_size > 0;
 }
 
+static bool shows_lag(const struct replica_fetcher *f, const struct fetch_part *part)
+{
+    return (int64_t)part->records_size > f->config.partition_bytes_max / 2;
+}
+
 static void take_part(struct replica_fetcher *f, const struct fetch_part *part, uint64_t seq,
                       const struct answer_bytes *so_far, uint64_t now_ns)
 {
@@ -1074,6 +1084,7 @@ static void take_part(struct replica_fetcher *f, const struct fetch_part *part, 
         f->stats.stale_parts++;
         return;
     }
+    p->is_lagging = shows_lag(f, part);
     if (part->err == ERR_OFFSET_OUT_OF_RANGE)
         take_out_of_range(f, p, part, now_ns);
     else if (part->err != ERR_NONE)
@@ -1131,6 +1142,26 @@ static void take_session(struct replica_fetcher *f, const struct outstanding *o,
     f->session_epoch = f->sessionless ? SESSION_EPOCH_INITIAL : 1;
 }
 
+static void update_growth(struct replica_fetcher *f, const struct fetch_answer *answer,
+                          uint64_t took_ns)
+{
+    struct fetch_growth_response r = {
+        .took_ns = took_ns,
+        .usual_bytes = f->config.partition_bytes_max,
+        .lagging_bytes_max = f->config.lagging_bytes_max,
+        .response_bytes_max = f->config.response_bytes_max,
+    };
+
+    for (int32_t i = 0; i < answer->part_count; i++) {
+        const struct fetch_part *part = &answer->parts[i];
+        bool lags = shows_lag(f, part);
+
+        r.lagging_count += lags;
+        *(lags ? &r.lagging_bytes : &r.other_bytes) += (int64_t)part->records_size;
+    }
+    fetch_growth_on_response(&f->growth, &r);
+}
+
 enum err replica_fetcher_on_answer(struct replica_fetcher *f, const struct fetch_answer *answer,
                                    uint64_t now_ns)
 {
@@ -1154,6 +1185,7 @@ enum err replica_fetcher_on_answer(struct replica_fetcher *f, const struct fetch
         return ERR_NONE;
     }
     take_session(f, &o, answer);
+    update_growth(f, answer, elapsed_ns(now_ns, o.sent_ns));
 
     struct answer_bytes so_far = {
         .bytes_max = (size_t)MAX(o.bytes_max, 0),

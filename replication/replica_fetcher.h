@@ -71,7 +71,8 @@ struct replica_fetcher;
 struct replica_fetcher_config {
     int32_t max_wait_ms, min_bytes;
     int32_t response_bytes_max, partition_bytes_max;
-    uint64_t backoff_ns; /* the longest pause after a failure */
+    int32_t lagging_bytes_max; /* F17; it counts only if it is above partition_bytes_max */
+    uint64_t backoff_ns;       /* the longest pause after a failure */
     uint64_t request_timeout_ns;
     bool serves_consumers; /* leaders send consumers to followers (KIP-392) */
 };

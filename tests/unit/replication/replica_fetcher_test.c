@@ -1610,6 +1610,93 @@ static void a_throttled_partition_asks_for_little_after_a_pause(void **state)
     }
 }
 
+/* The first round trip takes 20 ms. Each partition may ask for 1,000 bytes, or for `bytes_max`. */
+static void connect_long_link(struct fixture *f, int32_t bytes_max)
+{
+    f->config.response_bytes_max = 8000;
+    f->config.lagging_bytes_max = bytes_max;
+    replica_fetcher_configure(f->f, &f->config);
+    follow_as(f, 0, EPOCH, log_to(100));
+    follow_as(f, 1, EPOCH, log_to(100));
+    connect_link(f);
+    expect_send(f, 2, 0);
+    f->now_ns += 20 * MS;
+    answer_nothing(f);
+    expect_send(f, 0, 0);
+}
+
+/* After `took_ms`, the partitions 0 and 1 each get two batches that nearly fill these sizes, or
+ * nothing for 0. Returns what partition 0 asks for next. */
+static int32_t fetch_sizes(struct fixture *f, int64_t ends[2], uint64_t took_ms,
+                           int32_t first_bytes, int32_t second_bytes)
+{
+    const int32_t sizes[] = {first_bytes, second_bytes}, count = second_bytes > 0 ? 2 : 1;
+    struct fetch_part parts[2];
+
+    f->size = 0;
+    for (int32_t i = 0; i < count; i++) {
+        parts[i] = part_of(i);
+        parts[i].records = add_batch(f, ends[i], 1, EPOCH, sizes[i] / 2 - 80);
+        (void)add_batch(f, ends[i] + 1, 1, EPOCH, sizes[i] / 2 - 80);
+        parts[i].records_size = (size_t)(f->bytes + f->size - parts[i].records);
+    }
+    f->now_ns += took_ms * MS;
+    assert_int_equal(answer_to(f, f->sent.correlation_id, ERR_NONE, SESSION, parts, count),
+                     ERR_NONE);
+    for (int32_t i = 0; i < count; i++) {
+        expect_effect(f, FETCH_EFFECT_TAKE);
+        ends[i] += 2;
+        done(f, ERR_NONE, log_to(ends[i]));
+    }
+    expect_send(f, count, 0);
+    return f->sent.asks[0].max_bytes;
+}
+
+/* F17 */
+static void a_lagging_partition_fills_what_the_others_leave(void **state)
+{
+    struct fixture *f = *state;
+    int64_t ends[] = {100, 100};
+
+    connect_long_link(f, INT32_MAX);
+    assert_int_equal(fetch_sizes(f, ends, 21, 1000, 0), 2000);
+    assert_int_equal(fetch_sizes(f, ends, 21, 900, 0), 2000); /* it did not need the limit */
+    assert_int_equal(fetch_sizes(f, ends, 22, 2000, 0), 4000);
+    assert_int_equal(fetch_sizes(f, ends, 24, 4000, 0), 7000);
+    assert_in_range(fetch_sizes(f, ends, 27, 7000, 400), 6600, 6650);
+    assert_int_equal(f->sent.asks[1].max_bytes, 1000);
+    assert_int_equal(fetch_sizes(f, ends, 27, 6600, 1000), 3500);
+    assert_int_equal(f->sent.asks[1].max_bytes, 3500);
+    assert_int_equal(fetch_sizes(f, ends, 20, 400, 3500), 1000); /* it has caught up */
+}
+
+static void the_limit_grows_only_while_responses_stay_quick(void **state)
+{
+    struct fixture *f = *state;
+    int64_t ends[] = {100, 100};
+
+    connect_long_link(f, 3000);
+    assert_int_equal(fetch_sizes(f, ends, 41, 1000, 0), 1000);
+    assert_int_equal(fetch_sizes(f, ends, 40, 1000, 0), 2000);
+    assert_int_equal(fetch_sizes(f, ends, 40, 2000, 0), 3000);
+    assert_int_equal(fetch_sizes(f, ends, 80, 3000, 0), 3000);
+    assert_int_equal(fetch_sizes(f, ends, 81, 3000, 0), 1500);
+}
+
+static void a_throttled_partition_keeps_the_usual_limit(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_key k = key(0);
+    struct fetch_log_view log = log_to(100);
+    struct fetch_follow how = {.leader_epoch = EPOCH, .recovering_epoch = -1, .throttled = true};
+    int64_t ends[] = {100, 100};
+
+    connect_long_link(f, INT32_MAX);
+    replica_fetcher_follow(f->f, &k, &how, &log, f->now_ns);
+    assert_int_equal(fetch_sizes(f, ends, 20, 1000, 1000), 1000);
+    assert_int_equal(f->sent.asks[1].max_bytes, 2000);
+}
+
 /* Another limit for a partition's bytes is told to the leader with a full request. */
 static void a_new_limit_is_told_anew(void **state)
 {
@@ -1725,6 +1812,9 @@ int main(void)
         t(throttled_partitions_wait_for_the_quota),
         t(a_throttled_partition_asks_for_little_after_a_pause),
         t(a_new_limit_is_told_anew),
+        t_empty(a_lagging_partition_fills_what_the_others_leave),
+        t_empty(the_limit_grows_only_while_responses_stay_quick),
+        t_empty(a_throttled_partition_keeps_the_usual_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
