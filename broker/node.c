@@ -741,6 +741,8 @@ static void start_fetchers(struct node *n)
                   .response_bytes_max =
                       (int32_t)config_number(c, NULL, "replica.fetch.response.max.bytes"),
                   .partition_bytes_max = (int32_t)config_number(c, NULL, "replica.fetch.max.bytes"),
+                  .lagging_bytes_max =
+                      (int32_t)config_number(c, NULL, "replica.fetch.lagging.max.bytes"),
                   .backoff_ns =
                       (uint64_t)config_number(c, NULL, "replica.fetch.backoff.ms") * 1000000u,
                   .request_timeout_ns =

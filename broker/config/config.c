@@ -6,6 +6,7 @@
 #include "broker/config/config_authorizer.h"
 #include "broker/config/config_bitnami.h"
 #include "broker/config/config_console.h"
+#include "broker/config/config_derived.h"
 #include "broker/config/config_cordon.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_policy.h"
@@ -577,6 +578,7 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
         config_resolve_tls(c, why) != ERR_NONE)
         return ERR_CONFIG;
     resolve_fetchers(c);
+    config_derive_defaults(c, cli_memory_limit());
     config_warn_of_share_pairs(c);
     config_tier_store_warn(c);
     if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||

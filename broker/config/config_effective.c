@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "broker/config/config_controller.h"
+#include "broker/config/config_derived.h"
 #include "broker/config/config_dynamic.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_schemas.h"
@@ -354,11 +355,10 @@ static bool may_be_dynamic(const struct config_key *k)
     return k->dynamic || config_stored_only(str_from(k->name), &row) != STORED_ONLY_NO;
 }
 
-/* The default of num.replica.fetchers depends on other keys. */
+/* Some defaults depend on other keys. */
 static struct str default_of(const struct config_key *k, const struct config_static_value *fixed)
 {
-    bool is_derived =
-        fixed->origin == ORIGIN_DEFAULT && strcmp(k->name, "num.replica.fetchers") == 0;
+    bool is_derived = fixed->origin == ORIGIN_DEFAULT && config_default_is_derived(k->name);
 
     return str_from(is_derived ? fixed->text : k->default_value);
 }

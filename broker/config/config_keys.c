@@ -401,14 +401,16 @@ const struct config_key config_broker_keys[] = {
     WORKS("log.cleaner.backoff.ms", LONG, "15000", "[0,]", NULL, DYNAMIC,
           "How often the cleaner looks for logs to compact."),
     WORKS("log.cleaner.dedupe.buffer.size", LONG, "134217728", "", NULL, DYNAMIC,
-          "Maximum memory of the key maps of all running rounds of compaction together."),
+          "Maximum memory of the key maps of all running rounds of compaction together. If neither "
+          "it nor log.cleaner.threads is set, each thread gets the default."),
     WORKS("log.cleaner.delete.retention.ms", LONG, "86400000", "[0,]", "delete.retention.ms",
           DYNAMIC | LOSES_IF_LOWER | OF_LOGS, "Default of delete.retention.ms of topics."),
     WORKS("log.cleaner.enable", BOOLEAN, "true", "", NULL, 0, "Whether the cleaner runs."),
     WORKS("log.cleaner.io.buffer.load.factor", DOUBLE, "0.9", "", NULL, DYNAMIC,
           "How full the cleaner's map of keys may get."),
     WORKS("log.cleaner.io.buffer.size", INT, "524288", "[0,]", NULL, DYNAMIC,
-          "Memory of the read and write buffers of all running rounds together."),
+          "Memory of the read and write buffers of all running rounds together. If neither it nor "
+          "log.cleaner.threads is set, each thread gets the default."),
     WORKS("log.cleaner.io.max.bytes.per.second", DOUBLE, "1.7976931348623157E308", "", NULL,
           DYNAMIC, "Maximum bytes that the cleaner reads and writes in a second."),
     WORKS("log.cleaner.max.compaction.lag.ms", LONG, "9223372036854775807", "[1,]",
@@ -418,7 +420,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("log.cleaner.min.compaction.lag.ms", LONG, "0", "[0,]", "min.compaction.lag.ms",
           DYNAMIC | LOSES_IF_LOWER | OF_LOGS, "Default of min.compaction.lag.ms of topics."),
     WORKS("log.cleaner.threads", INT, "1", "[0,]", NULL, DYNAMIC,
-          "How many logs are compacted at a time, up to 16."),
+          "How many logs are compacted at a time, up to 16. If it is not set, a node uses one for "
+          "every 8 workers, and at most 8, as far as each gets 128 MiB for its key map."),
     WORKS(
         "log.cleanup.paused", BOOLEAN, "false", "", NULL,
         OURS | DYNAMIC | LOSES_IF_OFF | ASKS_IF_DUE | OF_LOGS | OF_SALVAGE | OF_RETIRED,
@@ -596,7 +599,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("num.partitions", INT, "1", "[1,]", NULL, 0,
           "Partitions of topics created without a count."),
     WORKS("num.recovery.threads.per.data.dir", INT, "2", "[1,]", NULL, STORED,
-          "Threads per log directory that check logs after an unclean stop."),
+          "Threads per log directory that check logs after an unclean stop. If it is not set, the "
+          "directories share one for each worker, and each has 2 to 16."),
     ACCEPTED("num.replica.alter.log.dirs.threads", INT, NULL, "", NULL, 0,
              "Threads that move replicas between log directories."),
     WORKS("num.replica.fetchers", INT, "1", "[1,]", NULL, STORED,
@@ -671,7 +675,8 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("remote.log.index.file.cache.total.size.bytes", LONG, "1073741824", "[1,]", NULL,
              DYNAMIC, "Size of the cache of remote indexes."),
     WORKS("remote.log.manager.copier.thread.pool.size", INT, "10", "[1,]", NULL, DYNAMIC,
-          "How many partitions this node uploads at the same time."),
+          "How many partitions this node uploads at the same time. If it is not set, a node uses "
+          "one for every 2 workers, from 10 to 30."),
     WORKS("remote.log.manager.copy.max.bytes.per.second", LONG, "9223372036854775807", "[1,]", NULL,
           DYNAMIC, "Maximum bytes per second that this node uploads to the bucket."),
     WORKS("remote.log.manager.copy.quota.window.num", INT, "11", "[1,]", NULL, 0,
@@ -778,8 +783,12 @@ const struct config_key config_broker_keys[] = {
           NULL, DYNAMIC | UNLISTED, "Maximum bytes per second for moves between log directories."),
     WORKS("replica.fetch.backoff.ms", INT, "1000", "[0,]", NULL, 0,
           "Pause of a follower after a failed fetch."),
+    WORKS("replica.fetch.lagging.max.bytes", INT, "10485760", "[0,]", NULL, OURS,
+          "How far a follower may raise replica.fetch.max.bytes for a partition that lags on a "
+          "link with a high latency. If only that key is set, this one has the same value."),
     WORKS("replica.fetch.max.bytes", INT, "1048576", "[0,]", NULL, 0,
-          "Maximum bytes of one partition in a follower's fetch."),
+          "Maximum bytes of one partition in a follower's fetch, unless "
+          "replica.fetch.lagging.max.bytes allows more."),
     WORKS("replica.fetch.min.bytes", INT, "1", "", NULL, 0,
           "Minimum bytes that a follower's fetch waits for."),
     WORKS("replica.fetch.response.max.bytes", INT, "10485760", "[0,]", NULL, 0,
@@ -797,8 +806,9 @@ const struct config_key config_broker_keys[] = {
     WORKS("replica.repair.enable", BOOLEAN, "true", "", NULL, OURS | DYNAMIC,
           "Whether this node repairs its damaged replicas from the other replicas, and makes those "
           "of a failed log directory again."),
-    WORKS("replica.scrub.bytes.per.second", LONG, "1048576", "[0,]", NULL, OURS | DYNAMIC,
-          "Bytes per second that this node reads to compare replicas. 0 turns the comparison off."),
+    WORKS("replica.scrub.bytes.per.second", LONG, "-1", "[-1,]", NULL, OURS | DYNAMIC,
+          "Bytes per second that this node reads to compare replicas. 0 turns the comparison off. "
+          "With -1, the node reads the size of its logs in a week, but 1 to 64 MiB a second."),
     WORKS("replica.scrub.interval.ms", LONG, "86400000", "[0,]", NULL, OURS | DYNAMIC,
           "How long after one round of comparing replicas the next one begins."),
     WORKS("replica.selector.class", STRING, NULL,

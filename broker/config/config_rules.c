@@ -228,7 +228,10 @@ static enum err check_cleaner_threads(const struct config *c, const struct image
     if (!config_parse_integer(CONFIG_TYPE_INT, config_trim(before), &now) ||
         !config_parse_integer(CONFIG_TYPE_INT, config_trim(e->value), &wanted) || wanted == now)
         return ERR_NONE;
-    if (wanted >= MAX(now / 2, 1) && wanted <= MAX(now * 2, 1))
+    /* Whatever Kafka's default of 1 allows is allowed after a derived default too. */
+    bool is_derived = !config_is_set(c, key) && now == config_static_number(c, key);
+
+    if (wanted >= (is_derived ? 1 : MAX(now / 2, 1)) && wanted <= MAX(now * 2, 1))
         return ERR_NONE;
     errmsg_set(
         why,

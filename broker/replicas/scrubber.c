@@ -28,6 +28,10 @@
 #define ANSWER_BYTES_MAX  ((size_t)64 << 10)
 #define CHOOSE_MAX        200 /* partitions looked at in one turn */
 #define DIFFERENCES_MAX   100
+#define RATE_MIN          ((int64_t)1 << 20) /* these three are for a rate that is not configured */
+#define RATE_MAX          ((int64_t)64 << 20)
+#define WEEK_SECONDS      ((int64_t)7 * 24 * 3600)
+#define MEASURE_NS        (600 * SECOND_NS)
 #define CLIENT_ID         "fluxmq-scrub"
 
 /* A replica that differed. */
@@ -78,8 +82,10 @@ struct scrubber {
     int task_count;
     struct sum_task *running;
     struct suspect suspect;
-    uint64_t spent_ns;   /* when the last one ended */
-    int64_t spent_bytes; /* that it cost */
+    uint64_t spent_ns;            /* when the last one ended */
+    int64_t spent_bytes;          /* that it cost */
+    _Atomic int64_t stored_bytes; /* of all logs, when a sum last measured them */
+    uint64_t measure_ns;          /* when one does so again; only the running sum uses this */
     /* the round */
     enum scrubber_state state;
     uint64_t wait_ns, round_ns;
@@ -118,7 +124,9 @@ static int64_t setting(const struct scrubber *s, const char *key)
 
 static int64_t bytes_per_second(const struct scrubber *s)
 {
-    return setting(s, "replica.scrub.bytes.per.second");
+    int64_t rate = setting(s, "replica.scrub.bytes.per.second");
+
+    return rate >= 0 ? rate : MIN(MAX(s->stored_bytes / WEEK_SECONDS, RATE_MIN), RATE_MAX);
 }
 
 static void wait_until(struct scrubber *s, uint64_t at_ns)
@@ -129,10 +137,28 @@ static void wait_until(struct scrubber *s, uint64_t at_ns)
 
 /* ---- sums: one at a time, within the budget ---- */
 
+static void add_size(void *ctx, struct replica *r)
+{
+    *(int64_t *)ctx += log_size_bytes(replica_log(r));
+}
+
+/* On the pool, because it visits every replica. */
+static void measure_logs(struct scrubber *s)
+{
+    int64_t bytes = 0;
+
+    if (now_ns(s) < s->measure_ns)
+        return;
+    replica_manager_each(s->home->replicas, add_size, &bytes);
+    s->stored_bytes = bytes;
+    s->measure_ns = now_ns(s) + MEASURE_NS;
+}
+
 static void work_sum(struct job *j)
 {
     struct sum_task *t = CONTAINER_OF(j, struct sum_task, job);
 
+    measure_logs(t->scrubber);
     t->err =
         (t->only_inspects ? log_inspect : log_sum)(t->log, t->from, t->limit, t->bytes, &t->sum);
 }

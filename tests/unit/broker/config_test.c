@@ -2,6 +2,7 @@
  * API may change, what is in force and how it is described. Sentences and orders that clients see
  * were taken from Apache Kafka 4.3.1's answers to the same questions. */
 #include "broker/config/config.h"
+#include "broker/config/config_derived.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -2138,6 +2139,81 @@ static void the_default_number_of_fetchers_follows_the_workers(void **state)
     assert_entry(d, "num.replica.fetchers", "4 5 [num.replica.fetchers=4@5]");
 }
 
+static void the_default_threads_follow_the_workers_and_the_memory(void **state)
+{
+    static const struct {
+        const char *text;
+        int64_t memory_mib, cleaners, maps_mib, recoverers, uploaders;
+    } cases[] = {
+        {"", 1 << 20, 8, 1024, 16, 30},
+        {"", 6144, 3, 384, 16, 24},
+        {"", 1024, 1, 128, 16, 10},
+        {"log.cleaner.threads=2", 1 << 20, 2, 128, 16, 30},
+        {"log.cleaner.dedupe.buffer.size=268435456", 1 << 20, 2, 256, 16, 30},
+        {"log.cleaner.dedupe.buffer.size=8388608", 1 << 20, 1, 8, 16, 30},
+        {"log.dirs=/a,/b,/c,/d,/e,/f,/g,/h", 1 << 20, 8, 1024, 8, 30},
+        {"num.recovery.threads.per.data.dir=1\nremote.log.manager.copier.thread.pool.size=3",
+         1 << 20, 8, 1024, 1, 3},
+    };
+    struct description *d = *state;
+    char text[256];
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        (void)snprintf(text, sizeof text, "workers=2\n%s\n", cases[i].text);
+
+        struct config *c = load_ok(text);
+
+        c->workers = 64; /* only now, because loading takes the memory of this machine */
+        config_derive_defaults(c, cases[i].memory_mib << 20);
+        assert_int_equal(config_number(c, NULL, "log.cleaner.threads"), cases[i].cleaners);
+        assert_int_equal(config_number(c, NULL, "log.cleaner.dedupe.buffer.size"),
+                         cases[i].maps_mib << 20);
+        assert_int_equal(c->recovery_threads_per_dir, cases[i].recoverers);
+        assert_int_equal(config_number(c, NULL, "remote.log.manager.copier.thread.pool.size"),
+                         cases[i].uploaders);
+        config_free(c);
+    }
+    config_free(d->config);
+    d->config = load_ok("workers=32\nlog.cleaner.dedupe.buffer.size=1000000000\n");
+    assert_int_equal(describe(d, CONFIG_BROKER, "1"), ERR_NONE);
+    assert_entry(d, "num.recovery.threads.per.data.dir",
+                 "16 5 [num.recovery.threads.per.data.dir=16@5]");
+    assert_int_equal(config_number(d->config, NULL, "log.cleaner.threads"), 4);
+}
+
+static void a_derived_number_of_cleaners_can_be_lowered_at_once(void **state)
+{
+    struct alter_fixture *f = *state;
+    const char *key = "log.cleaner.threads";
+    struct errmsg why;
+
+    config_free(f->config);
+    f->config = load_ok("workers=64\nlog.cleaner.dedupe.buffer.size=2000000000\n");
+    assert_int_equal(config_number(f->config, NULL, key), 8);
+    assert_int_equal(alter_one(f, CONFIG_BROKER, "", CONFIG_OP_SET, key, "1", &why), ERR_NONE);
+    assert_int_equal(alter_one(f, CONFIG_BROKER, "", CONFIG_OP_SET, key, "17", &why),
+                     ERR_INVALID_REQUEST);
+}
+
+static void a_configured_fetch_size_also_limits_lagging_partitions(UNUSED void **state)
+{
+    static const struct {
+        const char *text;
+        int64_t bytes;
+    } cases[] = {
+        {"workers=1", 10485760},
+        {"replica.fetch.max.bytes=1048576", 1048576},
+        {"replica.fetch.max.bytes=5\nreplica.fetch.lagging.max.bytes=7", 7},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct config *c = load_ok(cases[i].text);
+
+        assert_int_equal(config_number(c, NULL, "replica.fetch.lagging.max.bytes"), cases[i].bytes);
+        config_free(c);
+    }
+}
+
 int main(int argc, char **argv)
 {
     if (argc > 1 && strcmp(argv[1], "--docs") == 0) {
@@ -2227,6 +2303,11 @@ int main(int argc, char **argv)
                                         describe_teardown),
         cmocka_unit_test_setup_teardown(the_default_number_of_fetchers_follows_the_workers,
                                         describe_setup, describe_teardown),
+        cmocka_unit_test_setup_teardown(the_default_threads_follow_the_workers_and_the_memory,
+                                        describe_setup, describe_teardown),
+        cmocka_unit_test_setup_teardown(a_derived_number_of_cleaners_can_be_lowered_at_once,
+                                        alter_setup, alter_teardown),
+        cmocka_unit_test(a_configured_fetch_size_also_limits_lagging_partitions),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

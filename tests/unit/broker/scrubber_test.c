@@ -43,6 +43,7 @@ struct fixture {
     int64_t altered;      /* the leader's batch at this offset is another one; -1: none */
     int64_t altered_here; /* the same of our own log */
     int sums, largest;    /* how many pieces were read here, and the largest in batches */
+    int64_t stored_bytes; /* what the log says of its size */
     int64_t read_end;     /* of the last piece */
 };
 
@@ -80,6 +81,12 @@ enum err log_sum(struct log *l, int64_t from, int64_t limit, int64_t bytes, stru
     fixture->largest = MAX(fixture->largest, out->batches);
     fixture->read_end = out->to;
     return ERR_NONE;
+}
+
+int64_t log_size_bytes(const struct log *l)
+{
+    (void)l;
+    return fixture->stored_bytes;
 }
 
 enum err log_inspect(struct log *l, int64_t from, int64_t limit, int64_t bytes, struct log_sum *out)
@@ -586,6 +593,43 @@ static void others_share_the_budget(void **state)
     assert_int_equal(done, 100);
 }
 
+/* Returns how many of 60 pieces of a mebibyte are read within `ms`, after ten quiet minutes. */
+static int pieces_read(struct fixture *f, int64_t stored_bytes, int64_t ms)
+{
+    struct other others[60];
+    int done = 0;
+
+    f->stored_bytes = stored_bytes;
+    pass_ms(f, 601000);
+    for (size_t i = 0; i < ARRAY_COUNT(others); i++) {
+        others[i] = (struct other){
+            .task = {.log = &f->log, .limit = 2000, .bytes = 1 << 20, .done = on_other}};
+        scrubber_sum(f->node.scrubber, &others[i].task);
+    }
+    for (int64_t i = 0; i < ms; i++) {
+        test_env_run(&f->t);
+        test_env_advance_ms(&f->t, 1);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(others); i++)
+        done += others[i].done;
+    pass_ms(f, 70000);
+    return done;
+}
+
+static void the_default_rate_follows_the_size_of_the_logs(void **state)
+{
+    const int64_t week_bytes = (INT64_C(7) * 24 * 3600) << 20; /* at a mebibyte a second */
+    struct fixture *f = *state;
+
+    set_config_now(f, INTERVAL_KEY, "86400000");
+    pass_ms(f, 100000); /* the first round */
+    assert_in_range(pieces_read(f, week_bytes / 100, 2500), 2, 3);
+    assert_in_range(pieces_read(f, 10 * week_bytes, 2500), 24, 26);
+    assert_in_range(pieces_read(f, 1000 * week_bytes, 500), 30, 33);
+    set_config_now(f, RATE_KEY, "1048576");
+    assert_in_range(pieces_read(f, 1000 * week_bytes, 2500), 2, 3);
+}
+
 static void it_can_be_turned_off_and_on(void **state)
 {
     struct fixture *f = *state;
@@ -617,6 +661,7 @@ int main(void)
         TEST(a_compacted_part_is_not_compared),
         TEST(a_topic_may_go_in_the_middle),
         TEST(others_share_the_budget),
+        TEST(the_default_rate_follows_the_size_of_the_logs),
         TEST(it_can_be_turned_off_and_on),
     };
 
