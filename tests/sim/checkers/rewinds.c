@@ -95,11 +95,14 @@ struct commit_bounds {
 };
 
 /* The time at which the generation began, if the group has members that name no epochs. */
-static int64_t blind_since_ms(const struct group_image *g, int32_t epoch)
+static int64_t blind_since_ms(const struct image *i, const struct group_image *g, int32_t epoch)
 {
+    bool is_cautious = image_feature(i, "fluxmq.version") >= CAUTIOUS_REWIND_LEVEL;
     struct group_summary s;
 
-    return g != NULL && epoch <= 0 && group_stored_kind(g) == GROUP_CLASSIC &&
+    return g != NULL && epoch <= 0 &&
+                   (group_stored_kind(g) == GROUP_CLASSIC ||
+                    (group_stored_kind(g) == GROUP_CONSUMER && is_cautious)) &&
                    group_stored_member_count(g) > 0 && group_stored_summary(g, &s)
                ? s.state_ms
                : INT64_MAX;
@@ -119,7 +122,7 @@ static struct commit_bounds bounds_of(const struct image *i, const struct partit
                                       const struct committed_offset *asked)
 {
     const struct group_image *g = group_table_find(image_groups(i), committing.group);
-    const int64_t now_ms = image_time_ms(i), blind_ms = blind_since_ms(g, asked->leader_epoch);
+    const int64_t now_ms = image_time_ms(i), blind_ms = blind_since_ms(i, g, asked->leader_epoch);
     struct committed_offset stored = {.offset = 0};
     struct commit_bounds b = {asked->offset, asked->offset};
     int64_t lowest = asked->offset;
