@@ -47,6 +47,7 @@
 #include "broker/cluster/marker_writer.h"
 #include "broker/cluster/initial_users.h"
 #include "broker/cluster/membership.h"
+#include "broker/cluster/meta_turns.h"
 #include "broker/cluster/name_wait.h"
 #include "broker/cluster/offset_export.h"
 #include "broker/cluster/peer_names.h"
@@ -94,6 +95,7 @@ struct node_private {
     struct acceptor *acceptor;
     struct membership *membership;
     struct name_wait name_wait;
+    struct meta_turns meta_turns;
     struct cluster_metrics *cluster_metrics;
     struct partition_metrics *partition_metrics;
     struct load_metrics *load_metrics;
@@ -253,6 +255,7 @@ static void on_joined(void *ctx)
         scrubber_start(n->scrubber);
     loop_timer_set(&p->tick, env_now_ns(n->env) + REPLICA_TICK_NS);
     node_watch_tick(p->watch);
+    loop_on_turn_end(n->meta_loop, meta_turns_on_turn_end, &p->meta_turns);
     p->options.on_ready(p->options.ctx);
 }
 
@@ -647,6 +650,7 @@ static void on_listening(struct message *m)
     }
     node_watch_tick(p->watch);
     raft_node_register_metrics(n->raft, n->metrics);
+    meta_turns_register(&p->meta_turns, n->env, n->metrics);
     p->cluster_metrics = cluster_metrics_new(n, p->options.software);
     stale_metrics_watch(p->stale_metrics, n->raft);
     disk_metrics_register(n);
