@@ -1,6 +1,7 @@
 #include "broker/events/commit_watch.h"
 
 #include "broker/events/derive.h"
+#include "broker/events/derived_events.h"
 #include "broker/events/recorder.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/recovery.h"
@@ -180,7 +181,7 @@ static void on_watched_command(struct apply_watcher *watcher, const struct appli
         raft_node_quorum(w->node->raft, &quorum);
         record_election(w, &quorum);
     }
-    derive_events(c, on_derived, &(struct dating){w, c, env_unix_ms(w->node->env)});
+    derived_events_deliver(c, on_derived, &(struct dating){w, c, env_unix_ms(w->node->env)});
 }
 
 static void record_undated(struct commit_watch *w)
@@ -192,7 +193,7 @@ static void record_undated(struct commit_watch *w)
 void commit_watch_init(struct commit_watch *w, struct node *n, const struct uuid *incarnation)
 {
     *w = (struct commit_watch){
-        .watcher = {on_watched_entry, on_watched_command, on_watched_snapshot},
+        .watcher = {on_watched_entry, on_watched_command, on_watched_snapshot, derived_events_new},
         .node = n,
         .incarnation = *incarnation,
         .has_history = recorder_mark(n->recorder)->time_ms != 0,

@@ -5,6 +5,7 @@
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/command_work.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
 #define ITEMS_MAX 4096
@@ -118,8 +119,9 @@ static void on_flush(struct message *m)
 {
     struct group_batch *b = CONTAINER_OF(m, struct group_batch, flush);
     struct node *node = b->worker->node;
-    int64_t timeout_ms =
-        config_number(node->config, worker_image(b->worker), "offsets.commit.timeout.ms");
+    const struct image *image = worker_image(b->worker);
+    int64_t timeout_ms = config_number(node->config, image, "offsets.commit.timeout.ms");
+    int64_t work = 0;
     size_t bytes = 0;
 
     b->posted = false;
@@ -130,8 +132,9 @@ static void on_flush(struct message *m)
         struct group_ticket *t = list_entry(list_first(&b->waiting), struct group_ticket, node);
         size_t size = protobuf_c_message_get_packed_size(&t->item.base);
 
-        if (bytes > 0 &&
-            (bytes + size > BYTES_MAX || (b->only_freeing && !txn_item_frees(&t->item))))
+        work += command_work_of_item(image, &t->item);
+        if (bytes > 0 && (bytes + size > BYTES_MAX || work > ENTRY_WORK_MAX ||
+                          (b->only_freeing && !txn_item_frees(&t->item))))
             break;
         if (is_of_transaction(&t->item))
             b->command.body_case = META_COMMAND__BODY_TXN_BATCH;

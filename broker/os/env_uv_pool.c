@@ -59,6 +59,7 @@ static const struct pool_kind KINDS[JOB_CLASSES] = {
                        .serves_clients = true},
     [JOB_WRITE] = {.name = "fluxmq-write", .has_one_thread = true},
     [JOB_PROBE] = {.name = "fluxmq-probe", .has_one_thread = true},
+    [JOB_APPLY] = {.name = "fluxmq-apply", .has_one_thread = true},
     [JOB_SHORT] = {.name = "fluxmq-pool"},
 };
 static const struct pool_kind STARTER = {.name = "fluxmq-starter"};

@@ -155,9 +155,10 @@ enum job_class {
     /* These two wait for the bucket of tiered storage. They too take jobs only from loops. */
     JOB_TIER_READ, /* downloads */
     JOB_TIER_COPY, /* uploads, sweeps and an operator's calls */
-    /* These two have one thread. If the system refuses it, they run as a JOB_SHORT. */
+    /* These three have one thread. If the system refuses it, they run as a JOB_SHORT. */
     JOB_WRITE, /* appends */
     JOB_PROBE, /* the sync that tests a disk, which must not wait behind other work */
+    JOB_APPLY, /* long work on the metadata, which never waits for a disk */
     /* What appends and leadership changes wait for: preallocation, rolls and image deltas. */
     JOB_SHORT,
     JOB_CLASSES

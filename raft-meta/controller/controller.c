@@ -8,6 +8,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/command_table.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_kept.h"
 #include "raft-meta/fsm/recovery.h"
@@ -58,8 +59,8 @@ static void assignments_free(MetaAssignment ***list, size_t *count)
 
 /* ---- CreateTopics ---- */
 
-static void place_topic(const struct image *i, MetaCreateTopics__Topic *t, int32_t partitions,
-                        int32_t factor)
+static void place_topic(const struct image *i, struct placement *brokers,
+                        MetaCreateTopics__Topic *t, int32_t partitions, int32_t factor)
 {
     uint64_t seed = hash_bytes(PLACEMENT_SEED, t->topic_id.data, t->topic_id.len);
     int32_t *replicas;
@@ -70,7 +71,7 @@ static void place_topic(const struct image *i, MetaCreateTopics__Topic *t, int32
     /* More replicas than brokers can never be; do not ask for the memory. */
     replicas = xcalloc((size_t)partitions,
                        sizeof *replicas * (size_t)(MIN(factor, image_broker_count(i)) + 1));
-    e = placement_place(i, seed, 0, partitions, factor, replicas, &why);
+    e = placement_place(brokers, seed, 0, partitions, factor, replicas, &why);
     if (e == ERR_NONE) {
         t->assignments = assignments_new(replicas, partitions, factor);
         t->n_assignments = (size_t)partitions;
@@ -86,8 +87,11 @@ static void place_topic(const struct image *i, MetaCreateTopics__Topic *t, int32
 }
 
 static void complete_create_topics(const struct controller *k, const struct image *i,
-                                   MetaCreateTopics *c)
+                                   struct placement *brokers, MetaCreateTopics *c)
 {
+    int32_t default_factor = c->default_replication_factor > 0
+                                 ? c->default_replication_factor
+                                 : controller_default_replication_factor(k, i);
     int64_t total = 0;
 
     for (size_t n = 0; n < c->n_topics; n++) {
@@ -109,9 +113,7 @@ static void complete_create_topics(const struct controller *k, const struct imag
         if (partitions == -1)
             partitions = c->default_num_partitions > 0 ? c->default_num_partitions : 1;
         if (factor == -1)
-            factor = c->default_replication_factor > 0
-                         ? c->default_replication_factor
-                         : controller_default_replication_factor(k, i);
+            factor = default_factor;
         if (partitions <= 0 || factor <= 0)
             continue; /* the state machine says so */
         total += partitions;
@@ -119,14 +121,15 @@ static void complete_create_topics(const struct controller *k, const struct imag
             t->placement_error = ERR_POLICY_VIOLATION;
             return;
         }
-        place_topic(i, t, partitions, factor);
+        place_topic(i, brokers, t, partitions, factor);
     }
     topic_policy_match_names(i, c);
 }
 
 /* ---- CreatePartitions ---- */
 
-static void complete_create_partitions(const struct image *i, MetaCreatePartitions *c)
+static void complete_create_partitions(const struct image *i, struct placement *brokers,
+                                       MetaCreatePartitions *c)
 {
     int64_t total = 0;
 
@@ -152,7 +155,7 @@ static void complete_create_partitions(const struct image *i, MetaCreatePartitio
         factor = partition_replication_factor(topic_partition(topic, 0));
         replicas = xcalloc((size_t)added, sizeof *replicas * (size_t)factor);
         t->first_partition = topic->partition_count;
-        e = placement_place(i, hash_bytes(PLACEMENT_SEED, topic->id.b, sizeof topic->id.b),
+        e = placement_place(brokers, hash_bytes(PLACEMENT_SEED, topic->id.b, sizeof topic->id.b),
                             t->first_partition, added, factor, replicas, &why);
         if (e == ERR_NONE) {
             t->assignments = assignments_new(replicas, added, factor);
@@ -218,7 +221,8 @@ MetaCommand *controller_balance(const struct image *i)
     struct str in_maintenance = maintenance_nodes(i);
     MetaCommand *c = NULL;
 
-    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
+    for (const struct topic_image *t = image_topic_next(i, STR_NULL);
+         t != NULL && (c == NULL || c->elect_leaders->n_items < ELECTIONS_MAX);
          t = image_topic_next(i, t->name)) {
         for (int32_t p = 0; p < t->partition_count; p++) {
             if (is_away(i, in_maintenance, topic_partition(t, p)))
@@ -547,13 +551,15 @@ MetaCommand *controller_recover(const struct image *i, const struct election_wai
 void controller_complete(const struct controller *k, const struct image *i, int64_t time_ms,
                          MetaCommand *c)
 {
+    struct placement *brokers = command_has_flag(c, COMMAND_PLACED) ? placement_new(i) : NULL;
+
     c->time_ms = time_ms;
     switch (c->body_case) {
     case META_COMMAND__BODY_CREATE_TOPICS:
-        complete_create_topics(k, i, c->create_topics);
+        complete_create_topics(k, i, brokers, c->create_topics);
         break;
     case META_COMMAND__BODY_CREATE_PARTITIONS:
-        complete_create_partitions(i, c->create_partitions);
+        complete_create_partitions(i, brokers, c->create_partitions);
         break;
     case META_COMMAND__BODY_SET_CONFIGS:
         if (c->set_configs->ends_unclean_hold)
@@ -577,4 +583,5 @@ void controller_complete(const struct controller *k, const struct image *i, int6
     default:
         break;
     }
+    placement_free(brokers);
 }

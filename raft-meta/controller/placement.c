@@ -75,8 +75,9 @@ static bool can_avoid(const struct image *i)
     return false;
 }
 
-static void gather(struct placement *p, const struct image *i, uint64_t seed)
+struct placement *placement_new(const struct image *i)
 {
+    struct placement *p = xcalloc(1, sizeof *p);
     bool avoids = can_avoid(i);
 
     p->brokers = xcalloc((size_t)image_broker_count(i) + 1, sizeof *p->brokers);
@@ -97,12 +98,20 @@ static void gather(struct placement *p, const struct image *i, uint64_t seed)
         if (r == NULL || str_cmp(r->brokers[0].rack, p->brokers[b].rack) != 0) {
             r = &p->racks[p->rack_count++];
             r->brokers = &p->brokers[b];
-            r->offset = (uint32_t)mix(&seed);
         }
         r->count++;
         r->unfenced += p->brokers[b].fenced ? 0 : 1;
     }
-    p->start = (uint32_t)mix(&seed);
+    return p;
+}
+
+void placement_free(struct placement *p)
+{
+    if (p == NULL)
+        return;
+    free(p->brokers);
+    free(p->racks);
+    free(p);
 }
 
 /* The n-th of `count` brokers when the first is at `at` and the others are turned by `shift`. */
@@ -150,33 +159,32 @@ static void place_one(struct placement *p, uint32_t k, int32_t factor, int32_t *
     }
 }
 
-enum err placement_place(const struct image *i, uint64_t seed, int32_t first, int32_t count,
+enum err placement_place(struct placement *p, uint64_t seed, int32_t first, int32_t count,
                          int32_t factor, int32_t *replicas, struct errmsg *why)
 {
-    struct placement p = {0};
     enum err e = ERR_INVALID_REPLICATION_FACTOR;
 
-    gather(&p, i, seed);
+    for (int32_t r = 0; r < p->rack_count; r++)
+        p->racks[r].offset = (uint32_t)mix(&seed);
+    p->start = (uint32_t)mix(&seed);
     if (factor <= 0) {
         errmsg_set(why, "Invalid replication factor %d: the replication factor must be positive.",
                    factor);
-    } else if (p.unfenced_count == 0) {
+    } else if (p->unfenced_count == 0) {
         errmsg_set(why, "All brokers are currently fenced, or have all their log directories "
                         "cordoned.");
-    } else if (factor > p.broker_count) {
+    } else if (factor > p->broker_count) {
         errmsg_set(why,
                    "The target replication factor of %d cannot be reached because only %d "
                    "broker(s) are registered or some brokers have all their log directories "
                    "cordoned.",
-                   factor, p.broker_count);
+                   factor, p->broker_count);
     } else if (factor > REPLICAS_MAX) {
         errmsg_set(why, "A partition has at most %d replicas.", REPLICAS_MAX);
     } else {
         for (int32_t k = 0; k < count; k++)
-            place_one(&p, (uint32_t)(first + k), factor, replicas + (size_t)k * (size_t)factor);
+            place_one(p, (uint32_t)(first + k), factor, replicas + (size_t)k * (size_t)factor);
         e = ERR_NONE;
     }
-    free(p.brokers);
-    free(p.racks);
     return e;
 }

@@ -14,11 +14,16 @@
 
 #include "raft-meta/image/image.h"
 
+/* The brokers of an image, sorted by rack once for all topics of a command. It borrows the image.
+ */
+struct placement;
+struct placement *placement_new(const struct image *i);
+void placement_free(struct placement *p); /* NULL is harmless */
+
 /* Places partitions `first` .. `first + count - 1` of a topic with `factor` replicas each:
  * replicas[(p - first) * factor + r].
  * Errors: ERR_INVALID_REPLICATION_FACTOR with Kafka's words in `why`. */
-MUST_USE enum err placement_place(const struct image *i, uint64_t seed, int32_t first,
-                                  int32_t count, int32_t factor, int32_t *replicas,
-                                  struct errmsg *why);
+MUST_USE enum err placement_place(struct placement *p, uint64_t seed, int32_t first, int32_t count,
+                                  int32_t factor, int32_t *replicas, struct errmsg *why);
 
 #endif

@@ -17,13 +17,15 @@ enum command_flag {
     COMMAND_CONTROL = 1 << 0,
     /* It keeps its place in the queue, but may use that reserve too. */
     COMMAND_MAKES_ROOM = 1 << 1,
-    /* It changes which brokers are live. An entry holds at most one such command (Q21). */
+    /* It changes which brokers are live (Q21). */
     COMMAND_CHANGES_BROKERS = 1 << 2,
     /* The controller places replicas on the live brokers when it completes the command. */
     COMMAND_PLACED = 1 << 3,
     COMMAND_LINK_MAY_SEND = 1 << 4,
     /* Below BUDGET_LEVEL, the leader refuses it if the snapshot is nearly too large. */
     COMMAND_GROWS_IMAGE = 1 << 5,
+    /* Its work grows with its size, and not with that of the image (command_work.h). */
+    COMMAND_ITEMIZED = 1 << 6,
 };
 
 struct command_kind {

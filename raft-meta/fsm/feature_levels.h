@@ -215,6 +215,8 @@
 /* A restore can copy the kept records, and a limit erases the topics of the largest holder (KP9 and
  * KP10). */
 #define KEPT_OWNERS_LEVEL 21
+/* An entry holds all fences that wait (Q21). An earlier release would apply them in one turn. */
+#define JOINT_FENCES_LEVEL 21
 /* An observer gets the offsets and transactions of other brokers in batches (Q50). */
 #define FEED_BATCH_LEVEL 21
 

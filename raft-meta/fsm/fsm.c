@@ -200,6 +200,8 @@ MetaOutcome *fsm_apply(struct fsm_step *s, const MetaCommand *c)
 {
     MetaOutcome *o;
 
+    if (c->body_case != META_COMMAND__BODY_FENCE_BROKER)
+        partitions_drop_fenced(s);
     image_advance_time(s->after, c->time_ms);
     if (c->seq == 0)
         return dispatch(s, c);
@@ -213,5 +215,6 @@ MetaOutcome *fsm_apply(struct fsm_step *s, const MetaCommand *c)
 
 MetaOutcome *fsm_validate(struct fsm_step *s, const MetaCommand *c)
 {
+    partitions_drop_fenced(s);
     return dispatch(s, c);
 }

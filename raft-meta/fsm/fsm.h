@@ -13,6 +13,9 @@
  *     ...publish it with a reference of your own...
  *     fsm_step_free(s);
  *
+ * Fences that follow each other change the partitions only with the next other command, or at the
+ * end of the step (Q21).
+ *
  * A step that is freed without fsm_finish() never happened: that is validate_only.
  *
  * Thread: one at a time.

@@ -596,7 +596,6 @@ MetaOutcome *fsm_unfence_broker(struct fsm_step *s, const MetaUnfenceBroker *c)
 MetaOutcome *fsm_fence_broker(struct fsm_step *s, const MetaFenceBroker *c)
 {
     MetaOutcome *o = check_broker_epoch(s, c->node, c->broker_epoch);
-    struct replica_change change = REPLICA_CHANGE_NONE;
     struct str cause = proto_view(c->cause);
     struct broker_image b;
 
@@ -609,8 +608,10 @@ MetaOutcome *fsm_fence_broker(struct fsm_step *s, const MetaFenceBroker *c)
     b.fenced = true;
     b.fence_cause = cause.len > 0 ? cause : STR_NULL;
     put_broker_state(s, &b);
-    change.remove = c->node;
-    for_each_replica_of(s, c->node, visit_apply, &change);
+    s->fenced = xrealloc(s->fenced, ((size_t)s->fenced_count + 1) * sizeof *s->fenced);
+    s->fenced[s->fenced_count++] = c->node;
+    if (image_feature(s->after, "fluxmq.version") < JOINT_FENCES_LEVEL)
+        partitions_drop_fenced(s);
     return outcome_new(ERR_NONE, NULL);
 }
 

@@ -23,6 +23,8 @@ struct fsm_step {
     struct topic_change *topic_changes;
     struct config_change *config_changes;
     struct image_delta delta;
+    int32_t *fenced; /* brokers that are fenced and have not left their ISRs yet */
+    int32_t fenced_count;
 };
 
 /* ---- fsm_step.c ---- */
@@ -131,6 +133,10 @@ void assignment_add_replica(struct assignment *a, int32_t node, const struct uui
 void assignment_without(const struct partition_image *p, const int32_t *less, int16_t less_count,
                         struct assignment *a);
 void sort_ids(int32_t *ids, size_t count);
+
+/* Q21. Takes `fenced` out of all ISRs, in one visit to each partition. Nothing but further fences
+ * may be applied between a fence and this call. */
+void partitions_drop_fenced(struct fsm_step *s);
 
 /* ---- fsm_reassign.c ---- */
 

@@ -80,6 +80,7 @@ const struct image_delta *fsm_finish(struct fsm_step *s)
 {
     int32_t n = 0;
 
+    partitions_drop_fenced(s);
     image_set_applied(s->after, s->index);
     s->topic_changes =
         xcalloc((size_t)pmap_count(&s->changed_topics) + 1, sizeof *s->topic_changes);
@@ -123,6 +124,7 @@ const struct image_delta *fsm_finish(struct fsm_step *s)
 
 void fsm_step_free(struct fsm_step *s)
 {
+    free(s->fenced);
     free(s->topic_changes);
     free(s->config_changes);
     pmap_drop(&s->changed_topics);

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/concerns.h"
 #include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/image/kept_table.h"
@@ -597,6 +598,61 @@ void partitions_follow_ranks(struct fsm_step *s)
             t = image_topic_by_id(s->after, &id);
         }
     }
+}
+
+static bool has_replica_among(const struct partition_image *p, const struct concerns *nodes)
+{
+    for (int16_t r = 0; r < p->replica_count; r++)
+        if (concerns_has(nodes, p->replicas[r]))
+            return true;
+    return false;
+}
+
+static bool was_just_fenced(const struct fsm_step *s, int32_t node)
+{
+    for (int32_t k = 0; k < s->fenced_count; k++)
+        if (s->fenced[k] == node)
+            return true;
+    return false;
+}
+
+/* Members that leave together all have what was acknowledged, so they all may join the ELR. */
+static void drop_fenced(struct fsm_step *s, const struct topic_image *t, int32_t partition)
+{
+    const struct partition_image *p = topic_partition(t, partition);
+    struct replica_change change = REPLICA_CHANGE_NONE;
+    int32_t isr[REPLICAS_MAX];
+    bool is_affected = false;
+
+    for (int16_t r = 0; r < p->replica_count && !is_affected; r++)
+        is_affected = was_just_fenced(s, p->replicas[r]);
+    if (!is_affected)
+        return;
+    for (int16_t k = 0; k < p->isr_count; k++)
+        if (!was_just_fenced(s, p->isr[k]))
+            isr[change.isr_count++] = p->isr[k];
+    change.isr = isr;
+    (void)partition_apply(s, t, partition, &change);
+}
+
+void partitions_drop_fenced(struct fsm_step *s)
+{
+    struct concerns likely = {0}; /* a quick test, which can name too many nodes */
+
+    if (s->fenced_count == 0)
+        return;
+    for (int32_t k = 0; k < s->fenced_count; k++)
+        concerns_add(&likely, s->fenced[k]);
+    /* A change leaves the topic's other partitions as they are, in whichever version `t` is. */
+    for (const struct topic_image *t = image_topic_next(s->after, STR_NULL); t != NULL;
+         t = image_topic_next(s->after, t->name)) {
+        for (int32_t p = 0; p < t->partition_count; p++)
+            if (has_replica_among(topic_partition(t, p), &likely))
+                drop_fenced(s, t, p);
+    }
+    free(s->fenced);
+    s->fenced = NULL;
+    s->fenced_count = 0;
 }
 
 /* ---- replicas on the move; see fsm_reassign.c ---- */

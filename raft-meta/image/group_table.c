@@ -104,6 +104,11 @@ const struct group_image *group_table_next(const struct group_table *t, struct s
     return group_of(pmap_next(&t->groups, id_key(after), false));
 }
 
+int64_t group_image_bytes(const struct group_image *g)
+{
+    return g->bytes;
+}
+
 struct str group_image_id(const struct group_image *g)
 {
     return (struct str){g->id, g->item.key.len};
@@ -551,6 +556,19 @@ static struct bytes producer_key(uint8_t key[PENDING_KEY_SIZE], const struct pen
     memcpy(key + 8, p->place.topic.b, sizeof p->place.topic.b);
     store_be32(key + 24, (uint32_t)p->place.partition);
     return (struct bytes){key, PENDING_KEY_SIZE};
+}
+
+int64_t group_image_pending_count_of(const struct group_image *g, int64_t producer_id, int64_t most)
+{
+    uint8_t key[PENDING_KEY_SIZE];
+    struct bytes first = producer_key(key, &(struct pending_offset){.producer_id = producer_id});
+    int64_t found = 0;
+
+    for (const struct pmap_item *item = pmap_next(&g->pending_by_producer, first, true);
+         item != NULL && load_be64(item->key.ptr) == (uint64_t)producer_id && found < most;
+         item = pmap_next(&g->pending_by_producer, item->key, false))
+        found++;
+    return found;
 }
 
 bool group_image_pending_of(const struct group_image *g, int64_t producer_id,

@@ -43,6 +43,7 @@ const struct group_image *group_table_find(const struct group_table *t, struct s
 /* The group with the least id greater than `after`; the null string to start; NULL ends. */
 const struct group_image *group_table_next(const struct group_table *t, struct str after);
 struct str group_image_id(const struct group_image *g);
+int64_t group_image_bytes(const struct group_image *g); /* its part of group_table.bytes */
 /* About how many of the bytes of `older` belong to groups that have changed in `newer`. It looks at
  * a bounded sample of the groups, so the state machine must not use it. */
 int64_t group_table_unshared_bytes(const struct group_table *older,
@@ -96,6 +97,9 @@ bool group_image_pending_next(const struct group_image *g, const struct pending_
 /* One of the producer's pending offsets; false if it has none. */
 bool group_image_pending_of(const struct group_image *g, int64_t producer_id,
                             struct pending_offset *out);
+/* How many it has. The count stops at `most`. */
+int64_t group_image_pending_count_of(const struct group_image *g, int64_t producer_id,
+                                     int64_t most);
 /* The pending offset with the place and the producer id of `like`; false if there is none. */
 bool group_image_pending(const struct group_image *g, const struct pending_offset *like,
                          struct pending_offset *out);

@@ -83,6 +83,10 @@ struct guard {
     bool putting, installing;
     struct guard_put *put, *install; /* while they are under way */
 
+    bool holds_work; /* guard_hold_snapshot() */
+    struct raft_io_async_work *held_work;
+    raft_io_async_work_cb held_work_cb;
+
     struct vote_store *votes; /* G34 */
     raft_time voting_since;   /* by the library's clock */
 
@@ -1328,6 +1332,7 @@ static void guard_close(struct raft_io *io, raft_io_close_cb cb)
 {
     struct guard *g = guard_of(io);
 
+    guard_release_snapshot(g);
     g->close_cb = cb;
     g->closing = CLOSING_WAITS;
     if (g->is_held) {
@@ -1686,7 +1691,31 @@ static int guard_random(struct raft_io *io, int min, int max)
 static int guard_async_work(struct raft_io *io, struct raft_io_async_work *request,
                             raft_io_async_work_cb cb)
 {
-    return guard_of(io)->inner->async_work(guard_of(io)->inner, request, cb);
+    struct guard *g = guard_of(io);
+
+    if (!g->holds_work)
+        return g->inner->async_work(g->inner, request, cb);
+    g->held_work = request;
+    g->held_work_cb = cb;
+    return 0;
+}
+
+void guard_hold_snapshot(struct guard *g)
+{
+    g->holds_work = true;
+}
+
+void guard_release_snapshot(struct guard *g)
+{
+    struct raft_io_async_work *request = g->held_work;
+
+    g->holds_work = false;
+    g->held_work = NULL;
+
+    int rv = request != NULL ? g->inner->async_work(g->inner, request, g->held_work_cb) : 0;
+
+    if (rv != 0)
+        g->held_work_cb(request, rv);
 }
 
 struct guard *guard_new(const struct guard_options *o)

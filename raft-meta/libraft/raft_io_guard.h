@@ -148,6 +148,10 @@ void guard_poll(struct guard *g);
 bool guard_leads(const struct guard *g);
 bool guard_may_change(const struct guard *g);
 bool guard_may_snapshot(const struct guard *g); /* G20 */
+/* From the state machine's snapshot(): its snapshot_async() is not run before the release. A close
+ * releases it too. */
+void guard_hold_snapshot(struct guard *g);
+void guard_release_snapshot(struct guard *g);
 bool guard_has_failed(const struct guard *g);
 /* Who leads in the current term, as far as this node has heard; 0: nobody. (The library keeps the
  * leader of an earlier term until the next one speaks.) */

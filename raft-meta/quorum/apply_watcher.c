@@ -9,6 +9,8 @@ struct watched_command {
     MetaCommand *command;
     MetaOutcome *outcome;
     bool took_effect;
+    struct applied_command shown; /* without a delta, it is not shown */
+    struct fsm_step *step;        /* if it has a delta of its own */
 };
 
 bool command_is_watched(const MetaCommand *c)
@@ -96,38 +98,42 @@ MetaOutcome *watched_entry_apply(struct watched_entry *e, struct fsm_step *s, Me
     return o;
 }
 
-static void show_one_by_one(const struct watched_entry *e, struct apply_watcher *w,
-                            const struct image_delta *delta)
+static void prepare_command(struct watched_command *c, const struct apply_watcher *w,
+                            const struct image_delta *delta, int position)
 {
-    struct image *scratch = image_edit(delta->before);
+    c->shown = (struct applied_command){c->command, c->outcome, delta, position, NULL};
+    if (w->prepare != NULL)
+        c->shown.prepared = w->prepare(&c->shown);
+}
+
+static void prepare_one_by_one(struct watched_entry *e, const struct apply_watcher *w,
+                               const struct image_delta *delta)
+{
+    const struct image *before = delta->before;
 
     for (int i = 0; i < e->count; i++) {
-        const struct watched_command *c = &e->commands[i];
+        struct watched_command *c = &e->commands[i];
 
         if (!c->took_effect)
             continue;
-
-        struct fsm_step *s = fsm_begin(scratch, image_index(delta->after));
-
-        image_advance_time(fsm_step_image(s), c->command->time_ms);
-        meta_outcome__free_unpacked(fsm_validate(s, c->command), NULL);
-        w->on_command(w, &(struct applied_command){c->command, c->outcome, fsm_finish(s), i});
-        image_unref(scratch);
-        scratch = image_ref(fsm_step_image(s));
-        fsm_step_free(s);
+        c->step = fsm_begin(before, image_index(delta->after));
+        image_advance_time(fsm_step_image(c->step), c->command->time_ms);
+        meta_outcome__free_unpacked(fsm_validate(c->step, c->command), NULL);
+        prepare_command(c, w, fsm_finish(c->step), i);
+        before = fsm_step_image(c->step);
     }
-    image_unref(scratch);
 }
 
-void watched_entry_show(const struct watched_entry *e, struct apply_watcher *w,
-                        const struct image_delta *delta)
+void watched_entry_prepare(struct watched_entry *e, const struct apply_watcher *w,
+                           const struct image_delta *delta)
 {
-    const struct watched_command *first = NULL;
+    struct watched_command *first = NULL;
     bool are_of_nodes = true;
     int count = 0;
 
-    if (w == NULL || !w->on_entry(w, delta->after))
+    if (w == NULL || e->is_prepared)
         return;
+    e->is_prepared = true;
     for (int i = e->count - 1; i >= 0; i--) {
         if (e->commands[i].took_effect) {
             first = &e->commands[i];
@@ -136,15 +142,30 @@ void watched_entry_show(const struct watched_entry *e, struct apply_watcher *w,
         }
     }
     if (count > 1 && !are_of_nodes)
-        show_one_by_one(e, w, delta);
+        prepare_one_by_one(e, w, delta);
     else if (first != NULL)
-        w->on_command(w, &(struct applied_command){first->command, first->outcome, delta, 0});
+        prepare_command(first, w, delta, 0);
+}
+
+void watched_entry_show(struct watched_entry *e, struct apply_watcher *w,
+                        const struct image_delta *delta)
+{
+    if (w == NULL || !w->on_entry(w, delta->after))
+        return;
+    watched_entry_prepare(e, w, delta);
+    for (int i = 0; i < e->count; i++) {
+        if (e->commands[i].shown.delta != NULL)
+            w->on_command(w, &e->commands[i].shown);
+    }
 }
 
 void watched_entry_clear(struct watched_entry *e)
 {
     for (int i = 0; i < e->count; i++) {
         meta_command__free_unpacked(e->commands[i].command, NULL);
+        free(e->commands[i].shown.prepared);
+        if (e->commands[i].step != NULL)
+            fsm_step_free(e->commands[i].step);
         if (e->commands[i].outcome != NULL)
             meta_outcome__free_unpacked(e->commands[i].outcome, NULL);
     }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "raft-meta/fsm/command_table.h"
+#include "raft-meta/fsm/command_work.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/fsm_txn.h"
 #include "raft-meta/image/image_edit.h"
@@ -224,14 +225,23 @@ static struct packing_lane *lane_of(struct packing *k, uint32_t lane)
     return &k->lanes[k->lane_count++];
 }
 
-/* validate_only: judged by the newest image; leaves no trace. */
-static void validate(struct packing *k, struct submission *s)
+MetaOutcome *submission_validate(const struct submission *s, const struct image *i)
 {
-    struct fsm_step *step = fsm_begin(k->o.image, image_index(k->o.image) + 1);
+    struct fsm_step *step = fsm_begin(i, image_index(i) + 1);
     MetaOutcome *o = fsm_validate(step, s->command);
 
     fsm_step_free(step);
-    k->o.answer(k->o.ctx, s, ERR_NONE, o);
+    return o;
+}
+
+/* validate_only: judged by the newest image; leaves no trace. */
+static void validate(struct packing *k, struct submission *s, int64_t work)
+{
+    k->work += work;
+    if (k->work > TURN_WORK_MAX && k->o.validate_later != NULL)
+        k->o.validate_later(k->o.ctx, s);
+    else
+        k->o.answer(k->o.ctx, s, ERR_NONE, submission_validate(s, k->o.image));
 }
 
 static bool changes_brokers(const MetaCommand *c)
@@ -243,6 +253,14 @@ static bool changes_brokers(const MetaCommand *c)
 static bool is_placed(const MetaCommand *c)
 {
     return command_has_flag(c, COMMAND_PLACED);
+}
+
+/* Q21. If the brokers of a zone were fenced one by one, each would be given leaderships that it
+ * loses in the next entry. */
+static bool joins_fences(const struct packing *k, const MetaCommand *c)
+{
+    return k->has_only_fences && c->body_case == META_COMMAND__BODY_FENCE_BROKER &&
+           image_feature(k->o.image, "fluxmq.version") >= JOINT_FENCES_LEVEL;
 }
 
 bool packing_add(struct packing *k, struct submission *s)
@@ -261,8 +279,9 @@ bool packing_add(struct packing *k, struct submission *s)
     }
 
     /* What would be placed on a broker that this very entry fences waits for the next one. So does
-     * another such change: each takes long to apply, and nobody is heard meanwhile. */
-    if (k->brokers_change && (is_placed(c) || changes_brokers(c)))
+     * another such change, because each takes long to apply. */
+    if (((k->brokers_change && (is_placed(c) || changes_brokers(c))) || k->work > ENTRY_WORK_MAX) &&
+        !joins_fences(k, c))
         return false;
     if (!validation && (k->o.room == ROOM_NONE || (k->o.room == ROOM_RESERVED && !makes_room(c)))) {
         k->refused++;
@@ -276,10 +295,15 @@ bool packing_add(struct packing *k, struct submission *s)
         lane = lane_of(k, c->lane);
         submission_number(s, k->o.image, lane->count);
     }
+
+    int64_t work = command_work(k->o.image, c);
+
     if (validation) {
-        validate(k, s);
+        validate(k, s, work);
         return true;
     }
+    if (k->count > 0 && k->work + work > ENTRY_WORK_MAX && !joins_fences(k, c))
+        return false;
     e = entry_writer_add(&k->writer, c);
     if (e == ERR_AGAIN)
         return false;
@@ -290,6 +314,9 @@ bool packing_add(struct packing *k, struct submission *s)
     if (lane != NULL && c->seq != 0)
         lane->count++;
     k->brokers_change = k->brokers_change || changes_brokers(c);
+    k->has_only_fences =
+        (k->count == 0 || k->has_only_fences) && c->body_case == META_COMMAND__BODY_FENCE_BROKER;
+    k->work += work;
     list_push_back(&k->packed, &s->node);
     k->count++;
     return true;

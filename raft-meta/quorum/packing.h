@@ -4,7 +4,7 @@
  * ones that other nodes forwarded have theirs) and written behind the others. All are completed
  * against one image; the state machine checks again whatever an earlier command of the same entry
  * may have changed. Replicas are not placed behind a command that changes who lives, and there is
- * at most one of those in an entry.
+ * at most one of those in an entry, apart from fences (Q21). An entry ends at ENTRY_WORK_MAX.
  *
  * A command is answered here, at once, when it needs no entry (validate_only) or can have none
  * (too large; no room on the disk: then only control commands and deletions go on [H8]).
@@ -37,6 +37,8 @@ void submission_free(struct submission *s);
 /* The same place in the same lane, without effect. */
 void submission_void(struct submission *s);
 bool command_is_validation(const MetaCommand *c);
+/* Judges a completed validate_only command, which leaves no trace. Any thread. */
+MetaOutcome *submission_validate(const struct submission *s, const struct image *i);
 
 /* Gives a command of this node its place in its lane [H13]: `ahead` commands of the lane that are
  * not in the image come before it. What makes a registration has none: it is guarded by its own
@@ -62,6 +64,9 @@ struct packing_options {
     /* What gets no place in the entry: `outcome` is handed over, or NULL. `s` is no longer needed:
      * the callee frees it. */
     void (*answer)(void *ctx, struct submission *s, enum err err, MetaOutcome *outcome);
+    /* Optional. Takes over a validation that is too long for this turn; see submission_validate().
+     */
+    void (*validate_later)(void *ctx, struct submission *s);
     void *ctx;
 };
 
@@ -73,7 +78,9 @@ struct packing {
     struct packing_lane *lanes;
     int lane_count;
     bool brokers_change; /* one of them changes who lives */
-    uint64_t refused;    /* for lack of room */
+    bool has_only_fences;
+    int64_t work;     /* of its commands, and of the validations that came between them */
+    uint64_t refused; /* for lack of room */
 };
 
 void packing_init(struct packing *k, const struct packing_options *o);

@@ -1,4 +1,4 @@
-/* raft-meta/quorum/raft_apply.c -- applies committed entries to the image, and takes and installs
+/* raft-meta/quorum/raft_apply.c -- publishes the image of each entry, and takes and installs
  * snapshots; see raft_node_internal.h. */
 #include "raft-meta/quorum/raft_node_internal.h"
 
@@ -8,8 +8,7 @@
 
 #include "raft-meta/image/txn_table.h"
 #include "raft-meta/libraft/raft_snapshot_policy.h"
-#include "raft-meta/quorum/apply_watcher.h"
-#include "raft-meta/quorum/feed_concerns.h"
+#include "raft-meta/quorum/application.h"
 #include "raft-meta/quorum/feed_server.h"
 
 #define FOLLOWER_SILENCE_MS 10000 /* after this, no snapshot waits for the follower */
@@ -31,46 +30,16 @@ static void show_txns(struct raft_node *n, const struct image *before)
         n->o.on_txns(n->o.ctx, before, n->image);
 }
 
-/* A node finds its own commands by their request ids, whoever led when they were stored. */
-static void take_outcome(struct raft_node *n, MetaCommand *c, uint64_t index, MetaOutcome *o)
+static enum err fail_entry(struct raft_node *n, const struct application *a)
 {
-    if (c->node == n->o.node_id)
-        proposals_resolve(n, c, index, o);
-    else
-        meta_outcome__free_unpacked(o, NULL);
-}
-
-static enum err apply_commands(struct raft_node *n, struct fsm_step *s, uint64_t index,
-                               const void *bytes, size_t size, struct watched_entry *watched,
-                               struct concerns *who)
-{
-    struct entry_reader r;
-    MetaCommand *c;
-
-    entry_reader_init(&r, bytes, size);
-    for (int i = 0;; i++) {
-        enum err e = entry_reader_next(&r, &c);
-
-        if (e != ERR_NONE) {
-            n->is_too_old = e == ERR_UNSUPPORTED_VERSION;
-            errmsg_set(
-                &n->problem, "entry %" PRIu64 ", command %d: %s", index, i,
-                e == ERR_UNSUPPORTED_VERSION
-                    ? "written by a newer version of fluxmq. Run the newer version on this node"
-                    : "malformed");
-            return e;
-        }
-        if (c == NULL)
-            return ERR_NONE;
-        feed_concerns_add(who, c);
-        if (command_is_watched(c)) {
-            take_outcome(n, c, index, watched_entry_apply(watched, s, c));
-        } else {
-            take_outcome(n, c, index, fsm_apply(s, c));
-            meta_command__free_unpacked(c, NULL);
-        }
-        counter_add(&n->commands, 1);
-    }
+    n->is_too_old = a->error == ERR_UNSUPPORTED_VERSION;
+    errmsg_set(&n->problem, "entry %" PRIu64 ", command %d: %s", a->index, a->command_count,
+               n->is_too_old
+                   ? "written by a newer version of fluxmq. Run the newer version on this node"
+                   : "malformed");
+    if (n->state != STATE_LOADING)
+        node_fail(n, n->is_too_old ? ERR_CONFIG : ERR_IO, n->problem.text);
+    return a->error;
 }
 
 static bool may_go_on(struct raft_node *n, const struct image *i)
@@ -84,37 +53,22 @@ static bool may_go_on(struct raft_node *n, const struct image *i)
     return false;
 }
 
-enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size_t size)
+enum err node_publish(struct raft_node *n, struct application *a)
 {
-    const struct image_delta *d;
-    struct watched_entry watched = {0};
-    struct concerns who = {0};
-    struct fsm_step *s;
-    enum err e;
+    const struct image_delta *d = a->delta;
 
-    if (index <= image_index(n->image)) /* it came by the other way */
-        return ERR_NONE;
-    s = fsm_begin(n->image, index);
-    if (n->guard != NULL)
-        fsm_note_concerns(s, &who);
-    e = apply_commands(n, s, index, bytes, size, &watched, &who);
-    if (e != ERR_NONE) {
-        watched_entry_clear(&watched);
-        fsm_step_free(s);
-        if (n->state != STATE_LOADING)
-            node_fail(n, n->is_too_old ? ERR_CONFIG : ERR_IO, n->problem.text);
-        return e;
-    }
-    d = fsm_finish(s);
-    if (d->features_changed && !may_go_on(n, fsm_step_image(s))) {
-        watched_entry_clear(&watched);
-        fsm_step_free(s);
+    if (a->error != ERR_NONE)
+        return fail_entry(n, a);
+    if (d->features_changed && !may_go_on(n, d->after))
         return ERR_UNSUPPORTED_VERSION;
+    for (int k = 0; k < a->own_count; k++) {
+        proposals_resolve(n, a->own[k].command, a->index, a->own[k].outcome);
+        a->own[k].outcome = NULL;
     }
-    feed_server_on_entry(feed_server_of(n), index, size, &who);
+    feed_server_on_entry(feed_server_of(n), a->index, a->reader.size, &a->concerns);
     image_unref(n->image);
-    n->image = image_ref(fsm_step_image(s));
-    atomic_store_explicit(&n->applied_index.value, index, memory_order_relaxed);
+    n->image = image_ref(fsm_step_image(a->step));
+    atomic_store_explicit(&n->applied_index.value, a->index, memory_order_relaxed);
     if (node_leads(n))
         cluster_time_lead(&n->o.slot->time, image_time_ms(n->image), node_now_ns(n));
     else
@@ -125,13 +79,31 @@ enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size
             n->o.on_delta(n->o.ctx, d);
         show_txns(n, d->before);
     }
-    watched_entry_show(&watched, n->o.watcher, d);
-    watched_entry_clear(&watched);
-    fsm_step_free(s);
+    watched_entry_show(&a->watched, n->o.watcher, d);
     proposals_answer_resolved(n);
+    counter_add(&n->commands, (uint64_t)a->command_count);
     counter_add(&n->entries, 1);
-    counter_add(&n->entry_bytes, size);
+    counter_add(&n->entry_bytes, a->reader.size);
     return ERR_NONE;
+}
+
+/* Q56. If another node's snapshot has taken the image past the index, the attempt fails. */
+static void release_snapshot(struct raft_node *n)
+{
+    struct snapshot_taking *t = &n->taking;
+
+    if (t->awaited_index == 0 || t->is_cancelled || image_index(n->image) < t->awaited_index)
+        return;
+    if (image_index(n->image) == t->awaited_index)
+        t->image = image_ref(n->image);
+    t->awaited_index = 0;
+    guard_release_snapshot(n->guard);
+}
+
+void node_on_applied(struct raft_node *n)
+{
+    release_snapshot(n);
+    proposals_on_applied(n);
 }
 
 static struct log_growth growth_of(const struct raft_node *n)
@@ -350,12 +322,19 @@ static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigne
     *bufs = NULL;
     *count = 0;
     if (n->taking.is_active || n->guard == NULL || !guard_may_snapshot(n->guard) ||
-        image_index(n->image) > raft_last_applied(&n->raft) || /* the feed was ahead */
+        apply_queue_last_index(n) > raft_last_applied(&n->raft) || /* the feed was ahead */
         (!n->snapshot_always && snapshot_policy_may_wait(&g) && follower_catches_up(n, trailing)) ||
         !raft_space_fits_snapshot(n->space, n->snapshot_bytes))
         return RAFT_BUSY;
-    n->taking = (struct snapshot_taking){
-        .is_active = true, .image = image_ref(n->image), .size = n->snapshot_bytes};
+    n->taking = (struct snapshot_taking){.is_active = true, .size = n->snapshot_bytes};
+    /* libraft asks only right after it has handed entries over. If it were refused while they are
+     * queued, a run of long entries would never be compacted. */
+    if (apply_queue_last_index(n) == image_index(n->image)) {
+        n->taking.image = image_ref(n->image);
+    } else {
+        n->taking.awaited_index = apply_queue_last_index(n);
+        guard_hold_snapshot(n->guard);
+    }
     raft_set_snapshot_trailing(&n->raft, trailing);
     raft_set_snapshot_threshold(&n->raft, SNAPSHOT_NEVER);
     n->bytes_since_snapshot = n->entries_since_snapshot = 0;
@@ -389,7 +368,7 @@ static int on_snapshot_async(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
     char path[PATH_BYTES_MAX + 32];
 
     (void)snprintf(path, sizeof path, "%s/" SNAPSHOT_FILE_TEMPORARY "own", n->raft_dir);
-    t->error = write_snapshot(n, path);
+    t->error = t->image != NULL ? write_snapshot(n, path) : ERR_CLOSED;
     image_unref(t->image);
     t->image = NULL;
     if (t->error != ERR_NONE)
@@ -432,6 +411,7 @@ static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[]
     if (n->taking.image != NULL)
         image_unref(n->taking.image);
     n->taking.is_active = false;
+    n->taking.awaited_index = 0;
     n->snapshot_bytes = n->taking.size;
 
     struct log_growth g = growth_of(n);

@@ -48,7 +48,7 @@
 
 struct feed {
     struct feed_server *server;
-    uint64_t index; /* everything up to it is in the image */
+    uint64_t index; /* everything up to it is in the image or in the apply queue */
     int32_t leader_id;
     uint64_t leader_term;
     int32_t source; /* -1: none */
@@ -367,6 +367,13 @@ static void follow(struct raft_node *n)
 {
     struct feed *f = n->feed;
     uint64_t now_ns = node_now_ns(n);
+
+    if (apply_queue_is_full(n)) { /* it takes no more, and that is not the fault of its source */
+        f->stream_is_open = false;
+        f->fresh_ns = now_ns;
+        return;
+    }
+
     const char *reason = f->source >= 0 ? reason_to_leave(n, now_ns) : NULL;
 
     if (reason != NULL) {
@@ -410,7 +417,8 @@ static void apply_backlog(struct raft_node *n)
     int32_t bytes = 0;
 
     for (int count = 0; count < BACKLOG_TURN_ENTRIES && bytes < BACKLOG_TURN_BYTES; count++) {
-        struct feed_entry *e = feed_download_take_entry(&n->feed->download);
+        struct feed_entry *e =
+            apply_queue_is_full(n) ? NULL : feed_download_take_entry(&n->feed->download);
 
         if (e == NULL)
             return;

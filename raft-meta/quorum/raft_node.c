@@ -81,7 +81,9 @@ bool node_is_alone(const struct raft_node *n)
 
 bool node_leads(const struct raft_node *n)
 {
-    return n->guard != NULL && guard_leads(n->guard);
+    /* Q56. The entry that it has proposed itself does not end its leadership. */
+    return n->guard != NULL && guard_leads(n->guard) &&
+           (apply_queue_is_empty(n) || (n->flying && n->flying_term == n->raft.current_term));
 }
 
 bool node_observes(const struct raft_node *n)
@@ -96,6 +98,9 @@ bool node_observes(const struct raft_node *n)
 
 uint64_t node_applied(const struct raft_node *n)
 {
+    if (!apply_queue_is_empty(n))
+        return MAX(apply_queue_first_index(n) - 1, image_index(n->image));
+
     uint64_t own = n->guard != NULL ? raft_last_applied((struct raft *)(uintptr_t)&n->raft) : 0;
 
     return MAX(MAX(own, feed_index(n)), image_index(n->image));
@@ -229,7 +234,7 @@ void node_on_guard_event(void *ctx)
 
     if (n->state == STATE_LOADING || n->guard == NULL)
         return;
-    leads = guard_leads(n->guard);
+    leads = node_leads(n);
     if (leads != n->was_leading || guard_leader(n->guard) != n->seen_leader ||
         n->raft.current_term != n->seen_term || proposals_may_go_on(n) || feed_has_news(n) ||
         n->state == STATE_CLOSING)
@@ -375,6 +380,7 @@ static struct raft_node *node_new(const struct raft_node_options *o, struct loop
                                         .ctx = n};
     n->state = STATE_LOADING;
     n->image = image_new();
+    apply_queue_init(n);
     proposals_init(n);
     feed_init(n);
     list_init(&n->senders);
@@ -408,6 +414,7 @@ static void node_free(struct raft_node *n)
     if (n->space != NULL)
         raft_space_free(n->space);
     meta_command__free_unpacked(n->form.command, NULL);
+    apply_queue_deinit(n);
     image_unref(n->image);
     image_unref(n->checked.image);
     mutex_deinit(&n->view_lock);
@@ -474,7 +481,8 @@ static void on_free(struct message *m)
     n->raft_is_closed = true;
     snapshot_receive_update(n);
     if (!list_empty(&n->senders) || !list_empty(&n->receivers) || n->pump_posted || n->join_asked ||
-        n->raft_is_ending || n->is_asking || n->is_deciding ||
+        n->raft_is_ending || n->is_asking || n->is_deciding || apply_queue_is_busy(n) ||
+        n->job_count > 0 ||
 
         feed_is_busy(n)) { /* they come before the next round of this one */
         loop_post(n->o.loop, m);

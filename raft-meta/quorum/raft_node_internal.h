@@ -2,7 +2,7 @@
  *
  *     raft_node.c       creates the node, runs its loop and closes it
  *     raft_start.c      checks a voter's files and identity; starts and stops libraft
- *     raft_apply.c      applies entries; takes and installs snapshots
+ *     raft_apply.c      publishes applied entries; takes and installs snapshots
  *     raft_snapshot_send.c, raft_snapshot_receive.c   a snapshot from one voter to another
  *     raft_proposals.c  the way of commands and barriers: lists, lanes, the leader, the entry
  *     raft_quorum.c     the other voters: whose message is heard (G4), evidence [H15], the view
@@ -23,6 +23,7 @@
 #include "raft-meta/controller/controller.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/image/image_edit.h"
+#include "raft-meta/quorum/apply_queue.h"
 #include "raft-meta/quorum/gathering.h"
 #include "raft-meta/quorum/packing.h"
 #include "raft-meta/libraft/raft_change.h"
@@ -68,6 +69,7 @@ struct seen_peer {
 struct snapshot_taking {
     bool is_active;
     _Atomic bool is_cancelled;
+    uint64_t awaited_index; /* that the image must reach first (Q56); 0: it has */
     /* While the pool writes the file, the rest belongs to the pool. */
     struct image *image;
     size_t size;
@@ -109,7 +111,9 @@ struct raft_node {
     struct controller controller;
 
     enum state state;
-    struct image *image;   /* the newest applied */
+    struct image *image; /* the newest applied */
+    struct apply_queue queue;
+    int job_count;         /* surveys and validations on other threads */
     struct errmsg problem; /* why an entry or a snapshot could not be applied */
     bool is_too_old;       /* it was written by a newer software */
 
@@ -122,8 +126,10 @@ struct raft_node {
     struct gathering gathering;
     struct loop_timer gathered;
     struct raft_apply apply;
-    bool flying;
-    struct list resolved; /* answered once the image is published (Q5) */
+    bool flying; /* from the proposal of an entry until it has failed, or is in the image */
+    raft_term flying_term;
+    uint64_t committed_index; /* of that entry, while it is in the apply queue; or 0 */
+    struct list resolved;     /* answered once the image is published (Q5) */
     struct proposal form;
     bool was_leading;
     /* Barriers: those that wait, those that were asked for, those whose index is known. */
@@ -209,6 +215,7 @@ struct raft_node {
     bool was_fenced, was_registered;
     uint64_t sessions_term; /* that of the controller whose sessions they are; 0: it is another */
     uint64_t balance_due_ns;
+    bool is_surveying; /* for leaders that may move, or for partitions without one */
     struct election_waits election_waits;
     bool recovering;       /* a command that gives leaders to leaderless partitions is on its way */
     bool may_hold_unclean; /* raft-meta/fsm/unclean_hold.h */
@@ -262,11 +269,17 @@ void node_end_raft(struct raft_node *n);
 
 /* ---- raft_apply.c ---- */
 
+struct application;
+
 /* The state machine as libraft sees it. */
 struct raft_fsm node_fsm(struct raft_node *n);
-/* Applies an entry; what the image has already is skipped. After an error the node has failed, or
- * raft_node_new() will say why. */
+/* Hands a committed entry to the apply queue, which copies it. An entry that was handed over before
+ * is skipped. After an error the node has failed, or raft_node_new() will say why. */
 enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size_t size);
+/* Makes the result of an entry the node's image. The errors are those of node_apply(). */
+enum err node_publish(struct raft_node *n, struct application *a);
+/* An entry has left the apply queue, or has failed. */
+void node_on_applied(struct raft_node *n);
 /* The image is replaced by a newer one; takes the reference. Errors as node_apply()'s. */
 enum err node_install(struct raft_node *n, struct image *i);
 
@@ -289,6 +302,7 @@ void proposals_resolve(struct raft_node *n, MetaCommand *c, uint64_t index, Meta
 /* The image has jumped over commands that were not seen. */
 void proposals_after_restore(struct raft_node *n);
 void proposals_answer_resolved(struct raft_node *n);
+void proposals_on_applied(struct raft_node *n); /* see node_on_applied() */
 /* Frames of other nodes; false: malformed. */
 bool proposals_on_frame(struct raft_node *n, const struct peer_identity *from,
                         enum peer_frame_type type, struct bytes payload);

@@ -265,12 +265,10 @@ void proposals_after_restore(struct raft_node *n)
 
 /* ---- as the leader: one entry at a time (Q4) ---- */
 
-static void on_applied(struct raft_apply *request, int status, void *result)
+static void end_flight(struct raft_node *n, int status)
 {
-    struct raft_node *n = request->data;
-
-    (void)result;
     n->flying = false;
+    n->committed_index = 0;
     if (status == 0) {
         raft_metrics_on_commit(n);
         gathering_on_commit(&n->gathering, node_now_ns(n));
@@ -282,6 +280,25 @@ static void on_applied(struct raft_apply *request, int status, void *result)
     if (status == 0)
         quorum_update(n);
     node_post_pump(n);
+}
+
+static void on_applied(struct raft_apply *request, int status, void *result)
+{
+    struct raft_node *n = request->data;
+
+    (void)result;
+    if (status == 0 && !apply_queue_is_empty(n))
+        n->committed_index = apply_queue_last_index(n);
+    else
+        end_flight(n, status);
+}
+
+void proposals_on_applied(struct raft_node *n)
+{
+    if (n->committed_index != 0 && n->queue.error != ERR_NONE)
+        end_flight(n, RAFT_MALFORMED);
+    else if (n->committed_index != 0 && node_applied(n) >= n->committed_index)
+        end_flight(n, 0);
 }
 
 /* Back to where they came from, in their order; `sent` holds the commands of this node only. */
@@ -363,6 +380,7 @@ static void fly(struct raft_node *n, struct packing *k)
     memcpy(buf.base, bytes, buf.len);
     free(bytes);
     n->flying = true;
+    n->flying_term = n->raft.current_term;
     n->metrics.proposed_ns = node_now_ns(n);
     n->apply.data = n;
     while ((node = list_pop_front(&k->packed)) != NULL) {
@@ -413,6 +431,46 @@ static bool pack_list(struct raft_node *n, struct packing *k, struct list *l)
     return true;
 }
 
+struct validation {
+    struct job job;
+    struct raft_node *n;
+    struct submission *submission;
+    struct image *image;
+    MetaOutcome *outcome;
+};
+
+static void work_validate(struct job *j)
+{
+    struct validation *v = CONTAINER_OF(j, struct validation, job);
+
+    v->outcome = submission_validate(v->submission, v->image);
+    image_unref(v->image);
+}
+
+static void on_validated(struct job *j)
+{
+    struct validation *v = CONTAINER_OF(j, struct validation, job);
+
+    v->n->job_count--;
+    answer_unstored(v->n, v->submission, ERR_NONE, v->outcome);
+    free(v);
+}
+
+/* Clients can ask for any number of these, so they stay off the apply thread. */
+static void validate_on_pool(void *ctx, struct submission *s)
+{
+    struct raft_node *n = ctx;
+    struct validation *v = xmalloc(sizeof *v);
+
+    *v = (struct validation){
+        .job = {.work = work_validate, .done = on_validated, .report_to = n->o.loop},
+        .n = n,
+        .submission = s,
+        .image = image_ref(n->image)};
+    n->job_count++;
+    env_pool_submit(n->o.env, JOB_REQUEST, &v->job);
+}
+
 static bool waits_for_more(struct raft_node *n)
 {
     uint64_t until_ns = gathering_until_ns(&n->gathering), now_ns = node_now_ns(n);
@@ -450,6 +508,7 @@ static void pack_and_fly(struct raft_node *n)
                      .room = raft_space_check(n->space, ENTRY_BULK_BYTES_MAX, n->snapshot_bytes),
                      .snapshot_bytes = n->snapshot_bytes,
                      .answer = answer_unstored,
+                     .validate_later = validate_on_pool,
                      .ctx = n,
                  });
     if (pack_list(n, &k, &n->control))
@@ -460,6 +519,8 @@ static void pack_and_fly(struct raft_node *n)
     gathering_on_entry(&n->gathering, n->waiting_count > 0, node_now_ns(n));
     if (k.count > 0)
         fly(n, &k);
+    else if (n->waiting_count > 0) /* validations have used up the turn */
+        node_post_pump(n);
     packing_deinit(&k);
 }
 
@@ -571,13 +632,29 @@ static void on_result(struct raft_node *n, const struct peer_forward_result *r, 
 
 /* ---- barriers ---- */
 
+/* Q56. The leader has handed over all that was committed, but another node may have applied and
+ * acknowledged an entry that is still in this node's queue. */
+static void finish_when_applied(struct raft_node *n, struct list *barriers)
+{
+    if (apply_queue_is_empty(n)) {
+        finish_barriers(barriers, ERR_NONE);
+    } else if (n->state == STATE_CLOSING || n->state == STATE_FAILED) {
+        finish_barriers(barriers, ERR_CLOSED);
+    } else {
+        list_splice_back(&n->barriers_known, barriers);
+        n->barrier_index = MAX(n->barrier_index, apply_queue_last_index(n));
+    }
+}
+
 static void on_barrier(struct raft_barrier *b, int status)
 {
     struct raft_node *n = b->data;
 
     n->barrier_flying = false;
-    if (status == 0 || n->state == STATE_CLOSING || n->state == STATE_FAILED) {
-        finish_barriers(&n->barriers_asked, status == 0 ? ERR_NONE : ERR_CLOSED);
+    if (status == 0) {
+        finish_when_applied(n, &n->barriers_asked);
+    } else if (n->state == STATE_CLOSING || n->state == STATE_FAILED) {
+        finish_barriers(&n->barriers_asked, ERR_CLOSED);
     } else { /* the next leader is asked */
         list_splice_back(&n->barriers, &n->barriers_asked);
     }
@@ -592,7 +669,7 @@ static void lead_barriers(struct raft_node *n)
     if (list_empty(&n->barriers))
         return;
     if (node_is_alone(n)) { /* nobody else can have committed anything */
-        finish_barriers(&n->barriers, ERR_NONE);
+        finish_when_applied(n, &n->barriers);
         return;
     }
     list_splice_back(&n->barriers_asked, &n->barriers);
@@ -616,6 +693,9 @@ static void ask_barriers(struct raft_node *n)
         list_splice_back(&n->barriers, &n->barriers_asked);
     /* One question serves all who came before it. */
     if (list_empty(&n->barriers) || !list_empty(&n->barriers_asked))
+        return;
+    /* Each answer raises the index for all that wait, so a node that lags would never reach it. */
+    if (!list_empty(&n->barriers_known) && !apply_queue_is_empty(n))
         return;
     codec_init(&peer_barrier_desc, &b);
     b.term = (int64_t)n->leader_term;
@@ -849,6 +929,18 @@ void raft_node_propose(struct raft_node *n, struct proposal *p)
     loop_post(n->o.loop, &p->message);
 }
 
+/* Q4. A fence goes behind the other fences only, because changes of ISRs can fill many entries. */
+static struct list_node *place_of_decision(struct raft_node *n, const MetaCommand *c)
+{
+    if (c->body_case == META_COMMAND__BODY_FENCE_BROKER) {
+        list_for_each (node, &n->control) {
+            if (submission_at(node)->command->body_case != META_COMMAND__BODY_FENCE_BROKER)
+                return node;
+        }
+    }
+    return &n->control.head;
+}
+
 void proposals_decide(struct raft_node *n, const MetaCommand *c, struct proposal *p)
 {
     struct submission *s = submission_new(c, p, n->o.node_id);
@@ -860,7 +952,7 @@ void proposals_decide(struct raft_node *n, const MetaCommand *c, struct proposal
     s->command->lane = META_LANE_CONTROLLER;
     s->command->request_id = n->next_request_id++;
     n->waiting_count++;
-    list_push_back(&n->control, &s->node);
+    list_insert_before(place_of_decision(n, c), &s->node);
     node_post_pump(n);
 }
 

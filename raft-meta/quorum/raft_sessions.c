@@ -17,10 +17,11 @@
 #include "raft-meta/fsm/fsm_kept.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/fsm/unclean_hold.h"
+#include "raft-meta/quorum/image_survey.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 #include "raft-meta/quorum/stalled_log.h"
 
-#define DECISIONS_PER_LOOK 32
+#define DECISIONS_PER_LOOK 64
 #define ABSENCE_NS         (20ull * SWEEP_NS)
 #define LEADERLESS_LOOK_NS (10ull * SWEEP_NS)
 #define MS                 ((uint64_t)1000000)
@@ -99,39 +100,80 @@ static void carry_out(struct raft_node *n, const struct session_decision *decisi
     proposals_decide(n, &c, &d->proposal);
 }
 
-/* Proposes what the controller has made of the image, and frees it. */
-static void decide(struct raft_node *n, enum decided_kind kind, MetaCommand *c)
+/* Proposes what the controller has made of the image. */
+static void decide(struct raft_node *n, enum decided_kind kind, const MetaCommand *c)
 {
     struct decided *d = xcalloc(1, sizeof *d);
 
     d->kind = kind;
     d->proposal.done = on_decided;
     proposals_decide(n, c, &d->proposal);
-    meta_command__free_unpacked(c, NULL);
+}
+
+/* A look for leaders. All that it needs of the node is copied, or moved, into it. */
+struct election_survey {
+    struct image_survey survey;
+    uint64_t now_ns;
+    struct election_waits waits;
+    bool is_unclean_by_default, may_hold_unclean;
+    enum decided_kind kind;
+    MetaCommand *command; /* NULL: there is nothing to decide */
+};
+
+static struct election_survey *election_survey_of(struct image_survey *s)
+{
+    return CONTAINER_OF(s, struct election_survey, survey);
+}
+
+static void election_survey_free(struct election_survey *e)
+{
+    e->survey.n->is_surveying = false;
+    if (e->command != NULL)
+        meta_command__free_unpacked(e->command, NULL);
+    election_waits_clear(&e->waits);
+    free(e);
+}
+
+static void find_misplaced_leaders(struct image_survey *s)
+{
+    election_survey_of(s)->command = controller_balance(s->image);
+}
+
+static void on_misplaced_leaders(struct image_survey *s, bool still_leads)
+{
+    struct election_survey *e = election_survey_of(s);
+    struct raft_node *n = s->n;
+
+    if (still_leads && e->command != NULL) {
+        size_t count = e->command->elect_leaders->n_items;
+
+        if (count == ELECTIONS_MAX) /* there are more */
+            n->balance_due_ns = node_now_ns(n) + SWEEP_NS;
+        log_info(n->o.logger, "raft",
+                 "moving the leadership of %zu partitions back to their preferred replicas", count);
+        decide(n, DECIDED_BALANCE, e->command);
+    }
+    election_survey_free(e);
 }
 
 /* Leaders go home: so many at a time that nothing waits long behind them. */
 static void balance(struct raft_node *n, uint64_t now_ns)
 {
-    MetaCommand *c;
+    if (n->o.balance_interval_ms <= 0 || now_ns < n->balance_due_ns || n->is_surveying)
+        return;
 
-    if (n->o.balance_interval_ms <= 0 || now_ns < n->balance_due_ns)
-        return;
+    struct election_survey *e = xcalloc(1, sizeof *e);
+
     n->balance_due_ns = now_ns + (uint64_t)n->o.balance_interval_ms * MS;
-    c = controller_balance(n->image);
-    if (c == NULL)
-        return;
-    if (c->elect_leaders->n_items == ELECTIONS_MAX) /* there are more */
-        n->balance_due_ns = now_ns + SWEEP_NS;
-    log_info(n->o.logger, "raft",
-             "moving the leadership of %zu partitions back to their preferred replicas",
-             c->elect_leaders->n_items);
-    decide(n, DECIDED_BALANCE, c);
+    n->is_surveying = true;
+    e->survey = (struct image_survey){.look = find_misplaced_leaders, .done = on_misplaced_leaders};
+    image_survey_begin(n, &e->survey, false);
 }
 
 /* What may be lost with it: from where the longest log ends to where any of them is known to have
  * been published, or further. */
-static void tell_recovery(struct raft_node *n, const MetaPartitionChange__Item *item)
+static void tell_recovery(struct raft_node *n, const struct image *i,
+                          const MetaPartitionChange__Item *item)
 {
     const struct topic_image *t;
     const struct partition_image *p;
@@ -139,9 +181,9 @@ static void tell_recovery(struct raft_node *n, const MetaPartitionChange__Item *
     struct uuid id;
 
     CHECK(proto_uuid(&item->topic_id, &id));
-    t = image_topic_by_id(n->image, &id);
+    t = image_topic_by_id(i, &id);
     p = topic_partition(t, item->partition);
-    if (kept_pending_origin(n->image, t, item->partition) != NULL)
+    if (kept_pending_origin(i, t, item->partition) != NULL)
         return;
     for (int16_t k = 0; k < p->last_known_elr_count; k++) {
         const struct last_known_end *e = &p->last_known_ends[k];
@@ -162,46 +204,40 @@ static void tell_recovery(struct raft_node *n, const MetaPartitionChange__Item *
              MAX(reached, end));
 }
 
-/* Partitions that have last known members alone [H3]. They are waited for by this controller's own
- * clock; all else that the decision needs is in the image. */
-static void recover(struct raft_node *n, uint64_t now_ns)
+/* Partitions that have last known members alone come first, because their recovery loses no more
+ * than it must [H3]. They are waited for by this controller's own clock; all else that the decision
+ * needs is in the image. Leaders from outside ISR and ELR follow, where that is allowed. */
+static void find_leaders(struct image_survey *s)
 {
-    MetaCommand *c = controller_recover(n->image, &n->election_waits);
+    struct election_survey *e = election_survey_of(s);
 
-    if (c == NULL)
-        return;
-    if (c->partition_change->n_items == RECOVER_MAX) /* there are more */
-        n->leaderless_due_ns = now_ns;
-    for (size_t i = 0; i < c->partition_change->n_items; i++)
-        tell_recovery(n, c->partition_change->items[i]);
-    n->recovering = true;
-    decide(n, DECIDED_RECOVERY, c);
+    election_waits_update(&e->waits, s->image, e->now_ns);
+    e->command = controller_recover(s->image, &e->waits);
+    e->kind = e->command != NULL ? DECIDED_RECOVERY : DECIDED_UNCLEAN;
+    if (e->command == NULL)
+        e->command = controller_elect_unclean(s->image, e->is_unclean_by_default, &e->waits);
+    if (e->command == NULL && e->may_hold_unclean)
+        e->command = unclean_hold_release(s->image, &e->may_hold_unclean);
 }
 
-/* Leaders from outside ISR and ELR, where that is allowed. */
-static void elect_unclean(struct raft_node *n)
+static void propose_leaders(struct raft_node *n, const struct election_survey *e)
 {
-    MetaCommand *c =
-        controller_elect_unclean(n->image, n->o.unclean_leader_election, &n->election_waits);
+    const MetaCommand *c = e->command;
 
-    if (c == NULL)
-        return;
-    log_warn(n->o.logger, "raft",
-             "starting an unclean election for %zu leaderless partitions, as "
-             "unclean.leader.election.enable allows. The new leaders may lack acknowledged records",
-             c->elect_leaders->n_items);
+    if (e->kind == DECIDED_RECOVERY) {
+        if (c->partition_change->n_items == RECOVER_MAX) /* there are more */
+            n->leaderless_due_ns = e->now_ns;
+        for (size_t i = 0; i < c->partition_change->n_items; i++)
+            tell_recovery(n, e->survey.image, c->partition_change->items[i]);
+    } else if (c->body_case == META_COMMAND__BODY_ELECT_LEADERS) {
+        log_warn(n->o.logger, "raft",
+                 "starting an unclean election for %zu leaderless partitions, as "
+                 "unclean.leader.election.enable allows. The new leaders may lack acknowledged "
+                 "records",
+                 c->elect_leaders->n_items);
+    }
     n->recovering = true;
-    decide(n, DECIDED_UNCLEAN, c);
-}
-
-static void release_unclean_holds(struct raft_node *n)
-{
-    MetaCommand *c = unclean_hold_release(n->image, &n->may_hold_unclean);
-
-    if (c == NULL)
-        return;
-    n->recovering = true;
-    decide(n, DECIDED_UNCLEAN, c);
+    decide(n, e->kind, c);
 }
 
 static void expire_kept_topics(struct raft_node *n, uint64_t now_ns)
@@ -212,22 +248,45 @@ static void expire_kept_topics(struct raft_node *n, uint64_t now_ns)
         return;
     n->recovering = true;
     decide(n, DECIDED_EXPIRY, c);
+    meta_command__free_unpacked(c, NULL);
+}
+
+static void on_leaders_found(struct image_survey *s, bool still_leads)
+{
+    struct election_survey *e = election_survey_of(s);
+    struct raft_node *n = s->n;
+
+    if (still_leads) {
+        n->election_waits = e->waits;
+        e->waits = (struct election_waits){0};
+        n->may_hold_unclean = e->may_hold_unclean;
+        if (e->command != NULL)
+            propose_leaders(n, e);
+        else
+            expire_kept_topics(n, e->now_ns);
+    }
+    election_survey_free(e);
 }
 
 /* Some may stay without a leader for ever, and each look goes through all partitions. */
 static void lead_leaderless(struct raft_node *n, uint64_t now_ns)
 {
-    if (n->recovering || now_ns < n->leaderless_due_ns)
+    if (n->recovering || n->is_surveying || now_ns < n->leaderless_due_ns)
         return;
+
+    struct election_survey *e = xmalloc(sizeof *e);
+
+    *e = (struct election_survey){.survey = {.look = find_leaders, .done = on_leaders_found},
+                                  .now_ns = now_ns,
+                                  .waits = n->election_waits,
+                                  .is_unclean_by_default = n->o.unclean_leader_election,
+                                  .may_hold_unclean = n->may_hold_unclean};
+    n->election_waits.v = NULL;
+    n->election_waits.count = 0;
     n->leaderless_due_ns = now_ns + LEADERLESS_LOOK_NS;
-    election_waits_update(&n->election_waits, n->image, now_ns);
-    recover(n, now_ns);
-    if (!n->recovering) /* recovery loses no more than it must */
-        elect_unclean(n);
-    if (!n->recovering && n->may_hold_unclean)
-        release_unclean_holds(n);
-    if (!n->recovering)
-        expire_kept_topics(n, now_ns);
+    n->is_surveying = true;
+    image_survey_begin(n, &e->survey,
+                       image_leaderless_partition_count(n->image) == 0 && !n->may_hold_unclean);
 }
 
 /* As its follower this node has heard when the leader before it fell silent, however many rounds
@@ -288,8 +347,8 @@ static void look(struct raft_node *n)
     count = sessions_decide(n->sessions, n->image, now_ns, decisions, DECISIONS_PER_LOOK);
     for (int i = 0; i < count; i++)
         carry_out(n, &decisions[i]);
+    lead_leaderless(n, node_now_ns(n)); /* first, because one survey runs at a time */
     balance(n, node_now_ns(n));
-    lead_leaderless(n, node_now_ns(n));
     record_time(n);
 }
 

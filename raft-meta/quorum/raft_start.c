@@ -283,6 +283,8 @@ static bool has_room(void *ctx, size_t bytes, bool snapshot)
 {
     struct raft_node *n = ctx;
 
+    if (!snapshot && bytes > 0 && apply_queue_is_full(n))
+        return false;
     /* A snapshot is on the disk already, and `bytes` is the size of the reference to it. */
     if (raft_space_check(n->space, snapshot ? 0 : bytes, n->snapshot_bytes) != ROOM_NONE)
         return true;

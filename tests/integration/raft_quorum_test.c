@@ -1522,6 +1522,305 @@ static void observer_gets_a_snapshot(void **state)
     assert_true(o->raft->restored > restored);
 }
 
+/* ---- long entries ---- */
+
+/* It keeps the apply thread busy, which all members share. */
+struct long_job {
+    struct job job;
+    struct cluster *c;
+    bool began, released, ended;
+};
+
+static void work_long(struct job *j)
+{
+    struct long_job *l = CONTAINER_OF(j, struct long_job, job);
+
+    flag(l->c, &l->began);
+    (void)flag_wait(l->c, &l->released, 2 * WAIT_S);
+    flag(l->c, &l->ended);
+}
+
+/* From now on, every entry is too long for this member's meta thread, and none ends. */
+static void begin_long_entries(struct member *m, struct long_job *l)
+{
+    *l = (struct long_job){.job.work = work_long, .c = m->c};
+    env_pool_submit(m->c->env, JOB_APPLY, &l->job);
+    assert_true(flag_wait(m->c, &l->began, WAIT_S));
+    m->raft->queue.work_max = 1;
+}
+
+static void end_long_entries(struct long_job *l)
+{
+    flag(l->c, &l->released);
+    assert_true(flag_wait(l->c, &l->ended, WAIT_S));
+}
+
+static bool is_flagged(struct cluster *c, const bool *what)
+{
+    return flag_wait(c, what, 0);
+}
+
+static void wait_for_heartbeats(struct cluster *c, struct member *leader, uint64_t count)
+{
+    const struct counter *responses = &leader->raft->metrics.responses;
+    uint64_t before = counter_get(responses);
+
+    UNTIL(counter_get(responses) >= before + (NODES - 1) * count);
+}
+
+/* Q55 and Q56 */
+static void a_leader_keeps_its_quorum_while_it_applies_a_long_entry(void **state)
+{
+    struct cluster *c = *state;
+    struct barrier_call b = {.c = c};
+    struct long_job busy;
+    struct call next;
+
+    start_and_register(c);
+
+    struct member *leader = leader_of(c, &c->members[0]), *other = other_than(c, leader, NULL);
+
+    begin_long_entries(leader, &busy);
+    create(other, "first");
+    b.wait = (struct barrier_wait){.loop = leader->loop, .done = on_barrier_done};
+    raft_node_barrier(leader->raft, &b.wait);
+    create_begin(leader, &next, "first", META_LANE_WORKER_FIRST);
+    wait_for_heartbeats(c, leader, 2 * TIME_OUT / HEARTBEAT);
+    assert_false(has_topic(leader, "first"));
+    assert_false(is_flagged(c, &b.done));
+    end_long_entries(&busy);
+    assert_true(flag_wait(c, &b.done, WAIT_S));
+    assert_true(has_topic(leader, "first"));
+    assert_int_equal(call_wait(&next), ERR_TOPIC_ALREADY_EXISTS);
+}
+
+/* Q56. It would number its commands, and judge those of the others, by an old image. */
+static void a_new_leader_proposes_nothing_before_it_has_applied_its_log(void **state)
+{
+    struct cluster *c = *state;
+    struct long_job busy;
+    struct call call;
+
+    start_and_register(c);
+
+    struct member *old = leader_of(c, &c->members[0]);
+    struct member *a = other_than(c, old, NULL), *b = other_than(c, old, a);
+
+    begin_long_entries(a, &busy);
+    b->raft->queue.work_max = 1;
+    create(old, "first");
+    member_stop(old, false);
+
+    struct member *leader = leader_of(c, a);
+
+    /* A validation is judged by the leader's image, and never enters the log. */
+    call.body = (MetaCreateTopics)META_CREATE_TOPICS__INIT;
+    call.topic = (MetaCreateTopics__Topic)META_CREATE_TOPICS__TOPIC__INIT;
+    call.command = (MetaCommand)META_COMMAND__INIT;
+    call.topic.name = strcpy(call.name, "first");
+    call.topic.num_partitions = call.topic.replication_factor = 1;
+    call.topics[0] = &call.topic;
+    call.body.topics = call.topics;
+    call.body.n_topics = 1;
+    call.body.validate_only = true;
+    call.command.body_case = META_COMMAND__BODY_CREATE_TOPICS;
+    call.command.create_topics = &call.body;
+    call_begin(leader, &call, &call.command, META_LANE_WORKER_FIRST, WAIT_S * UINT64_C(1000));
+    wait_for_heartbeats(c, leader, 5);
+    end_long_entries(&busy);
+    assert_int_equal(call_wait(&call), ERR_TOPIC_ALREADY_EXISTS);
+}
+
+/* Q56. If it had the image of the moment, the voter would lose the entry when it restarts. */
+static void a_snapshot_waits_for_the_entries_that_it_covers(void **state)
+{
+    struct cluster *c = *state;
+    struct long_job busy;
+
+    start_and_register(c);
+
+    struct member *leader = leader_of(c, &c->members[0]), *m = other_than(c, leader, NULL);
+
+    m->raft->snapshot_always = true;
+    begin_long_entries(m, &busy);
+    create(leader, "first");
+    wait_for_heartbeats(c, leader, 5);
+    assert_int_equal(counter_get(&m->raft->snapshots), 0);
+    end_long_entries(&busy);
+    UNTIL(counter_get(&m->raft->snapshots) > 0);
+    member_stop(m, false);
+    member_start(m);
+    assert_true(flag_wait(c, &m->ready, WAIT_S));
+    assert_true(has_topic(m, "first"));
+}
+
+struct late_fence {
+    struct on_loop on_loop;
+    struct call call;
+};
+
+static void run_decide_fence(struct message *message)
+{
+    struct late_fence *l = CONTAINER_OF(message, struct late_fence, on_loop.message);
+    struct raft_node *n = l->on_loop.m->raft;
+    MetaFenceBroker fence = META_FENCE_BROKER__INIT;
+    MetaCommand command = META_COMMAND__INIT;
+
+    fence.node = l->on_loop.who.node_id;
+    fence.broker_epoch = image_broker(n->image, fence.node)->epoch;
+    command.body_case = META_COMMAND__BODY_FENCE_BROKER;
+    command.fence_broker = &fence;
+    l->call = (struct call){.m = l->on_loop.m, .proposal.done = on_call_done};
+    proposals_decide(n, &command, &l->call.proposal);
+    flag(l->on_loop.m->c, &l->on_loop.done);
+}
+
+/* Q4. The two commands change who lives, so they cannot share an entry. */
+static void a_fence_overtakes_the_control_commands_that_wait(void **state)
+{
+    struct cluster *c = *state;
+    MetaUnfenceBroker unfence = META_UNFENCE_BROKER__INIT;
+    MetaCommand command = META_COMMAND__INIT;
+    struct long_job busy;
+    struct call earlier;
+
+    start_and_register(c);
+
+    struct member *leader = leader_of(c, &c->members[0]), *other = other_than(c, leader, NULL);
+    struct late_fence late = {.on_loop.who.node_id = other->id};
+
+    begin_long_entries(leader, &busy);
+    create(other, "first");
+    command.body_case = META_COMMAND__BODY_UNFENCE_BROKER;
+    command.unfence_broker = &unfence;
+    call_begin(leader, &earlier, &command, META_LANE_NODE, WAIT_S * UINT64_C(1000));
+    post(leader, &late.on_loop, run_decide_fence);
+    assert_true(flag_wait(c, &late.on_loop.done, WAIT_S));
+    end_long_entries(&busy);
+    assert_int_equal(call_wait(&late.call), ERR_NONE);
+    assert_int_equal(call_wait(&earlier), ERR_BROKER_ID_NOT_REGISTERED);
+    assert_true(late.call.proposal.index < earlier.proposal.index);
+}
+
+struct queue_look {
+    struct on_loop on_loop;
+    size_t bytes;
+};
+
+static void run_look_at_queue(struct message *message)
+{
+    struct queue_look *l = CONTAINER_OF(message, struct queue_look, on_loop.message);
+
+    l->bytes = l->on_loop.m->raft->queue.bytes;
+    flag(l->on_loop.m->c, &l->on_loop.done);
+}
+
+static size_t queued_bytes(struct member *m)
+{
+    struct queue_look look = {.bytes = 0};
+
+    post(m, &look.on_loop, run_look_at_queue);
+    assert_true(flag_wait(m->c, &look.on_loop.done, WAIT_S));
+    return look.bytes;
+}
+
+/* The state machine refuses the command, so it adds only to the log. */
+static void commit_bytes(struct member *m, size_t size)
+{
+    MetaFenceBroker fence = META_FENCE_BROKER__INIT;
+    MetaCommand command = META_COMMAND__INIT;
+    struct call call;
+
+    fence.node = 99;
+    fence.cause = memset(xcalloc(1, size + 1), 'x', size);
+    command.body_case = META_COMMAND__BODY_FENCE_BROKER;
+    command.fence_broker = &fence;
+    call_begin(m, &call, &command, META_LANE_NODE, WAIT_S * UINT64_C(1000));
+    assert_int_equal(call_wait(&call), ERR_BROKER_ID_NOT_REGISTERED);
+    free(fence.cause);
+}
+
+static void a_node_that_applies_too_slowly_takes_no_more_entries(void **state)
+{
+    enum { ENTRY_BYTES = 1 << 20, FULL = APPLY_QUEUE_BYTES_MAX / ENTRY_BYTES };
+    struct cluster *c = *state;
+    struct member *observer = &c->members[3];
+    struct long_job busy;
+
+    start_and_register(c);
+    start_registered(observer);
+
+    struct member *leader = leader_of(c, &c->members[0]), *slow = other_than(c, leader, NULL);
+
+    for (int i = 0; i < NODES; i++)
+        c->members[i].raft->queue.work_max = INT32_MAX;
+    begin_long_entries(slow, &busy);
+    observer->raft->queue.work_max = 1;
+    for (int k = 0; k < FULL; k++)
+        commit_bytes(leader, ENTRY_BYTES);
+    UNTIL(queued_bytes(slow) > APPLY_QUEUE_BYTES_MAX &&
+          queued_bytes(observer) > APPLY_QUEUE_BYTES_MAX);
+    commit_bytes(leader, ENTRY_BYTES);
+    create(leader, "last");
+    wait_for_heartbeats(c, leader, 10);
+    assert_true(queued_bytes(slow) < APPLY_QUEUE_BYTES_MAX + ENTRY_BYTES);
+    assert_true(queued_bytes(observer) < APPLY_QUEUE_BYTES_MAX + ENTRY_BYTES);
+    end_long_entries(&busy);
+    UNTIL(has_topic(slow, "last") && has_topic(observer, "last"));
+}
+
+struct turn_watch {
+    struct on_loop on_loop;
+    uint64_t entries;
+    _Atomic uint64_t most_entries;
+};
+
+static void on_watched_turn_end(void *ctx)
+{
+    struct turn_watch *w = ctx;
+    uint64_t entries = counter_get(&w->on_loop.m->raft->entries);
+
+    w->most_entries = MAX(w->most_entries, entries - w->entries);
+    w->entries = entries;
+}
+
+static void run_watch_turns(struct message *message)
+{
+    struct turn_watch *w = CONTAINER_OF(message, struct turn_watch, on_loop.message);
+
+    w->entries = counter_get(&w->on_loop.m->raft->entries);
+    loop_on_turn_end(w->on_loop.m->loop, w->on_loop.released ? NULL : on_watched_turn_end, w);
+    flag(w->on_loop.m->c, &w->on_loop.done);
+}
+
+/* Q55 */
+static void a_backlog_of_short_entries_takes_several_turns(void **state)
+{
+    enum { COUNT = 40, TURN_WORK = 200 };
+    struct cluster *c = *state;
+    struct turn_watch watch = {.entries = 0};
+    struct long_job busy;
+
+    start_and_register(c);
+
+    struct member *leader = leader_of(c, &c->members[0]), *m = other_than(c, leader, NULL);
+
+    begin_long_entries(m, &busy);
+    for (int k = 0; k < COUNT; k++)
+        commit_bytes(leader, 1);
+    create(leader, "last");
+    wait_for_heartbeats(c, leader, 3);
+    m->raft->queue.work_max = TURN_WORK;
+    post(m, &watch.on_loop, run_watch_turns);
+    assert_true(flag_wait(c, &watch.on_loop.done, WAIT_S));
+    end_long_entries(&busy);
+    UNTIL(has_topic(m, "last"));
+    watch.on_loop.released = true;
+    post(m, &watch.on_loop, run_watch_turns);
+    assert_true(flag_wait(c, &watch.on_loop.done, WAIT_S));
+    assert_in_range(watch.most_entries, 2, COUNT / 4);
+}
+
 /* Two observers fetch snapshots of thousands of pieces, while every commit compacts the log. */
 static void observers_join_under_commits(void **state)
 {
@@ -2110,6 +2409,12 @@ int main(void)
         TEST(observer_leaves_a_stale_voter),
         TEST(observer_believes_no_nonsense),
         TEST(observer_gets_a_snapshot),
+        TEST(a_leader_keeps_its_quorum_while_it_applies_a_long_entry),
+        TEST(a_new_leader_proposes_nothing_before_it_has_applied_its_log),
+        TEST(a_fence_overtakes_the_control_commands_that_wait),
+        TEST(a_snapshot_waits_for_the_entries_that_it_covers),
+        TEST(a_node_that_applies_too_slowly_takes_no_more_entries),
+        TEST(a_backlog_of_short_entries_takes_several_turns),
         TEST(observers_join_under_commits),
         TEST(observer_is_too_old_for_a_snapshot),
         TEST(voters_come_and_go),

@@ -588,6 +588,16 @@ static size_t draw_piece_bytes(const struct plan *p)
     return (size_t)draw_of(&x, sizes, ARRAY_COUNT(sizes));
 }
 
+/* For the same reason, an entry reaches the apply thread only if the limit is tiny. The nodes
+ * differ, so that a follower can be ahead of its leader. */
+static int64_t draw_turn_work(const struct plan *p, int node)
+{
+    static const int64_t limits[] = {1, 30, 60, 0};
+    uint64_t x = p->seed * UINT64_C(0xe7037ed1a0b428db) + (uint64_t)node;
+
+    return draw_of(&x, limits, ARRAY_COUNT(limits));
+}
+
 static struct machine *make_machine(struct run *r, int node, struct ballots *ballots)
 {
     struct overrides *o = xcalloc(1, sizeof *o); /* as long as the machine */
@@ -631,6 +641,7 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
         .sync_ns_max = p->segment_index_bytes < 64 ? SIM_US(400) : SIM_MS(10),
         .real_write_back = has_real_write_back(p, node),
         .piece_bytes = draw_piece_bytes(p),
+        .turn_work = draw_turn_work(p, node),
         .overrides = o->v,
         .ballots = ballots,
         .outdated = (p->workloads & (1u << WORKLOAD_UPGRADE)) != 0 && p->nodes > 1,

@@ -369,6 +369,7 @@ static void cost(struct env_sim *e)
 
 /* As in broker/os/env_uv_pool.c. Without them, the syncs of two logs would stop all write-back. */
 #define EXTRA_SYNC_THREADS 2
+#define LONG_APPLY_NS      SIM_MS(60)
 
 static void job_report(struct message *m)
 {
@@ -381,6 +382,9 @@ static void run_job(struct pool_thread *p, struct job *j)
 {
     struct loop *report_to = j->report_to; /* without one, `work` may free the job */
 
+    /* A simulated image is small. In a large one, an entry can outlast several heartbeats. */
+    if (p->pool->class == JOB_APPLY && sim_below(p->env->sim, DICE_SCHEDULE, 32) == 0)
+        fiber_sleep(p->env->sim, sim_below(p->env->sim, DICE_SCHEDULE, LONG_APPLY_NS));
     j->work(j);
     check_no_lock_held(p->env, thread_of(&p->env->env), "job");
     cost(p->env);
@@ -449,7 +453,7 @@ static struct pool *pool_of(struct env_sim *e, int set, enum job_class class)
         [JOB_READ] = "read",           [JOB_CATCH_UP] = "catch-up",   [JOB_REQUEST] = "request",
         [JOB_VALIDATE] = "validate",   [JOB_SCHEMA] = "schema",       [JOB_COSTLY] = "costly",
         [JOB_TIER_READ] = "tier-read", [JOB_TIER_COPY] = "tier-copy", [JOB_WRITE] = "write",
-        [JOB_PROBE] = "probe",         [JOB_SHORT] = "short",
+        [JOB_PROBE] = "probe",         [JOB_APPLY] = "apply",         [JOB_SHORT] = "short",
     };
 
     if (e->pool_sets[set] == NULL) {
@@ -468,7 +472,7 @@ static struct pool *pool_of(struct env_sim *e, int set, enum job_class class)
 
 static int threads_max(const struct env_sim *e, enum job_class class)
 {
-    if (class == JOB_WRITE || class == JOB_PROBE)
+    if (class == JOB_WRITE || class == JOB_PROBE || class == JOB_APPLY)
         return 1;
     return e->o.pool_threads + (class == JOB_SYNC ? EXTRA_SYNC_THREADS : 0);
 }

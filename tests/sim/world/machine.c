@@ -98,12 +98,19 @@ static void end(struct incarnation *i, int code, const char *why)
     process_kill(i->process, false);
 }
 
+static void limit_turn_work(const struct machine *m, struct raft_node *n)
+{
+    if (m->o.turn_work > 0)
+        atomic_store(&n->queue.work_max, m->o.turn_work);
+}
+
 static void on_ready(void *ctx)
 {
     struct incarnation *i = ctx;
 
     i->ready = true;
     atomic_store(&i->node->raft->feed_piece_bytes, i->machine->o.piece_bytes);
+    limit_turn_work(i->machine, i->node->raft);
     sim_count(i->machine->sim, "node: ready");
     sim_trace(i->machine->sim, "%s is ready after %llu us", i->machine->name,
               (unsigned long long)(sim_now(i->machine->sim) - i->started) / 1000);
@@ -128,7 +135,7 @@ static struct raft_io *raft_disk(void *ctx, struct raft_node *n)
     struct incarnation *i = ctx;
     char dir[512];
 
-    (void)n;
+    limit_turn_work(i->machine, n); /* also for the entries that it catches up on */
     (void)snprintf(dir, sizeof dir, "%s/fluxmq-raft", i->config->metadata_log_dir);
     return raft_disk_sim_new(i->env, dir, i->machine->o.ballots, i->features);
 }

@@ -30,6 +30,7 @@ struct machine_options {
     uint64_t sync_ns_max;         /* of the disk */
     bool real_write_back;         /* its logs are written back in units of 2 MiB instead of 1 KiB */
     size_t piece_bytes;           /* of the snapshots that it sends to observers; 0: the default */
+    int64_t turn_work;            /* replaces TURN_WORK_MAX; 0: the default */
     const char *const *overrides; /* "key=value" for the node's configuration, besides its own */
     int override_count;
     struct ballots *ballots;                  /* of the cluster (raft_disk_sim.h); may be NULL */

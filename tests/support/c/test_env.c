@@ -257,7 +257,8 @@ int test_env_run(struct test_env *t)
             test_env_run_job(t, JOB_SYNC) || test_env_run_job(t, JOB_LONG) ||
             test_env_run_job(t, JOB_READ) || test_env_run_job(t, JOB_CATCH_UP) ||
             test_env_run_job(t, JOB_REQUEST) || test_env_run_job(t, JOB_VALIDATE) ||
-            test_env_run_job(t, JOB_SCHEMA) || test_env_run_job(t, JOB_COSTLY)) {
+            test_env_run_job(t, JOB_SCHEMA) || test_env_run_job(t, JOB_COSTLY) ||
+            test_env_run_job(t, JOB_APPLY)) {
             ran++;
             continue;
         }

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "broker/events/commit_watch.h"
-#include "broker/events/derive.h"
+#include "broker/events/derived_events.h"
 #include "broker/events/entry_clock.h"
 #include "broker/events/event_log.h"
 #include "broker/events/journal_file.h"
@@ -39,7 +39,7 @@ static void on_event(void *ctx, const struct event *e, struct str names)
 
 static void on_command(struct apply_watcher *w, const struct applied_command *c)
 {
-    derive_events(c, on_event, CONTAINER_OF(w, struct fixture, watcher)->journal);
+    derived_events_deliver(c, on_event, CONTAINER_OF(w, struct fixture, watcher)->journal);
 }
 
 static void on_line(void *ctx, const char *line, size_t size)
@@ -55,7 +55,8 @@ static int set_up(void **state)
     struct fixture *f = xcalloc(1, sizeof *f);
 
     test_env_init(&f->env);
-    f->watcher = (struct apply_watcher){.on_entry = on_entry, .on_command = on_command};
+    f->watcher = (struct apply_watcher){
+        .on_entry = on_entry, .on_command = on_command, .prepare = derived_events_new};
     f->meta = meta_new(3);
     f->journal = journal_new(&f->env.env, 1);
     logger_init(&f->logger, &f->env.env, LOG_INFO, false, on_line, f);

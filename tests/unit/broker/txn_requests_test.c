@@ -9,6 +9,7 @@
 #include "broker/network/conn.h"
 #include "broker/network/dispatch.h"
 #include "broker/txn/txn_service.h"
+#include "raft-meta/fsm/command_work.h"
 #include "raft-meta/fsm/fsm_txn.h"
 #include "tests/support/c/test_env.h"
 
@@ -581,6 +582,34 @@ static void a_rebalance_does_not_overtake_a_pending_offset(void **state)
     assert_int_equal(offsets.error, ERR_INVALID_REQUEST); /* it is not made retriable */
 }
 
+/* Q4. An EndTxn has a few bytes, however many partitions its transaction has. */
+static void the_ends_of_large_transactions_go_in_several_commands(void **state)
+{
+    struct fixture *f = *state;
+    struct other_item others[2];
+
+    add_partition(f, &f->conn, 0);
+
+    struct txn_table *table = image_edit_txns(edit(f));
+    struct txn_image *x = txn_table_modify(table, STR_LIT("id"));
+    struct topic_partition p = {image_topic(f->m->image, STR_LIT("t"))->id, 0};
+    MetaTxnProducer stale = META_TXN_PRODUCER__INIT;
+    MetaTxnEnd end = META_TXN_END__INIT;
+
+    for (p.partition = 1; p.partition < ENTRY_WORK_MAX; p.partition++)
+        txn_table_enrol_partition(table, x, &p);
+    stale.transactional_id = proto_borrow(STR_LIT("id"));
+    end.producer = &stale;
+    f->commands = 0;
+    for (size_t k = 0; k < ARRAY_COUNT(others); k++) {
+        add_item(f, &others[k], false);
+        others[k].ticket.item.body_case = META_GROUP_BATCH__ITEM__BODY_TXN_END;
+        others[k].ticket.item.txn_end = &end;
+    }
+    (void)test_env_run(&f->t);
+    assert_int_equal(f->commands, ARRAY_COUNT(others));
+}
+
 /* M48 */
 static void a_full_disk_refuses_no_decision(void **state)
 {
@@ -624,6 +653,7 @@ int main(void)
         TEST(a_node_that_stops_ends_its_waits),
         TEST(a_transaction_times_out_in_a_quiet_cluster),
         TEST(an_idle_id_expires),
+        TEST(the_ends_of_large_transactions_go_in_several_commands),
         TEST(a_commit_after_the_timeout_is_fenced),
         TEST(a_shorter_expiration_takes_effect_at_once),
         TEST(an_id_does_not_expire_before_its_transaction_is_complete),

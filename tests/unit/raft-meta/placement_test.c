@@ -5,6 +5,16 @@
 
 #define PARTITIONS 360
 
+static enum err place_on(const struct image *i, uint64_t seed, int32_t first, int32_t count,
+                         int32_t factor, int32_t *replicas, struct errmsg *why)
+{
+    struct placement *p = placement_new(i);
+    enum err e = placement_place(p, seed, first, count, factor, replicas, why);
+
+    placement_free(p);
+    return e;
+}
+
 /* `racks`: one letter a broker, '-' for none; upper case: fenced. */
 static struct image *brokers(const char *racks)
 {
@@ -26,7 +36,7 @@ static void place(const struct image *i, int32_t factor, int32_t *out)
 {
     struct errmsg why;
 
-    assert_int_equal(placement_place(i, 42, 0, PARTITIONS, factor, out, &why), ERR_NONE);
+    assert_int_equal(place_on(i, 42, 0, PARTITIONS, factor, out, &why), ERR_NONE);
 }
 
 static void check_distinct(const int32_t *v, int32_t factor)
@@ -129,13 +139,13 @@ static void same_seed_same_placement(void **state)
     struct errmsg why;
 
     (void)state;
-    assert_int_equal(placement_place(i, 1, 5, 20, 3, a, &why), ERR_NONE);
-    assert_int_equal(placement_place(i, 1, 5, 20, 3, b, &why), ERR_NONE);
-    assert_int_equal(placement_place(i, 2, 5, 20, 3, c, &why), ERR_NONE);
+    assert_int_equal(place_on(i, 1, 5, 20, 3, a, &why), ERR_NONE);
+    assert_int_equal(place_on(i, 1, 5, 20, 3, b, &why), ERR_NONE);
+    assert_int_equal(place_on(i, 2, 5, 20, 3, c, &why), ERR_NONE);
     assert_memory_equal(a, b, sizeof a);
     assert_memory_not_equal(a, c, sizeof a);
     /* Growing a topic goes on where its creation ended. */
-    assert_int_equal(placement_place(i, 1, 0, 20, 3, b, &why), ERR_NONE);
+    assert_int_equal(place_on(i, 1, 0, 20, 3, b, &why), ERR_NONE);
     assert_memory_equal(a, b + 15, 15 * sizeof *a);
     image_unref(i);
 }
@@ -147,10 +157,10 @@ static void impossible_is_refused(void **state)
     struct errmsg why;
 
     (void)state;
-    assert_int_equal(placement_place(i, 1, 0, 1, 3, v, &why), ERR_INVALID_REPLICATION_FACTOR);
-    assert_int_equal(placement_place(i, 1, 0, 1, 0, v, &why), ERR_INVALID_REPLICATION_FACTOR);
-    assert_int_equal(placement_place(fenced, 1, 0, 1, 1, v, &why), ERR_INVALID_REPLICATION_FACTOR);
-    assert_int_equal(placement_place(none, 1, 0, 1, 1, v, &why), ERR_INVALID_REPLICATION_FACTOR);
+    assert_int_equal(place_on(i, 1, 0, 1, 3, v, &why), ERR_INVALID_REPLICATION_FACTOR);
+    assert_int_equal(place_on(i, 1, 0, 1, 0, v, &why), ERR_INVALID_REPLICATION_FACTOR);
+    assert_int_equal(place_on(fenced, 1, 0, 1, 1, v, &why), ERR_INVALID_REPLICATION_FACTOR);
+    assert_int_equal(place_on(none, 1, 0, 1, 1, v, &why), ERR_INVALID_REPLICATION_FACTOR);
     image_unref(i);
     image_unref(fenced);
     image_unref(none);
