@@ -828,12 +828,23 @@ static void listings_are_kept_and_equal_the_codec(void **state)
     assert_true(lists_kept_bytes(f, 12, all, &topics));
     assert_int_equal(meta_do(f->m, create_topic("new", 1, 1)), ERR_NONE);
     assert_false(lists_kept_bytes(f, 12, all, &topics));
-    fence_now(f, FENCE_CAUSE_GONE);
+    assert_int_equal(meta_do(f->m, delete_topic("small7")), ERR_NONE);
+    assert_int_equal(meta_do(f->m, delete_topic("small50")), ERR_NONE);
+    assert_int_equal(meta_do(f->m, create_topic("small50", 3, 1)), ERR_NONE);
+    assert_false(lists_kept_bytes(f, 12, all, &topics));
+
+    /* The leader of all partitions is fenced, and no topic changes. */
+    struct image *i = image_edit(f->m->image);
+    struct broker_image fenced = *image_broker(i, 1);
+
+    fenced.fenced = true;
+    image_put_broker(i, &fenced);
+    image_unref(f->m->image);
+    f->m->image = i;
     memset(f->codes, 0, sizeof f->codes);
     assert_false(lists_kept_bytes(f, 12, all, &topics));
-    assert_int_equal(f->codes[ERR_NONE] + f->codes[ERR_LEADER_NOT_AVAILABLE] +
-                         f->codes[ERR_LISTENER_NOT_FOUND],
-                     image_topic_count(f->m->image) + image_partition_count(f->m->image));
+    assert_int_equal(f->codes[ERR_NONE], image_topic_count(i));
+    assert_int_equal(f->codes[ERR_LEADER_NOT_AVAILABLE], image_partition_count(i));
     iobuf_unref(topics);
     metadata_listings_free(all);
 }
