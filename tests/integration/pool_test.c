@@ -245,7 +245,8 @@ static void run_lap(struct job *j)
 {
     struct relay *r = CONTAINER_OF(j, struct relay, job);
 
-    atomic_fetch_add(&r->fixture->start_count, 1);
+    if (atomic_fetch_add(&r->fixture->start_count, 1) == 0)
+        (void)usleep(100000); /* so that pools_free() has probably begun before the next lap */
     if (--r->laps > 0)
         pools_submit(r->fixture->pools, r->laps % 3 == 0 ? JOB_REQUEST : JOB_VALIDATE, r->laps / 8,
                      j);
