@@ -61,18 +61,6 @@ enum err log_remove_segments(struct log *l, struct segment **gone, int count, en
     return e;
 }
 
-static void tell_start(struct log *l)
-{
-    struct log_observer o;
-
-    mutex_lock(&l->lock);
-    o = l->observer;
-    log_unlock(l);
-    log_dir_start_moved(l->dir);
-    if (o.on_start_offset != NULL)
-        o.on_start_offset(o.ctx, l);
-}
-
 /* Moves the start to `offset`; epochs follow it. */
 static void set_start(struct log *l, int64_t offset) REQUIRES(l->lock)
 {
@@ -338,24 +326,41 @@ int64_t log_start_soon(struct log *l, int64_t now_unix_ms)
     return start;
 }
 
+/* The observer hears of the new start before the disk is touched. Otherwise a stalled disk would
+ * leave the fetches that watch this log with a lower start than ListOffsets gives. */
+static int follow_start(struct log *l, bool moved)
+{
+    mutex_lock(&l->lock);
+
+    struct log_observer o = l->observer;
+
+    log_unlock(l);
+    if (moved && o.on_start_offset != NULL)
+        o.on_start_offset(o.ctx, l);
+
+    int count = log_delete_below_start(l);
+
+    if (moved)
+        log_dir_start_moved(l->dir);
+    return count;
+}
+
 void log_tier_evict(struct log *l, int64_t high_watermark)
 {
     struct log_evictable oldest;
-    bool moved = false;
 
     log_lock_upkeep(l);
     mutex_lock(&l->lock);
     if (log_tier_find_evictable(l, high_watermark, &oldest)) {
-        moved = oldest.end_offset > l->start_offset;
+        bool moved = oldest.end_offset > l->start_offset;
+
         if (moved)
             set_start(l, oldest.end_offset);
         log_unlock(l);
-        (void)log_delete_below_start(l);
+        (void)follow_start(l, moved);
     } else {
         log_unlock(l);
     }
-    if (moved)
-        tell_start(l);
     log_unlock_upkeep(l);
     log_kick(l);
 }
@@ -396,9 +401,7 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
             producer_state_forget_markers(log_own_producers(l), offset_limit);
         }
         log_unlock(l);
-        count = log_delete_below_start(l);
-        if (moved)
-            tell_start(l);
+        count = follow_start(l, moved);
     }
     log_unlock_upkeep(l);
     if (expiry.has_kept) /* Its marker stays due until it is synced. */

@@ -510,6 +510,30 @@ static void start_moves_on_request(void **state)
     assert_int_equal(log_end_offset(f->log), 301);
 }
 
+static void note_size(void *ctx, struct log *l)
+{
+    *(int64_t *)ctx = log_size_bytes(l);
+}
+
+/* The deletion of the segments may wait for a stalled disk. */
+static void retention_tells_the_start_before_it_deletes(void **state)
+{
+    struct log_fixture *f = *state;
+    int64_t size_when_told = -1;
+
+    assert_int_equal(log_fixture_append(f, .value_bytes = 100, .timestamp_ms = 1000), ERR_NONE);
+
+    int64_t size = log_size_bytes(f->log);
+
+    f->config.retention_ms = 1000;
+    log_configure(f->log, &f->config);
+    log_observe(f->log,
+                &(struct log_observer){.on_start_offset = note_size, .ctx = &size_when_told});
+    assert_int_equal(log_maintain(f->log, 1, 3000), 1);
+    log_observe(f->log, &(struct log_observer){.ctx = NULL});
+    assert_int_equal(size_when_told, size);
+}
+
 /* Retention by size keeps the active segment, unless nothing at all is to be kept; by time it takes
  * all; never above the limit. */
 static void retention_trims(void **state)
@@ -1479,6 +1503,7 @@ int main(void)
         TEST(epochs_begin_where_they_began),
         TEST(start_moves_on_request),
         TEST(retention_trims),
+        TEST(retention_tells_the_start_before_it_deletes),
         TEST(producers_expire_by_time_that_passes),
         TEST(producers_expire_across_restarts),
         TEST(compacted_logs_are_not_trimmed),
