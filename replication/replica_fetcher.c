@@ -822,7 +822,8 @@ static bool is_too_large(const struct answer_bytes *so_far, size_t size, int bat
 {
     if (size > so_far->partition_bytes_max && batches > 1)
         return true;
-    return so_far->bytes + size > so_far->bytes_max && (batches > 1 || so_far->bytes > 0);
+    return size > 0 && so_far->bytes + size > so_far->bytes_max &&
+           (batches > 1 || so_far->bytes > 0);
 }
 
 static enum fetch_trouble frame_trouble(enum err e)

@@ -1610,6 +1610,20 @@ static void a_throttled_partition_asks_for_little_after_a_pause(void **state)
     }
 }
 
+/* F2: only the first batch may exceed the response's limit, but a high watermark may follow it. */
+static void a_part_without_records_may_follow_an_oversized_batch(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)add_batch(f, 100, 1, EPOCH, ANSWER_MAX + 1);
+
+    const struct fetch_part parts[] = {records_part(f, 0), part_of(1)};
+
+    assert_int_equal(answer_to(f, f->sent.correlation_id, ERR_NONE, SESSION, parts, 2), ERR_NONE);
+    expect_effect(f, FETCH_EFFECT_TAKE);
+    expect_effect(f, FETCH_EFFECT_TAKE);
+}
+
 /* The first round trip takes 20 ms. Each partition may ask for 1,000 bytes, or for `bytes_max`. */
 static void connect_long_link(struct fixture *f, int32_t bytes_max)
 {
@@ -1812,6 +1826,7 @@ int main(void)
         t(throttled_partitions_wait_for_the_quota),
         t(a_throttled_partition_asks_for_little_after_a_pause),
         t(a_new_limit_is_told_anew),
+        t(a_part_without_records_may_follow_an_oversized_batch),
         t_empty(a_lagging_partition_fills_what_the_others_leave),
         t_empty(the_limit_grows_only_while_responses_stay_quick),
         t_empty(a_throttled_partition_keeps_the_usual_limit),
