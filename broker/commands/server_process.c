@@ -334,7 +334,8 @@ static int run(struct process *p, const struct config_arguments *a)
     o.env = p->env;
     o.stream_detach = env_uv_stream_detach;
     if (str_eq_nocase(config_value(p->config, NULL, "workers.balance.enable"), "true"))
-        o.moves = (struct move_options){env_uv_stream_detach, env_thread_cpu_ns, cores};
+        o.moves = (struct move_options){env_uv_stream_detach, env_thread_cpu_ns, cores,
+                                        env_uv_thread_delay_ns};
     if (str_eq_nocase(config_value(p->config, NULL, "io.uring.enable"), "true"))
         o.stream_batch_new = env_uv_ring_new;
 

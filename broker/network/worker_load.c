@@ -46,20 +46,44 @@ static void smooth(_Atomic int64_t *load, uint64_t used_us, uint64_t period_us)
     atomic_fetch_add(load, (measured - atomic_load(load)) / SMOOTHING);
 }
 
+/* The thread that takes over after a blocked append has new clocks. */
+static uint64_t advance(uint64_t *clock_ns, uint64_t now_ns)
+{
+    uint64_t passed_ns = now_ns >= *clock_ns ? now_ns - *clock_ns : now_ns;
+
+    *clock_ns = now_ns;
+    return passed_ns;
+}
+
+static uint64_t take_used_ns(struct worker *w)
+{
+    struct worker_load *l = &w->load;
+    const struct move_options *o = &w->options.moves;
+    uint64_t cpu_ns = advance(&l->cpu_ns, o->cpu_ns(w->node->env));
+    uint64_t busy_ns = advance(&l->busy_ns, counter_get(&w->metrics.turns.sum_us) * 1000);
+
+    if (busy_ns <= cpu_ns || o->delay_ns == NULL) {
+        /* An older reading only makes the next delay seem longer, which adds no load. */
+        return cpu_ns;
+    }
+
+    uint64_t delay_ns = o->delay_ns();
+
+    if (delay_ns == 0)
+        return cpu_ns;
+    return MAX(cpu_ns, elapsed_ns(busy_ns, advance(&l->delay_ns, delay_ns)));
+}
+
 static void measure(struct worker *w, uint64_t now_ns)
 {
     struct worker_load *l = &w->load;
-    uint64_t cpu_ns = w->options.moves.cpu_ns(w->node->env);
-    /* The thread that takes over after a blocked append has a new clock. */
-    uint64_t used_ns = cpu_ns >= l->cpu_ns ? cpu_ns - l->cpu_ns : cpu_ns;
     uint64_t period_us = elapsed_ns(now_ns, l->reviewed_ns) / 1000 + 1;
 
-    smooth(&l->load, used_ns / 1000, period_us);
+    smooth(&l->load, take_used_ns(w) / 1000, period_us);
     smooth(&l->wait_load, l->waits * LOAD_OF_WAIT_US, period_us);
     atomic_store(&l->lacks_memory, l->was_starved || !list_empty(&w->starved));
     l->waits = 0;
     l->was_starved = false;
-    l->cpu_ns = cpu_ns;
     l->reviewed_ns = now_ns;
 }
 
@@ -172,7 +196,7 @@ static void on_start(struct message *m)
 
     conn_placement_init(&l->placement, w->node->worker_count, w->options.moves.cores);
     loop_timer_init(&l->timer, w->loop, review);
-    l->cpu_ns = w->options.moves.cpu_ns(w->node->env);
+    (void)take_used_ns(w);
     l->reviewed_ns = env_now_ns(w->node->env);
 }
 

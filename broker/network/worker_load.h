@@ -5,6 +5,9 @@
  * is busy, a worker reads its CPU time and divides it among its movables by the work that they have
  * counted. It then gives destinations to some of them. Each movable leaves when it can.
  *
+ * A worker can also be held up by page faults and writes that wait for the disk. So if its turns,
+ * less its waits for a core, have taken longer than its CPU time, that time is its load.
+ *
  * Workers publish their loads in atomics, and worker 0 also the width. So a review takes no lock,
  * and waits for no other worker. The load of a movable is credited to its destination at once,
  * which keeps several workers from choosing the same one.
@@ -32,6 +35,8 @@ struct move_options {
     stream_detach_fn *detach;            /* NULL: nothing moves */
     uint64_t (*cpu_ns)(struct env *env); /* of the calling thread */
     int cores;                           /* that the process may use */
+    /* For how long the calling thread has waited for a core, or 0 if unknown. It may be NULL. */
+    uint64_t (*delay_ns)(void);
 };
 
 struct movable {
@@ -50,8 +55,8 @@ struct worker_load {
     struct list active;
     uint64_t waits;   /* requests that have waited for replicas or records since the last review */
     bool was_starved; /* since then, a connection has waited for the worker's share of memory */
-    uint64_t cpu_ns;  /* at the last review */
-    uint64_t reviewed_ns; /* 0: nothing moves */
+    uint64_t cpu_ns, busy_ns, delay_ns; /* at the last review */
+    uint64_t reviewed_ns;               /* 0: nothing moves */
     struct loop_timer timer;
     struct message start;
     struct conn_placement placement; /* only worker 0 uses it, and `width` */

@@ -18,6 +18,8 @@ void env_uv_free(struct env *env);
 
 /* For raft_disk_uv, which brings libuv requests of its own. */
 struct uv_loop_s *env_uv_loop(struct loop *loop);
+/* For how long the calling thread has waited for a core. It is 0 if the kernel does not say. */
+uint64_t env_uv_thread_delay_ns(void);
 /* The stream_detach_fn of protocol/base/stream_layer.h. */
 struct stream *env_uv_stream_detach(struct stream *stream);
 

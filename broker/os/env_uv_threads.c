@@ -190,6 +190,22 @@ static void *run_successor(void *arg)
     return end_thread(l);
 }
 
+/* The file has the thread's CPU time, then its time on a run queue, and then a count. */
+uint64_t env_uv_thread_delay_ns(void)
+{
+    char text[80] = "";
+    int fd = open("/proc/thread-self/schedstat", O_RDONLY | O_CLOEXEC);
+
+    if (fd < 0)
+        return 0;
+    (void)!read(fd, text, sizeof text - 1);
+    (void)close(fd);
+
+    const char *second = strchr(text, ' ');
+
+    return second != NULL ? strtoull(second, NULL, 10) : 0;
+}
+
 /* ---- the watchdog; it holds the lock unless it waits ---- */
 
 /* A thread that only lacks CPU time gains nothing from a successor. Returns false without /proc. */

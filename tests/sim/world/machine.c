@@ -153,19 +153,20 @@ static enum err boot(struct incarnation *i, struct errmsg *why)
                                  .overrides = m->overrides,
                                  .environment = no_environment,
                                  .hostname = m->name};
-    struct node_options o = {.env = i->env,
-                             .logger = &i->logger,
-                             .raft_disk_new = raft_disk,
-                             .raft_disk_ctx = i,
-                             .stream_detach = env_sim_stream_detach,
-                             .moves = {env_sim_stream_detach, env_sim_invent_cpu_ns, m->o.workers},
-                             .features = i->features,
-                             .group_part_bytes = m->o.number % 2 == 1 ? GROUP_PART_BYTES : 0,
-                             .write_back_unit_bytes = m->o.real_write_back ? 0 : WRITE_BACK_UNIT,
-                             .on_ready = on_ready,
-                             .on_failed = on_failed,
-                             .on_stopped = on_stopped,
-                             .ctx = i};
+    struct node_options o = {
+        .env = i->env,
+        .logger = &i->logger,
+        .raft_disk_new = raft_disk,
+        .raft_disk_ctx = i,
+        .stream_detach = env_sim_stream_detach,
+        .moves = {env_sim_stream_detach, env_sim_invent_cpu_ns, m->o.workers, NULL},
+        .features = i->features,
+        .group_part_bytes = m->o.number % 2 == 1 ? GROUP_PART_BYTES : 0,
+        .write_back_unit_bytes = m->o.real_write_back ? 0 : WRITE_BACK_UNIT,
+        .on_ready = on_ready,
+        .on_failed = on_failed,
+        .on_stopped = on_stopped,
+        .ctx = i};
     enum err e = config_load(&a, &i->config, why);
 
     if (e != ERR_NONE)

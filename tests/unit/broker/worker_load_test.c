@@ -30,6 +30,14 @@ static uint64_t cpu_ns(struct env *env)
     return f->cpu_ns[f->running];
 }
 
+/* Of each worker, as the test wants it. */
+static uint64_t waited_for_a_core_ns;
+
+static uint64_t delay_ns(void)
+{
+    return waited_for_a_core_ns;
+}
+
 static struct stream *detach(struct stream *s)
 {
     return s;
@@ -52,7 +60,7 @@ static int setup(void **state)
         *w = (struct worker){.node = &f->node,
                              .index = i,
                              .loop = test_env_loop(&f->t),
-                             .options.moves = {detach, cpu_ns, WORKERS}};
+                             .options.moves = {detach, cpu_ns, WORKERS, delay_ns}};
         list_init(&w->starved);
         worker_load_init(w);
         worker_load_start(w);
@@ -166,6 +174,27 @@ static void the_clock_of_a_new_thread_is_no_load(void **state)
     assert_int_equal(most_on_one_worker(f), MOVABLES);
 }
 
+/* The first worker's turns fill each second, but its CPU time stays low. */
+static void hold_up_turns(struct fixture *f, uint64_t delay_per_second_ns)
+{
+    for (int second = 0; second < 5; second++) {
+        counter_add(&f->workers[0].metrics.turns.sum_us, 1000000);
+        waited_for_a_core_ns += delay_per_second_ns;
+        run(f, 1, 3, 100);
+    }
+}
+
+static void waits_for_the_disk_are_load_and_waits_for_a_core_are_not(void **state)
+{
+    struct fixture *f = *state;
+
+    run(f, 10, 3, 100);
+    hold_up_turns(f, 1000000000);
+    assert_int_equal(most_on_one_worker(f), MOVABLES);
+    hold_up_turns(f, 1);
+    assert_true(most_on_one_worker(f) < MOVABLES);
+}
+
 int main(void)
 {
 #define CASE(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -174,6 +203,7 @@ int main(void)
         CASE(a_pinned_movable_stays),
         CASE(a_starved_worker_gives_work_away),
         CASE(the_clock_of_a_new_thread_is_no_load),
+        CASE(waits_for_the_disk_are_load_and_waits_for_a_core_are_not),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
