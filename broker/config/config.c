@@ -405,14 +405,14 @@ static void resolve_numbers(struct config *c)
     c->default_replication_factor = (int16_t)config_static_number(c, "default.replication.factor");
 }
 
-/* In a cluster of three, one fetcher for every four workers gives each worker one replication
- * connection. More would only make the responses smaller. Each fetcher costs every leader a session
- * and a connection, and this node the memory of a response, so low limits keep the number down. The
+/* There is one fetcher for about every eight cores. More would make the responses smaller, which
+ * costs CPU time even if they share a worker. Each fetcher also costs every leader a session and a
+ * connection, and this node the memory of a response, so low limits keep the number down. The
  * leaders are assumed to have this node's limits. */
 static void resolve_fetchers(struct config *c)
 {
     enum {
-        WORKERS_EACH = 4,
+        WORKERS_EACH = 8,
         SESSIONS_EACH = 250,
         CONNECTIONS_EACH = 250,
         PER_IP_EACH = 16,
@@ -420,8 +420,9 @@ static void resolve_fetchers(struct config *c)
     };
     static const char *const texts[] = {"1", "2", "3", "4"};
     const char *key = "num.replica.fetchers";
+    int wanted = (c->workers + 2) / WORKERS_EACH; /* the default leaves a few cores out */
 
-    if (c->workers < 2 * WORKERS_EACH || config_is_set(c, key))
+    if (wanted < 2 || config_is_set(c, key))
         return;
     /* The nodes' addresses are not known yet, so any override may apply to them. */
     if (config_is_set(c, "max.connections.per.ip.overrides"))
@@ -431,7 +432,7 @@ static void resolve_fetchers(struct config *c)
     int64_t buffer_bytes =
         c->queued_max_request_bytes > 0 ? c->queued_max_request_bytes : cli_memory_limit() / 4;
     const int64_t bounds[] = {
-        c->workers / WORKERS_EACH,
+        wanted,
         c->fetch_session_slots / SESSIONS_EACH,
         config_static_number(c, "max.connections") / CONNECTIONS_EACH,
         config_static_number(c, "max.connections.per.ip") / PER_IP_EACH,

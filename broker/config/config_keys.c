@@ -604,8 +604,8 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("num.replica.alter.log.dirs.threads", INT, NULL, "", NULL, 0,
              "Threads that move replicas between log directories."),
     WORKS("num.replica.fetchers", INT, "1", "[1,]", NULL, STORED,
-          "Number of connections from a follower to each leader. If it is not set, a node with 8 "
-          "or more workers uses up to one for every 4 workers, and at most 4. To change it, edit "
+          "Number of connections from a follower to each leader. If it is not set, a node with 14 "
+          "or more workers uses about one for every 8 workers, and at most 4. To change it, edit "
           "the node's file and restart the node."),
     WORKS("offset.metadata.max.bytes", INT, "4096", "", NULL, 0,
           "Maximum length of the metadata of a committed offset."),

@@ -2112,18 +2112,18 @@ static void the_default_number_of_fetchers_follows_the_workers(void **state)
         const char *text;
         int fetchers;
     } cases[] = {
-        {"workers=7", 1},
-        {"workers=8", 2},
+        {"workers=13", 1},
+        {"workers=14", 2},
         {"workers=64", 4},
-        {"workers=16\nnum.replica.fetchers=1", 1},
-        {"workers=16\nnum.replica.fetchers=9", 9},
-        {"workers=16\nmax.incremental.fetch.session.cache.slots=100", 1},
-        {"workers=16\nmax.connections=500", 2},
-        {"workers=16\nmax.connections.per.ip=10", 1},
-        {"workers=16\nmax.connections.per.ip.overrides=127.0.0.2:10", 1},
-        {"workers=16\nlistener.name.plaintext.max.connections=500", 2},
-        {"workers=16\nreplica.fetch.response.max.bytes=100000000", 1},
-        {"workers=16", 4},
+        {"workers=30\nnum.replica.fetchers=1", 1},
+        {"workers=30\nnum.replica.fetchers=9", 9},
+        {"workers=30\nmax.incremental.fetch.session.cache.slots=100", 1},
+        {"workers=30\nmax.connections=500", 2},
+        {"workers=30\nmax.connections.per.ip=10", 1},
+        {"workers=30\nmax.connections.per.ip.overrides=127.0.0.2:10", 1},
+        {"workers=30\nlistener.name.plaintext.max.connections=500", 2},
+        {"workers=30\nreplica.fetch.response.max.bytes=100000000", 1},
+        {"workers=30", 4},
     };
     struct description *d = *state;
     char text[256];
