@@ -993,6 +993,9 @@ void transitions_free(struct transitions *t) NO_LOCK_CHECK
 {
     struct list_node *n;
 
+    /* The job wakes the last waiter under the lock, and may still hold it. */
+    mutex_lock(&t->lock);
+    mutex_unlock(&t->lock);
     while ((n = list_pop_front(&t->queue)) != NULL)
         transition_free(list_entry(n, struct transition, node));
     while ((n = list_pop_front(&t->waiters)) != NULL)
