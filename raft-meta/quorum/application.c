@@ -5,8 +5,8 @@
 #include "raft-meta/fsm/command_work.h"
 #include "raft-meta/quorum/feed_concerns.h"
 
-/* A large entry is not even decoded within a limit. */
 #define DECODED_BYTES_PER_WORK 32
+#define COPIED_BYTES_PER_WORK  512
 
 void application_init(struct application *a, const struct image *base, uint64_t index,
                       struct bytes entry, int32_t node_id)
@@ -40,15 +40,32 @@ static void apply_command(struct application *a, MetaCommand *c)
         meta_command__free_unpacked(c, NULL);
 }
 
+/* The work of decoding the next command, by its frame. A worker's batch has few items, so a large
+ * one is mostly the texts of offsets and members. Those stay on the meta thread if they can. There
+ * they reuse the memory of the texts that they replace, which another malloc arena would not. */
+static int64_t decoding_work(const struct entry_reader *r)
+{
+    if (r->size - r->at < COMMAND_FRAME_SIZE)
+        return 0;
+
+    uint16_t type = load_be16(r->bytes + r->at + 2);
+    bool is_batch = type == META_COMMAND__BODY_GROUP_BATCH || type == META_COMMAND__BODY_TXN_BATCH;
+
+    return load_be32(r->bytes + r->at + 4) /
+           (is_batch ? COPIED_BYTES_PER_WORK : DECODED_BYTES_PER_WORK);
+}
+
 bool application_run(struct application *a, int64_t work_max)
 {
-    if ((int64_t)a->reader.size / DECODED_BYTES_PER_WORK > work_max)
-        return false;
     if (a->notes_concerns)
         fsm_note_concerns(a->step, &a->concerns);
     for (;;) {
-        if (a->next == NULL)
+        if (a->next == NULL) {
+            a->work += decoding_work(&a->reader);
+            if (a->work > work_max)
+                return false;
             a->error = entry_reader_next(&a->reader, &a->next);
+        }
         if (a->next == NULL)
             break;
 

@@ -222,6 +222,19 @@ static void an_application_stops_before_a_long_command_and_goes_on_there(void **
     free(e.bytes);
 }
 
+static void a_large_command_is_not_even_decoded_within_the_limit(void **state)
+{
+    struct meta *m = *state;
+    struct entry e = pack(m, create_topic("t", LARGE, 4));
+    struct application a;
+
+    application_init(&a, m->image, m->index + 1, (struct bytes){e.bytes, (int32_t)e.size}, 1);
+    assert_false(application_run(&a, TURN_WORK_MAX));
+    assert_null(a.next);
+    application_deinit(&a);
+    free(e.bytes);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -232,6 +245,7 @@ int main(void)
         TEST(fences_share_an_entry_from_their_level),
         TEST(brokers_that_are_fenced_together_leave_their_isrs_at_once),
         TEST(a_command_behind_a_fence_sees_the_new_leaders),
+        TEST(a_large_command_is_not_even_decoded_within_the_limit),
         TEST(a_long_validation_leaves_the_meta_thread),
         TEST(an_application_stops_before_a_long_command_and_goes_on_there),
     };
