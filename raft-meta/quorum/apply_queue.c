@@ -207,6 +207,6 @@ void apply_queue_init(struct raft_node *n)
 void apply_queue_deinit(struct raft_node *n)
 {
     CHECK(!apply_queue_is_busy(n));
-    while (!apply_queue_is_empty(n))
-        drop_first(&n->queue);
+    list_for_each_safe (node, &n->queue.entries)
+        free(list_entry(node, struct queued_entry, node));
 }
