@@ -6,8 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/arena_raw.h"
 #include "protocol/base/check.h"
 #include "raft-meta/fsm/command_table.h"
+#include "raft-meta/fsm/routine.h"
 
 bool command_is_control(const MetaCommand *c)
 {
@@ -106,7 +108,18 @@ static enum err check_padding(const struct entry_reader *r)
     return ERR_NONE;
 }
 
-enum err entry_reader_next(struct entry_reader *r, MetaCommand **out)
+static void *allocate(void *arena, size_t size)
+{
+    return arena_raw_array(arena, size, 1);
+}
+
+static void keep_allocated(void *arena, void *p)
+{
+    (void)arena;
+    (void)p;
+}
+
+static enum err read_command(struct entry_reader *r, ProtobufCAllocator *memory, MetaCommand **out)
 {
     size_t left = r->size - r->at;
     const uint8_t *p = r->bytes + r->at;
@@ -127,17 +140,27 @@ enum err entry_reader_next(struct entry_reader *r, MetaCommand **out)
     if (command_kind(type) == NULL)
         return ERR_UNSUPPORTED_VERSION;
 
-    MetaCommand *c = meta_command__unpack(NULL, length, p + COMMAND_FRAME_SIZE);
+    MetaCommand *c = meta_command__unpack(memory, length, p + COMMAND_FRAME_SIZE);
 
     if (c == NULL)
         return ERR_MALFORMED;
     if ((uint32_t)c->body_case != type) {
-        meta_command__free_unpacked(c, NULL);
+        meta_command__free_unpacked(c, memory);
         return ERR_MALFORMED;
     }
     r->at += COMMAND_FRAME_SIZE + length;
     *out = c;
     return ERR_NONE;
+}
+
+enum err entry_reader_next(struct entry_reader *r, MetaCommand **out)
+{
+    return read_command(r, NULL, out);
+}
+
+enum err entry_reader_next_in(struct entry_reader *r, struct arena *arena, MetaCommand **out)
+{
+    return read_command(r, &(ProtobufCAllocator){allocate, keep_allocated, arena}, out);
 }
 
 /* ---- outcomes ---- */

@@ -10,6 +10,9 @@
 #define BROKER_WORK    10
 #define PARTITION_WORK 2
 #define PENDING_WORK   3 /* a pending offset is in two maps */
+/* A report goes through so many markers in each unit, once it has copied their producers' counts.
+ */
+#define REPORTED_MARKERS 4
 /* Bytes for each unit: of a command that lists items, of texts that are only copied, and of the
  * image as its budget counts it. */
 #define LISTED_BYTES 4
@@ -118,17 +121,23 @@ static int64_t batch_work(const struct image *i, const MetaGroupBatch *b)
     return work;
 }
 
+/* Only the markers that become replicated or retired are visited. */
 static int64_t retirement_work(const struct image *i, const MetaRetireMarkers *c)
 {
-    int64_t work = (int64_t)c->n_items * ITEM_WORK;
+    const struct txn_table *t = image_txns(i);
+    int64_t markers = 0;
 
     for (size_t k = 0; k < c->n_items; k++) {
-        struct topic_partition p = {.partition = c->items[k]->partition};
+        const MetaRetireMarkers__Item *item = c->items[k];
+        struct topic_partition p = {.partition = item->partition};
+        const struct due_markers *d =
+            proto_uuid(&item->topic_id, &p.topic) ? txn_table_due(t, &p) : NULL;
 
-        if (proto_uuid(&c->items[k]->topic_id, &p.topic))
-            work += due_markers_count(txn_table_due(image_txns(i), &p));
+        markers += due_markers_between(d, 0, item->decision).n +
+                   due_markers_between(d, due_markers_replicated(d), item->replicated).n;
     }
-    return work;
+    return (int64_t)c->n_items * ITEM_WORK + markers / REPORTED_MARKERS +
+           MIN(markers, (int64_t)pmap_count(&t->owed));
 }
 
 /* ---- other commands ---- */

@@ -12,7 +12,7 @@
 #include "raft-meta/image/pmap.h"
 
 struct fsm_step {
-    struct image *before, *after;
+    struct image *before, *after; /* a routine command must not read `before` (Q57) */
     uint64_t index;
     const MetaLinkFence *link;   /* of the command that is being applied, if it holds; or NULL */
     struct pmap changed_topics;  /* by id */

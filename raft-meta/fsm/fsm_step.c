@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "raft-meta/fsm/fsm_invariants.h"
+#include "raft-meta/fsm/routine.h"
 
 /* ---- what changed ---- */
 
@@ -64,6 +65,28 @@ struct fsm_step *fsm_begin(const struct image *base, uint64_t index)
     s->after = image_edit(base);
     s->index = index;
     return s;
+}
+
+/* A group's change reads `before`, to see whether the entry has added a member. */
+bool fsm_is_routine(const MetaCommand *c)
+{
+    if (c->body_case != META_COMMAND__BODY_GROUP_BATCH &&
+        c->body_case != META_COMMAND__BODY_TXN_BATCH)
+        return c->body_case == META_COMMAND__BODY_RETIRE_MARKERS;
+
+    const MetaGroupBatch *batch = c->group_batch; /* `txn_batch` is the same member of the union */
+
+    for (size_t i = 0; i < batch->n_items; i++) {
+        if (batch->items[i]->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE)
+            return false;
+    }
+    return true;
+}
+
+void fsm_continue(struct fsm_step *s, uint64_t index)
+{
+    CHECK(index >= s->index);
+    s->index = index;
 }
 
 void fsm_note_concerns(struct fsm_step *s, struct concerns *out)

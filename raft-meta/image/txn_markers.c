@@ -340,11 +340,21 @@ void txn_table_each_decided(const struct txn_table *before, const struct txn_tab
 
 /* ---- changes ---- */
 
-/* Gives the partition a queue of its own, with as much free space as its markers take. */
+/* It is 1.5 to 2.5 times the count. If all partitions had the same factor, one decision would fill
+ * all their queues, and copy every due marker of the cluster. */
+static int32_t capacity_for(const struct due_chunk *c, uint8_t place, int32_t count)
+{
+    int64_t spread =
+        (c->key[0] + c->key[CHUNK_KEY_SIZE - 1] * CHUNK_PARTITIONS + place) * 157 % 256;
+
+    return MAX((int32_t)(count * (384 + spread) / 256), QUEUE_CAPACITY_MIN);
+}
+
+/* Gives the partition a queue of its own, with free space. */
 static void renew_queue(struct due_chunk *c, uint8_t place)
 {
     struct due_markers *d = &c->partitions[place];
-    int32_t count = due_markers_count(d), capacity = MAX(2 * count, QUEUE_CAPACITY_MIN);
+    int32_t count = due_markers_count(d), capacity = capacity_for(c, place, count);
     struct marker_queue *q = xmalloc(sizeof *q + (size_t)capacity * sizeof *q->markers);
 
     pmap_item_init(&q->item, &queue_type);

@@ -3,16 +3,64 @@
 #include <stdlib.h>
 
 #include "raft-meta/fsm/command_work.h"
+#include "raft-meta/fsm/routine.h"
 #include "raft-meta/quorum/feed_concerns.h"
 
 #define DECODED_BYTES_PER_WORK 32
 #define COPIED_BYTES_PER_WORK  512
+/* An entry that exceeds one of these joins no run. */
+#define JOINED_COMMANDS_MAX      128
+#define JOINED_DECODED_BYTES_MAX (1 << 20)
 
 void application_init(struct application *a, const struct image *base, uint64_t index,
                       struct bytes entry, int32_t node_id)
 {
     *a = (struct application){.index = index, .node_id = node_id, .step = fsm_begin(base, index)};
     entry_reader_init(&a->reader, entry.ptr, (size_t)entry.len);
+    a->entry_count = 1;
+    a->entry_bytes = (size_t)entry.len;
+}
+
+void application_init_run(struct application *a, const struct image *base, int32_t node_id)
+{
+    application_init(a, base, image_index(base), (struct bytes){(const uint8_t *)"", 0}, node_id);
+    a->entry_count = 0;
+    arena_init(&a->arena, JOINED_DECODED_BYTES_MAX);
+    concerns_add_all(&a->concerns); /* they are not noted */
+}
+
+bool application_join(struct application *a, uint64_t index, struct bytes entry, int64_t work_max)
+{
+    MetaCommand *commands[JOINED_COMMANDS_MAX], *c;
+    struct entry_reader r;
+    int64_t work = a->work + entry.len / DECODED_BYTES_PER_WORK;
+    int count = 0;
+
+    if (work > work_max)
+        return false;
+    arena_reset(&a->arena);
+    entry_reader_init(&r, entry.ptr, (size_t)entry.len);
+    for (;;) {
+        if (entry_reader_next_in(&r, &a->arena, &c) != ERR_NONE)
+            return false;
+        if (c == NULL)
+            break;
+        if (count == JOINED_COMMANDS_MAX || c->node == a->node_id || !fsm_is_routine(c))
+            return false;
+        work += command_work(fsm_step_image(a->step), c);
+        if (work > work_max)
+            return false;
+        commands[count++] = c;
+    }
+    fsm_continue(a->step, index);
+    for (int k = 0; k < count; k++)
+        meta_outcome__free_unpacked(fsm_apply(a->step, commands[k]), NULL);
+    a->index = index;
+    a->work = work;
+    a->command_count += count;
+    a->entry_count++;
+    a->entry_bytes += (size_t)entry.len;
+    return true;
 }
 
 static void keep_own(struct application *a, MetaCommand *c, MetaOutcome *o)
@@ -91,6 +139,7 @@ void application_deinit(struct application *a)
             meta_outcome__free_unpacked(a->own[k].outcome, NULL);
     }
     free(a->own);
+    arena_deinit(&a->arena);
     if (a->next != NULL)
         meta_command__free_unpacked(a->next, NULL);
     watched_entry_clear(&a->watched);

@@ -1,4 +1,5 @@
-/* raft-meta/quorum/application.h -- one committed entry, while it is applied to an image.
+/* raft-meta/quorum/application.h -- one committed entry, or a run of routine ones, while it is
+ * applied to an image.
  *
  * It reads only the entry and the image, and publishes nothing. So the meta thread can begin it,
  * and leave the rest to another thread when it meets a long command.
@@ -10,6 +11,7 @@
 #ifndef FLUXMQ_RAFT_META_APPLICATION_H
 #define FLUXMQ_RAFT_META_APPLICATION_H
 
+#include "protocol/base/arena.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/concerns.h"
 #include "raft-meta/quorum/apply_watcher.h"
@@ -28,7 +30,9 @@ struct application {
     struct entry_reader reader;
     MetaCommand *next; /* was read, and is not applied yet */
     int64_t work;      /* of the commands that were applied within a limit */
-    int command_count;
+    int command_count, entry_count;
+    size_t entry_bytes;
+    struct arena arena; /* the commands of the entry that joins a run */
     /* The results. After an error, `command_count` is the number of the faulty command. */
     enum err error;
     const struct image_delta *delta;
@@ -40,6 +44,13 @@ struct application {
 
 void application_init(struct application *a, const struct image *base, uint64_t index,
                       struct bytes entry, int32_t node_id);
+/* Begins a run without entries. Its entries share one step, so that a part of the image is copied
+ * only once for all of them (Q57). application_run() ends it. */
+void application_init_run(struct application *a, const struct image *base, int32_t node_id);
+/* Applies the next entry as a part of the run. It returns false and changes nothing, unless all its
+ * commands are valid, routine, of other nodes and within `work_max`. */
+MUST_USE bool application_join(struct application *a, uint64_t index, struct bytes entry,
+                               int64_t work_max);
 /* Returns true when it has a result. Returns false before the first command that would take `work`
  * beyond `work_max`. With INT64_MAX it always finishes. */
 MUST_USE bool application_run(struct application *a, int64_t work_max);

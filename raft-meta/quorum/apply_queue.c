@@ -154,6 +154,34 @@ static void apply_first(struct raft_node *n, int64_t work_max)
     application_deinit(&a);
 }
 
+/* Returns false if the first entry cannot begin a run. A voter makes no runs, because it needs the
+ * concerns of each entry, and libraft may ask for a snapshot at any index. */
+static bool apply_run(struct raft_node *n, int64_t work_max)
+{
+    struct list *entries = &n->queue.entries;
+    struct application a;
+
+    if (n->guard != NULL || entries->head.next == entries->head.prev)
+        return false;
+    application_init_run(&a, n->image, n->o.node_id);
+    list_for_each (node, entries) {
+        const struct queued_entry *e = list_entry(node, struct queued_entry, node);
+
+        if (!application_join(&a, e->index, (struct bytes){e->bytes, e->size}, work_max))
+            break;
+    }
+
+    bool has_begun = a.entry_count > 0;
+
+    if (has_begun) {
+        CHECK(application_run(&a, INT64_MAX));
+        n->queue.turn_work += a.work + PUBLISHING_WORK;
+        publish_first(n, &a); /* drain() drops the other entries */
+    }
+    application_deinit(&a);
+    return has_begun;
+}
+
 static void drain(struct raft_node *n)
 {
     struct apply_queue *q = &n->queue;
@@ -175,7 +203,7 @@ static void drain(struct raft_node *n)
         } else if (q->turn_work > work_max) {
             q->is_resume_posted = true;
             loop_post(n->o.loop, &q->resume);
-        } else {
+        } else if (!apply_run(n, work_max)) {
             apply_first(n, work_max);
         }
     }
@@ -193,8 +221,20 @@ enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size
         memcpy(e->bytes, bytes, size);
     list_push_back(&n->queue.entries, &e->node);
     n->queue.bytes += sizeof *e + size;
-    drain(n);
+    if (!n->queue.is_held)
+        drain(n);
     return n->queue.error;
+}
+
+void apply_queue_hold(struct raft_node *n)
+{
+    n->queue.is_held = true;
+}
+
+void apply_queue_release(struct raft_node *n)
+{
+    n->queue.is_held = false;
+    drain(n);
 }
 
 void apply_queue_init(struct raft_node *n)

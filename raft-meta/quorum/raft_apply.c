@@ -65,7 +65,7 @@ enum err node_publish(struct raft_node *n, struct application *a)
         proposals_resolve(n, a->own[k].command, a->index, a->own[k].outcome);
         a->own[k].outcome = NULL;
     }
-    feed_server_on_entry(feed_server_of(n), a->index, a->reader.size, &a->concerns);
+    feed_server_on_entry(feed_server_of(n), a->index, a->entry_bytes, &a->concerns);
     image_unref(n->image);
     n->image = image_ref(fsm_step_image(a->step));
     atomic_store_explicit(&n->applied_index.value, a->index, memory_order_relaxed);
@@ -82,8 +82,8 @@ enum err node_publish(struct raft_node *n, struct application *a)
     watched_entry_show(&a->watched, n->o.watcher, d);
     proposals_answer_resolved(n);
     counter_add(&n->commands, (uint64_t)a->command_count);
-    counter_add(&n->entries, 1);
-    counter_add(&n->entry_bytes, a->reader.size);
+    counter_add(&n->entries, (uint64_t)a->entry_count);
+    counter_add(&n->entry_bytes, a->entry_bytes);
     return ERR_NONE;
 }
 

@@ -505,6 +505,16 @@ static bool take_entries(struct raft_node *n, const struct peer_feed *m)
     return true;
 }
 
+static bool take_batch(struct raft_node *n, const struct peer_feed *m)
+{
+    apply_queue_hold(n);
+
+    bool has_no_gap = take_entries(n, m);
+
+    apply_queue_release(n);
+    return has_no_gap;
+}
+
 /* The source has begun the snapshot at `index`, or has given up its snapshot if that is 0. */
 static void change_download(struct raft_node *n, uint64_t index)
 {
@@ -585,7 +595,7 @@ static bool on_response(struct raft_node *n, int32_t node_id, const struct peer_
     node_post_pump(n);
     if (!(m->stream != 0 ? accept_streamed(n, m) : accept_polled(n, m)))
         return true;
-    if (!(m->snapshot_index > 0 ? take_piece(n, m) : take_entries(n, m))) {
+    if (!(m->snapshot_index > 0 ? take_piece(n, m) : take_batch(n, m))) {
         f->stream_is_open = false;
         return false;
     }

@@ -230,6 +230,28 @@ static void a_decision_changes_one_item_for_neighbouring_partitions(void **state
     txn_table_drop(&after);
 }
 
+/* The first marker has a new address if its queue was copied. */
+static void no_decision_copies_the_markers_of_most_partitions(void **state)
+{
+    enum { WIDE = 200 };
+    struct txn_table t = {0};
+
+    (void)state;
+    for (struct due_marker m = {.decision = 1}; m.decision < 600; m.decision++) {
+        struct txn_table before = txn_table_share(&t);
+        int copied = 0;
+
+        for (struct topic_partition p = {.partition = 0}; p.partition < WIDE; p.partition++) {
+            txn_table_add_marker(&t, &p, &m);
+            copied += due_markers_next(txn_table_due(&t, &p), 0) !=
+                      due_markers_next(txn_table_due(&before, &p), 0);
+        }
+        assert_true(m.decision < 100 || copied < WIDE / 5);
+        txn_table_drop(&before);
+    }
+    txn_table_drop(&t);
+}
+
 static void a_deleted_topic_leaves_the_other_topics_alone(void **state)
 {
     struct version v = {0};
@@ -272,6 +294,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_version_keeps_its_markers),
         cmocka_unit_test(a_decision_changes_one_item_for_neighbouring_partitions),
+        cmocka_unit_test(no_decision_copies_the_markers_of_most_partitions),
         cmocka_unit_test(a_deleted_topic_leaves_the_other_topics_alone),
     };
 
