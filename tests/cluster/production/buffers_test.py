@@ -26,11 +26,11 @@ def test_large_buffers_are_reused_and_freed(fluxmq):
             before = [page_faults(node) for node in nodes]
             for _ in range(ROUNDS):
                 wire.produce(conn, "t", 0, BATCH)
-            faults = [page_faults(node) - count for node, count in zip(nodes, before)]
+            faults = [page_faults(node) - count for node, count in zip(nodes, before, strict=True)]
             assert max(faults) < PAGES * ROUNDS // 4
             busy_kb = [node.rss_kb() for node in nodes]
 
             def freed():
                 """both nodes free their buffers"""
-                return all(node.rss_kb() < kb - 5000 for node, kb in zip(nodes, busy_kb))
+                return all(node.rss_kb() < kb - 5000 for node, kb in zip(nodes, busy_kb, strict=True))
             patiently(freed, cluster.patience)
