@@ -770,8 +770,7 @@ static struct fetch_limits fetch_limits_of(const struct node_options *o)
 {
     struct fetch_limits limits = fetch_limits_of_memory(o->memory_bytes);
 
-    if (config_is_set(o->config, "max.incremental.fetch.session.cache.slots"))
-        limits.slots = o->config->fetch_session_slots;
+    limits.slots = o->config->fetch_session_slots;
     return limits;
 }
 

@@ -23,6 +23,7 @@
 #include "broker/commands/server_store.h"
 #include "broker/config/config.h"
 #include "broker/config/config_authorizer.h"
+#include "broker/config/config_derived.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/config_tls.h"
 #include "broker/http/http.h"
@@ -34,6 +35,7 @@
 #include "broker/os/process_metrics.h"
 #include "broker/security_setup.h"
 #include "broker/tls/tls_context.h"
+#include "replication/fetch_slots.h"
 #include "storage/dir/log_late.h"
 
 #define MAP_COUNT_DEFAULT 65530 /* of vm.max_map_count */
@@ -323,6 +325,7 @@ static int run(struct process *p, const struct config_arguments *a)
     logger_init(&p->logger, p->env, p->config->log_level, p->config->log_json, write_line, NULL);
     bound_queued_bytes(p->config);
     o.memory_bytes = memory_bytes() < INT64_MAX ? memory_bytes() : 0;
+    config_derive_fetch_slots(p->config, fetch_limits_of_memory(o.memory_bytes).slots);
     (void)snprintf(p->software, sizeof p->software, FLUXMQ_VERSION " (commit %s)",
                    p->program->commit);
     log_info(&p->logger, "main", "fluxmq %s, node %d, %d workers", p->software, p->config->node_id,

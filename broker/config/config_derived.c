@@ -10,6 +10,7 @@
 #define CLEANER_IO    "log.cleaner.io.buffer.size"
 #define RECOVERERS    "num.recovery.threads.per.data.dir"
 #define UPLOADERS     "remote.log.manager.copier.thread.pool.size"
+#define FETCH_SLOTS   "max.incremental.fetch.session.cache.slots"
 #define LAGGING_FETCH "replica.fetch.lagging.max.bytes"
 
 #define MEMORY_PART          16 /* what the cleaner may take, and what the uploads may */
@@ -24,8 +25,8 @@ bool config_default_is_derived(const char *key)
 {
     /* config.c derives the first. */
     static const char *const keys[] = {
-        "num.replica.fetchers", CLEANERS, KEY_MAPS, CLEANER_IO, RECOVERERS, UPLOADERS,
-        LAGGING_FETCH};
+        "num.replica.fetchers", CLEANERS,   KEY_MAPS, CLEANER_IO, RECOVERERS, UPLOADERS,
+        LAGGING_FETCH,          FETCH_SLOTS};
 
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         if (strcmp(key, keys[i]) == 0)
@@ -76,4 +77,10 @@ void config_derive_defaults(struct config *c, int64_t memory_bytes)
     raise_default(c, UPLOADERS, MIN(uploaders, memory_bytes / MEMORY_PART / UPLOAD_BYTES));
     if (config_is_set(c, "replica.fetch.max.bytes"))
         set_default(c, LAGGING_FETCH, config_static_number(c, "replica.fetch.max.bytes"));
+}
+
+void config_derive_fetch_slots(struct config *c, int32_t slots)
+{
+    set_default(c, FETCH_SLOTS, slots);
+    c->fetch_session_slots = (int32_t)config_static_number(c, FETCH_SLOTS);
 }

@@ -15,6 +15,8 @@ struct config;
 /* Call it when the workers and the log directories are known. `memory_bytes` is the limit of the
  * control group. */
 void config_derive_defaults(struct config *c, int64_t memory_bytes);
+/* The server calls this with the slots that its memory allows. */
+void config_derive_fetch_slots(struct config *c, int32_t slots);
 bool config_default_is_derived(const char *key);
 
 #endif
