@@ -96,6 +96,7 @@ def test_no_data_race_in_the_feed(tmp_path):
         leader = c.raft_leader()
         stop_without_race(c, leader)
         c.launch([leader])
+        observers.wait_for_ready_route(c.nodes[leader])
         observers.wait_until_spread(c)
         observers.commit(c, c.brokers[0], 100)
         for i in c.brokers[:1] + c.controllers + c.brokers[1:]:
