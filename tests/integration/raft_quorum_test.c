@@ -912,6 +912,7 @@ static void run_gone(struct message *message)
     struct on_loop *o = CONTAINER_OF(message, struct on_loop, message);
 
     node_sessions_on_gone(o->m->raft, &o->who);
+    proposals_pump(o->m->raft); /* before a heartbeat can make the fence obsolete */
     flag(o->m->c, &o->done);
 }
 
