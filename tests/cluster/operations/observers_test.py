@@ -23,6 +23,8 @@ def secure(c, directory):
 def start(c):
     c.launch(c.controllers)
     c.start(c.brokers)
+    for i in c.controllers:
+        wait_for_ready_route(c.nodes[i])
     c.create("t", replication_factor=1)
 
 
