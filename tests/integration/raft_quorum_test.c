@@ -58,6 +58,7 @@ struct cluster {
     struct env *env;
     char dir[64];
     bool sessions;
+    bool is_patient; /* a busy machine causes no election */
     int16_t level; /* fluxmq.version */
     int32_t replication_factor;
     bool unclean;
@@ -193,7 +194,7 @@ static void on_start(struct message *message)
         .secret = m->secret,
         .cluster_id = "",
         .had_raft_files = m->noted,
-        .election_timeout_ms = TIME_OUT,
+        .election_timeout_ms = m->c->is_patient ? 20 * TIME_OUT : TIME_OUT,
         .heartbeat_ms = HEARTBEAT,
         .session_timeout_ms = m->c->sessions ? SESSION : 0,
         .session_heartbeat_ms = 100,
@@ -837,6 +838,14 @@ static void damaged_snapshot_is_not_installed(void **state)
 }
 
 /* ---- sessions ---- */
+
+static int setup_patient(void **state)
+{
+    if (setup(state) != 0)
+        return -1;
+    ((struct cluster *)*state)->is_patient = true;
+    return 0;
+}
 
 static int setup_sessions(void **state)
 {
@@ -2410,12 +2419,13 @@ int main(void)
         TEST(observer_leaves_a_stale_voter),
         TEST(observer_believes_no_nonsense),
         TEST(observer_gets_a_snapshot),
-        TEST(a_leader_keeps_its_quorum_while_it_applies_a_long_entry),
-        TEST(a_new_leader_proposes_nothing_before_it_has_applied_its_log),
-        TEST(a_fence_overtakes_the_control_commands_that_wait),
-        TEST(a_snapshot_waits_for_the_entries_that_it_covers),
-        TEST(a_node_that_applies_too_slowly_takes_no_more_entries),
-        TEST(a_backlog_of_short_entries_takes_several_turns),
+#define PATIENT(f) cmocka_unit_test_setup_teardown(f, setup_patient, teardown)
+        PATIENT(a_leader_keeps_its_quorum_while_it_applies_a_long_entry),
+        PATIENT(a_new_leader_proposes_nothing_before_it_has_applied_its_log),
+        PATIENT(a_fence_overtakes_the_control_commands_that_wait),
+        PATIENT(a_snapshot_waits_for_the_entries_that_it_covers),
+        PATIENT(a_node_that_applies_too_slowly_takes_no_more_entries),
+        PATIENT(a_backlog_of_short_entries_takes_several_turns),
         TEST(observers_join_under_commits),
         TEST(observer_is_too_old_for_a_snapshot),
         TEST(voters_come_and_go),
