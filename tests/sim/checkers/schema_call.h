@@ -41,7 +41,8 @@ struct schema_call {
     struct list_node open;
     uint64_t floor;    /* every write up to this revision was acknowledged before the call began */
     bool may_be_cause; /* a change has been applied that the call asks for */
-    uint64_t caused;   /* the revision of a change that no other call asks for, or 0 */
+    bool may_be_proposer; /* and the call's node has proposed that change */
+    uint64_t caused;      /* the revision of a change that no other call asks for, or 0 */
 };
 
 #endif

@@ -30,6 +30,7 @@ struct change {
 };
 
 static struct schema_history *observed;
+static int32_t proposer; /* of the command that is being applied */
 
 #define VIOLATION(c, invariant, format, ...)                                                       \
     sim_violation((c)->history->sim, invariant, "revision %llu, a change of %.*s: " format,        \
@@ -240,6 +241,7 @@ static void find_cause(const struct change *c)
 
         if (asks_for(call, c)) {
             call->may_be_cause = true;
+            call->may_be_proposer = call->may_be_proposer || call->node == proposer;
             cause = call;
             count++;
         }
@@ -332,6 +334,15 @@ void __wrap_fsm_split_schema_settings(struct image *i)
     if (h != NULL && image_schemas(i)->revision == h->count &&
         process_machine(fiber_process(fiber_current(h->sim))) <= h->node_count)
         take_split(h, image_schemas(i));
+}
+
+MetaOutcome *__real_fsm_apply(struct fsm_step *s, const MetaCommand *c);
+MetaOutcome *__wrap_fsm_apply(struct fsm_step *s, const MetaCommand *c);
+
+MetaOutcome *__wrap_fsm_apply(struct fsm_step *s, const MetaCommand *c)
+{
+    proposer = c->node;
+    return __real_fsm_apply(s, c);
 }
 
 MetaOutcome *__real_fsm_change_subject(struct fsm_step *s, const MetaChangeSubject *c);

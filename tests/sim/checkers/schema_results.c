@@ -197,7 +197,7 @@ static uint64_t check_answer(struct sim *s, const struct schema_history *h,
                              const struct schema_call *c)
 {
     const uint64_t revision = find_revision(h, c, c->floor);
-    const bool may_be_older = c->status == STATUS_OK && !c->may_be_cause &&
+    const bool may_be_older = c->status == STATUS_OK && !c->may_be_proposer &&
                               (c->kind == CALL_READ_ID || c->barrier_may_fail || c->node_stops) &&
                               (!is_write(c) || c->kind == CALL_REGISTER);
 
