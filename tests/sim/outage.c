@@ -13,7 +13,8 @@
 #define RETURN_NS     SIM_S(10)
 #define SLOW_DISKS_NS SIM_S(25) /* on top of both, while the disks are slow */
 
-#define POLL_NS SIM_MS(10)
+#define POLL_NS     SIM_MS(10)
+#define LAG_LOOK_NS SIM_S(5)
 
 static uint64_t allowance_ns(const struct run *r)
 {
@@ -165,17 +166,33 @@ void outage_await_writes(const struct outage *o)
     client_deinit(&c);
 }
 
+/* The producers can use nearly all of a disk's syncs, and a follower with a backlog then gains
+ * little on them. So if the lag has fallen in the last half of the bound, they pause, and it must
+ * keep falling. */
 void outage_await_recovery(struct run *r, uint64_t since_ns)
 {
-    uint64_t within_ns = RETURN_NS + allowance_ns(r);
+    uint64_t within_ns = RETURN_NS + allowance_ns(r), look_ns = since_ns + within_ns - LAG_LOOK_NS;
+    const uint64_t pause_ns = r->producer_pause_ns;
     const char *missing;
+    int64_t lag = -1;
 
-    while ((missing = availability_missing(r->availability)) != NULL) {
-        if (sim_now(r->sim) > since_ns + within_ns)
+    for (; (missing = availability_missing(r->availability)) != NULL;
+         fiber_sleep(r->sim, POLL_NS)) {
+        if (sim_now(r->sim) <= look_ns)
+            continue;
+
+        const int64_t before = lag;
+
+        lag = watch_lag_outside_isrs(r->watch);
+        look_ns += LAG_LOOK_NS;
+        if (before < 0)
+            continue;
+        if (!excused(r->sim, EXCUSE_LONG_CATCH_UP, 0 < lag && lag < before))
             sim_violation(r->sim, "AV3", "%llu s after the last fault ended: %s",
                           (unsigned long long)(within_ns / SIM_S(1)), missing);
-        fiber_sleep(r->sim, POLL_NS);
+        r->producer_pause_ns = SIM_MS(200);
     }
+    r->producer_pause_ns = pause_ns;
     sim_checked(r->sim, "AV3");
     count_allowance(r, since_ns + within_ns);
 }

@@ -38,6 +38,7 @@
     X(SLOW_READ, SKIPS, 2, "H48g: a Fetch may give up on a slow disk")                             \
     X(SLOW_DISKS, PASSES, 4, "AV2, AV3: met only with the bound for slow disks")                   \
     X(LONG_MOVE, PASSES, 1, "AV5: a move ended only after the producers had paused")               \
+    X(LONG_CATCH_UP, PASSES, 0, "AV3: in sync only after the producers had paused")                \
     X(SLOW_ELECTION, PASSES, 0, "AV6: the fence waited for the quorum's election")                 \
     X(SLOW_SYNC, PASSES, 0, "AV6: a voter's own sync of the fence was slow")                       \
     X(VOTERS_CHANGE, SKIPS, 17, "AV1: the run changes the voters")                                 \

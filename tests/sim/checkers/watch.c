@@ -747,20 +747,23 @@ static bool image_is_whole(struct watch *w, int node, const struct image *image)
     return true;
 }
 
-static int64_t lag_of_move(const struct watch *w, const struct watched *key,
-                           const struct partition_image *p)
+static int64_t lag_of(const struct watch *w, const struct watched *key,
+                      const struct partition_image *p, bool of_moves)
 {
-    struct replica_view leader, target;
+    const unsigned left_out = of_moves ? 0 : bits_of(p->isr, p->isr_count);
+    const int32_t *nodes = of_moves ? p->adding : p->replicas;
+    struct replica_view leader, follower;
     int64_t lag = 0;
 
-    for (int k = 0; p->leader >= 0 && k < p->adding_count; k++) {
-        if (look(w, p->leader, key, &leader) && look(w, p->adding[k], key, &target))
-            lag += leader.log_end_offset - target.log_end_offset;
+    for (int k = 0; p->leader >= 0 && k < (of_moves ? p->adding_count : p->replica_count); k++) {
+        if ((left_out & 1u << nodes[k]) == 0 && look(w, p->leader, key, &leader) &&
+            look(w, nodes[k], key, &follower))
+            lag += leader.log_end_offset - follower.log_end_offset;
     }
     return lag;
 }
 
-int64_t watch_lag_of_moves(struct watch *w)
+static int64_t total_lag(struct watch *w, bool of_moves)
 {
     int64_t lag = 0;
 
@@ -771,11 +774,21 @@ int64_t watch_lag_of_moves(struct watch *w)
     for (const struct topic_image *t = i != NULL ? image_topic_next(i, STR_NULL) : NULL; t != NULL;
          t = image_topic_next(i, t->name)) {
         for (int32_t k = 0; k < t->partition_count; k++)
-            lag += lag_of_move(w, &(struct watched){.topic_id = t->id, .partition = k},
-                               topic_partition(t, k));
+            lag += lag_of(w, &(struct watched){.topic_id = t->id, .partition = k},
+                          topic_partition(t, k), of_moves);
     }
     drop_views(w);
     return lag;
+}
+
+int64_t watch_lag_of_moves(struct watch *w)
+{
+    return total_lag(w, true);
+}
+
+int64_t watch_lag_outside_isrs(struct watch *w)
+{
+    return total_lag(w, false);
 }
 
 bool watch_is_whole(struct watch *w)

@@ -45,6 +45,8 @@ bool watch_serves_without(struct watch *w, int topic, int32_t partition, int nod
 bool watch_is_level(struct watch *w);
 /* The offsets that the targets of all running moves have yet to copy. */
 int64_t watch_lag_of_moves(struct watch *w);
+/* The same for all followers that are out of sync. */
+int64_t watch_lag_outside_isrs(struct watch *w);
 /* What is not so, for a message; "" when it is whole. */
 const char *watch_complaint(const struct watch *w);
 /* After the last read, with all nodes up and in sync. */
