@@ -338,11 +338,17 @@ static bool may_await_download(const struct consumer *k, const struct cursor *at
                    redirects || tiered_may_delay_download(k->c->run, at->mark.asked_ns));
 }
 
-/* FC4: a Fetch waits for an ill disk only for a limited time. */
-static bool may_await_disk(const struct consumer *k, const struct cursor *at)
+#define GATHER_NS SIM_MS(200)
+
+/* FC4: a Fetch waits for an ill disk only for a limited time. That time is short if the response
+ * sends the consumer to another replica. */
+static bool may_await_disk(const struct consumer *k, const struct cursor *at, bool redirects)
 {
-    return k->asked_env != NULL && excused(k->c->run->sim, EXCUSE_SLOW_READ,
-                                           env_sim_had_slow_reads(k->asked_env, at->mark.asked_ns));
+    return k->asked_env != NULL &&
+           excused(
+               k->c->run->sim, EXCUSE_SLOW_READ,
+               env_sim_had_slow_reads(k->asked_env, at->mark.asked_ns) ||
+                   (redirects && env_sim_had_reads(k->asked_env, at->mark.asked_ns + GATHER_NS)));
 }
 
 /* An empty answer that waited as long as it may: there was nothing. */
@@ -352,7 +358,7 @@ static void check_nothing(struct consumer *k, bool redirects)
         const struct cursor *at = &k->cursors[i];
 
         if (!at->lost && at->position >= 0 && at->node == k->node &&
-            !may_await_download(k, at, redirects) && !may_await_disk(k, at))
+            !may_await_download(k, at, redirects) && !may_await_disk(k, at, redirects))
             oracle_read_nothing(oracle_of(k->c), &at->mark, at->topic, at->partition, at->position);
     }
 }

@@ -53,7 +53,7 @@ struct env_sim {
     struct name_client *names;
     struct pool *pool_sets[POOL_SETS_MAX]; /* each has JOB_CLASSES pools, or is NULL */
     int unfinished_reads;                  /* of JOB_READ */
-    uint64_t reads_began_ns, slow_reads_ended_ns;
+    uint64_t reads_began_ns, reads_ended_ns, slow_reads_ended_ns;
     int unfinished_jobs;
     struct fiber *drainer;  /* waits until there are none */
     int held;               /* locks, of all threads */
@@ -406,7 +406,13 @@ static void end_read(struct env_sim *e)
 {
     if (has_slow_reads(e))
         e->slow_reads_ended_ns = sim_now(e->sim);
+    e->reads_ended_ns = sim_now(e->sim);
     e->unfinished_reads--;
+}
+
+bool env_sim_had_reads(struct env *env, uint64_t since_ns)
+{
+    return of(env)->unfinished_reads > 0 || of(env)->reads_ended_ns >= since_ns;
 }
 
 bool env_sim_had_slow_reads(struct env *env, uint64_t since_ns)

@@ -29,6 +29,8 @@ void env_sim_drain(struct env *env);
 /* Whether, at some time from `since_ns` on, consumers' cold reads had been running without a pause
  * for as long as a Fetch waits for them. */
 bool env_sim_had_slow_reads(struct env *env, uint64_t since_ns);
+/* The same for cold reads of any length. */
+bool env_sim_had_reads(struct env *env, uint64_t since_ns);
 /* Each turn of a worker waits for a core, up to 60 ms; the other threads go on. */
 void env_sim_starve(struct env *env, bool on);
 
