@@ -700,11 +700,12 @@ static bool verify(struct request *r, struct produce *s, struct append *a, struc
     return e != ERR_AGAIN;
 }
 
+/* A client repeats a batch whose response was lost, and its timestamp may be valid by then. */
 static bool is_retriable(enum err e)
 {
     return e == ERR_NOT_ENOUGH_REPLICAS || e == ERR_NOT_LEADER_OR_FOLLOWER ||
            e == ERR_UNKNOWN_TOPIC_OR_PARTITION || e == ERR_UNKNOWN_TOPIC_ID ||
-           e == ERR_KAFKA_STORAGE_ERROR || e == ERR_CORRUPT_MESSAGE;
+           e == ERR_KAFKA_STORAGE_ERROR || e == ERR_CORRUPT_MESSAGE || e == ERR_INVALID_TIMESTAMP;
 }
 
 /* The producer's next batch may be on its way, and must not pass the refused one. */

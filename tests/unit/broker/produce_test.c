@@ -489,6 +489,21 @@ static void a_batch_does_not_pass_a_first_one_that_is_to_be_split(void **state)
     produce_idempotent(f, 11, 0, 0, ERR_NONE);
 }
 
+static void a_batch_does_not_pass_a_first_one_that_a_wrong_clock_has_refused(void **state)
+{
+    struct fixture *f = *state;
+
+    f->settings.timestamp_before_max_ms = 1000;
+    request(f, 11, 1);
+    add(f, "a", 1, 0, batch_at(f, 0, 0));
+    f->t.unix_ms += 5000;
+    produce(f);
+    expect_error(f, 0, ERR_INVALID_TIMESTAMP);
+    f->t.unix_ms -= 5000;
+    produce_idempotent(f, 11, 0, 3, ERR_NOT_ENOUGH_REPLICAS);
+    produce_idempotent(f, 11, 0, 0, ERR_NONE);
+}
+
 static void a_refusal_is_also_remembered_by_topic_id(void **state)
 {
     second_batch_waits_for_first(*state, 13);
@@ -856,6 +871,7 @@ int main(void)
         fixture_test(a_retriable_refusal_holds_the_next_batch_back),
         fixture_test(an_idempotent_batch_does_not_pass_a_refused_first_one),
         fixture_test(a_refusal_is_also_remembered_by_topic_id),
+        fixture_test(a_batch_does_not_pass_a_first_one_that_a_wrong_clock_has_refused),
         fixture_test(a_batch_does_not_pass_a_first_one_that_is_to_be_split),
         fixture_test(unknown_and_offline_partitions_are_refused),
         fixture_test(the_answer_names_the_leader),
