@@ -17,8 +17,8 @@ from bench.runner.line import Line
 from bench.runner.servers import Server
 from bench.runner.session import NO_DELAY, Session
 from bench.runner.targets import Target
-from tests.cluster.operations.separate_roles import SeparateRoles
 from tests.support.harness.broker import Broker
+from tests.support.harness.separate_roles import SeparateRoles
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups, schema, txn
 from tests.support.harness.wire import kafka as wire

@@ -8,12 +8,12 @@ import pytest
 
 from tests.cluster.console import browser_test, fixture, schemas
 from tests.cluster.console.browser_test import PAGES, Tab, join_groups, launch, sync_api, words
-from tests.cluster.operations.separate_roles import as_broker, as_controller
 from tests.support.harness import netns
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.cluster_links import Link, produce
 from tests.support.harness.registry import Registry
+from tests.support.harness.separate_roles import as_broker, as_controller
 from tests.support.harness.wire import groups as group_wire
 
 OPTIONS = browser_test.OPTIONS

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.operations import observers_test as observers
-from tests.cluster.operations.separate_roles import SeparateRoles
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
+from tests.support.harness.separate_roles import SeparateRoles
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups
 

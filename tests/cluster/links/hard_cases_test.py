@@ -14,10 +14,10 @@ from tests.cluster.faults.small_disk_test import volume
 from tests.cluster.links.commands_test import SOURCE_RIGHTS, says, write_source_config
 from tests.cluster.links.fetch_test import assert_equal, delete_before, wait_start
 from tests.cluster.links.go_back_test import begin, commit, committed, values, write
-from tests.cluster.operations.separate_roles import SeparateRoles
 from tests.cluster.operations.tool import Tool
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.cluster_links import PATIENCE, QUICK_ROUNDS, Link, batches, offset, produce, two_clusters
+from tests.support.harness.separate_roles import SeparateRoles
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import acls, schema
 from tests.support.harness.wire import kafka as wire

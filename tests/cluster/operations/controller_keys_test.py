@@ -3,8 +3,8 @@
 import pytest
 
 from tests.cluster.operations.outage_views_test import ask, run, status_says
-from tests.cluster.operations.separate_roles import SeparateRoles, as_broker, wait_for_ready_route
 from tests.support.harness.cluster import Cluster
+from tests.support.harness.separate_roles import SeparateRoles, as_broker, wait_for_ready_route
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 

@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.operations.secured_site import SecuredSite
-from tests.cluster.operations.separate_roles import SeparateRoles, as_broker, wait_for_ready_route
+from tests.support.harness.separate_roles import SeparateRoles, as_broker, wait_for_ready_route
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn as txns

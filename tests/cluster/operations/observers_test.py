@@ -5,9 +5,9 @@ import os
 
 import pytest
 
-from tests.cluster.operations.separate_roles import SeparateRoles, wait_for_ready_route
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
+from tests.support.harness.separate_roles import SeparateRoles, wait_for_ready_route
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups
 
@@ -115,7 +115,11 @@ def test_two_releases(options, older):
             c.nodes[i].binary = os.path.abspath(options.fluxmq)
             c.launch([i])
             wait_for_ready_route(c.nodes[i])
-        if older == "controllers":
+        if older == "controllers":  # The brokers may have begun at their own voters, so one must leave and return.
+            follower = next(i for i in c.controllers if i != c.raft_leader())
+            c.stop(follower)
+            c.create("meanwhile", replication_factor=2)
+            c.launch([follower])
             patiently(lambda: any("now gets its metadata" in c.nodes[i].log_since_start() for i in c.brokers),
                       c.patience)
         c.create("later", replication_factor=2)

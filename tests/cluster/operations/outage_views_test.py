@@ -10,9 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.cluster.faults.disk_test import build_faultio
-from tests.cluster.operations.separate_roles import SeparateRoles
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.netns import CLIENTS, Network
+from tests.support.harness.separate_roles import SeparateRoles
 from tests.support.harness.wait import eventually
 
 pytestmark = pytest.mark.light

@@ -17,7 +17,7 @@ import subprocess
 
 import pytest
 
-from tests.cluster.operations.separate_roles import SeparateRoles, as_broker, as_controller, wait_for_ready_route
+from tests.support.harness.separate_roles import SeparateRoles, as_broker, as_controller, wait_for_ready_route
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker

@@ -8,13 +8,13 @@ import subprocess
 
 import pytest
 
-from tests.cluster.operations.separate_roles import SeparateRoles, wait_for_ready_route
 from tests.cluster.security.tls_nodes import HOSTS, logged
 from tests.support.harness import netns
 from tests.support.harness.broker import Broker, NotReady
 from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import PATIENCE, SECRET, Cluster
 from tests.support.harness.oauth_provider import Provider
+from tests.support.harness.separate_roles import SeparateRoles, wait_for_ready_route
 from tests.support.harness.stock_tools import ToolRunner
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import acls, peer, sasl, schema
