@@ -893,7 +893,7 @@ static void check_start(struct oracle *o, const struct oracle_mark *m, int topic
     }
     if (same_life(o, m, topic, partition)) {
         sim_checked(o->sim, "H48h");
-        if (start < m->start_seen)
+        if (start < MIN(m->start_seen, p->told[m->node].start))
             sim_violation(o->sim, "H48h",
                           "%s-%d on m%d: the log start offset went back from %lld to %lld", t->name,
                           partition, m->node, (long long)m->start_seen, (long long)start);
@@ -1173,6 +1173,16 @@ bool oracle_may_have_restarted(const struct oracle *o, int topic, int32_t partit
 void oracle_tiered(struct oracle *o, int topic, int32_t partition, int64_t end)
 {
     part_at(o, topic, partition)->tiered_end = end;
+}
+
+void oracle_bucket_begins(struct oracle *o, int topic, int32_t partition, int leader, int64_t start)
+{
+    struct part *p = part_at(o, topic, partition);
+
+    for (int node = 1; node <= o->nodes; node++) {
+        if (node != leader)
+            p->told[node].start = MIN(p->told[node].start, start);
+    }
 }
 
 void oracle_tiering_ends(struct oracle *o, int topic)

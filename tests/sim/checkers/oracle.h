@@ -240,6 +240,10 @@ void oracle_tiering_begins(struct oracle *o, int topic);
 bool oracle_may_have_restarted(const struct oracle *o, int topic, int32_t partition);
 /* The bucket has the partition up to this offset. */
 void oracle_tiered(struct oracle *o, int topic, int32_t partition, int64_t end);
+/* The leader's first object begins at `start`. A follower now serves from there, also if it had
+ * evicted more than the leader when an earlier tiering ended. */
+void oracle_bucket_begins(struct oracle *o, int topic, int32_t partition, int leader,
+                          int64_t start);
 /* The end of its tiering is asked for. That deletes all records that have left the local logs. */
 void oracle_tiering_ends(struct oracle *o, int topic);
 

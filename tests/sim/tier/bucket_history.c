@@ -191,6 +191,9 @@ static void show_to_oracle(struct bucket_history *h, const struct bucket_folder 
                                  .fetch_offset = (int64_t)load_be64(batches.ptr),
                                  .high_watermark = end};
 
+    if (fetch.fetch_offset == p->batches[0].base_offset)
+        oracle_bucket_begins(h->run->oracle, topic, p->place.partition, p->leader,
+                             fetch.fetch_offset);
     oracle_tiered(h->run->oracle, topic, p->place.partition, end);
     mark.diverged = false;
     (void)client_check_records(&reader, &mark, &fetch,
