@@ -59,6 +59,7 @@ static void on_handover(struct message *m)
 
 struct listener_context {
     struct acceptor *acceptor;
+    bool is_arrival; /* its connection still counts in `arrivals` */
     struct node *node;
     const struct listener_config *listener;
     int index;                /* of the listener in the configuration, or RESERVED */
@@ -167,6 +168,14 @@ static bool listener_has_room(const struct listener_context *a, const struct ima
     return false;
 }
 
+static void end_arrival(struct listener_context *a)
+{
+    if (!a->is_arrival)
+        return;
+    atomic_fetch_sub(&a->acceptor->arrivals, 1);
+    a->is_arrival = false;
+}
+
 static void admit(struct listener_context *a, const struct image *image, struct stream *s)
 {
     struct node *n = a->node;
@@ -207,6 +216,7 @@ static void admit(struct listener_context *a, const struct image *image, struct 
 
     atomic_fetch_add(&w->conn_count, 1);
     worker_count_connection(w, a->listener, 1);
+    end_arrival(a); /* It must not count twice when its client connects again. */
 
     struct handover *h = xcalloc(1, sizeof *h);
 
@@ -246,13 +256,14 @@ static void on_arrival(struct message *m)
 {
     struct arrival *a = CONTAINER_OF(m, struct arrival, message);
     struct node *n = a->acceptor->node;
+    struct listener_context context = {.acceptor = a->acceptor,
+                                       .is_arrival = true,
+                                       .node = n,
+                                       .listener = config_controller_listener(n->config),
+                                       .index = controller_index(n->config)};
 
-    on_accept(&(struct listener_context){.acceptor = a->acceptor,
-                                         .node = n,
-                                         .listener = config_controller_listener(n->config),
-                                         .index = controller_index(n->config)},
-              a->stream);
-    atomic_fetch_sub(&a->acceptor->arrivals, 1);
+    on_accept(&context, a->stream);
+    end_arrival(&context);
     free(a);
 }
 
