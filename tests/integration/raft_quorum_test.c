@@ -59,7 +59,7 @@ struct cluster {
     char dir[64];
     bool sessions;
     bool is_patient; /* a busy machine causes no election */
-    int16_t level; /* fluxmq.version */
+    int16_t level;   /* fluxmq.version */
     int32_t replication_factor;
     bool unclean;
     int ports[MEMBERS];
