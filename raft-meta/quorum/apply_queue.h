@@ -3,8 +3,8 @@
  * libraft and the feed hand entries over with node_apply(), and count them as applied. A short
  * entry is in the image when that call returns, unless the queue is held. A long one is applied on
  * the apply thread, and a run of short ones over several turns, so that the meta thread stays
- * responsive (Q55). Later entries wait here. Meanwhile the image is behind libraft, and Q56 says
- * who must wait for it.
+ * responsive (Q55). Later entries wait here. Meanwhile the image is behind libraft, so barriers,
+ * snapshots and the leader's next entry wait for it (Q56).
  *
  * Thread: the meta thread.
  */
