@@ -17,7 +17,7 @@ static int64_t wait_ms(const struct admin *a)
 
 /* Returns NULL, or a clause that says why there is no result. */
 static const char *ask(struct admin *a, struct admin_route to, struct peer_plan_call *call,
-                       struct peer_plan_result *out)
+                       struct peer_plan_result *out, bool *is_unreachable)
 {
     struct describe_cluster_request q;
     const struct admin before = *a;
@@ -31,6 +31,7 @@ static const char *ask(struct admin *a, struct admin_route to, struct peer_plan_
 
     const struct describe_cluster_response *r = admin_ask(a, to, API_DESCRIBE_CLUSTER, &q);
 
+    *is_unreachable = r == NULL && a->failure == EXIT_UNREACHABLE;
     if (r == NULL)
         why = admin_printf(a, "%s", a->why.text).ptr;
     else if (!own_tag_get(a->arena, r->unknown_tags, OWN_TAG_PLAN, &peer_plan_result_desc, out))
@@ -49,8 +50,10 @@ static const char *ask(struct admin *a, struct admin_route to, struct peer_plan_
 bool plan_calls_judge(struct admin *a, struct admin_route to, struct peer_plan_call *call,
                       struct peer_plan_result *out)
 {
+    bool ignored;
+
     call->action = STR_LIT("keys");
-    return ask(a, to, call, out) == NULL && out->keys.n == call->changes.n;
+    return ask(a, to, call, out, &ignored) == NULL && out->keys.n == call->changes.n;
 }
 
 /* ---- counting ---- */
@@ -61,6 +64,7 @@ struct count {
     json_t *rows;    /* by cause and topic */
     json_t *unknown; /* of clauses */
     enum config_concern concern;
+    bool has_lasting_failure; /* a broker has refused the call, or cannot read the bucket */
 };
 
 /* PA3. The sums wrap, because they come from the network. */
@@ -115,10 +119,13 @@ static const char *ask_pages(struct count *c, int32_t node, struct coverage *out
 
     *out = (struct coverage){.store_error = STR_NULL};
     for (int n = 0; n < PAGES_MAX && !page.is_last; n++) {
-        const char *why = ask(c->admin, TO_NODE(node), &call, &page);
+        bool is_unreachable;
+        const char *why = ask(c->admin, TO_NODE(node), &call, &page, &is_unreachable);
 
-        if (why != NULL)
+        if (why != NULL) {
+            c->has_lasting_failure |= !is_unreachable;
             return why;
+        }
         for (int32_t k = 0; k < page.rows.n; k++)
             add_row(c, &page.rows.v[k]);
         out->count += (uint64_t)page.partition_count;
@@ -129,6 +136,7 @@ static const char *ask_pages(struct count *c, int32_t node, struct coverage *out
         if (!call.skips_store)
             out->store_error = page.store_error;
         call.skips_store = !str_is_null(out->store_error);
+        c->has_lasting_failure |= call.skips_store;
         call.from = page.from;
         call.from_folder = page.from_folder;
         call.from_partition = page.from_partition;
@@ -185,21 +193,14 @@ static bool ask_nodes(struct count *c, struct int32_array nodes, struct coverage
     return has_answer && all->counted_count == all->count && all->counted_sum == all->sum;
 }
 
-/* After a restore, a script resumes the cleanup while leaders are still being elected. So if only
- * those leaders can decide whether the command asks, it waits for them. */
 static void count_partitions(struct count *c, const char *action, struct int32_array nodes)
 {
-    struct admin_retry retry = {.deadline_ms = clock_now_ms() + wait_ms(c->admin)};
     json_t *clauses = json_array();
     struct coverage all;
-    bool is_complete;
 
     c->call->action = str_from(action);
-    do
-        is_complete = ask_nodes(c, nodes, &all, clauses);
-    while (!is_complete && c->concern == CONCERN_IF_DUE && json_array_size(clauses) == 0 &&
-           json_object_size(c->rows) == 0 && admin_retry(&retry));
 
+    bool is_complete = ask_nodes(c, nodes, &all, clauses);
     int64_t missing = (int64_t)(all.count - all.counted_count);
 
     if (!is_complete && missing > 0)
@@ -249,23 +250,42 @@ static struct int32_array nodes_to_ask(struct count *c)
     return nodes;
 }
 
-json_t *plan_calls_count(struct admin *a, struct peer_plan_call *call, struct config_risk risk)
+static void count_places(struct count *c, unsigned places)
 {
-    struct count c = {a, call, json_object(), json_array(), risk.concern};
-    unsigned places = risk.places;
-    struct int32_array nodes = nodes_to_ask(&c);
-    json_t *rows = json_array();
+    struct int32_array nodes = nodes_to_ask(c);
 
+    json_array_clear(c->unknown);
     if (nodes.n == 0) {
-        add_clause(c.unknown, STR_LIT("no broker can be asked"));
-        places = 0;
+        add_clause(c->unknown, STR_LIT("no broker can be asked"));
+        c->has_lasting_failure = true;
+        return;
     }
     if ((places & OF_LOGS) != 0)
-        count_partitions(&c, "logs", nodes);
+        count_partitions(c, "logs", nodes);
     if ((places & OF_SALVAGE) != 0)
-        count_salvage(&c, nodes);
+        count_salvage(c, nodes);
     if ((places & OF_RETIRED) != 0)
-        count_partitions(&c, "retired", (struct int32_array){nodes.v, 1});
+        count_partitions(c, "retired", (struct int32_array){nodes.v, 1});
+}
+
+/* After a restore, a script resumes the cleanup while leaders are still being elected, or while a
+ * broker that has stopped is not fenced yet. Both pass soon. So if the command would ask for no
+ * other reason, it waits. */
+static bool is_worth_waiting(const struct count *c)
+{
+    return c->concern == CONCERN_IF_DUE && json_object_size(c->rows) == 0 &&
+           json_array_size(c->unknown) > 0 && !c->has_lasting_failure;
+}
+
+json_t *plan_calls_count(struct admin *a, struct peer_plan_call *call, struct config_risk risk)
+{
+    struct count c = {a, call, json_object(), json_array(), risk.concern, false};
+    struct admin_retry retry = {.deadline_ms = clock_now_ms() + wait_ms(a)};
+    json_t *rows = json_array();
+
+    do
+        count_places(&c, risk.places);
+    while (is_worth_waiting(&c) && admin_retry(&retry));
     for (void *at = json_object_iter(c.rows); at != NULL; at = json_object_iter_next(c.rows, at))
         json_array_append(rows, json_object_iter_value(at));
     json_decref(c.rows);

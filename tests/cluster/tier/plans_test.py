@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.cluster.links.commands_test import login
 from tests.cluster.operations.tool import Tool
 from tests.cluster.tier.tiered_cluster import EARLIEST_LOCAL, LATEST_TIERED, MIB
-from tests.support.harness.proxy import Policy, Proxy
+from tests.support.harness.proxy import METADATA, Policy, Proxy
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import schema
@@ -26,6 +26,20 @@ class OlderRelease(Policy):
 
     async def on_answer(self, api, version, frame, connection):
         return frame.replace(PLAN_TAG, OTHER_TAG) if api == DESCRIBE_CLUSTER else frame
+
+
+class LateFence(Policy):
+    """Repeats the first Metadata response, until `plans_left` more plans have been answered."""
+
+    def __init__(self):
+        self.first, self.plans_left = None, 0
+
+    async def on_answer(self, api, version, frame, connection):
+        self.plans_left -= api == DESCRIBE_CLUSTER and PLAN_TAG in frame
+        if api != METADATA:
+            return frame
+        self.first = self.first or bytes(frame)
+        return bytes(frame[:4]) + self.first[4:] if self.plans_left > 0 else frame
 
 
 def tool(c, node=1):
@@ -110,6 +124,23 @@ def test_retention_on_the_disks(start_tiered):
     patiently(lambda: loss(t, *RESUME)["records"] == start, what="the count of the third leader")
     t.out(*RESUME, "--yes")
     await_start(c, "t", start, 2)
+
+
+def test_resuming_waits_for_the_fence_of_a_stopped_broker(start_tiered):
+    c, late = start_tiered(3), LateFence()
+    c.wait_members()
+    with Proxy(c.nodes[1].bootstrap, late) as address:
+        t = Tool(c.nodes[1].binary, address)
+        t.out("config", "set", "--cluster", "log.cleanup.paused=true")
+        assert loss(t, *RESUME)["is_complete"]
+        c.stop(3)
+        c.raft_leader()
+        late.plans_left = 10**9  # The broker stays listed, as if only this client could not reach it.
+        impatient = Tool(t.binary, address)
+        impatient.options[-1] = "3s"
+        assert "broker 3 did not count" in text(impatient, *RESUME)
+        late.plans_left = 8
+        assert b"No record would go now." in t.out(*RESUME)
 
 
 def test_resuming_asks_only_if_records_would_go(tiered):
