@@ -2,10 +2,11 @@
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
 from bench.lines import flush, links, operator, ordinary, rewinds, schemas, security, share, tier, transactions
-from bench.lines import healing, lab, large
+from bench.lines import bulk, healing, lab, large
 
 SETS = {
     "production": ordinary.PRODUCTION_LINES,
+    "throughput": bulk.LINES,  # In this order, a line finds the servers of the line before it, with or without TLS.
     "ordinary": ordinary.LINES,
     "core": core.LINES,
     "single": clients.SINGLE,

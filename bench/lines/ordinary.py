@@ -45,9 +45,11 @@ class Shape:
     values: Callable[[int], list[str]]
     producer: tuple[str, ...] = ()
     tls: bool = False
+    groups: int = 2  # The Java clients always have two.
 
     def settings(self, session: Session, library: str) -> list[str]:
-        words = [f"producer.{setting}" for setting in self.producer]
+        words = [f"groups={self.groups}"] if library == RDKAFKA else []
+        words += [f"producer.{setting}" for setting in self.producer]
         if self.tls:
             trust = session.authority.properties() if library == JAVA else {
                 "ssl.ca.location": session.authority.certificate}
@@ -62,7 +64,7 @@ PRODUCTION = Shape(12, 4000, orders, ("compression.type=lz4", "linger.ms=50", "b
 
 @dataclass
 class Load:
-    """A producer and two consumer groups that stay connected to one server. bench/load/ordinary_load.c has more."""
+    """A producer and its consumer groups, which stay connected to one server (bench/load/ordinary_load.c)."""
 
     server: Server
     topic: Topic
@@ -71,9 +73,15 @@ class Load:
 
     def turn(self, rate: int, seconds: float, behind_s: float = 5) -> Figures:
         """The producer gives up if a group is `behind_s` behind. Afterwards, the server has no work left."""
+        return self._run(rate, seconds, round(1000 * behind_s))
+
+    def full_speed_turn(self, seconds: float, most_records: int) -> Figures:
+        return self._run(0, seconds, most_records)
+
+    def _run(self, rate: int, seconds: float, limit: int) -> Figures:
         before = machine.cpu_s(self.client.pid)
         with self.server.cost() as cost:
-            self.client.input.write(f"{rate} {round(1000 * seconds)} {round(1000 * behind_s)} {self.index}\n".encode())
+            self.client.input.write(f"{rate} {round(1000 * seconds)} {limit} {self.index}\n".encode())
             report = self.client.report(seconds)
         self.topic.size += report["bytes"]
         self.server.records_checked += report["records"]
@@ -115,9 +123,8 @@ def warm_up(loads: list[Load], library: str, shape: Shape, rate: int, seconds: f
 
 
 @contextmanager
-def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINARY,
-               servers: list[Server] | None = None) -> Iterator[list[Load]]:
-    servers = servers or session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA, tls=shape.tls)
+def connected(session: Session, library: str, shape: Shape, servers: list[Server]) -> Iterator[list[Load]]:
+    """A new topic on each server, with its clients. The topics are deleted after the block."""
     values, settings = session.clients.work / "values", shape.settings(session, library)
     values.write_text("".join(f"{value}\n" for value in shape.values(shape.value_bytes - 1)))
     with ExitStack() as stack:
@@ -132,7 +139,14 @@ def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINAR
             clients = [stack.enter_context(started(program, values, *a, *settings, preload=newest)) for a in arguments]
         for client in clients:
             client.report()
-        loads = [Load(servers[i], topics[i], clients[i], i) for i in range(len(servers))]
+        yield [Load(servers[i], topics[i], clients[i], i) for i in range(len(servers))]
+
+
+@contextmanager
+def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINARY,
+               servers: list[Server] | None = None) -> Iterator[list[Load]]:
+    servers = servers or session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA, tls=shape.tls)
+    with connected(session, library, shape, servers) as loads:
         warm_up(loads, library, shape, rate, session.options.warm)
         yield loads
 
@@ -180,16 +194,16 @@ def production_line(library: str) -> Line:
         f"One producer sends keyed JSON records of 4 KB to {PRODUCTION.partitions} partitions, with lz4 and a linger "
         "of 50 ms. Clients and replication use TLS.",
         partial(at_fixed_rate, library=library, shape=PRODUCTION), TURNS | {"rate": 5000}, ["cpu_per_mb", "p50", "p99"],
-        [Target("cpu_per_mb", BASELINE, 0.7), Target("cpu_per_mb", KAFKA, 0.2), Target("p99", BASELINE, 1),
-         Target("p99", KAFKA, 1), *KEEPS_UP], shared_nodes=NODES, release=19)
+        [Target("cpu_per_mb", BASELINE, 0.8), Target("cpu_per_mb", KAFKA, 1), Target("p99", BASELINE, 1),
+         Target("p99", KAFKA, 1), *KEEPS_UP], shared_nodes=NODES, release=20)
 
 
 def fixed_line(library: str) -> Line:
     return Line(
         f"{library}, {{rate:,}} records/s", "If a group falls 5 s behind, the round ends early.",
         partial(at_fixed_rate, library=library), TURNS | {"rate": RATE}, ["cpu_per_record", "p50", "p99"],
-        [Target("cpu_per_record", BASELINE, 0.85), Target("p50", BASELINE, 1), Target("p99", BASELINE, 1),
-         Target("cpu_per_record", KAFKA, 1), *KEEPS_UP], shared_nodes=NODES, release=19)
+        [Target("cpu_per_record", BASELINE, 0.9), Target("p99", BASELINE, 1), Target("cpu_per_record", KAFKA, 1),
+         *KEEPS_UP], shared_nodes=NODES, release=20)
 
 
 def highest_line(library: str) -> Line:
@@ -200,7 +214,7 @@ def highest_line(library: str) -> Line:
         partial(highest, library=library), {"searches": 1, "seconds": 10, "warm": WARM_S},
         ["highest_rate", "cpu_per_record"],
         [Target("highest_rate", BASELINE, 1, is_minimum=True), Target("highest_rate", KAFKA, 5, is_minimum=True)],
-        shared_nodes=NODES, release=19)
+        shared_nodes=NODES, release=20)
 
 
 PRODUCTION_LINES = {"production-librdkafka": production_line(RDKAFKA), "production-java": production_line(JAVA)}

@@ -24,6 +24,7 @@ from tests.support.harness.wire import kafka as wire
 FLAGS_OF_SETS = {
     "headline": "--rounds 1",
     "production": "--rounds 1 --seconds 1 --warm 1 --rate 9",
+    "throughput": "--rounds 1 --seconds 1 --warm 1 --megabytes 9 --half 9",
     "ordinary": "--rounds 1 --searches 2 --seconds 1 --warm 1 --rate 9",
     "single": "--rounds 1 --warm 0 --records 9 --paced 9",
     "cluster": "--rounds 1 --warm 0 --records 9 --paced 9",
