@@ -12,8 +12,9 @@ endforeach()
 add_executable(plan_load load/plan_load.c)
 target_link_libraries(plan_load PRIVATE bench_client fluxmq_broker)
 
-add_executable(floor floor/floor.c floor/floor_codecs.c floor/floor_log.c floor/floor_requests.c)
-target_link_libraries(floor PRIVATE bench_client)
+file(GLOB FLOOR CONFIGURE_DEPENDS floor/*.c)
+add_executable(floor ${FLOOR})
+target_link_libraries(floor PRIVATE bench_client dep_ssl)
 
 # These are built only on request, so that a plain build does not need librdkafka.
 foreach(load ordinary_load rdkafka_load)

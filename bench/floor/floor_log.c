@@ -16,6 +16,18 @@
 #define PWRITE_FROM   ((size_t)32 << 10)
 #define INDEX_STEP    ((size_t)64 << 10)
 
+static void close_file(struct iobuf *buf)
+{
+    munmap((void *)(uintptr_t)buf->ptr, LOG_MAX);
+    close(((struct floor_file *)buf)->fd);
+    free(buf);
+}
+
+int floor_log_fd_of(const struct iobuf *buf)
+{
+    return buf->release == close_file ? ((const struct floor_file *)buf)->fd : -1;
+}
+
 void floor_log_open(struct floor_log *log, const char *directory, bool is_synced)
 {
     *log =
@@ -25,12 +37,14 @@ void floor_log_open(struct floor_log *log, const char *directory, bool is_synced
     log->map = mmap(NULL, LOG_MAX, PROT_READ | PROT_WRITE, MAP_SHARED, log->fd, 0);
     if (log->map == MAP_FAILED)
         fail("cannot map a log: %s", strerror(errno));
+    log->file = xmalloc(sizeof *log->file);
+    *log->file = (struct floor_file){
+        {.refs = 1, .len = LOG_MAX, .ptr = log->map, .release = close_file}, log->fd};
 }
 
 void floor_log_close(struct floor_log *log)
 {
-    munmap(log->map, LOG_MAX);
-    close(log->fd);
+    iobuf_unref(&log->file->buf);
     free(log->index);
 }
 
@@ -101,37 +115,49 @@ void floor_log_sync(struct floor_log *log)
     log->is_dirty = false;
 }
 
-/* A reader asks for a batch between two entries only after it has reached the end of the log. */
-static size_t position_of(const struct floor_log *log, struct floor_entry from, int64_t offset)
+/* The last index entry that is after neither member of `bound`. The log must not be empty. */
+static size_t last_entry_within(const struct floor_log *log, struct floor_entry bound)
 {
-    uint8_t head[12]; /* a batch's base offset, and the length of its rest */
+    size_t first = 0, after = log->index_count;
 
-    while (from.offset < offset &&
-           pread(log->fd, head, sizeof head, (off_t)from.position) == sizeof head &&
-           load_be32(head + 8) > 0 && (int64_t)load_be64(head) < offset)
-        from.position += sizeof head + load_be32(head + 8);
-    return from.position;
-}
-
-size_t floor_log_range(const struct floor_log *log, int64_t offset, size_t bytes_max,
-                       size_t *position)
-{
-    size_t first = 0, after = log->index_count, end;
-
-    *position = 0;
-    if (offset >= log->end_offset)
-        return 0;
     while (after - first > 1) {
         size_t middle = (first + after) / 2;
 
-        if (log->index[middle].offset <= offset)
+        if (log->index[middle].offset <= bound.offset &&
+            log->index[middle].position <= bound.position)
             first = middle;
         else
             after = middle;
     }
-    *position = position_of(log, log->index[first], offset);
-    for (end = first + 1; end + 1 < log->index_count; end++)
-        if (log->index[end + 1].position - *position > bytes_max)
-            break;
-    return (end < log->index_count ? log->index[end].position : log->size) - *position;
+    return first;
+}
+
+struct floor_entry floor_log_find(const struct floor_log *log, int64_t offset)
+{
+    uint8_t head[12]; /* a batch's base offset, and the length of its rest */
+    size_t position;
+
+    if (offset >= log->end_offset || log->size == 0)
+        return floor_log_end(log);
+    position = log->index[last_entry_within(log, (struct floor_entry){offset, SIZE_MAX})].position;
+    while (position < log->size &&
+           pread(log->fd, head, sizeof head, (off_t)position) == sizeof head) {
+        if ((int64_t)load_be64(head) >= offset || load_be32(head + 8) == 0)
+            return (struct floor_entry){offset, position};
+        position += sizeof head + load_be32(head + 8);
+    }
+    return floor_log_end(log);
+}
+
+struct floor_entry floor_log_read_end(const struct floor_log *log, struct floor_entry from,
+                                      struct floor_entry limit, size_t bytes_max)
+{
+    size_t i;
+
+    if (limit.position - from.position <= bytes_max)
+        return limit;
+    i = last_entry_within(log, (struct floor_entry){INT64_MAX, from.position + bytes_max});
+    if (log->index[i].position <= from.position)
+        i++;
+    return i < log->index_count && log->index[i].position < limit.position ? log->index[i] : limit;
 }

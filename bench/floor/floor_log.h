@@ -7,15 +7,24 @@
 #ifndef FLUXMQ_BENCH_FLOOR_LOG_H
 #define FLUXMQ_BENCH_FLOOR_LOG_H
 
+#include "protocol/base/iobuf.h"
 #include "protocol/records/record_batch.h"
 
+/* The start of a batch, or the end of the log. */
 struct floor_entry {
     int64_t offset;
     size_t position;
 };
 
+/* The file and its mapping. They stay open as long as a response has a slice of them. */
+struct floor_file {
+    struct iobuf buf;
+    int fd;
+};
+
 struct floor_log {
     int fd;
+    struct floor_file *file;
     bool is_synced, is_dirty;
     uint8_t *map;
     size_t size, populated, allocated;
@@ -31,9 +40,18 @@ void floor_log_close(struct floor_log *log);
 int64_t floor_log_append(struct floor_log *log, const struct record_batch *batch);
 /* Calls fdatasync() if this is a synced log with new batches. */
 void floor_log_sync(struct floor_log *log);
-/* Whole batches from `offset` on: about `bytes_max` of them, and at least one if there is one.
- * Returns their size, and their position in the file in *position. */
-size_t floor_log_range(const struct floor_log *log, int64_t offset, size_t bytes_max,
-                       size_t *position);
+/* The first batch from `offset` on, or the end of the log. */
+struct floor_entry floor_log_find(const struct floor_log *log, int64_t offset);
+/* Where a read from `from` ends: after about `bytes_max` of whole batches and at least one batch,
+ * but not after `limit`. */
+struct floor_entry floor_log_read_end(const struct floor_log *log, struct floor_entry from,
+                                      struct floor_entry limit, size_t bytes_max);
+/* Returns the descriptor if this buffer is a log's file, and otherwise -1. */
+int floor_log_fd_of(const struct iobuf *buf);
+
+static inline struct floor_entry floor_log_end(const struct floor_log *log)
+{
+    return (struct floor_entry){log->end_offset, log->size};
+}
 
 #endif

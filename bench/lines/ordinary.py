@@ -11,7 +11,7 @@ from functools import partial
 
 from bench.runner import machine, search
 from bench.runner.clients import Client, started
-from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, Cases, Figures
+from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.line import Line
 from bench.runner.servers import Server, Topic
 from bench.runner.session import Session, figures_of, latency_of
@@ -145,7 +145,7 @@ def connected(session: Session, library: str, shape: Shape, servers: list[Server
 @contextmanager
 def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINARY,
                servers: list[Server] | None = None) -> Iterator[list[Load]]:
-    servers = servers or session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA, tls=shape.tls)
+    servers = servers or session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA, FLOOR, tls=shape.tls)
     with connected(session, library, shape, servers) as loads:
         warm_up(loads, library, shape, rate, session.options.warm)
         yield loads

@@ -55,7 +55,9 @@ def spread(session: Session) -> Cases:
     with ExitStack() as stack:
         cases = {}
         for kind in session.kinds(FLUXMQ, BASELINE, FLOOR):
-            server, many = start_with(session, TOPIC_PARTITIONS if kind == FLOOR else session.options.spread, 3, kind)
+            # One node of the floor shows what the client can send.
+            partitions, nodes = (TOPIC_PARTITIONS, 1) if kind == FLOOR else (session.options.spread, 3)
+            server, many = start_with(session, partitions, nodes, kind)
             topic = many[0]
             stack.callback(server.read, topic)
             cases[kind] = partial(case, server, topic)

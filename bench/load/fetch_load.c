@@ -255,8 +255,7 @@ static void follow(struct reader *r)
     puts("following");
     fflush(stdout);
     while (poll(&input, 1, 0) == 0)
-        if (!fetch(r, WAIT_MS) && r->session_id == 0)
-            poll(NULL, 0, 1); /* The floor cannot make a Fetch wait. */
+        fetch(r, WAIT_MS);
     read_to_the_end(r);
 }
 

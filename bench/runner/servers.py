@@ -2,9 +2,10 @@
 
 import glob
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from bench.runner import machine
 from bench.runner.clients import Clients, Failed, Report
@@ -19,17 +20,31 @@ Settings = Mapping[str, object]
 
 
 class FloorBroker(Broker):
+    ports: list[int]  # of all nodes
+
     def _command(self) -> list[str]:
-        return [str(self.binary), str(self.port), self.log_dirs[0]]
+        key_store = self.properties.get("ssl.keystore.location", "-")
+        return list(map(str, [self.binary, self.ports.index(self.port) + 1, self.log_dirs[0], key_store, *self.ports]))
 
 
 class FloorCluster(Cluster):
+    """Its nodes share no metadata, so each is told of each topic."""
+
+    def __init__(self, nodes: int, program: Path) -> None:
+        self.ports: list[int] = []
+        super().__init__(nodes, fluxmq=program)
+
     def _add(self, i: int) -> Broker:
         self.nodes[i] = broker = FloorBroker(**self._options)
+        self.ports.append(broker.port)
+        broker.ports = self.ports
         return broker
 
-    def wait_members(self, timeout: float | None = None) -> None:
-        """The floor has one node."""
+    def create(self, name: str, partitions: int = 1, replication_factor: int = 3, configs: Settings | None = None,
+               replicas: Sequence[Sequence[int]] = ()) -> None:
+        topic = wire.Topic(name, partitions, configs, replication_factor, replicas)
+        for i in self.nodes:
+            self.ask(lambda conn: wire.create_topics(conn, [topic]), [i])
 
 
 @dataclass(frozen=True)
@@ -88,6 +103,10 @@ class Server:
     @property
     def is_kafka(self) -> bool:
         return self.first.jars is not None
+
+    @property
+    def is_floor(self) -> bool:
+        return isinstance(self.first, FloorBroker)
 
     @property
     def pids(self) -> list[int]:
@@ -167,7 +186,8 @@ class Server:
         yield topic
         if topic.read_back != topic.acknowledged:
             self.read(topic)
-        self.cluster.ask(lambda conn: wire.delete_topics(conn, [topic.name]))
+        for ids in [[i] for i in self.cluster.nodes] if self.is_floor else [None]:
+            self.cluster.ask(lambda conn: wire.delete_topics(conn, [topic.name]), ids)
 
         def is_gone() -> bool:
             """the removal of a deleted topic's files"""
@@ -202,6 +222,6 @@ class Server:
         return topics
 
     def files(self, topic: Topic) -> list[str]:
-        if isinstance(self.first, FloorBroker):
+        if self.is_floor:
             return machine.unnamed_files(self.pids[0])
         return glob.glob(f"{self.first.log_dirs[0]}/{topic.name}-*/*.log")

@@ -41,7 +41,7 @@ class Session:
         """A server that has not started yet, and ends with the line. It has its default number of threads."""
         o, settings = self.options, dict(PROMPT_DELETION if properties is None else properties)
         if kind == FLOOR:
-            cluster: Cluster = FloorCluster(1, fluxmq=o.tools / "floor")
+            cluster: Cluster = FloorCluster(nodes, o.tools / "floor")
         elif kind == KAFKA:
             settings |= {
                 "log.initial.task.delay.ms": 100,

@@ -3,6 +3,7 @@
 No speed is measured here.
 """
 
+import select
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -13,12 +14,13 @@ from bench import options as command_line
 from bench.lines import ordinary
 from bench.lines.catalog import HEADLINE, LINES, NAMES
 from bench.report import headline, publish, results
-from bench.runner import search
+from bench.runner import machine, search
 from bench.runner.clients import Failed
 from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER
 from bench.runner.session import Session
 from bench.runner.targets import BOUND_BY_CLIENT, MET, MISSED, UNKNOWN, Target
 from tests.support.harness import checks
+from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
 FLAGS_OF_SETS = {
@@ -126,12 +128,13 @@ def test_a_turn_below_its_rate_has_not_kept_up(monkeypatch, reached, kept_up):
     assert ordinary.Load(None, None, None, 0).paced_turn(5000, 2)["kept_up"] == kept_up
 
 
-@pytest.mark.build("release", "ordinary_load")
+@pytest.mark.build("release", "floor", "ordinary_load")
 @pytest.mark.parametrize("library", [ordinary.RDKAFKA,
                                      pytest.param(ordinary.JAVA, marks=[pytest.mark.kafka, pytest.mark.slow])])
 def test_the_ordinary_load_gives_up_and_notices_a_foreign_record(session, test_runner, library):
     session.options.warm, session.clients.jars = 0.01, test_runner.kafka
-    with ordinary.warm_loads(session, library, 100) as (load,):
+    with ordinary.warm_loads(session, library, 100) as (load, floor):
+        assert floor.turn(100, 0.2, behind_s=600)["kept_up"]
         assert load.turn(100, 0.2, behind_s=600)["kept_up"]
         assert not load.turn(100_000, 600, behind_s=0.001)["kept_up"]
         with load.server.first.connect() as conn:
@@ -140,18 +143,20 @@ def test_the_ordinary_load_gives_up_and_notices_a_foreign_record(session, test_r
             load.turn(10_000, 0.2, behind_s=600)
 
 
-@pytest.mark.build("release", "ordinary_load")
+@pytest.mark.build("release", "floor", "ordinary_load")
 @pytest.mark.parametrize("library", [ordinary.RDKAFKA,
                                      pytest.param(ordinary.JAVA, marks=[pytest.mark.kafka, pytest.mark.slow])])
 def test_the_production_load_is_compressed_and_gets_a_cluster_with_tls(session, test_runner, library):
     session.options.warm, session.clients.jars = 0.01, test_runner.kafka
     session.shared_servers(ordinary.NODES, FLUXMQ)
-    with ordinary.warm_loads(session, library, 100, ordinary.PRODUCTION) as (load,):
-        assert load.turn(100, 0.2, behind_s=600)["kept_up"]
-        assert load.server.first.tls and load.topic.size == 4000 * load.server.records_checked
-        with load.server.first.connect() as conn:
-            (stored,) = wire.fetch(conn, [(load.topic.name, [(0, 0)])], partition_bytes=1)
-        assert 1200 < len(stored.records) < 2800  # the first batch, which has one record
+    with ordinary.warm_loads(session, library, 100, ordinary.PRODUCTION) as loads:
+        assert [load.server.name for load in loads] == [FLUXMQ, FLOOR]
+        for load in loads:
+            assert load.turn(100, 0.2, behind_s=600)["kept_up"]
+            assert load.server.first.tls and load.topic.size == 4000 * load.server.records_checked
+            with load.server.first.connect() as conn:
+                (stored,) = wire.fetch(conn, [(load.topic.name, [(0, 0)])], partition_bytes=1)
+            assert 1200 < int.from_bytes(stored.records[8:12]) < 2800  # the first batch, which has one record
 
 
 @pytest.mark.build("release", "floor", "fetch_load", "produce_load")
@@ -160,6 +165,56 @@ def test_a_consumer_can_follow_the_floor(session):
     with floor.topic() as topic, session.clients.follow(floor.first.port, [topic.name]) as consumer:
         floor.produce(topic, 0.3, rate=500, size=1000)
         floor.check(topic, consumer.finish())
+
+
+def stored_by(node, size):
+    """The first bytes of a floor's only log."""
+    (path,) = machine.unnamed_files(node.pid)
+    with open(path, "rb") as f:
+        return f.read(size)
+
+
+@pytest.mark.build("release", "floor")
+@pytest.mark.parametrize("tls", [False, True])
+def test_a_stopped_follower_of_the_floor_holds_back_producers_and_consumers(session, tls):
+    (floor,) = session.shared_servers(3, FLOOR, tls=tls)
+    topic, nodes = floor.create(), floor.cluster.nodes
+    batch = wire.encode_batch([(b"key", b"value", [])])
+
+    def write(offset, stopped, running):
+        wanted = [(topic.name, [(0, offset)])]
+        with nodes[1].connect() as producer, nodes[1].connect() as consumer, nodes[1].connect() as other:
+            floor.cluster.pause(stopped)
+            consumer.send(wire.FETCH, 12, wire.fetch_body(wanted, max_wait_ms=600_000, min_bytes=1))
+            producer.send(wire.PRODUCE, 9, wire.produce_body([(topic.name, [(0, batch)])]))
+            size = (offset + 1) * len(batch)
+            patiently(lambda: stored_by(nodes[running], size).count(b"value") == offset + 1, what="the other copy")
+            assert nodes[running].answers(timeout=60)  # Its next Fetch has now been sent.
+            (seen,) = wire.fetch(other, wanted, max_wait_ms=1, min_bytes=1)
+            assert (seen.high_watermark, seen.records) == (offset, b"")
+            assert not select.select([producer.sock, consumer.sock], [], [], 0)[0]
+            floor.cluster.resume(stopped)
+            (acknowledged,) = wire.read_produce(producer.receive()[3], 9)
+            assert not acknowledged.error and stored_by(nodes[stopped], size) == stored_by(nodes[1], size)
+            (read,) = wire.read_fetch(consumer.receive()[3], 12)[2]
+            assert read.records == stored_by(nodes[1], size)[-len(batch):]
+
+    write(0, stopped=2, running=3)
+    write(1, stopped=3, running=2)
+
+
+@pytest.mark.build("release", "floor", "fetch_load", "produce_load")
+def test_every_replica_of_the_floor_has_large_and_small_batches(session):
+    (floor,) = session.shared_servers(3, FLOOR)
+    with floor.topic() as topic, session.clients.follow(floor.first.port, [topic.name]) as consumer:
+        floor.cluster.pause(3)  # It will need several responses, which are larger than a socket's buffer.
+        floor.produce(topic, 60, mb=24, size=1000, batch=500, depth=5)
+        floor.cluster.resume(3)
+        floor.produce(topic, 60, mb=1, size=1000, batch=4, depth=5, acks=-1)
+        floor.check(topic, consumer.finish())
+        assert len({stored_by(node, 26_000_000) for node in floor.cluster.nodes.values()}) == 1
+    assert floor.records_checked == 25_000
+    assert not any(machine.unnamed_files(pid) for pid in floor.pids)
 
 
 def searched(brief_limit, limit):
