@@ -15,6 +15,7 @@ import subprocess
 
 import pytest
 
+from tests.docs import limits
 from tests.docs.code_tables import FIELD_SOURCES, CodeTable, UnexplainedError, unknown_fields
 from tests.docs.generate import current_pages
 from tests.docs.product import ROOT, ask
@@ -27,6 +28,9 @@ OPERATOR_METRICS = {name for file in (ROOT / "broker/operator").rglob("*.go")
                     for name in re.findall(r'Name: +"(fluxmq_operator_\w+)"', file.read_text())}
 CODE_SPAN = re.compile(r"`([^`]+)`")
 INDEX = "docs/README.md"
+# The words that are not generated, on all users' pages together, so that moving text does not count as cutting it.
+WORD_BUDGET = 81000
+GUIDES_WORD_BUDGET = 40000  # the part outside reference/ and releases/
 
 # Each line has one fault, which the check must report with these words.
 PLANTED = {
@@ -111,6 +115,13 @@ def manual_faults(pages):
                 yield f"{page} links to {name}, which is not a users' page"
         if page not in indexed:
             yield f"{INDEX} does not link to {page}"
+
+
+def written_words(text):
+    """A page that is generated as a whole says so in a comment."""
+    if "<!-- Generated " in text:
+        return 0
+    return len(re.sub(r"(?s)<!-- begin generated.*?<!-- end generated.*?-->", "", text).split())
 
 
 def alternatives(word):
@@ -240,6 +251,14 @@ def test_the_users_pages_stand_alone():
                  "".join(f"\n    {line}" for line in found))
 
 
+def test_the_users_pages_keep_their_word_budget():
+    words = {name: written_words((ROOT / name).read_text())
+             for name in tracked_files() if is_for_users(name) and name.endswith(".md")}
+    guides = [count for name, count in words.items() if not name.startswith(("docs/reference/", "docs/releases/"))]
+    assert sum(words.values()) <= WORD_BUDGET, "delete what repeats a message, --help or another page"
+    assert sum(guides) <= GUIDES_WORD_BUDGET
+
+
 def test_a_table_follows_the_code_and_keeps_its_explanations():
     facts = {"a": ("0",), "b": ("1",), "c": ("0",)}
     table = CodeTable("page", "kinds", ("Kind", "Code", "Text"), lambda: facts)
@@ -254,3 +273,11 @@ def test_the_code_has_the_fields_of_the_other_tables():
     for page, header, sources in FIELD_SOURCES:
         text = (ROOT / "docs/reference" / page).read_text().replace(header, f"{header} `planted`")
         assert unknown_fields(text, header, sources) == {"planted"}, page
+
+
+def test_the_limits_are_those_of_the_code():
+    text, expected = (ROOT / limits.PAGE).read_text(), limits.constants()
+    assert list(limits.faults(text, expected)) == []
+    for true, planted in (("| Voters | 15 |", "| Voters | 16 |"), ("| 1 hour (", "| 2 hours ("),
+                          ("| Voters |", "| A new limit | 3 | None |\n| Voters |")):
+        assert len(list(limits.faults(text.replace(true, planted), expected))) == 1, planted
