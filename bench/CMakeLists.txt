@@ -1,8 +1,8 @@
 # The programs of the benchmarks. They are built beside the fluxmq binary.
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
-add_library(bench_client STATIC load/measure.c load/raw_client.c)
-target_link_libraries(bench_client PUBLIC fluxmq_warnings fluxmq_protocol)
+add_library(bench_client STATIC load/committer.c load/measure.c load/raw_client.c load/transport.c)
+target_link_libraries(bench_client PUBLIC fluxmq_warnings fluxmq_protocol dep_ssl)
 
 foreach(load commit_load fetch_load group_load keyed_load produce_load txn_load)
     add_executable(${load} load/${load}.c)

@@ -45,11 +45,9 @@ class Shape:
     values: Callable[[int], list[str]]
     producer: tuple[str, ...] = ()
     tls: bool = False
-    groups: int = 2  # The Java clients always have two.
 
     def settings(self, session: Session, library: str) -> list[str]:
-        words = [f"groups={self.groups}"] if library == RDKAFKA else []
-        words += [f"producer.{setting}" for setting in self.producer]
+        words = [f"producer.{setting}" for setting in self.producer]
         if self.tls:
             trust = session.authority.properties() if library == JAVA else {
                 "ssl.ca.location": session.authority.certificate}
@@ -64,7 +62,7 @@ PRODUCTION = Shape(12, 4000, orders, ("compression.type=lz4", "linger.ms=50", "b
 
 @dataclass
 class Load:
-    """A producer and its consumer groups, which stay connected to one server (bench/load/ordinary_load.c)."""
+    """A producer and two consumer groups that stay connected to one server. bench/load/ordinary_load.c has more."""
 
     server: Server
     topic: Topic
@@ -73,15 +71,9 @@ class Load:
 
     def turn(self, rate: int, seconds: float, behind_s: float = 5) -> Figures:
         """The producer gives up if a group is `behind_s` behind. Afterwards, the server has no work left."""
-        return self._run(rate, seconds, round(1000 * behind_s))
-
-    def full_speed_turn(self, seconds: float, most_records: int) -> Figures:
-        return self._run(0, seconds, most_records)
-
-    def _run(self, rate: int, seconds: float, limit: int) -> Figures:
         before = machine.cpu_s(self.client.pid)
         with self.server.cost() as cost:
-            self.client.input.write(f"{rate} {round(1000 * seconds)} {limit} {self.index}\n".encode())
+            self.client.input.write(f"{rate} {round(1000 * seconds)} {round(1000 * behind_s)} {self.index}\n".encode())
             report = self.client.report(seconds)
         self.topic.size += report["bytes"]
         self.server.records_checked += report["records"]
@@ -123,8 +115,9 @@ def warm_up(loads: list[Load], library: str, shape: Shape, rate: int, seconds: f
 
 
 @contextmanager
-def connected(session: Session, library: str, shape: Shape, servers: list[Server]) -> Iterator[list[Load]]:
-    """A new topic on each server, with its clients. The topics are deleted after the block."""
+def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINARY,
+               servers: list[Server] | None = None) -> Iterator[list[Load]]:
+    servers = servers or session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA, FLOOR, tls=shape.tls)
     values, settings = session.clients.work / "values", shape.settings(session, library)
     values.write_text("".join(f"{value}\n" for value in shape.values(shape.value_bytes - 1)))
     with ExitStack() as stack:
@@ -139,14 +132,7 @@ def connected(session: Session, library: str, shape: Shape, servers: list[Server
             clients = [stack.enter_context(started(program, values, *a, *settings, preload=newest)) for a in arguments]
         for client in clients:
             client.report()
-        yield [Load(servers[i], topics[i], clients[i], i) for i in range(len(servers))]
-
-
-@contextmanager
-def warm_loads(session: Session, library: str, rate: int, shape: Shape = ORDINARY,
-               servers: list[Server] | None = None) -> Iterator[list[Load]]:
-    servers = servers or session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA, FLOOR, tls=shape.tls)
-    with connected(session, library, shape, servers) as loads:
+        loads = [Load(servers[i], topics[i], clients[i], i) for i in range(len(servers))]
         warm_up(loads, library, shape, rate, session.options.warm)
         yield loads
 

@@ -1,26 +1,32 @@
 /* bench/load/fetch_load.c -- reads topics from offset 0 without a client library, and checks them.
  *
- *   fetch_load PORT TOPIC... [follow=1] [stamped=1] [rate=N]
+ *   fetch_load PORT[,PORT]... TOPIC... [NAME=NUMBER]...
  *
- * It reads the partitions that this node leads up to their ends, in one fetch session and with the
- * Java consumer's size limits. A wrong CRC or a gap in the offsets ends it with exit code 1.
+ * It reads the partitions that these nodes lead up to their ends, in one fetch session for each
+ * node and with the Java consumer's size limits. A wrong CRC or a gap in the offsets ends it with
+ * exit code 1.
  *
  *   follow=1   At the end, prints a line and waits for new records until standard input is closed.
  *   stamped=1  The new records are produce_load's. Reports the time from when each was due.
- *   rate=N     Reads at most N MB of values per second.
+ *   group=1    While it follows, it commits the first topic's offsets to a group every second.
+ *   rate=N     Reads at most N MB of values per second from each node.
+ *   tls=1
  *
- * Prints one JSON object, which has the digest (digest.h) of all records.
+ * Prints one JSON object, which has the digest (digest.h) of all records, and the monotonic
+ * time at which the last one arrived.
  */
 #include <inttypes.h>
 #include <poll.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 
+#include "bench/load/committer.h"
 #include "bench/load/digest.h"
 #include "bench/load/measure.h"
 #include "bench/load/raw_client.h"
+#include "bench/load/transport.h"
 #include "protocol/records/record_batch.h"
 
 #define FETCH_VERSION    12
@@ -29,9 +35,11 @@
 #define RESPONSE_BYTES   (50 << 20)
 #define FRAME_MAX        ((size_t)64 << 20)
 #define WAIT_MS          100
+#define COMMIT_MS        1000
 
 struct position {
-    int64_t offset, high_watermark;
+    _Atomic int64_t offset; /* The main thread reads it for its commits. */
+    int64_t high_watermark;
     bool is_led;
 };
 
@@ -42,14 +50,16 @@ struct topic {
     struct fetch_request_fetch_topic next; /* the partitions that the next request names */
 };
 
+/* It reads from one node. While it follows, it has a thread of its own. */
 struct reader {
-    int fd;
+    pthread_t thread;
     struct topic *topics;
     struct fetch_request_fetch_topic *named;
+    int fd;
     int32_t topic_count, session_id, session_epoch;
     uint8_t *frame;
     uint64_t records, bytes, digest, fetches;
-    uint64_t began_us;
+    uint64_t began_us, last_record_us;
     int64_t mb_per_s; /* 0: no limit */
     bool is_timing, must_pause;
     struct latencies latencies;
@@ -127,11 +137,11 @@ static const struct fetch_response *receive_fetch(struct reader *r)
 {
     size_t size;
 
-    if (recv(r->fd, r->frame, 4, MSG_WAITALL) != 4)
-        fail("no response to a Fetch came");
+    transport_receive(r->fd, r->frame, 4);
     size = load_be32(r->frame);
-    if (size > FRAME_MAX || recv(r->fd, r->frame, size, MSG_WAITALL) != (ssize_t)size)
+    if (size > FRAME_MAX)
         fail("cannot receive a response of %zu bytes", size);
+    transport_receive(r->fd, r->frame, size);
     return read_answer(&r->arena, API_FETCH, FETCH_VERSION, r->frame, size);
 }
 
@@ -183,7 +193,7 @@ static void take_partition(struct reader *r, struct topic *t,
     while (record_batch_next(&it, &batch) == ERR_NONE) {
         if (batch.base_offset != at->offset || !record_batch_crc_ok(&batch))
             fail("%.*s-%d has no valid batch at offset %" PRId64, STR_ARG(t->name), index,
-                 at->offset);
+                 (int64_t)at->offset);
         take_records(r, index, &batch);
         at->offset = record_batch_last_offset(&batch) + 1;
     }
@@ -229,6 +239,8 @@ static bool fetch(struct reader *r, int32_t wait_ms)
             take_partition(r, t, &answer->partitions.v[k]);
     }
     arena_reset(&r->arena);
+    if (r->records > before)
+        r->last_record_us = now_us();
     return r->records > before;
 }
 
@@ -248,49 +260,117 @@ static void read_to_the_end(struct reader *r)
             fetch(r, WAIT_MS);
 }
 
-static void follow(struct reader *r)
+static bool input_ends_within(int ms)
 {
-    struct pollfd input = {.fd = 0, .events = POLLIN};
+    return poll(&(struct pollfd){.fd = 0, .events = POLLIN}, 1, ms) != 0;
+}
 
-    puts("following");
-    fflush(stdout);
-    while (poll(&input, 1, 0) == 0)
+static void *follow_node(void *argument)
+{
+    struct reader *r = argument;
+
+    while (!input_ends_within(0))
         fetch(r, WAIT_MS);
     read_to_the_end(r);
+    return NULL;
+}
+
+static void commit(struct committer *c, const struct reader *readers, int count)
+{
+    int32_t partitions = readers->topics->partition_count;
+    int64_t *offsets = xcalloc((size_t)partitions, sizeof *offsets);
+
+    for (const struct reader *r = readers; r < readers + count; r++)
+        for (int32_t p = 0; p < partitions; p++)
+            offsets[p] += r->topics->positions[p].offset; /* Only its leader's reader has one. */
+    committer_commit(c, offsets, partitions);
+    free(offsets);
+}
+
+/* `committer` may be NULL. */
+static void follow(struct reader *readers, int count, struct committer *committer)
+{
+    if (committer != NULL)
+        commit(committer, readers, count);
+    for (struct reader *r = readers; r < readers + count; r++)
+        if (pthread_create(&r->thread, NULL, follow_node, r) != 0)
+            fail("cannot start a thread");
+    puts("following");
+    fflush(stdout);
+    while (committer != NULL && !input_ends_within(COMMIT_MS))
+        commit(committer, readers, count);
+    for (struct reader *r = readers; r < readers + count; r++)
+        pthread_join(r->thread, NULL);
+    if (committer != NULL)
+        commit(committer, readers, count);
+}
+
+/* Each of the words that is not a setting names a topic. */
+static void start_reader(struct reader *r, const char *port, char **words, int count)
+{
+    arena_init(&r->arena, FRAME_MAX);
+    r->fd = dial_loopback(port);
+    r->frame = xmalloc(FRAME_MAX);
+    r->topics = xcalloc((size_t)count, sizeof *r->topics);
+    r->named = xcalloc((size_t)count, sizeof *r->named);
+    for (int i = 0; i < count; i++) {
+        if (strchr(words[i], '=') == NULL) {
+            r->topics[r->topic_count].name = str_from(words[i]);
+            find_partitions(r, &r->topics[r->topic_count++], port);
+        }
+    }
+}
+
+/* Adds the figures of all readers to the first one's. */
+static void report(struct reader *r, int count)
+{
+    for (const struct reader *other = r + 1; other < r + count; other++) {
+        r->records += other->records;
+        r->bytes += other->bytes;
+        r->digest += other->digest;
+        r->fetches += other->fetches;
+        r->last_record_us = MAX(r->last_record_us, other->last_record_us);
+        for (size_t i = 0; i < other->latencies.count; i++)
+            latencies_add(&r->latencies, other->latencies.us[i]);
+    }
+    printf("{\"records\": %" PRIu64 ", \"bytes\": %" PRIu64 ", \"digest\": %" PRIu64
+           ", \"fetches\": %" PRIu64 ", \"session\": %d, \"last_record_us\": %" PRIu64
+           ", \"seconds\": %.6f",
+           r->records, r->bytes, r->digest, r->fetches, r->session_id, r->last_record_us,
+           (double)(now_us() - r->began_us) / 1e6);
+    latencies_finish(&r->latencies);
+    puts("}");
 }
 
 int main(int argc, char **argv)
 {
-    static struct reader r;
-    int64_t follows = 0, stamped = 0;
-    const struct setting settings[] = {
-        {"follow", &follows}, {"stamped", &stamped}, {"rate", &r.mb_per_s}, {NULL, NULL}};
+    static struct reader readers[PORTS_MAX];
+    int64_t follows = 0, stamped = 0, group = 0, rate = 0, tls = 0;
+    const struct setting settings[] = {{"follow", &follows}, {"stamped", &stamped},
+                                       {"group", &group},    {"rate", &rate},
+                                       {"tls", &tls},        {NULL, NULL}};
+    const char *ports[PORTS_MAX];
+    int count;
 
-    if (argc < 3)
-        fail("usage: fetch_load PORT TOPIC... [follow=1] [stamped=1] [rate=N]");
-    arena_init(&r.arena, FRAME_MAX);
-    r.fd = dial_loopback(argv[1]);
-    r.frame = xmalloc(FRAME_MAX);
-    r.topics = xcalloc((size_t)argc, sizeof *r.topics);
-    r.named = xcalloc((size_t)argc, sizeof *r.named);
-    for (int i = 2; i < argc; i++) {
-        if (strchr(argv[i], '=') != NULL) {
+    if (argc < 3 || strchr(argv[2], '=') != NULL)
+        fail("usage: fetch_load PORT[,PORT]... TOPIC... [NAME=NUMBER]...");
+    for (int i = 2; i < argc; i++)
+        if (strchr(argv[i], '=') != NULL)
             apply_setting(settings, argv[i]);
-        } else {
-            r.topics[r.topic_count].name = str_from(argv[i]);
-            find_partitions(&r, &r.topics[r.topic_count++], argv[1]);
-        }
+    if (tls != 0)
+        transport_use_tls();
+    count = split_ports(argv[1], ports);
+    for (int i = 0; i < count; i++) {
+        struct reader *r = &readers[i];
+
+        start_reader(r, ports[i], argv + 2, argc - 2);
+        r->mb_per_s = rate;
+        r->began_us = now_us();
+        read_to_the_end(r);
+        r->is_timing = stamped != 0;
     }
-    r.began_us = now_us();
-    read_to_the_end(&r);
-    r.is_timing = stamped != 0;
     if (follows != 0)
-        follow(&r);
-    printf("{\"records\": %" PRIu64 ", \"bytes\": %" PRIu64 ", \"digest\": %" PRIu64
-           ", \"fetches\": %" PRIu64 ", \"session\": %d, \"seconds\": %.6f",
-           r.records, r.bytes, r.digest, r.fetches, r.session_id,
-           (double)(now_us() - r.began_us) / 1e6);
-    latencies_finish(&r.latencies);
-    puts("}");
+        follow(readers, count, group ? &(struct committer){ports[0], str_from(argv[2]), -1} : NULL);
+    report(readers, count);
     return 0;
 }

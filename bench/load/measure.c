@@ -31,6 +31,18 @@ void apply_setting(const struct setting *settings, const char *word)
     fail("%s is not a known setting", word);
 }
 
+int split_ports(char *list, const char *ports[PORTS_MAX])
+{
+    int count = 0;
+
+    do {
+        if (count == PORTS_MAX)
+            fail("there are more than %d ports", PORTS_MAX);
+        ports[count++] = strsep(&list, ",");
+    } while (list != NULL);
+    return count;
+}
+
 int dial_loopback(const char *port)
 {
     struct timeval limit = {.tv_sec = 60};

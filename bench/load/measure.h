@@ -12,6 +12,9 @@ struct setting {
 
 /* Applies one word of the form NAME=NUMBER. Any other word ends the program. */
 void apply_setting(const struct setting *settings, const char *word);
+#define PORTS_MAX 16
+/* Splits PORT[,PORT]... in place, and returns the number of ports. */
+int split_ports(char *list, const char *ports[PORTS_MAX]);
 /* Connects to a port on 127.0.0.1. A read that waits for a minute fails. Returns the socket. */
 int dial_loopback(const char *port);
 

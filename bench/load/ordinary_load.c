@@ -1,21 +1,18 @@
-/* bench/load/ordinary_load.c -- one librdkafka producer sends keyed records on a schedule, and
+/* bench/load/ordinary_load.c -- one librdkafka producer sends keyed records on a schedule, and two
  * consumer groups read them.
  *
- *   ordinary_load VALUES BOOTSTRAP TOPIC PARTITIONS [groups=N] [SETTING=VALUE]...
+ *   ordinary_load VALUES BOOTSTRAP TOPIC PARTITIONS [SETTING=VALUE]...
  *
  * The topic must be empty. The lines of the file VALUES, which are of one length, are sent in turn.
  * The producer is idempotent, and a new group starts at the beginning of the topic. A SETTING is
- * for all clients, unless it begins with "producer.". By default there are two groups.
+ * for all clients, unless it begins with "producer.".
  *
  * The first turn sends one record to each partition. After it, each line of standard input starts
  * a turn: RECORDS_PER_SECOND MILLISECONDS BEHIND_MS. If a group falls BEHIND_MS behind the
- * schedule, the producer gives up. The turn 0 MILLISECONDS RECORDS has no schedule. It sends as
- * fast as the groups read, until the time is over or it has sent that many records.
- *
- * A turn always ends when the groups have all that was sent, so it leaves the brokers no work. It
- * prints one JSON object. A latency counts from the time at which the record was due until a
- * consumer has it. If a group's digest (digest.h) differs from the producer's, the program fails.
- * OrdinaryLoad.java runs the turns on a schedule with the Java clients.
+ * schedule, the producer gives up. A turn always ends when both groups have all that was sent, so
+ * it leaves the brokers no work. It prints one JSON object. A latency counts from the time at which
+ * the record was due until a consumer has it. If a group's digest (digest.h) differs from the
+ * producer's, the program fails. OrdinaryLoad.java does the same with the Java clients.
  */
 #include <inttypes.h>
 #include <librdkafka/rdkafka.h>
@@ -30,15 +27,10 @@
 #include "bench/load/measure.h"
 #include "bench/load/raw_client.h"
 
-#define MAX_GROUPS  2
-#define OF_GROUPS   "groups="
+#define GROUPS      2
 #define OF_PRODUCER "producer."
 #define TICK_US     500 /* The producer wakes at most this often. */
 #define TIMEOUT_MS  100000
-/* Without a schedule, the producer is at most this far ahead of a group. A consumer's queue then
- * never fills, which would pause its Fetch requests for a second. */
-#define AHEAD_BYTES 32000000
-#define RUN_RECORDS 256 /* are sent between two readings of the clock */
 
 /* The consumer's thread raises `records` last. The main thread uses the other fields only while
  * no record is on its way. */
@@ -56,8 +48,7 @@ struct load {
     char *values;
     size_t value_bytes, value_count;
     uint64_t next_key, sent, digest;
-    int64_t group_count;
-    struct group groups[MAX_GROUPS];
+    struct group groups[GROUPS];
 };
 
 static uint64_t digest_of(const rd_kafka_message_t *m)
@@ -118,7 +109,7 @@ static uint64_t read_by_all(const struct load *l)
 {
     uint64_t least = UINT64_MAX;
 
-    for (int i = 0; i < l->group_count; i++) {
+    for (int i = 0; i < GROUPS; i++) {
         uint64_t records = l->groups[i].records;
 
         least = MIN(least, records);
@@ -150,23 +141,6 @@ static bool send_on_schedule(struct load *l, uint64_t rate, uint64_t ms, uint64_
     return true;
 }
 
-static void send_at_full_speed(struct load *l, uint64_t ms, uint64_t total)
-{
-    uint64_t now = now_us(), end_us = now + ms * 1000;
-
-    do {
-        uint64_t last = MIN(l->sent + RUN_RECORDS, total);
-
-        if ((l->sent - read_by_all(l)) * l->value_bytes > AHEAD_BYTES) {
-            usleep(2000);
-        } else {
-            while (l->sent < last)
-                send_one(l, RD_KAFKA_PARTITION_UA, now);
-        }
-        rd_kafka_poll(l->producer, 0);
-    } while (l->sent < total && (now = now_us()) < end_us);
-}
-
 static void end_turn(struct load *l, uint64_t began_us, bool kept_up)
 {
     uint64_t deadline_us = now_us() + TIMEOUT_MS * UINT64_C(1000);
@@ -176,7 +150,7 @@ static void end_turn(struct load *l, uint64_t began_us, bool kept_up)
         fail("some records were not acknowledged");
     while (read_by_all(l) < l->sent && now_us() < deadline_us)
         usleep(2000);
-    for (struct group *g = l->groups; g < l->groups + l->group_count; g++) {
+    for (struct group *g = l->groups; g < l->groups + GROUPS; g++) {
         if (g->records != l->sent || g->digest != l->digest)
             fail("%" PRIu64 " records with digest %" PRIx64 " were acknowledged, but a group read "
                  "%" PRIu64 " with digest %" PRIx64,
@@ -203,7 +177,7 @@ static void read_values(struct load *l, const char *path)
     size_t capacity = 0;
     ssize_t size = file ? getdelim(&l->values, &capacity, '\0', file) : -1;
 
-    if (size <= 0 || l->values == NULL)
+    if (size <= 0)
         fail("cannot read values from %s", path);
     fclose(file);
     l->value_bytes = strcspn(l->values, "\n") + 1;
@@ -261,7 +235,7 @@ static void start_clients(struct load *l, const char *bootstrap, const char *top
     l->producer = new_client(l, RD_KAFKA_PRODUCER, of_producer);
     l->topic = rd_kafka_topic_new(l->producer, topic, NULL);
     rd_kafka_topic_partition_list_add(topics, topic, RD_KAFKA_PARTITION_UA);
-    for (int i = 0; i < l->group_count; i++) {
+    for (int i = 0; i < GROUPS; i++) {
         struct group *g = &l->groups[i];
         pthread_t thread;
 
@@ -277,20 +251,15 @@ static void start_clients(struct load *l, const char *bootstrap, const char *top
 
 int main(int argc, char **argv)
 {
-    static struct load l = {.group_count = MAX_GROUPS};
+    static struct load l;
     long partitions = argc >= 5 ? strtol(argv[4], NULL, 10) : 0;
     uint64_t began_us = now_us();
     char line[100];
 
     if (partitions < 1)
-        fail(
-            "usage: ordinary_load VALUES BOOTSTRAP TOPIC PARTITIONS [groups=N] [SETTING=VALUE]...");
+        fail("usage: ordinary_load VALUES BOOTSTRAP TOPIC PARTITIONS [SETTING=VALUE]...");
     read_values(&l, argv[1]);
     l.settings = argv + 5;
-    if (argc > 5 && strncmp(argv[5], OF_GROUPS, strlen(OF_GROUPS)) == 0)
-        apply_setting((struct setting[]){{"groups", &l.group_count}, {NULL, NULL}}, *l.settings++);
-    if (l.group_count < 1 || l.group_count > MAX_GROUPS)
-        fail("there must be one or two groups");
     start_clients(&l, argv[2], argv[3]);
     for (int32_t partition = 0; partition < partitions; partition++)
         send_one(&l, partition, began_us);
@@ -298,14 +267,12 @@ int main(int argc, char **argv)
     while (fgets(line, sizeof line, stdin) != NULL) {
         char *rest = line;
         uint64_t rate = strtoull(rest, &rest, 10), ms = strtoull(rest, &rest, 10);
-        uint64_t limit = strtoull(rest, &rest, 10);
+        uint64_t behind_ms = strtoull(rest, &rest, 10);
 
-        if (limit == 0)
-            fail("a turn is RECORDS_PER_SECOND MILLISECONDS BEHIND_MS, or 0 MILLISECONDS RECORDS");
+        if (rate == 0 || behind_ms == 0)
+            fail("a turn is RECORDS_PER_SECOND MILLISECONDS BEHIND_MS");
         began_us = now_us();
-        if (rate == 0)
-            send_at_full_speed(&l, ms, limit);
-        end_turn(&l, began_us, rate == 0 || send_on_schedule(&l, rate, ms, limit));
+        end_turn(&l, began_us, send_on_schedule(&l, rate, ms, behind_ms));
     }
     _Exit(0); /* Closing the clients is slow. */
 }

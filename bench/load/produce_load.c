@@ -1,13 +1,15 @@
 /* bench/load/produce_load.c -- Produce requests without a client library.
  *
- *   produce_load PORT TOPIC [NAME=NUMBER]...
+ *   produce_load PORT[,PORT]... TOPIC [NAME=NUMBER]...
  *
  *   size=100       bytes of each value, at least 16
  *   batch=1        records in each request
- *   connections=1  connection N writes to partition N % partitions, which this node must lead
- *   partitions=1
+ *   connections=1  connection N writes to partition N % partitions
+ *   partitions=1   The nodes of the ports must lead the partitions in turn.
  *   depth=1        requests in flight on each connection
  *   acks=1         1, or -1 for all
+ *   idempotent=0   1 needs one connection for each partition, and neither `values` nor `codec`
+ *   tls=0
  *   rate=0         requests per second. If it is not 0, a request is sent when it is due, however
  *                  many are in flight, and its latency counts from that time.
  *   ms=1000        stops sending after this time
@@ -26,22 +28,24 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "bench/load/digest.h"
 #include "bench/load/measure.h"
 #include "bench/load/raw_client.h"
+#include "bench/load/transport.h"
 #include "protocol/records/record_batch.h"
 #include "protocol/wire/frame.h"
 
 #define PRODUCE_VERSION 11
 #define TRAILING_TAGS   3 /* bytes after the batch: the partition's, topic's and request's tags */
 #define STAMP_SIZE      16
+#define SEQUENCE_AT     53 /* in a batch */
 #define IN_FLIGHT_MAX   16384
 #define TIMEOUT_S       60
 
-/* An encoded request. Only its stamp and its CRC change from one send to the next. */
+/* An encoded request. Only its stamp, its sequence and its CRC change between two sends. */
 struct request {
     uint8_t *frame, *batch, *stamp;
     size_t frame_size, batch_size;
@@ -61,7 +65,9 @@ struct connection {
 };
 
 struct load {
-    int64_t size, batch, connections, partitions, depth, acks, rate, ms, mb, codec;
+    int64_t size, batch, connections, partitions, depth, acks, rate, ms, mb, codec, idempotent, tls;
+    int64_t producer_id;
+    int16_t producer_epoch;
     const char *values, *schema_header; /* NULL if they are not given */
     int64_t batch_bytes;                /* of the values of a batch */
     struct request *requests;           /* one for each partition */
@@ -123,6 +129,11 @@ static struct iobuf *make_batch(struct load *l)
 
     record_batch_builder_init(&builder, 0);
     builder.codec = (int)l->codec;
+    if (l->idempotent) {
+        builder.producer_id = l->producer_id;
+        builder.producer_epoch = l->producer_epoch;
+        builder.base_sequence = 0;
+    }
     if (l->codec == COMPRESSION_LZ4)
         builder.compression_level = 1; /* By default, clients use the fast compressor. */
     for (int64_t i = 0; i < l->batch; i++) {
@@ -208,6 +219,8 @@ static void send_one(struct load *l, struct connection *c, uint64_t due_us)
     if (r->stamp != NULL) {
         store_be64(r->stamp, due_us);
         store_be64(r->stamp + 8, l->sent);
+        if (l->idempotent)
+            store_be32(r->batch + SEQUENCE_AT, (uint32_t)(c->sent * (uint64_t)l->batch));
         store_be32(
             r->batch + RECORD_BATCH_CRC_START - 4,
             crc32c(0, r->batch + RECORD_BATCH_CRC_START, r->batch_size - RECORD_BATCH_CRC_START));
@@ -215,8 +228,7 @@ static void send_one(struct load *l, struct connection *c, uint64_t due_us)
     l->sent++;
     c->ring[c->sent++ % IN_FLIGHT_MAX] = (struct in_flight){
         due_us, r->stamp != NULL ? value_factor(r->stamp, (size_t)l->size) : l->first_factor};
-    if (send(c->fd, r->frame, r->frame_size, MSG_NOSIGNAL) != (ssize_t)r->frame_size)
-        fail("cannot send a request");
+    transport_send(c->fd, r->frame, r->frame_size);
 }
 
 static void take_response(struct load *l, struct connection *c, const uint8_t *frame, size_t size)
@@ -242,12 +254,10 @@ static void take_response(struct load *l, struct connection *c, const uint8_t *f
 
 static void read_responses(struct load *l, struct connection *c)
 {
-    ssize_t n = recv(c->fd, c->input + c->input_size, sizeof c->input - c->input_size, 0);
     size_t at = 0;
 
-    if (n <= 0)
-        fail("the broker closed a connection");
-    c->input_size += (size_t)n;
+    c->input_size +=
+        transport_receive_some(c->fd, c->input + c->input_size, sizeof c->input - c->input_size);
     while (c->input_size - at >= 4 && c->input_size - at - 4 >= load_be32(c->input + at)) {
         take_response(l, c, c->input + at + 4, load_be32(c->input + at));
         at += 4 + (size_t)load_be32(c->input + at);
@@ -302,26 +312,49 @@ static void run(struct load *l)
         if (ppoll(polls, (nfds_t)l->connections, &wait, NULL) == 0 && wait.tv_sec == TIMEOUT_S)
             fail("no response came for %d s", TIMEOUT_S);
         for (int64_t i = 0; i < l->connections; i++)
-            if (polls[i].revents != 0)
+            for (bool more = polls[i].revents != 0; more;
+                 more = transport_has_buffered(polls[i].fd))
                 read_responses(l, &l->conns[i]);
     }
     free(polls);
 }
 
 /* Each connection completes one request here, so that accepting it is not part of the load. */
-static void connect_all(struct load *l, const char *port)
+static void connect_all(struct load *l, char *port_list)
 {
+    const char *ports[PORTS_MAX];
+    int port_count = split_ports(port_list, ports);
     struct api_versions_request hello;
 
     codec_init(&api_versions_request_desc, &hello);
     l->conns = xcalloc((size_t)l->connections, sizeof *l->conns);
     for (int64_t i = 0; i < l->connections; i++) {
-        l->conns[i].fd = dial_loopback(port);
         l->conns[i].partition = (int32_t)(i % l->partitions);
+        l->conns[i].fd = dial_loopback(ports[l->conns[i].partition % port_count]);
         l->conns[i].ring = xcalloc(IN_FLIGHT_MAX, sizeof *l->conns[i].ring);
         ask(&l->arena, l->conns[i].fd, API_API_VERSIONS, 0, &hello);
         arena_reset(&l->arena);
     }
+}
+
+/* A node that has just started may have no producer ids yet. */
+static void get_producer_id(struct load *l)
+{
+    uint64_t deadline_us = now_us() + (uint64_t)TIMEOUT_S * 1000000;
+    struct init_producer_id_request request;
+    const struct init_producer_id_response *r;
+
+    if (l->connections != l->partitions || l->values != NULL || l->codec != COMPRESSION_NONE)
+        fail("idempotent=1 needs one connection for each partition, and no values or codec");
+    codec_init(&init_producer_id_request_desc, &request);
+    request.transactional_id = STR_NULL;
+    while ((r = ask(&l->arena, l->conns->fd, API_INIT_PRODUCER_ID, 4, &request))->error_code != 0) {
+        if (now_us() > deadline_us)
+            fail("InitProducerId failed with error %d", r->error_code);
+        usleep(50000);
+    }
+    l->producer_id = r->producer_id;
+    l->producer_epoch = r->producer_epoch;
 }
 
 static bool is_text_setting(const char *word, const char *prefix, const char **text)
@@ -352,6 +385,8 @@ int main(int argc, char **argv)
         {"ms", &l.ms},
         {"mb", &l.mb},
         {"codec", &l.codec},
+        {"idempotent", &l.idempotent},
+        {"tls", &l.tls},
         {NULL, NULL},
     };
     struct iobuf *batch;
@@ -367,17 +402,21 @@ int main(int argc, char **argv)
         fail("usage: produce_load PORT TOPIC [NAME=NUMBER]...; see bench/load/produce_load.c");
     prctl(PR_SET_TIMERSLACK, 1);
     arena_init(&l.arena, (size_t)1 << 20);
+    if (l.tls)
+        transport_use_tls();
+    connect_all(&l, argv[1]);
+    if (l.idempotent)
+        get_producer_id(&l);
     batch = make_batch(&l);
     l.requests = xcalloc((size_t)l.partitions, sizeof *l.requests);
     for (int32_t p = 0; p < l.partitions; p++)
         l.requests[p] = make_request(&l, argv[2], p, batch);
     iobuf_unref(batch);
-    connect_all(&l, argv[1]);
     run(&l);
     records = (int64_t)l.answered * l.batch;
     printf("{\"records\": %" PRId64 ", \"bytes\": %" PRId64 ", \"digest\": %" PRIu64
-           ", \"seconds\": %.6f",
-           records, (int64_t)l.answered * l.batch_bytes, l.digest,
+           ", \"began_us\": %" PRIu64 ", \"seconds\": %.6f",
+           records, (int64_t)l.answered * l.batch_bytes, l.digest, l.began_us,
            (double)(now_us() - l.began_us) / 1e6);
     latencies_finish(&l.latencies);
     puts("}");

@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <time.h>
 
+#include "bench/load/transport.h"
 #include "protocol/wire/frame.h"
 
 void fail(const char *fmt, ...)
@@ -54,6 +55,7 @@ int dial(const char *host, int port)
         connect(fd, (struct sockaddr *)&a, sizeof a) != 0)
         fail("cannot connect to %s:%d", host, port);
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    transport_start(fd);
     return fd;
 }
 
@@ -73,13 +75,7 @@ void send_request(int fd, int16_t api_key, int16_t version, const void *body)
         memcpy(bytes + size, s->buf->ptr + s->offset, s->len);
         size += s->len;
     }
-    for (size_t done = 0; done < size;) {
-        ssize_t n = send(fd, bytes + done, size - done, MSG_NOSIGNAL);
-
-        if (n <= 0)
-            fail("a connection ended");
-        done += (size_t)n;
-    }
+    transport_send(fd, bytes, size);
     free(bytes);
     ioqueue_deinit(&out);
 }
@@ -103,11 +99,9 @@ void *receive(struct arena *a, int fd, int16_t api_key, int16_t version)
 {
     uint8_t length[4], *frame;
 
-    if (recv(fd, length, 4, MSG_WAITALL) != 4)
-        fail("a connection ended");
+    transport_receive(fd, length, 4);
     frame = arena_alloc(a, load_be32(length));
-    if (recv(fd, frame, load_be32(length), MSG_WAITALL) != (ssize_t)load_be32(length))
-        fail("a connection ended");
+    transport_receive(fd, frame, load_be32(length));
     return read_answer(a, api_key, version, frame, load_be32(length));
 }
 

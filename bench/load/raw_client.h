@@ -1,4 +1,4 @@
-/* bench/load/raw_client.h -- Kafka's requests over plain sockets, for programs that make load.
+/* bench/load/raw_client.h -- Kafka's requests over sockets, for programs that make load.
  *
  * Whatever goes wrong ends the program with exit code 1: a figure from a broken run is none.
  */

@@ -22,7 +22,6 @@ Turns = Mapping[str, Callable[[float], Figures]]  # for each case, a function th
 
 # With these, the files of a deleted topic and those past retention go at once, so logs stay bounded.
 NO_DELAY = {"log.segment.delete.delay.ms": 100, "log.deleted.retention.ms": 0}
-NO_DELAY |= {"group.initial.rebalance.delay.ms": 0}  # Some lines have a new consumer group in each turn.
 PROMPT_DELETION = NO_DELAY | {"log.retention.check.interval.ms": 1000}
 
 

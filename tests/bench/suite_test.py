@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from bench import options as command_line
-from bench.lines import ordinary
+from bench.lines import bulk, ordinary
 from bench.lines.catalog import HEADLINE, LINES, NAMES
 from bench.report import headline, publish, results
 from bench.runner import machine, search
@@ -21,7 +21,7 @@ from bench.runner.session import Session
 from bench.runner.targets import BOUND_BY_CLIENT, MET, MISSED, UNKNOWN, Target
 from tests.support.harness import checks
 from tests.support.harness.wait import patiently
-from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import groups, kafka as wire
 
 FLAGS_OF_SETS = {
     "headline": "--rounds 1",
@@ -157,6 +157,26 @@ def test_the_production_load_is_compressed_and_gets_a_cluster_with_tls(session, 
             with load.server.first.connect() as conn:
                 (stored,) = wire.fetch(conn, [(load.topic.name, [(0, 0)])], partition_bytes=1)
             assert 1200 < int.from_bytes(stored.records[8:12]) < 2800  # the first batch, which has one record
+
+
+@pytest.mark.build("release", "fetch_load", "produce_load")
+@pytest.mark.parametrize("tls", [False, True])
+def test_the_bulk_load_is_idempotent_bounded_read_back_and_committed(session, monkeypatch, tls):
+    def check(topic, read):
+        type(server).check(server, topic, read)
+        with server.first.connect() as conn:
+            (stored,) = wire.fetch(conn, [(topic.name, [(0, 0)])], partition_bytes=1)
+            coordinator = groups.find_coordinator(conn, topic.name)
+        assert int.from_bytes(stored.records[43:51], signed=True) >= 0  # the producer id
+        with server.cluster.nodes[coordinator].connect() as conn:
+            assert sum(offset for _, offset in groups.fetch(conn, topic.name)[1].values()) == read["records"]
+        assert 20e6 <= topic.size < 22e6
+
+    (server,) = session.shared_servers(bulk.NODES, FLUXMQ, tls=tls)
+    monkeypatch.setattr(server, "check", check)
+    assert "p99" not in bulk.at_full_speed(server, 20, 600)
+    assert not bulk.at_fixed_rate(server, 20, 10**6, 600)["kept_up"]
+    assert server.records_checked > 39_000
 
 
 @pytest.mark.build("release", "floor", "fetch_load", "produce_load")
