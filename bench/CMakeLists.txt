@@ -16,6 +16,10 @@ file(GLOB FLOOR CONFIGURE_DEPENDS floor/*.c)
 add_executable(floor ${FLOOR})
 target_link_libraries(floor PRIVATE bench_client dep_ssl)
 
+add_library(count_copies MODULE EXCLUDE_FROM_ALL runner/count_copies.c)
+target_link_libraries(count_copies PRIVATE fluxmq_warnings)
+set_target_properties(count_copies PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+
 # These are built only on request, so that a plain build does not need librdkafka.
 foreach(load ordinary_load rdkafka_load)
     add_executable(${load} EXCLUDE_FROM_ALL load/${load}.c)

@@ -84,6 +84,7 @@ def parser() -> argparse.ArgumentParser:
     add("--faults", nargs="+", choices=failover.FAULTS, metavar="FAULT", help="only these of failover: %(choices)s")
     add("--resume", action="store_true", help="skip the lines that have a result in --out")
     add("--alone", action="store_true", help="start no Kafka broker")
+    add("--copies", action="store_true", help="also count copies; this costs CPU time, so the run is not published")
     add("--fluxmq", metavar="BIN", type=program, help="the binary to measure (the release build)")
     add("--baseline", "--old", metavar="BIN", type=lambda text: text and program(text),
         help="an older binary, or '' for none (the release that a line's targets name)")

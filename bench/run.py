@@ -23,6 +23,7 @@ from bench.runner.session import Session
 from bench.runner.targets import MISSED
 from tests.support.harness import provision
 
+TOOLS = ("floor", "raw_producer", "count_copies")
 LOADS = ("commit", "fetch", "group", "keyed", "ordinary", "plan", "produce", "rdkafka", "txn")
 
 
@@ -31,7 +32,7 @@ def provide(o: Namespace) -> None:
     provision.install_clients()
     provision.install("time", "libmimalloc-dev")
     o.fluxmq = o.fluxmq or str(provision.build("release", "fluxmq") / "fluxmq")
-    o.tools = o.tools or provision.build("release", "floor", "raw_producer", *(f"{load}_load" for load in LOADS))
+    o.tools = o.tools or provision.build("release", *TOOLS, *(f"{load}_load" for load in LOADS))
     o.kafka = getattr(o, "kafka_broker", o.kafka)
     o.kafka = provision.kafka_jars() if o.kafka is None else o.kafka or None
     levels = {LINES[name].release for name in o.lines}
@@ -68,7 +69,7 @@ def run_line(session: Session, given: Namespace, name: str) -> Result:
         version=subprocess.check_output([o.fluxmq, "--version"], text=True).strip(),
         machine=machine.description(),
         date=datetime.date.today().isoformat(),
-        options={key: getattr(o, key) for key in line.options},
+        options={key: getattr(o, key) for key in line.options} | ({"copies": True} if o.copies else {}),
         command=options.command_of(given, name),
         method=line.method.format(**vars(o)),
     )

@@ -68,7 +68,7 @@ struct floor_connection {
     size_t hold_count, hold_capacity;
 };
 
-/* The file `counters` in the node's directory. bench/runner/servers.py reads it. */
+/* The file `counters` in the node's directory. bench/runner/counts.py reads it. */
 struct floor_counters {
     uint64_t requests, produced_bytes;
 };

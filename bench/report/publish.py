@@ -46,7 +46,8 @@ def worth_keeping(run: results.Results) -> results.Results:
     return {
         name: replace(r, timeline={}, command=r.command or f"./dev bench {name}")
         for name, r in run.items()
-        if any(case.startswith(FLUXMQ) for case in r.cases) and not r.options.get("plant")
+        if any(case.startswith(FLUXMQ) for case in r.cases)
+        and not r.options.get("plant") and not r.options.get("copies")
     }
 
 

@@ -57,6 +57,16 @@ def _number(path: str, name: str) -> int:
     return int(found.group(1)) if found else 0
 
 
+def sleeps(pid: int) -> dict[int, int]:
+    """How often each thread has given up its core to wait, by its id. A JVM's compiler is left out."""
+    found = {}
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(OSError):  # The thread may have ended.
+            if COMPILER not in (task / "comm").read_text():
+                found[int(task.name)] = _number(f"{task}/status", "voluntary_ctxt_switches")
+    return found
+
+
 def rss_mb(pid: int, kind: str = "VmRSS") -> float:
     """The kind VmHWM is the peak, and RssAnon leaves out mapped files."""
     return _number(f"/proc/{pid}/status", kind) * 1024 / 1e6

@@ -6,9 +6,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 from bench.runner import machine
 from bench.runner.clients import Clients, Failed, Report
+from bench.runner.counts import Reading
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker
 from tests.support.harness.cluster import Cluster
@@ -30,9 +32,9 @@ class FloorBroker(Broker):
 class FloorCluster(Cluster):
     """Its nodes share no metadata, so each is told of each topic."""
 
-    def __init__(self, nodes: int, program: Path) -> None:
+    def __init__(self, nodes: int, program: Path, **options: Any) -> None:
         self.ports: list[int] = []
-        super().__init__(nodes, fluxmq=program)
+        super().__init__(nodes, fluxmq=program, **options)
 
     def _add(self, i: int) -> Broker:
         self.nodes[i] = broker = FloorBroker(**self._options)
@@ -84,6 +86,7 @@ class Cost:
     device_written: int = 0
     device_read: int = 0
     is_of_jvm: bool = False
+    counts: dict[str, float] = field(default_factory=dict)  # of Reading.since(), if the server is counted
 
     def warmth(self) -> dict[str, float]:
         """Kafka's figures are published only together with this one."""
@@ -98,6 +101,7 @@ class Server:
         self.first: Broker = cluster.nodes[1]
         self.topics_made = self.records_checked = 0
         self.has_many_partitions = False
+        self.is_counted = False  # Its costs include requests and sleeps.
         self.warmed_by: set[str] = set()  # the loads for which its JVM needs no further warm-up
 
     @property
@@ -136,10 +140,14 @@ class Server:
             if node.process and (code := node.process.poll()) is not None:
                 raise Failed(f"node {i} of {self.name} ended with {code} during the load")
 
+    def _reading(self) -> Reading:
+        return Reading.of([node for node in self.cluster.nodes.values() if node.process], self.is_floor)
+
     @contextmanager
     def cost(self) -> Iterator[Cost]:
         """The cost is known after the block. It includes work that the server does just after the load."""
         cost = Cost(is_of_jvm=self.is_kafka)
+        before = self._reading() if self.is_counted else None  # The CPU time leaves out both readings.
         compiler, written, read = self.compiler_s(), machine.device_written(), machine.device_read()
         cpu = self.cpu_s()
         yield cost
@@ -149,6 +157,8 @@ class Server:
         cost.compiler_s = max(0, self.compiler_s() - compiler)
         cost.cpu_s = cpu - cost.compiler_s
         cost.device_written, cost.device_read = machine.device_written() - written, machine.device_read() - read
+        if before:
+            cost.counts = self._reading().since(before)
 
     def produce(self, topic: Topic, seconds: float, **settings: int | str) -> Report:
         return topic.add(self.clients.produce(self.first.port, topic.name, seconds, **settings))

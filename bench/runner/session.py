@@ -11,7 +11,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
-from bench.runner import machine
+from bench.runner import counts, machine
 from bench.runner.clients import Client, Clients, Report, started
 from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, Cases, Figures, case_name
 from bench.runner.servers import Cost, FloorCluster, Server, Settings
@@ -39,8 +39,10 @@ class Session:
     def add(self, kind: str, nodes: int = 1, name: str = "", properties: Settings | None = None, **more: Any) -> Server:
         """A server that has not started yet, and ends with the line. It has its default number of threads."""
         o, settings = self.options, dict(PROMPT_DELETION if properties is None else properties)
+        if o.copies and kind != KAFKA:
+            more["environment"] = more.get("environment", {}) | counts.copies_environment(o.tools, self.clients.work)
         if kind == FLOOR:
-            cluster: Cluster = FloorCluster(nodes, o.tools / "floor")
+            cluster: Cluster = FloorCluster(nodes, o.tools / "floor", **more)
         elif kind == KAFKA:
             settings |= {
                 "log.initial.task.delay.ms": 100,
@@ -108,6 +110,7 @@ class Session:
         for kind in kinds:
             if not any(server.name == kind for server in self.shared):
                 self.shared.append(start(kind, nodes, properties=PROMPT_DELETION if nodes == 1 else NO_DELAY))
+                self.shared[-1].is_counted = nodes > 1
         return [server for kind in kinds for server in self.shared if server.name == kind]
 
     def single_nodes(self, *wanted: str) -> list[Server]:
@@ -193,7 +196,7 @@ def figures_of(report: Report, cost: Cost) -> Figures:
         "mb_per_s": report["bytes"] / 1e6 / report["seconds"],
         "cpu_per_gb": cost.cpu_s / (report["bytes"] / 1e9),
         "cpu_per_record": cost.cpu_s * 1e6 / report["records"],
-    } | cost.warmth()
+    } | counts.figures(cost.counts, report["records"], report["bytes"]) | cost.warmth()
 
 
 def latency_of(report: Report) -> Figures:

@@ -17,7 +17,7 @@ from bench.report import headline, publish, results
 from bench.runner import machine, search
 from bench.runner.clients import Failed
 from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER
-from bench.runner.session import Session
+from bench.runner.session import Session, figures_of
 from bench.runner.targets import BOUND_BY_CLIENT, MET, MISSED, UNKNOWN, Target
 from tests.support.harness import checks
 from tests.support.harness.wait import patiently
@@ -235,6 +235,26 @@ def test_every_replica_of_the_floor_has_large_and_small_batches(session):
         assert len({stored_by(node, 26_000_000) for node in floor.cluster.nodes.values()}) == 1
     assert floor.records_checked == 25_000
     assert not any(machine.unnamed_files(pid) for pid in floor.pids)
+
+
+@pytest.mark.build("release", "floor", "fetch_load", "produce_load", "count_copies")
+def test_requests_sleeps_and_copies_are_counted(session):
+    session.options.copies, found = True, {}
+    for server in session.shared_servers(3, FLUXMQ, FLOOR):
+        with server.topic() as topic:
+            server.produce(topic, 60, mb=1, size=1000, batch=100, acks=-1)
+            with server.cost() as cost:
+                report = server.produce(topic, 60, mb=10, size=1000, batch=100, acks=-1)
+        found[server.name] = figures = figures_of(report, cost)
+        # Each batch takes a Produce and two Fetches, and each of three nodes receives it and stores it.
+        assert figures["requests_per_record"] >= 0.03 and figures["sleeps_per_mb"] > 0 and figures["copies"] >= 6
+    assert found[FLOOR]["requests_per_mb"] == 30.1  # The producer also sends one other request.
+    assert found[FLOOR]["kernel_copies"] == pytest.approx(6, abs=0.02) and 0 < found[FLOOR]["user_copies"] < 0.02
+
+
+def test_a_run_that_counted_copies_is_not_published():
+    line = results.load(results.PUBLISHED)["tail"]
+    assert publish.worth_keeping({"tail": line, "small": replace(line, options={"copies": True})}).keys() == {"tail"}
 
 
 def searched(brief_limit, limit):
