@@ -295,6 +295,7 @@ struct tls_handshakes *tls_handshakes_new(struct loop *loop, struct loop *cpu, s
 
     *h = (struct tls_handshakes){
         .loop = loop, .cpu = cpu, .disk = disk, .bio_method = tls_bio_method_new()};
+    h->buffer = iobuf_new(TLS_BUFFER_BYTES);
     list_init(&h->all);
     list_init(&h->begun);
     list_init(&h->fresh);
@@ -306,6 +307,7 @@ struct tls_handshakes *tls_handshakes_new(struct loop *loop, struct loop *cpu, s
 
 void tls_handshakes_free(struct tls_handshakes *h)
 {
+    iobuf_unref(h->buffer);
     BIO_meth_free(h->bio_method);
     free(h);
 }

@@ -5,10 +5,8 @@
 
 #include "storage/os/disk_posix.h"
 
-#define RECORD_BYTES ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
-/* One system call moves several records. */
-#define READ_BUFFER_BYTES ((size_t)68 * 1024)
-#define BATCH_BYTES       (8 * RECORD_BYTES)
+/* How much more than its caller asks for a read may take from the socket. */
+#define READ_AHEAD_BYTES ((size_t)2 * SSL3_RT_MAX_PACKET_SIZE)
 /* One call's share of the loop. */
 #define SEND_BYTES_PER_CALL ((size_t)2 << 20)
 /* Ciphertext that waits. Only a peer that provokes alerts and does not read them can reach it. */
@@ -20,6 +18,44 @@ static struct tls_stream *tls_of(const struct stream *s)
     return CONTAINER_OF((struct stream *)s, struct tls_stream, stream);
 }
 
+/* ---- the loop's buffer ---- */
+
+/* TT3. A node's stream may have moved to a loop that has no buffer. */
+static void borrow_buffer(struct tls_stream *t, size_t size)
+{
+    t->buffer = t->handshakes->loop == t->stream.loop ? iobuf_ref(t->handshakes->buffer)
+                                                      : iobuf_new(MIN(size, TLS_BUFFER_BYTES));
+}
+
+static uint8_t *buffer_bytes(const struct tls_stream *t)
+{
+    return (uint8_t *)(t->buffer + 1);
+}
+
+/* Copies the ciphertext that OpenSSL or the socket has not taken, and gives the buffer back. */
+static void return_buffer(struct tls_stream *t)
+{
+    const struct ioslice *unsent = ioqueue_at(&t->out, 0);
+
+    if (t->in == buffer_bytes(t)) {
+        t->in_size -= t->in_used;
+        t->in = memcpy(xmalloc(t->in_size), t->in + t->in_used, t->in_size);
+        t->in_used = 0;
+    }
+    if (unsent != NULL && unsent->buf == t->buffer) {
+        struct ioqueue own;
+
+        ioqueue_init(&own);
+        ioqueue_push_copy(&own, buffer_bytes(t) + unsent->offset, unsent->len);
+        ioqueue_consume(&t->out, unsent->len);
+        ioqueue_splice(&own, &t->out);
+        ioqueue_deinit(&t->out);
+        t->out = own;
+    }
+    iobuf_unref(t->buffer);
+    t->buffer = NULL;
+}
+
 /* ---- OpenSSL's end of the socket ---- */
 
 static size_t take_buffered(struct tls_stream *t, void *p, size_t size)
@@ -29,28 +65,38 @@ static size_t take_buffered(struct tls_stream *t, void *p, size_t size)
     memcpy(p, t->in + t->in_used, n);
     t->in_used += n;
     if (t->in_used == t->in_size) {
-        free(t->in);
+        if (t->buffer == NULL || t->in != buffer_bytes(t))
+            free(t->in);
         t->in = NULL;
         t->in_size = t->in_used = 0;
     }
     return n;
 }
 
+/* OpenSSL's own read-ahead is off, because it moves all that it holds to the front of its buffer
+ * after each record. */
+static enum err read_ahead(struct tls_stream *t)
+{
+    if (t->read_budget == 0)
+        return ERR_AGAIN;
+
+    size_t size = MIN(t->read_budget, t->buffer->len), n = 0;
+    enum err e = stream_read(t->inner, buffer_bytes(t), size, &n);
+
+    /* After a short read, the socket is empty. */
+    t->read_budget = n < size ? 0 : t->read_budget - n;
+    t->in = n > 0 ? buffer_bytes(t) : NULL;
+    t->in_size = n;
+    return e;
+}
+
 static int bio_read(BIO *bio, char *p, size_t size, size_t *n)
 {
     struct tls_stream *t = BIO_get_data(bio);
-    enum err e = ERR_AGAIN;
+    enum err e = t->in == NULL ? read_ahead(t) : ERR_NONE;
 
     BIO_clear_retry_flags(bio);
-    *n = 0;
-    if (t->in != NULL) {
-        *n = take_buffered(t, p, size);
-        return 1;
-    }
-    if (t->read_budget > 0)
-        e = stream_read(t->inner, p, size, n);
-    /* After a short read, the socket is empty. */
-    t->read_budget = *n < size ? 0 : t->read_budget - MIN(*n, t->read_budget);
+    *n = t->in != NULL ? take_buffered(t, p, size) : 0;
     if (e == ERR_AGAIN)
         BIO_set_retry_read(bio);
     else if (*n == 0)
@@ -58,13 +104,27 @@ static int bio_read(BIO *bio, char *p, size_t size, size_t *n)
     return *n > 0;
 }
 
+/* Moves the ciphertext in the buffer to `out`. Whatever OpenSSL writes later goes behind it. */
+static void queue_collected(struct tls_stream *t)
+{
+    if (t->collected_bytes > 0)
+        ioqueue_push(&t->out, iobuf_ref(t->buffer), 0, t->collected_bytes);
+    t->collected_bytes = t->collected_bytes_max = 0;
+}
+
 static int bio_write(BIO *bio, const char *p, size_t size, size_t *n)
 {
     struct tls_stream *t = BIO_get_data(bio);
 
-    if (t->out.bytes_total > OUT_BYTES_MAX)
+    if (t->collected_bytes + size < t->collected_bytes_max) {
+        memcpy(buffer_bytes(t) + t->collected_bytes, p, size);
+        t->collected_bytes += size;
+    } else if (t->out.bytes_total <= OUT_BYTES_MAX) {
+        queue_collected(t);
+        ioqueue_push_copy(&t->out, p, size);
+    } else {
         return 0;
-    ioqueue_push_copy(&t->out, p, size);
+    }
     *n = size;
     return 1;
 }
@@ -216,8 +276,6 @@ void tls_stream_enter(struct tls_stream *t, enum tls_state state)
     t->has_input = t->in != NULL;
     (void)tls_stream_flush(t); /* the last flight, or an alert */
     if (state == TLS_OPEN) {
-        SSL_set_read_ahead(t->ssl, 1);
-        SSL_set_default_read_buffer_len(t->ssl, READ_BUFFER_BYTES);
         (void)SSL_free_buffers(t->ssl); /* TT3 */
     } else if (state == TLS_FAILED) {
         drop_buffers(t);
@@ -245,13 +303,11 @@ static enum err why_read_stopped(struct tls_stream *t)
     return ERR_CLOSED;
 }
 
-static enum err read_records(struct tls_stream *t, uint8_t *p, size_t size, size_t *n_read)
+/* Returns false if OpenSSL has stopped. */
+static bool decrypt(struct tls_stream *t, uint8_t *p, size_t size, size_t *n_read)
 {
     size_t n = 0;
 
-    if (size == 0)
-        return ERR_NONE;
-    t->read_budget = size + READ_BUFFER_BYTES;
     if (ERR_peek_error() != 0) /* SSL_get_error() would see what other code has left */
         ERR_clear_error();
     while (SSL_read_ex(t->ssl, p + *n_read, size - *n_read, &n) == 1) {
@@ -259,8 +315,26 @@ static enum err read_records(struct tls_stream *t, uint8_t *p, size_t size, size
         t->has_input = t->in != NULL || SSL_has_pending(t->ssl) == 1;
         /* Without input, OpenSSL would only allocate a buffer and free it again. */
         if (*n_read == size || (!t->has_input && t->read_budget == 0))
-            return ERR_NONE;
+            return true;
     }
+    return false;
+}
+
+static enum err read_records(struct tls_stream *t, uint8_t *p, size_t size, size_t *n_read)
+{
+    size_t most = size + READ_AHEAD_BYTES;
+
+    if (size == 0)
+        return ERR_NONE;
+    borrow_buffer(t, most);
+    t->read_budget = most - MIN(most, t->in_size - t->in_used);
+
+    bool may_go_on = decrypt(t, p, size, n_read);
+
+    t->read_budget = 0;
+    return_buffer(t);
+    if (may_go_on)
+        return ERR_NONE;
 
     enum err e = why_read_stopped(t);
 
@@ -334,25 +408,36 @@ static enum err copy_slice(struct tls_stream *t, const struct ioslice *slice, ui
                : ERR_CLOSED;
 }
 
+/* The plaintext may lie in the buffer, behind its headroom. The ciphertext then overwrites only
+ * records that OpenSSL has finished with. */
 static enum err encrypt(struct tls_stream *t, const uint8_t *plain, size_t size)
 {
-    if (size == 0 || SSL_write_ex(t->ssl, plain, size, &t->sealed_bytes) == 1)
-        return ERR_NONE;
-    ERR_clear_error();
-    return ERR_CLOSED;
+    enum err e = ERR_NONE;
+
+    for (size_t n = 0; e == ERR_NONE && t->sealed_bytes < size; t->sealed_bytes += n) {
+        if (t->out.bytes_total == 0)
+            t->collected_bytes_max = TLS_HEADROOM_BYTES + t->sealed_bytes;
+        if (SSL_write_ex(t->ssl, plain + t->sealed_bytes,
+                         MIN(size - t->sealed_bytes, TLS_RECORD_BYTES), &n) != 1) {
+            ERR_clear_error();
+            e = ERR_CLOSED;
+        }
+    }
+    queue_collected(t);
+    return e;
 }
 
-/* Encrypts up to BATCH_BYTES from the front of `q`. Small slices share a record. */
+/* Encrypts up to TLS_BATCH_BYTES from the front of `q`. Small slices share a record. */
 static enum err seal(struct tls_stream *t, const struct ioqueue *q)
 {
     const struct ioslice *slice = ioqueue_at(q, 0);
-    size_t most = MIN(q->bytes_total, BATCH_BYTES), size = 0;
+    size_t most = MIN(q->bytes_total, TLS_BATCH_BYTES), size = 0;
 
     /* OpenSSL never reads a mapped file, whose failure would end the process by SIGBUS. */
     if (slice->buf->file == NULL && slice->len >= most)
         return encrypt(t, slice->buf->ptr + slice->offset, most);
 
-    uint8_t gathered[most]; /* The hardened build touches each page of it. */
+    uint8_t *gathered = buffer_bytes(t) + TLS_HEADROOM_BYTES;
     enum err e = ERR_NONE;
 
     for (size_t i = 1; e == ERR_NONE && size < most; slice = ioqueue_at(q, i++)) {
@@ -392,8 +477,11 @@ static enum err tls_send(struct stream *s, struct ioqueue *q)
     if (t->state == TLS_PASSING_THROUGH)
         return stream_send(t->inner, q);
 
+    borrow_buffer(t, TLS_HEADROOM_BYTES + q->bytes_total);
+
     enum err e = send_records(t, q);
 
+    return_buffer(t);
     if (e == ERR_CLOSED) { /* what has arrived can still be read */
         ioqueue_consume(&t->out, t->out.bytes_total);
         t->sealed_bytes = 0;

@@ -5,7 +5,9 @@
  *       helper loops.
  *  TT2  Bytes leave the caller's queue only when their ciphertext is with the kernel. So a caller
  *       that closes after its queue has emptied loses nothing.
- *  TT3  An idle connection holds no buffer.
+ *  TT3  An idle connection holds no buffer. The streams of a loop share one, and each borrows it
+ *       for one read or send. Between calls, a stream keeps at most one batch that the socket has
+ *       not taken, and four records that its caller has not read.
  *  TT4  At most TLS_BEGUN_MAX accepted handshakes of one loop hold OpenSSL's state. The others wait
  *       with one byte read, and every handshake ends within TLS_HANDSHAKE_NS.
  *

@@ -4,11 +4,19 @@
 
 #include "broker/tls/tls_stream.h"
 
+#define TLS_RECORD_BYTES ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
+/* The plaintext of one system call. */
+#define TLS_BATCH_BYTES (16 * TLS_RECORD_BYTES)
+/* Room for one record, and for what encryption adds to a batch of full records. */
+#define TLS_HEADROOM_BYTES (TLS_RECORD_BYTES + 4096)
+#define TLS_BUFFER_BYTES   (TLS_HEADROOM_BYTES + TLS_BATCH_BYTES)
+
 enum tls_state { TLS_HANDSHAKING, TLS_OPEN, TLS_PASSING_THROUGH, TLS_FAILED };
 
 struct tls_handshakes {
     struct loop *loop, *cpu, *disk;
     BIO_METHOD *bio_method;
+    struct iobuf *buffer;    /* TT3 */
     struct list all;         /* by deadline */
     struct list begun;       /* accepted ones that hold OpenSSL's state, the oldest first */
     struct list fresh;       /* accepted ones that wait to begin, the newest first */
@@ -37,7 +45,7 @@ struct tls_stream {
     struct message errand;
     bool is_away;
     SSL *ssl;
-    uint8_t *in; /* read from the socket during the handshake, and not yet given to OpenSSL */
+    uint8_t *in; /* read from the socket, and not yet given to OpenSSL */
     size_t in_size, in_used;
     struct ioqueue out; /* ciphertext */
     size_t read_budget; /* how much more OpenSSL may read from the socket in this call */
@@ -45,6 +53,10 @@ struct tls_stream {
     char *user;
     struct tls_failure failure;
     struct ioslice cold; /* the range of a file that is being loaded */
+
+    /* Only during a read or a send. `in` or the first slice of `out` may then lie in it. */
+    struct iobuf *buffer;
+    size_t collected_bytes, collected_bytes_max; /* of ciphertext at its front, not yet in `out` */
 
     size_t sealed_bytes; /* at the front of the caller's queue; `out` has their ciphertext (TT2) */
     bool was_loaded;     /* the next read of a file goes ahead, even if it seems cold again */

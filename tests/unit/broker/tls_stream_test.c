@@ -1,5 +1,5 @@
-/* The invariants TT1, TT2 and TT4 of broker/tls/tls_stream.h, on sockets and a clock that the test
- * moves. */
+/* The invariants TT1 to TT4 of broker/tls/tls_stream.h, on sockets and a clock that the test moves.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "broker/tls/tls_stream.h"
+#include "broker/tls/tls_stream_internal.h"
 #include "tests/support/c/test_env.h"
 
 #define STORE       "tests/fuzz/corpus/key_store/pkcs8.pem"
@@ -303,6 +303,91 @@ static void input_that_openssl_holds_is_reported_as_readable(void **state)
     hang_up(&c);
 }
 
+static struct tls_stream *tls_of(struct stream *s)
+{
+    return CONTAINER_OF(s, struct tls_stream, stream);
+}
+
+enum { TRANSFER_BYTES = 3 * TLS_BATCH_BYTES + 1, SHORT_SENDS = 40, SHORT_SEND_BYTES = 50 };
+
+struct transfer {
+    struct connection c;
+    struct ioqueue q;
+    uint8_t sent[TRANSFER_BYTES], received[TRANSFER_BYTES];
+    size_t have;
+};
+
+/* Short records come first, so that one read of the socket takes several. The rest is in many
+ * slices, so that it is gathered in the buffer. */
+static void begin_transfer(struct fixture *f, struct transfer *t)
+{
+    env_random(&f->t.env, t->sent, TRANSFER_BYTES);
+    ioqueue_init(&t->q);
+    for (size_t i = 0, at = 0, n; at < TRANSFER_BYTES; i++, at += n) {
+        n = MIN(i < SHORT_SENDS ? SHORT_SEND_BYTES : 5000, TRANSFER_BYTES - at);
+        ioqueue_push_copy(&t->q, t->sent + at, n);
+        if (i < SHORT_SENDS)
+            assert_int_equal(stream_send(t->c.server, &t->q), ERR_NONE);
+    }
+}
+
+static void continue_transfer(struct transfer *t)
+{
+    size_t size = MIN(TRANSFER_BYTES - t->have, 777), n;
+
+    assert_int_not_equal(stream_send(t->c.server, &t->q), ERR_CLOSED);
+    assert_int_not_equal(stream_read(t->c.client, t->received + t->have, size, &n), ERR_CLOSED);
+    t->have += n;
+    assert_in_range(tls_of(t->c.server)->out.bytes_total, 0, 2 * TLS_BATCH_BYTES);
+}
+
+static size_t pad_long_records(SSL *ssl, int type, size_t size, void *ctx)
+{
+    (void)ssl;
+    (void)ctx;
+    return type == SSL3_RT_APPLICATION_DATA && size > SHORT_SEND_BYTES + 1 ? TLS_RECORD_BYTES : 0;
+}
+
+static struct stream *stay_the_same(struct stream *s)
+{
+    return s;
+}
+
+/* TT3. The second sender pads its records, so that their ciphertext outgrows the buffer's headroom.
+ * The third has moved to a loop without a buffer. */
+static void streams_that_take_turns_keep_their_own_bytes(void **state)
+{
+    enum { COUNT = 3 };
+    struct fixture *f = *state;
+    struct transfer *all = xcalloc(COUNT, sizeof *all);
+
+    for (int i = 0; i < COUNT; i++) {
+        SSL_CTX_set_record_padding_callback(f->context->ssl, i == 1 ? pad_long_records : NULL);
+        assert_int_equal(SSL_CTX_set_max_send_fragment(f->context->ssl, i == 1 ? 4000 : 16384), 1);
+        dial(f, &all[i].c, "node");
+        run(f);
+    }
+    tls_stream_mark_node(all[2].c.server);
+    assert_true(tls_stream_detach(all[2].c.server, stay_the_same));
+    tls_of(all[2].c.server)->inner->loop = NULL;
+    stream_attach(all[2].c.server, test_env_loop(&f->t), on_event, NULL);
+    for (int i = 0; i < COUNT; i++)
+        begin_transfer(f, &all[i]);
+    for (int turn = 0; turn < TRANSFER_BYTES / 100; turn++) {
+        continue_transfer(&all[turn % COUNT]);
+        assert_int_equal(f->handshakes->buffer->refs, 1);
+    }
+    for (struct transfer *t = all; t < all + COUNT; t++) {
+        assert_int_equal(t->have, TRANSFER_BYTES);
+        assert_memory_equal(t->received, t->sent, TRANSFER_BYTES);
+        assert_null(tls_of(t->c.client)->in);
+        assert_int_equal(tls_of(t->c.server)->out.count, 0);
+        ioqueue_deinit(&t->q);
+        hang_up(&t->c);
+    }
+    free(all);
+}
+
 struct cold_file {
     struct file file;
     struct iobuf range;
@@ -489,6 +574,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(closing_after_the_queue_has_emptied_loses_nothing),
         CASE(input_that_openssl_holds_is_reported_as_readable),
+        CASE(streams_that_take_turns_keep_their_own_bytes),
         CASE(a_cold_range_is_loaded_on_another_loop),
         CASE(a_failed_mapping_ends_only_its_connection),
         CASE(a_certificate_for_another_host_is_refused),
