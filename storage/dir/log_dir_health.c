@@ -92,9 +92,10 @@ void log_manager_probe(struct log_manager *m, bool is_urgent)
 
     for (int i = 0; i < log_manager_measured_count(m); i++) {
         struct log_dir *d = measured_dir(m, i);
-        int32_t since_ms = to_ms(elapsed_ns(now_ns, atomic_load(&d->probe_queued_ns)));
+        uint64_t queued_ns = atomic_load(&d->probe_queued_ns);
+        int32_t since_ms = to_ms(elapsed_ns(now_ns, queued_ns));
 
-        if (since_ms >= (is_urgent ? URGENT_PROBE_EVERY_MS : PROBE_EVERY_MS))
+        if (queued_ns == 0 || since_ms >= (is_urgent ? URGENT_PROBE_EVERY_MS : PROBE_EVERY_MS))
             log_dir_probe(d);
     }
 }

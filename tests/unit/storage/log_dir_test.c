@@ -1515,6 +1515,20 @@ static void an_overlapping_checkpoint_does_not_slow_the_second_restart(void **st
     assert_int_equal(checkpoints, 0);
 }
 
+/* The quorum takes a voter without a probe as working. The clock has just begun. */
+static void a_directory_is_probed_as_soon_as_it_is_open(UNUSED void **state)
+{
+    struct log_fixture f;
+    struct directory_vitals vitals;
+
+    log_fixture_init(&f);
+    log_fixture_open(&f);
+    log_manager_probe(f.manager, false);
+    (void)log_manager_measure(f.manager, 0, &vitals);
+    assert_int_equal(vitals.sync_age_ms, 0);
+    log_fixture_deinit(&f);
+}
+
 /* The second directory completes a probe and a MiB of work. Returns the work that the first one
  * reports. */
 static int64_t work_after_a_neighbours_probe(struct log_fixture *f)
@@ -1605,6 +1619,7 @@ int main(void)
         TEST(locked_metadata_directory_is_refused),
         TEST(metadata_directory_is_checked),
         TEST(a_removed_identity_is_made_anew),
+        cmocka_unit_test(a_directory_is_probed_as_soon_as_it_is_open),
         cmocka_unit_test(a_neighbours_work_excuses_no_overtaken_probe),
     };
 
