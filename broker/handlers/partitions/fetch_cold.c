@@ -50,8 +50,9 @@ static void extend_wait(struct fetch *s, uint64_t age_ns)
         return;
 
     uint64_t since_ns = request_now_ns(s->request) - age_ns;
-    /* Loads that are repeated must not extend the wait without end. */
-    uint64_t latest_ns = after_ms(s->request->started_ns, in->max_wait_ms);
+    /* Loads that are repeated must not extend the wait without end. The first gets its whole time,
+     * also if the node was paused beyond the request's deadline. */
+    uint64_t latest_ns = MAX(after_ms(s->request->started_ns, in->max_wait_ms), s->cold.asked_ns);
     uint64_t until_ns = after_ms(MIN(since_ns, latest_ns), wait_ms);
 
     s->cold.until_ns = MAX(s->cold.until_ns, until_ns);
@@ -80,6 +81,8 @@ void fetch_cold_defer(struct fetch *s, struct fetch_item *item)
     free(data->aborted);
     *data = (struct log_read_result){.bytes = 0};
     ioqueue_init(&data->data);
+    if (!s->cold.has_asked)
+        s->cold.asked_ns = request_now_ns(s->request);
     s->cold.has_asked = s->cold.has_loads = true;
     if (!s->follower)
         extend_wait(s, fetch_loads_age_ns(s->cold.loads, replica_log(item->replica)));

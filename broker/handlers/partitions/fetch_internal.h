@@ -35,6 +35,7 @@ struct fetch_cold {
     int gathers;
     bool has_loads; /* its own, or those of earlier requests */
     bool has_asked, is_first;
+    uint64_t asked_ns; /* when it first needed a load */
     uint64_t until_ns; /* of FC4, or 0 */
     void (*resume)(struct request *r);
 };

@@ -574,6 +574,24 @@ static void a_consumer_without_records_loads_an_evicted_range_again(void **state
     assert_int_equal(f->deadline_ns, after_ms(began_ns, FETCH_COLD_PATIENT_MS));
 }
 
+/* FC4: the node is paused while the request waits, and then the new records are cold. */
+static void a_first_load_after_the_deadline_gets_its_time(void **state)
+{
+    struct fixture *f = *state;
+
+    f->t.pool_at_once = false;
+    request(f, 12)->max_wait_ms = 500;
+    add(f, "a", 1, 0, 100);
+    fetch(f);
+    f->t.now_ns = after_ms(f->t.now_ns, 2 * FETCH_COLD_WAIT_MS);
+    make_cold(f, 0, 0);
+    append(f, 0);
+    fixture_expire(f);
+    expect_end(f, PENDING);
+    run_loads(f);
+    assert_int_equal(bytes_of(f, 0), 100);
+}
+
 /* FC4: the time counts from the request that asked for the load. */
 static void later_requests_wait_only_for_a_young_load(void **state)
 {
@@ -1647,6 +1665,7 @@ int main(void)
         fixture_test(a_consumer_without_records_loads_an_evicted_range_again),
         fixture_test(each_directory_has_its_own_jobs),
         fixture_test(one_range_is_loaded_ahead),
+        fixture_test(a_first_load_after_the_deadline_gets_its_time),
         fixture_test(later_requests_wait_only_for_a_young_load),
         fixture_test(an_unwanted_range_blocks_no_load),
         fixture_test(a_range_that_will_not_stay_is_answered_without),
