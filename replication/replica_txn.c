@@ -40,61 +40,6 @@ static enum err append_abort(struct replica *r, const struct producer_view *open
     return replica_append_marker(r, &m, now_unix_ms);
 }
 
-/* KP6: no marker is due for the transactions that a restored log has open. Unless they are aborted
- * first, each would get the result of its producer's next transaction. */
-static enum err abort_inherited(struct replica *r, int32_t first_own_epoch, int64_t now_unix_ms)
-    REQUIRES(r->lock)
-{
-    struct producer_view p;
-    enum err e = ERR_NONE;
-
-    while (e == ERR_NONE && first_own_epoch > 0 && !replica_has_foreign_txns(r) &&
-           log_oldest_open(r->log, &p) && p.current_txn_start_offset >= log_start_offset(r->log) &&
-           log_leader_epoch_at(r->log, p.current_txn_start_offset) < first_own_epoch)
-        e = append_abort(r, &p, now_unix_ms);
-    return e;
-}
-
-static enum err append_due(struct replica *r, const struct marker_source *due, int64_t now_unix_ms)
-    REQUIRES(r->lock)
-{
-    int32_t leader_epoch = partition_leader_epoch(r->partition);
-    struct log_marker m;
-
-    if (partition_awaits_report(r->partition)) /* R26 */
-        return ERR_AGAIN;
-    if (!replica_link_enter_epoch(r)) /* Y6: a foreign coordinator epoch is no serial */
-        return ERR_AGAIN;
-    if (r->txn.leader_epoch != leader_epoch) { /* the log may have been truncated since */
-        r->txn.leader_epoch = leader_epoch;
-        r->txn.decision = 0;
-        for (uint64_t skipped = 0; MUTANT(115) && due->next(due->ctx, &skipped, &m);)
-            r->txn.decision = skipped;
-    }
-
-    enum err inherited = abort_inherited(r, due->first_own_epoch, now_unix_ms);
-
-    if (inherited != ERR_NONE)
-        return inherited;
-    for (uint64_t decision = r->txn.decision; due->next(due->ctx, &decision, &m);) {
-        int32_t last = log_producer(r->log, m.producer_id).coordinator_epoch;
-
-        /* R15: a repeated marker would end the producer's next transaction. */
-        bool is_missing = txn_serial_is_after(m.serial, last) || (MUTANT(41) && m.serial == last);
-
-        /* Y4: a topic becomes a mirror again only when its own transactions have ended. */
-        if (is_missing && !replica_has_foreign_txns(r)) {
-            enum err e = replica_append_marker(r, &m, now_unix_ms);
-
-            if (e != ERR_NONE)
-                return e;
-        }
-        r->txn.decision = decision;
-        r->txn.end_offset = log_end_offset(r->log);
-    }
-    return ERR_NONE;
-}
-
 /* The marker repeats the producer's last serial, so that it stands for no decision. */
 static enum err abort_open(struct replica *r, const struct producer_view *open, int64_t now_unix_ms)
     REQUIRES(r->lock)
@@ -112,6 +57,89 @@ static enum err abort_open(struct replica *r, const struct producer_view *open, 
         "unclean election or a power failure. If the transaction had committed, read_committed "
         "consumers miss its records in this partition",
         id->topic, id->partition, open->producer_id, open->current_txn_start_offset);
+    return ERR_NONE;
+}
+
+/* Whether the transaction is open, and began before that leader epoch. */
+static bool is_inherited(struct replica *r, const struct producer_view *p, int32_t leader_epoch)
+{
+    return leader_epoch > 0 && p->current_txn_start_offset >= log_start_offset(r->log) &&
+           log_leader_epoch_at(r->log, p->current_txn_start_offset) < leader_epoch;
+}
+
+/* R28: whether the open records may be of a transaction before `serial` whose marker is lost. */
+static bool may_have_lost_marker(struct replica *r, const struct marker_source *due,
+                                 const struct producer_view *p, int32_t serial)
+{
+    uint32_t next = p->coordinator_epoch < 0 ? 1 : (uint32_t)p->coordinator_epoch + 1;
+
+    return (next & INT32_MAX) != (uint32_t)serial && is_inherited(r, p, due->lossy_epoch) &&
+           !MUTANT(811);
+}
+
+/* KP6: no marker is due for the transactions that a restored log has open. Unless they are aborted
+ * first, each would get the result of its producer's next transaction. */
+static enum err abort_inherited(struct replica *r, int32_t first_own_epoch, int64_t now_unix_ms)
+    REQUIRES(r->lock)
+{
+    struct producer_view p;
+    enum err e = ERR_NONE;
+
+    while (e == ERR_NONE && first_own_epoch > 0 && !replica_has_foreign_txns(r) &&
+           log_oldest_open(r->log, &p) && is_inherited(r, &p, first_own_epoch))
+        e = append_abort(r, &p, now_unix_ms);
+    return e;
+}
+
+static enum err append_decided(struct replica *r, const struct marker_source *due,
+                               const struct decided_marker *d, int64_t now_unix_ms)
+    REQUIRES(r->lock)
+{
+    const struct log_marker *m = &d->marker;
+    struct producer_view p = log_producer(r->log, m->producer_id);
+    /* R15: a repeated marker would end the producer's next transaction. */
+    bool is_missing = txn_serial_is_after(m->serial, p.coordinator_epoch) ||
+                      (MUTANT(41) && m->serial == p.coordinator_epoch);
+    bool is_named_by_epoch = d->bumps_epoch && p.producer_epoch + 1 == m->producer_epoch;
+    enum err e = ERR_NONE;
+
+    /* Y4: a topic becomes a mirror again only when its own transactions have ended. */
+    if (!is_missing || replica_has_foreign_txns(r))
+        return ERR_NONE;
+    if (m->commit && !is_named_by_epoch && may_have_lost_marker(r, due, &p, m->serial))
+        e = abort_open(r, &p, now_unix_ms);
+    return e == ERR_NONE ? replica_append_marker(r, m, now_unix_ms) : e;
+}
+
+static enum err append_due(struct replica *r, const struct marker_source *due, int64_t now_unix_ms)
+    REQUIRES(r->lock)
+{
+    int32_t leader_epoch = partition_leader_epoch(r->partition);
+    struct decided_marker m;
+
+    if (partition_awaits_report(r->partition)) /* R26 */
+        return ERR_AGAIN;
+    if (!replica_link_enter_epoch(r)) /* Y6: a foreign coordinator epoch is no serial */
+        return ERR_AGAIN;
+    if (r->txn.leader_epoch != leader_epoch) { /* the log may have been truncated since */
+        r->txn.leader_epoch = leader_epoch;
+        r->txn.decision = 0;
+        for (uint64_t skipped = 0; MUTANT(115) && due->next(due->ctx, &skipped, &m);)
+            r->txn.decision = skipped;
+    }
+
+    enum err inherited = abort_inherited(r, due->first_own_epoch, now_unix_ms);
+
+    if (inherited != ERR_NONE)
+        return inherited;
+    for (uint64_t decision = r->txn.decision; due->next(due->ctx, &decision, &m);) {
+        enum err e = append_decided(r, due, &m, now_unix_ms);
+
+        if (e != ERR_NONE)
+            return e;
+        r->txn.decision = decision;
+        r->txn.end_offset = log_end_offset(r->log);
+    }
     return ERR_NONE;
 }
 
@@ -230,6 +258,8 @@ enum err replica_admit_transactional(struct replica *r, const struct replica_app
     /* A transaction of an earlier epoch has ended, so this one's marker is lost. */
     if (p.current_txn_start_offset >= 0 && p.producer_epoch < a->batch->producer_epoch &&
         !MUTANT(95))
+        return abort_open(r, &p, a->now_unix_ms);
+    if (!a->txn->bumps_epoch && may_have_lost_marker(r, &a->txn->due, &p, a->txn->serial))
         return abort_open(r, &p, a->now_unix_ms);
     return ERR_NONE;
 }

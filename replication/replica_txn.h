@@ -2,7 +2,7 @@
  *
  * The quorum decides transactions, and numbers its decisions. The leader appends the marker of each
  * decision itself. A marker carries the serial of its transaction, and the log remembers each
- * producer's last one. The rules are R15 to R17 in replication/README.md.
+ * producer's last one. The rules are R15 to R17 and R28 in replication/README.md.
  *
  * Thread: any. A replica has one appender at a time (R25), so nothing is appended between a
  * look at the log's producers and the append that depends on it.
@@ -17,14 +17,21 @@
  * count modulo 2^31. */
 bool txn_serial_is_after(int32_t serial, int32_t last);
 
+struct decided_marker {
+    struct log_marker marker;
+    bool bumps_epoch; /* its transaction's batches have the epoch before the marker's */
+};
+
 /* A partition's due markers, as some image has them. */
 struct marker_source {
     /* Finds the first marker of a decision above *decision, and sets *decision. False: none. It is
      * called with the replica's lock held. */
-    bool (*next)(const void *ctx, uint64_t *decision, struct log_marker *out);
+    bool (*next)(const void *ctx, uint64_t *decision, struct decided_marker *out);
     const void *ctx;
     /* KP6: a transaction that began in a lower leader epoch is a deleted topic's, or else 0. */
     int32_t first_own_epoch;
+    /* R28: a transaction that began in a lower leader epoch may have lost its marker, or else 0. */
+    int32_t lossy_epoch;
 };
 
 /* The ongoing transaction that a batch was verified against, for replica_append(). If its marker is

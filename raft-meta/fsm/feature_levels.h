@@ -219,5 +219,7 @@
 #define JOINT_FENCES_LEVEL 21
 /* An observer gets the offsets and transactions of other brokers in batches (Q50). */
 #define FEED_BATCH_LEVEL 21
+/* A partition remembers the last election that may have lost synced records (R28). */
+#define LOSSY_EPOCH_LEVEL 21
 
 #endif

@@ -461,6 +461,18 @@ static bool new_min_isr_ends_elr(const struct image *i, const struct partition_i
             image_feature(i, "fluxmq.version") < ELR_STAYS_LEVEL);
 }
 
+/* Whether a leader from outside the ISR and the ELR has all that any replica has synced. That is
+ * known only if it is the only replica, or if the controller has compared the logs of all. */
+static bool has_all_synced(const struct partition_image *p, const struct replica_change *c,
+                           int32_t leader)
+{
+    int compared = 0;
+
+    for (int16_t k = 0; k < p->last_known_elr_count && leader == c->last_known; k++)
+        compared += p->last_known_ends[k].broker_epoch >= 0 && p->last_known_ends[k].reached != -1;
+    return p->replica_count == 1 || compared == p->replica_count;
+}
+
 bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t partition,
                      const struct replica_change *c)
 {
@@ -536,6 +548,9 @@ bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t pa
     if (unclean && (n.leader_recovery == LEADER_RECOVERING ||
                     image_feature(s->after, "fluxmq.version") >= LOST_LOG_LEVEL))
         n.recovering_epoch = n.leader_epoch;
+    if (unclean && !has_all_synced(p, c, n.leader) &&
+        image_feature(s->after, "fluxmq.version") >= LOSSY_EPOCH_LEVEL)
+        n.lossy_epoch = n.leader_epoch;
     partition_store(s, &t->id, partition, &n);
     return true;
 }

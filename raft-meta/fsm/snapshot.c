@@ -236,6 +236,7 @@ static void fill_partition(MetaSnapshotPartition *m, const struct partition_imag
     m->effective_min_isr = p->effective_min_isr;
     m->leader_recovery = p->leader_recovery;
     m->recovering_epoch = p->recovering_epoch;
+    m->lossy_epoch = p->lossy_epoch;
     m->jumped_epoch = p->jumped_epoch;
     m->first_lost_epoch = p->first_lost_epoch;
     m->move_reason = p->move_reason;
@@ -756,6 +757,7 @@ static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
         .effective_min_isr = (int16_t)m->effective_min_isr,
         .leader_recovery = (uint8_t)m->leader_recovery,
         .recovering_epoch = m->recovering_epoch,
+        .lossy_epoch = m->lossy_epoch,
         .jumped_epoch = m->jumped_epoch,
         .first_lost_epoch = m->first_lost_epoch,
         .move_reason = (uint8_t)m->move_reason,
@@ -779,7 +781,8 @@ static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
         m->recovering_epoch < 0 || m->recovering_epoch > m->leader_epoch || m->jumped_epoch < 0 ||
         m->jumped_epoch > m->leader_epoch || m->first_lost_epoch < 0 ||
         m->first_lost_epoch > m->jumped_epoch || m->leader_recovery < LEADER_RECOVERED ||
-        m->leader_recovery > LEADER_RECOVERING)
+        m->leader_recovery > LEADER_RECOVERING || m->lossy_epoch < 0 ||
+        m->lossy_epoch > m->leader_epoch)
         return bad(d, "a partition's epochs or leader are invalid");
     if (m->removal_offset < 0)
         return bad(d, "a partition's removal offset is negative");

@@ -461,7 +461,7 @@ static bool same_array(const void *a, int16_t a_count, const void *b, int16_t b_
 
 static bool same_partition(const struct partition_image *a, const struct partition_image *b)
 {
-    _Static_assert(sizeof *a == 136, "a new field must be compared here");
+    _Static_assert(sizeof *a == 144, "a new field must be compared here");
 #define SAME(array, count) same_array(a->array, a->count, b->array, b->count, sizeof *a->array)
     return a->leader == b->leader && a->leader_epoch == b->leader_epoch &&
            a->partition_epoch == b->partition_epoch &&
@@ -469,8 +469,8 @@ static bool same_partition(const struct partition_image *a, const struct partiti
            a->leader_recovery == b->leader_recovery && a->durable == b->durable &&
            a->recovering_epoch == b->recovering_epoch && a->removal_offset == b->removal_offset &&
            a->jumped_epoch == b->jumped_epoch && a->first_lost_epoch == b->first_lost_epoch &&
-           a->move_reason == b->move_reason && SAME(replicas, replica_count) &&
-           SAME(isr, isr_count) && SAME(elr, elr_count) &&
+           a->lossy_epoch == b->lossy_epoch && a->move_reason == b->move_reason &&
+           SAME(replicas, replica_count) && SAME(isr, isr_count) && SAME(elr, elr_count) &&
            SAME(last_known_elr, last_known_elr_count) && SAME(adding, adding_count) &&
            SAME(removing, removing_count) && SAME(offline, offline_count) &&
            SAME(directories, replica_count) && SAME(last_known_ends, last_known_elr_count) &&

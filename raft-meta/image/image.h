@@ -178,6 +178,7 @@ struct partition_image {
     uint8_t leader_recovery;
     bool durable;             /* what ISR and ELR have acknowledged is on their disks [H3] */
     int32_t recovering_epoch; /* the last leader epoch that began as RECOVERING; 0: none */
+    int32_t lossy_epoch;      /* the last of those whose leader may lack synced records, or 0 */
     /* These two are 0 below level 20. The first is the leader epoch after the last jump (Q37), so
      * lost metadata may have used the epochs below it. The second is one above the leader epoch of
      * a recovery's base, until a leader has reported its log (Q48). */

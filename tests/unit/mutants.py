@@ -79,6 +79,8 @@ MUTANTS = {
     480: ("a patch needs no proof", "batch_patch", "erased_batches_need_a_later_batch_of_the_same_history"),
     481: ("a leader remembers a repaired replica's end", "fsm", "a_repaired_replica_returns_in_a_new_leader_epoch"),
     560: ("a deposed leader retires markers", "fsm_txn", "a_deposed_leader_retires_no_marker"),
+    811: ("a commit ends a transaction that has lost its marker", "marker_writer",
+          "the_next_commit_does_not_end_a_transaction_that_lost_its_marker"),
     660: ("a replacement fills its target", "plan_heal", "healing_fills_no_disk_and_evicts_no_last_copy_earlier"),
     661: ("a move ignores its target's runway", "plan_heal", "healing_fills_no_disk_and_evicts_no_last_copy_earlier"),
     720: ("a start does not finish a restore", "log_salvage", "a_crash_during_a_restore_keeps_the_start"),

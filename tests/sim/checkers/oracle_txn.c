@@ -316,7 +316,8 @@ void txn_batch_shown(struct txn_oracle *o, int batch, enum outcome outcome, int 
     const struct transaction *t = &o->txns.v[b->txn];
     char shown_by[96];
 
-    if (!is_news(o, b->txn, outcome) || !txn_batch_is_telling(o, b))
+    /* R28: a loss may abort a batch of a committed transaction, but never commits one. */
+    if (!is_news(o, b->txn, outcome) || (outcome == OUTCOME_ABORTED && !txn_batch_is_telling(o, b)))
         return;
     snprintf(shown_by, sizeof shown_by, "%s-%d on m%d, offset %" PRId64 ": %s",
              oracle_topic_name(o->records, b->topic), b->partition, node, offset, how);

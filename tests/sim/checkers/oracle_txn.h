@@ -21,7 +21,8 @@
  *    later transaction of the same producer epoch, and then shares that transaction's outcome. The
  *    code calls it *stray*. A late EndTxn is never excused.
  *  - If a replicated partition loses more than P1 allows, it may lose a marker that was already
- *    retired. The batches that were sent to it before that loss then show nothing.
+ *    retired. The batches that were sent to it before that loss may then be aborted, although
+ *    their transaction has committed. They must not be committed if it has aborted (R28).
  *
  * A batch is known by its producer id, epoch, partition and sequence, so a producer must not use a
  * sequence twice in an epoch. Transactional ids, transactions and batches are numbered from 0.

@@ -24,6 +24,7 @@ struct fixture {
     struct image *image;
     struct topic_partition id;
     struct partition_state state;
+    int32_t lossy_epoch;
     struct replica *replica;
     struct marker_writer *writer;
     struct unknown_txns *unknown;
@@ -136,7 +137,8 @@ static void set_leader(struct fixture *f, int32_t leader)
                                       .replica_count = 2,
                                       .directories = directories,
                                       .leader = leader,
-                                      .leader_epoch = f->state.leader_epoch};
+                                      .leader_epoch = f->state.leader_epoch,
+                                      .lossy_epoch = f->lossy_epoch};
 
     if (f->state.leader_epoch == 1)
         image_add_partition(f->image, &f->id.topic, &p);
@@ -621,6 +623,77 @@ static void a_newer_epoch_does_not_join_an_open_transaction(void **state)
     assert_int_equal(open_offset(f), 3);
 }
 
+/* ---- after an election that may have lost a retired marker (R28) ---- */
+
+static void elect_lossily(struct fixture *f)
+{
+    f->lossy_epoch = f->state.leader_epoch + 1;
+    set_leader(f, 1);
+}
+
+/* The number of markers that a commit of this serial appends. A second one is the abort. */
+static int64_t markers_of_commit(struct fixture *f, int32_t serial, int16_t epoch, bool same_epoch)
+{
+    int64_t end = log_end_offset(f->l.log);
+    struct txn_table *t = edit(f);
+
+    txn_table_add_marker(t, &f->id,
+                         &(struct due_marker){.decision = ++t->decisions,
+                                              .producer_id = PRODUCER,
+                                              .serial = serial,
+                                              .producer_epoch = epoch,
+                                              .commit = true,
+                                              .same_epoch = same_epoch});
+    publish(f);
+    assert_int_equal(open_offset(f), -1);
+    return log_end_offset(f->l.log) - end;
+}
+
+/* M811 */
+static void the_next_commit_does_not_end_a_transaction_that_lost_its_marker(void **state)
+{
+    struct fixture *f = *state;
+
+    produce(f, 1, 0);
+    elect_lossily(f);
+    assert_int_equal(markers_of_commit(f, 2, 0, true), 2);
+    assert_int_equal(log_producer(f->l.log, PRODUCER).coordinator_epoch, 2);
+    /* Here the epoch shows it. */
+    assert_int_equal(produce_as(f, 3, 1, 0, true), ERR_NONE);
+    elect_lossily(f);
+    assert_int_equal(markers_of_commit(f, 4, 3, false), 2);
+}
+
+static void the_next_batch_does_not_join_a_transaction_that_lost_its_marker(void **state)
+{
+    struct fixture *f = *state;
+
+    produce(f, 1, 0);
+    elect_lossily(f);
+    produce(f, 2, 1);
+    assert_int_equal(open_offset(f), 3);
+    produce(f, 2, 2);
+    assert_int_equal(markers_of_commit(f, 2, 0, true), 1);
+}
+
+static void a_transaction_that_is_known_to_own_its_records_commits(void **state)
+{
+    struct fixture *f = *state;
+
+    produce(f, 1, 0);
+    elect_lossily(f);
+    produce(f, 1, 1);
+    assert_int_equal(markers_of_commit(f, 1, 0, true), 1); /* no serial is missing */
+    produce(f, 5, 2);
+    set_leader(f, 1);
+    assert_int_equal(markers_of_commit(f, 5, 0, true), 1); /* this election has lost nothing */
+    assert_int_equal(produce_as(f, 9, 1, 0, true), ERR_NONE);
+    elect_lossily(f);
+    assert_int_equal(produce_as(f, 9, 1, 1, true), ERR_NONE);
+    assert_int_equal(markers_of_commit(f, 9, 2, false), 1); /* the epoch names it */
+    assert_int_equal(log_end_offset(f->l.log), 9);
+}
+
 static void expect_metric(struct metrics *m, const char *line)
 {
     size_t size;
@@ -672,6 +745,9 @@ int main(void)
         TEST(an_image_that_lags_aborts_nothing),
         TEST(a_due_commit_comes_before_the_abort),
         TEST(a_newer_epoch_does_not_join_an_open_transaction),
+        TEST(the_next_commit_does_not_end_a_transaction_that_lost_its_marker),
+        TEST(the_next_batch_does_not_join_a_transaction_that_lost_its_marker),
+        TEST(a_transaction_that_is_known_to_own_its_records_commits),
         TEST(metrics_show_a_late_transaction),
     };
 

@@ -572,7 +572,8 @@ static void report_end(struct meta *m, int32_t node, int32_t last_epoch, int64_t
     meta_replica_ends__item__init(item);
     item->topic_id = binary(image_topic(m->image, STR_LIT("t"))->id.b, sizeof(struct uuid));
     item->last_epoch = last_epoch;
-    item->end_offset = item->reached = end;
+    item->end_offset = end;
+    item->reached = last_epoch < 0 && end == 0 ? -1 : end;
     meta_replica_ends__init(c->replica_ends = xmalloc(sizeof *c->replica_ends));
     c->replica_ends->node = node;
     c->replica_ends->broker_epoch = image_broker(m->image, node)->epoch;
@@ -721,6 +722,35 @@ static void a_confirmed_log_does_not_hide_an_earlier_loss(UNUSED void **state)
     meta_free(m);
 }
 
+/* ---- the elections that may lose synced records (R28) ---- */
+
+static void an_election_without_a_comparison_is_lossy(void **state)
+{
+    struct meta *m = *state;
+
+    elect_uncleanly(m, 2);
+    assert_int_equal(now(m)->lossy_epoch, 0);
+    set_level(m, LOSSY_EPOCH_LEVEL);
+    elect_uncleanly(m, 1);
+    meta_reload(m);
+    assert_int_equal(now(m)->lossy_epoch, now(m)->leader_epoch);
+}
+
+static void a_comparison_of_all_logs_is_not_lossy(UNUSED void **state)
+{
+    struct meta *m = quiet_cluster(LOSSY_EPOCH_LEVEL);
+
+    come_back_with(m, 100, 500, 300);
+    assert_int_equal(now(m)->lossy_epoch, 0);
+    lose_power(m);
+    report_end(m, 1, 0, 500);
+    report_end(m, 2, -1, 0); /* its disk is new */
+    report_end(m, 3, 0, 500);
+    elect_longest(m);
+    assert_int_equal(now(m)->lossy_epoch, now(m)->leader_epoch);
+    meta_free(m);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -745,6 +775,8 @@ int main(void)
         TEST(a_group_stays_as_far_as_the_members_confirm_the_log),
         TEST(other_reports_confirm_nothing),
         TEST(a_confirmed_log_does_not_hide_an_earlier_loss),
+        TEST(an_election_without_a_comparison_is_lossy),
+        TEST(a_comparison_of_all_logs_is_not_lossy),
     };
 
     cmocka_set_test_filter(getenv("FLUXMQ_TEST"));

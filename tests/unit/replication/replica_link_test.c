@@ -197,9 +197,9 @@ static enum err copy_buf(struct fixture *f, int64_t offset, struct iobuf *b)
 #define COPY(f, offset, ...) assert_int_equal(copy_buf((f), (offset), BATCH(__VA_ARGS__)), ERR_NONE)
 
 /* With a context, one marker is due: producer 7 has committed its first transaction. */
-static bool next_marker(const void *ctx, uint64_t *decision, struct log_marker *out)
+static bool next_marker(const void *ctx, uint64_t *decision, struct decided_marker *out)
 {
-    *out = (struct log_marker){.producer_id = 7, .serial = 1, .commit = true};
+    *out = (struct decided_marker){.marker = {.producer_id = 7, .serial = 1, .commit = true}};
     return ctx != NULL && (*decision)++ == 0;
 }
 

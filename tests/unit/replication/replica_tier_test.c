@@ -401,10 +401,10 @@ static void a_second_leader_writes_the_rest_of_the_markers(void **state)
     assert_int_equal(write_markers(f, &c, 3), 0);
 }
 
-static bool next_marker(const void *ctx, uint64_t *decision, struct log_marker *out)
+static bool next_marker(const void *ctx, uint64_t *decision, struct decided_marker *out)
 {
     (void)ctx;
-    *out = (struct log_marker){.producer_id = 77, .serial = 1, .commit = true};
+    *out = (struct decided_marker){.marker = {.producer_id = 77, .serial = 1, .commit = true}};
     return (*decision)++ == 0;
 }
 
