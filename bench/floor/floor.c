@@ -107,7 +107,7 @@ static void send_all(struct node *n)
     floor_sync(f);
     floor_release_holds(f);
     floor_fetch_answer_due(f);
-    list_for_each_safe(touched, &f->touched) {
+    list_for_each_safe (touched, &f->touched) {
         list_remove(touched);
         send_output(n, list_entry(touched, struct floor_connection, in_touched));
     }

@@ -6,7 +6,7 @@
 #include "protocol/wire/frame.h"
 
 #define FETCH_VERSION  11 /* It has no tags after the records, which would need another send. */
-#define RESPONSE_BYTES (10 << 20)
+#define RESPONSE_BYTES (512 << 10) /* A response stays in the processor's cache. */
 
 static void send_fetch(struct floor_connection *c, struct fetch_request *request)
 {

@@ -97,7 +97,9 @@ int64_t floor_log_append(struct floor_log *log, const struct record_batch *batch
         allocate_more(log);
     record_batch_patch((uint8_t *)(uintptr_t)batch->ptr, base_offset, 0);
     index_next_batch(log);
-    if (size < PWRITE_FROM && !log->is_synced)
+    if (size >= PWRITE_FROM)
+        log->pwrite_until = log->size + size + POPULATE_STEP;
+    if (log->size >= log->pwrite_until && !log->is_synced)
         copy_into_map(log, batch->ptr, size);
     else if (pwrite(log->fd, batch->ptr, size, (off_t)log->size) != (ssize_t)size)
         fail("cannot write to a log: %s", strerror(errno));

@@ -1,8 +1,8 @@
 /* bench/floor/floor_log.h -- the floor's partition: one preallocated file, which has no name.
  *
  * A batch below 32 KB is copied into a mapping whose pages were populated just before. A larger
- * batch is written with pwrite(), and so is every batch of a synced log. These were the cheapest
- * ways that we found. An I/O error ends the program.
+ * batch is written with pwrite(), and so are the batches just after it and every batch of a synced
+ * log. These were the cheapest ways that we found. An I/O error ends the program.
  */
 #ifndef FLUXMQ_BENCH_FLOOR_LOG_H
 #define FLUXMQ_BENCH_FLOOR_LOG_H
@@ -27,7 +27,7 @@ struct floor_log {
     struct floor_file *file;
     bool is_synced, is_dirty;
     uint8_t *map;
-    size_t size, populated, allocated;
+    size_t size, populated, allocated, pwrite_until;
     size_t retention_bytes, dropped; /* If the first is not 0, older bytes become a hole. */
     int64_t end_offset;
     struct floor_entry *index; /* the first batch of every 64 KB */

@@ -13,6 +13,7 @@
 #include "bench/floor/floor_log.h"
 
 #define READ_SIZE     ((size_t)256 << 10)
+#define LARGE_FRAME   (READ_SIZE / 4)
 #define SLICES_MAX    256
 #define SENDFILE_FROM ((size_t)32 << 10) /* For less, a copy is cheaper than another call. */
 
@@ -20,7 +21,8 @@ void floor_stream_init(struct floor_stream *s, int fd, struct floor_tls *tls)
 {
     int on = 1;
 
-    *s = (struct floor_stream){.fd = fd, .tls = tls, .input = xmalloc(FLOOR_FRAME_MAX + READ_SIZE)};
+    *s = (struct floor_stream){
+        .fd = fd, .tls = tls, .input = xmalloc(FLOOR_FRAME_MAX + 2 * READ_SIZE)};
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     CHECK(fcntl(fd, F_SETFL, O_NONBLOCK) == 0);
 }
@@ -35,46 +37,54 @@ void floor_stream_deinit(struct floor_stream *s)
 }
 
 /* A large frame is read up to its end and no further, so that it is never moved in the buffer. */
+static size_t rest_of_large_frame(const struct floor_stream *s)
+{
+    size_t size = s->input_end - s->input_at;
+    size_t frame = size >= 4 ? 4 + (size_t)load_be32(s->input + s->input_at) : 0;
+
+    return frame > LARGE_FRAME ? frame - size : 0;
+}
+
 static size_t next_read_size(const struct floor_stream *s)
 {
-    size_t frame = s->input_size >= 4 ? 4 + (size_t)load_be32(s->input) : 0;
+    size_t rest = rest_of_large_frame(s);
 
-    return frame > READ_SIZE / 4 ? frame - s->input_size : READ_SIZE;
+    return rest > 0 ? rest : READ_SIZE;
 }
 
 static bool take_frames(struct floor_stream *s, size_t added, floor_frame_handler *handle,
                         void *context)
 {
-    size_t at = 0;
-
-    s->input_size += added;
-    while (s->input_size - at >= 4) {
-        size_t size = load_be32(s->input + at);
+    s->input_end += added;
+    while (s->input_end - s->input_at >= 4) {
+        size_t size = load_be32(s->input + s->input_at);
 
         if (size > FLOOR_FRAME_MAX)
             return false;
-        if (s->input_size - at - 4 < size)
+        if (s->input_end - s->input_at - 4 < size)
             break;
-        if (!handle(context, s->input + at + 4, size))
+        if (!handle(context, s->input + s->input_at + 4, size))
             return false;
-        at += 4 + size;
+        s->input_at += 4 + size;
     }
-    s->input_size -= at;
-    if (at > 0)
-        memmove(s->input, s->input + at, s->input_size);
+    if (s->input_at > 0 && rest_of_large_frame(s) == 0) {
+        s->input_end -= s->input_at;
+        memmove(s->input, s->input + s->input_at, s->input_end);
+        s->input_at = 0;
+    }
     return true;
 }
 
 bool floor_stream_receive(struct floor_stream *s, floor_frame_handler *handle, void *context)
 {
     ssize_t n = s->tls != NULL ? floor_tls_receive(s->tls)
-                               : recv(s->fd, s->input + s->input_size, next_read_size(s), 0);
+                               : recv(s->fd, s->input + s->input_end, next_read_size(s), 0);
 
     if (n <= 0)
         return n < 0 && errno == EAGAIN;
     if (s->tls == NULL)
         return take_frames(s, (size_t)n, handle, context);
-    while ((n = floor_tls_decrypt(s->tls, s->input + s->input_size, next_read_size(s))) > 0)
+    while ((n = floor_tls_decrypt(s->tls, s->input + s->input_end, next_read_size(s))) > 0)
         if (!take_frames(s, (size_t)n, handle, context))
             return false;
     return n == 0;

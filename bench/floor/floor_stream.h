@@ -13,7 +13,7 @@ struct floor_stream {
     struct ioqueue output;
     uint64_t sent; /* the bytes that have left `output` */
     uint8_t *input;
-    size_t input_size;
+    size_t input_at, input_end; /* the frame that is not yet whole */
 };
 
 /* Gets a frame without its length. Returns false to end the connection. */
