@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.lines import failover
-from bench.lines.catalog import HEADLINE, LINES, NAMES, NEED_BASELINE, NEED_JAVA, SETS, SHAPES
+from bench.lines.catalog import DOCUMENTED, LINES, NAMES, NEED_BASELINE, NEED_JAVA, SETS, SHAPES
 from bench.lines.core import TURNS
 from bench.report import results
 from bench.runner.servers import TOPIC_PARTITIONS
@@ -102,6 +102,7 @@ def parser() -> argparse.ArgumentParser:
     add("--protocol", choices=("v1", "v2"), help="of transactions; v2 is KIP-890 part 2")
     add("--kafka-broker", metavar="DIR", help="measure Apache Kafka from these jars instead of fluxmq")
     add("--beside", type=int, metavar="N", help="trials of each fault with Apache Kafka too")
+    add("--beside-clients", nargs="+", choices=failover.CLIENTS, metavar="CLIENT", help="only these with Kafka")
     add("--clients", nargs="+", choices=failover.CLIENTS, metavar="CLIENT", help="of failover: %(choices)s")
     add("--librdkafka", choices=("newest", "system"), help="of failover; Debian 12's does not know KIP-951")
     add("--seed", type=int, metavar="N", help="chooses the victims of failover")
@@ -120,7 +121,7 @@ def as_flags(options: dict[str, Any]) -> list[str]:
 
 
 def listing(o: argparse.Namespace) -> str:
-    rows = {name: " ".join(NAMES[name]) for name in ["headline", *SETS, "shapes"]}
+    rows = {name: " ".join(NAMES[name]) for name in ["headline", "documented", *SETS, "shapes"]}
     rows["all"] = "every line (hours; needs root)"
     if o.names or o.only:
         rows = {}
@@ -174,8 +175,9 @@ def parse(arguments: list[str]) -> argparse.Namespace:
 
 
 def own_options(o: argparse.Namespace, name: str) -> dict[str, Any]:
-    """The command line overrides the set `headline`, which overrides the line's defaults."""
-    of_set = HEADLINE.get(name, {}) if "headline" in o.names else {}
+    """The command line overrides the sets `headline` and `documented`, which override the line's defaults."""
+    is_in_set = any(name in NAMES[given] for given in o.names if given in ("headline", "documented"))
+    of_set = DOCUMENTED[name] if is_in_set else {}
     own = {key: getattr(o, key, of_set.get(key, default)) for key, default in LINES[name].options.items()}
     return own | {"alone": o.alone or "alone" in of_set}
 

@@ -5,6 +5,7 @@ The client `ordinary` is librdkafka with one partition. It has no other traffic 
 If a node is silent, the libraries wait for their timeout of 3 s. The client `watchful` is librdkafka that also asks
 for metadata every 200 ms. Except for the two kills, every second trial strikes the quorum's leader.
 With --baseline, the trials alternate between the two binaries.
+On few cores, newly started JVMs fall behind under the load of many partitions, but not under that of `ordinary`.
 """
 
 import ctypes
@@ -31,6 +32,7 @@ from tests.support.harness.wire import kafka as wire
 
 LED, FOLLOWED = 100, 20  # the victim's partitions
 SESSION_MS = REQUEST_MS = 3000  # broker.session.timeout.ms, and the request timeout of librdkafka and Java
+JVM_WARM_S = 5  # of load before the fault, because each trial restarts a node
 RAW, RDKAFKA, JAVA, ORDINARY = "no library", "librdkafka", "Java", "one partition, librdkafka"
 WATCHFUL = "refresh of 200 ms, librdkafka"
 SETTINGS = {WATCHFUL: ["topic.metadata.refresh.interval.ms=200", "metadata.max.age.ms=900000"]}
@@ -123,6 +125,7 @@ class Trials:
         load = NotedLoad(self.tools, program, c, topic, partitions, interval_ms, SETTINGS.get(variant, ()))
         try:
             load.wait_ready()
+            time.sleep(JVM_WARM_S if self.server.is_kafka else 0)
             # The ordinary client must meet the fault at any phase of librdkafka's timer of one second.
             time.sleep(0.7 + self.random.random() * (1.0 if variant == ORDINARY else 0.3))
             logs, began = {i: node.log_mark_here() for i, node in c.nodes.items()}, time.monotonic()
@@ -147,7 +150,7 @@ class Trials:
 
 
 def measure(session: Session, fault: str) -> Cases:
-    """Kafka's nodes restart between the trials, so they never count as warm."""
+    """Kafka has its trials after fluxmq's nodes have stopped."""
     o = session.options
     cases: Cases = {}
     clients = [client for client in o.clients if fault in ONLY_WITH.get(client, FAULTS)]
@@ -162,7 +165,8 @@ def measure(session: Session, fault: str) -> Cases:
             for server in servers:
                 server.cluster.start()
             sides = [Trials(server, fault, net, tools, o) for server in servers]
-            for client, _, trials in product(clients, range(count), sides):
+            own = [client for client in clients if kinds == ours or client in (o.beside_clients or clients)]
+            for client, _, trials in product(own, range(count), sides):
                 cases.setdefault(case_name(trials.server.name, CLIENTS[client][0]), []).append(trials.run(client))
             for server in servers:
                 for node in server.cluster.nodes:
@@ -170,8 +174,8 @@ def measure(session: Session, fault: str) -> Cases:
     return cases
 
 
-OPTIONS = {"trials": 20, "beside": 0, "clients": list(CLIENTS), "librdkafka": "newest", "seed": 1, "plant": None,
-           "logs": False}
+OPTIONS = {"trials": 20, "beside": 0, "beside_clients": None, "clients": list(CLIENTS), "librdkafka": "newest",
+           "seed": 1, "plant": None, "logs": False}
 LINES = {
     f"failover-{fault}": Line(
         title,

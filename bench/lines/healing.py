@@ -17,12 +17,12 @@ from tests.support.harness.wire import kafka as wire
 
 BEFORE = "before the moves"
 PLANS = {
-    "ten new brokers": "heal",
-    "topics of one partition": "heal per_topic=1",
-    "a broker is gone": "heal gone=1",
-    "wrong racks": "heal scattered=1",
-    "the command": "rebalance",
-    "the command with topics of one partition": "rebalance per_topic=1",
+    "Healing fills the new brokers": "heal",
+    "The same, with topics of one partition": "heal per_topic=1",
+    "Healing also replaces a lost broker": "heal gone=1",
+    "Healing also spreads replicas over the racks": "heal scattered=1",
+    "`fluxmq cluster rebalance` fills the new brokers": "rebalance",
+    "That command, with topics of one partition": "rebalance per_topic=1",
 }
 TOPIC_SHARES = (0.6, 0.25, 0.1, 0.05)
 PARTITIONS, REPLICAS, NEW_NODES = 24, 3, [4, 5]
@@ -105,13 +105,14 @@ def measure_balance(session: Session) -> Cases:
 LINES = {
     "healing-plan": Line(
         "A plan for {partitions:,} partitions on 100 brokers",
-        "The planner runs alone. Each partition has three replicas, and the topics' sizes and rates differ widely.",
+        "The planner runs alone, for {partitions:,} partitions with three replicas. There are 100 brokers in three "
+        "racks, and ten of them are new. A topic has 100 partitions, and the topics' sizes and rates differ widely.",
         measure_plans, {"rounds": 3, "partitions": 100_000}, ["plan_s", "peak_mb"],
         [Target("plan_s", None, 5), Target("peak_mb", None, 200)]),
     "healing-balance": Line(
         "Two brokers join three that hold {megabytes:,} MB each",
-        "With `cluster.healing=on`, the controller gives them their share. Meanwhile librdkafka writes {rate:,} "
-        "records/s with acks=all to the largest topic, in turns of {seconds:g} s.",
+        "With `cluster.healing=on`, the controller moves replicas to two new brokers. Meanwhile librdkafka writes "
+        "{rate:,} records/s with `acks=all` to the largest topic, in turns of {seconds:g} s.",
         measure_balance, {"rounds": 3, "seconds": 5, "megabytes": 1000, "rate": 2000},
         ["spread_percent", "moved_ratio", "p99", "max_p99"],
         [Target("spread_percent", None, 10), Target("moved_ratio", None, 1.3), Target("p99", BEFORE, 2)]),

@@ -20,6 +20,7 @@ from tests.support.harness.toolchains import Cache, newest_librdkafka
 
 RDKAFKA, JAVA = "librdkafka", "Java"
 NODES, PARTITIONS, RATE, BOUND_MS = 3, 120, 2000, 50
+LINGER_MS = 50  # of the production load
 FILL_BYTES = 20_000_000  # These take each log past the size at which fluxmq maps it.
 WARM_S, CLIENT_WARM_S = 120, 20  # of Kafka, and of the Java clients
 
@@ -57,7 +58,8 @@ class Shape:
 
 ORDINARY = Shape(PARTITIONS, 500, repeated_letter)
 # With Java's default batch.size, a batch would be full long before the linger ends.
-PRODUCTION = Shape(12, 4000, orders, ("compression.type=lz4", "linger.ms=50", "batch.size=262144"), tls=True)
+PRODUCTION = Shape(12, 4000, orders, ("compression.type=lz4", f"linger.ms={LINGER_MS}", "batch.size=262144"),
+                   tls=True)
 
 
 @dataclass
@@ -178,7 +180,7 @@ def production_line(library: str) -> Line:
     return Line(
         f"TLS and lz4, {library}, {{rate:,}} records/s",
         f"One producer sends keyed JSON records of 4 KB to {PRODUCTION.partitions} partitions, with lz4 and a linger "
-        "of 50 ms. Clients and replication use TLS.",
+        f"of {LINGER_MS} ms. Clients and replication use TLS.",
         partial(at_fixed_rate, library=library, shape=PRODUCTION), TURNS | {"rate": 5000}, ["cpu_per_mb", "p50", "p99"],
         [Target("cpu_per_mb", BASELINE, 0.8), Target("cpu_per_mb", KAFKA, 1), Target("p99", BASELINE, 1),
          Target("p99", KAFKA, 1), *KEEPS_UP], shared_nodes=NODES, release=20)

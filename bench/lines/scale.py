@@ -2,6 +2,7 @@
 
 import os
 import resource
+import signal
 import socket
 import time
 from collections.abc import Iterable
@@ -22,6 +23,7 @@ from tests.support.harness.wire.primitives import WireError
 
 REST_S = 3  # until a node has finished what a start or a load left to do
 POLL_S = 0.0002  # Without this pause, the client would take a core from the node.
+JVM_POLL_S = 0.01  # A starting JVM needs all cores.
 ENDINGS = {"after a clean stop": False, "after `kill -9`": True}
 BATCH, VALUE_FACTOR = wire.encode_batch([(b"key", b"value", [])]), wire.crc32c(b"value") * 2 + 1
 
@@ -62,7 +64,7 @@ def write_each(server: Server, topic: Topic, partitions: Iterable[int] | None = 
 
 
 def timed_start(server: Server, probe: Topic) -> Figures:
-    node = server.first.start(wait=False)
+    node, poll_s = server.first.start(wait=False), JVM_POLL_S if server.is_kafka else POLL_S
 
     def connected() -> object:
         """a connection to the starting node"""
@@ -77,10 +79,10 @@ def timed_start(server: Server, probe: Topic) -> Figures:
         """a leader after the start"""
         return any(p.leader > 0 for p in wire.metadata(conn, [probe.name]).topics[0].partitions)
 
-    with patiently(connected, 300, POLL_S) as conn:
-        patiently(is_led, 300, POLL_S)
+    with patiently(connected, 300, poll_s) as conn:
+        patiently(is_led, 300, poll_s)
         leader_s = time.monotonic() - node.started
-        patiently(lambda: offer(conn, probe, [0]), 300, POLL_S, "an acknowledgement after the start")
+        patiently(lambda: offer(conn, probe, [0]), 300, poll_s, "an acknowledgement after the start")
         return {"leader_s": leader_s, "start_s": time.monotonic() - node.started}
 
 
@@ -89,7 +91,7 @@ def timed_stop(server: Server, crashes: bool = False) -> Figures:
     if crashes:
         server.first.kill()
         return {}
-    if server.first.stop(timeout=300) != 0:
+    if server.first.stop(timeout=300) != (128 + signal.SIGTERM if server.is_kafka else 0):
         raise Failed("a clean stop failed:\n" + server.first.log_tail())
     return {"stop_s": time.monotonic() - began}
 
@@ -103,18 +105,20 @@ def footprint(server: Server, rest_s: float = REST_S) -> Figures:
 
 def starts(session: Session) -> Cases:
     def case(server: Server, crashes: bool, _seconds: float) -> Figures:
-        return timed_stop(server, crashes) | timed_start(server, probe)
+        return timed_stop(server, crashes) | timed_start(server, probes[server])
 
-    server = session.start(FLUXMQ, properties={})
-    with server.topic() as probe:
-        return session.in_turns(turns_of([server], ENDINGS, case))
+    with ExitStack() as stack:
+        probes = {server: stack.enter_context(server.topic()) for server in session.start_both(properties={})}
+        return session.in_turns(turns_of(list(probes), ENDINGS, case))
 
 
 def idle(session: Session) -> Cases:
-    server = session.start(FLUXMQ, properties={})
-    with server.topic() as topic:
-        write_each(server, topic)
-        return {FLUXMQ: [footprint(server)]}
+    def case(server: Server) -> Figures:
+        with server.topic() as topic:
+            write_each(server, topic)
+            return footprint(server)
+
+    return {server.name: [case(server)] for server in session.start_both(properties={})}
 
 
 def connections(session: Session) -> Cases:

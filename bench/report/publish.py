@@ -1,8 +1,8 @@
 """./dev bench publish: puts results of the suite into the docs.
 
-It replaces those lines of bench/results.json that the run has measured. From that file it draws the plots, and
-rewrites the blocks between <!-- bench:NAME... --> and <!-- /bench --> in bench/RESULTS.md, README.md and
-docs/concepts/performance.md. bench/README.md says which of Kafka's figures appear.
+It replaces those lines of bench/results.json that the run has measured, if they are in the set `documented`. From that
+file it draws the plots, and rewrites the blocks between <!-- bench:NAME... --> and <!-- /bench --> in bench/RESULTS.md,
+README.md and docs/concepts/performance.md. bench/README.md says which of Kafka's figures appear.
 
 The last two pages show the set `headline`, of one commit on one machine. If a run would replace only a part of that
 set with figures of another, nothing is published and the exit code is 1.
@@ -15,16 +15,17 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from bench.lines.catalog import HEADLINE
+from bench.lines.catalog import DOCUMENTED, HEADLINE
 from bench.report import headline, results, tables
 from bench.runner.figures import FLUXMQ
 from tests.support.harness import provision
 
 PLOTS = provision.ROOT / "bench/plots"
+CHART = provision.ROOT / headline.CHART
 PAGES = [provision.ROOT / page for page in ("bench/RESULTS.md", "docs/concepts/performance.md", "README.md")]
 BLOCK = re.compile(r"<!-- bench:([\w -]+) -->\n.*?<!-- /bench -->", re.DOTALL)
 BLOCKS = {"setup": tables.setup, "slower": tables.slower, "headline": headline.for_manual,
-          "readme": headline.for_readme}
+          "readme": headline.for_readme, "counts": tables.counts}
 
 
 def block(names: str, published: results.Results) -> str:
@@ -81,6 +82,9 @@ def main(arguments: list[str]) -> int:
         run = results.load(o.file or results.OF_LAST_RUN)
     except (OSError, ValueError, TypeError) as error:
         p.error(f"{o.file or results.OF_LAST_RUN} is not a file of results: {error}")
+    if others := [name for name in run if name not in DOCUMENTED]:
+        print(f"These lines are not in the set documented, so they are not published: {' '.join(others)}")
+    run = {name: result for name, result in run.items() if name in DOCUMENTED}
     new = worth_keeping(run)
     for name in run.keys() - new.keys():
         print(f"The line {name} has no valid figures of fluxmq in this run, so it keeps its published result.")
@@ -89,13 +93,17 @@ def main(arguments: list[str]) -> int:
               "Run all of `./dev bench headline` with one binary, or add --partial.", sep="\n", file=sys.stderr)
         return 1
     published = results.merge_into(results.PUBLISHED, new)
-    if missing := headline.left_out(published):
-        print(f"Warning: the manual's table lacks the rows of these lines: {' '.join(missing)}")
+    for warning in headline.warnings(published):
+        print(f"Warning: {warning}")
     for version in sorted({r.version for r in published.values()}):
         if not is_in_history(version):
             names = " ".join(name for name, r in published.items() if r.version == version)
             print(f"Warning: {version} is not in this branch's history. Measure these lines again: {names}")
     draw(results.PUBLISHED, PLOTS)
+    if chart := headline.readme_chart(published):
+        CHART.write_text(chart)
+    else:
+        CHART.unlink(missing_ok=True)
     for page in PAGES:
         page.write_text(rendered(page.read_text(), published))
     if new:

@@ -12,6 +12,7 @@ from bench.report.fairness import caveats, publishable
 from bench.report.results import Result, Results, title
 from bench.runner.figures import FIGURES, FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER, MIRROR_MAKER_ALONE, Cases, by_variant
 from bench.runner.figures import case_name, higher_is_better, number, summary
+from tests.support.harness import provision
 
 ABSENT = "–"
 
@@ -55,6 +56,15 @@ def commit(result: Result) -> str:
     return found[1] + found[2] if found else result.version
 
 
+def build_name(result: Result) -> str:
+    """A build prints the version of the release before or after it, so only the commit tells whether it is one."""
+    releases = (provision.ROOT / provision.RELEASES).read_text()
+    for version, prefix in re.findall(r"(?m)^\| \[?([\d.]+)[^|]*\|[^|]*\|[^|]*\| `([0-9a-f]+)` \|", releases):
+        if re.search(rf"\(commit {prefix}[0-9a-f]*\)", result.version):
+            return f"fluxmq {version}"
+    return f"commit {commit(result)}"
+
+
 def rows_of(name: str, result: Result, needs_title: bool) -> Iterator[tuple[str, Cases]]:
     """A row for each variant. A case such as "fluxmq alone" has a further row, together with "Kafka alone"."""
     for variant, cases in by_variant(result.cases).items():
@@ -72,7 +82,13 @@ def caption(shown: Results) -> tuple[str, dict[str, str]]:
     if len(methods) <= 1:
         return paragraph(methods), {}
     notes = list(enumerate(filter(None, methods), 1))
-    items = (textwrap.fill(f"- Note {n}: {m}", 120, subsequent_indent="  ", break_on_hyphens=False) for n, m in notes)
+
+    def shortened(method: str) -> str:
+        same = [(n, other) for n, other in notes if method.startswith(f"{other} ")]
+        return f"As in note {same[0][0]}.{method.removeprefix(same[0][1])}" if same else method
+
+    items = (textwrap.fill(f"- Note {n}: {shortened(m)}", 120, subsequent_indent="  ", break_on_hyphens=False)
+             for n, m in notes)
     return "\n".join(items), {m: f" (note {n})" for n, m in notes}
 
 
@@ -99,6 +115,17 @@ def of_lines(names: list[str], results: Results) -> str:
                  ([text, *(cell(cases, *c) for c in columns), *origin] for text, origin, cases in rows))
     parts = filter(None, [methods, body, paragraph(caveats(shown))])
     return "\n\n".join(parts) if rows else "This has not been measured."
+
+
+def counts(results: Results) -> str:
+    """What explains the CPU time of the lines with three nodes."""
+    columns = [(case, figure) for figure in ("cpu_per_mb", "requests_per_mb", "sleeps_per_mb")
+               for case in (FLUXMQ, FLOOR)]
+    rows = [[f"`{name}`" + (f", {variant}" if variant else ""), *(cell(cases, *c) for c in columns), commit(r)]
+            for name, r in results.items() for variant, cases in by_variant(r.cases).items()
+            if all(cell(cases, *c) != ABSENT for c in columns)]
+    head = ["Line", *(FIGURES[figure] if case == FLUXMQ else case for case, figure in columns), "Commit"]
+    return table(head, rows) if rows else "This has not been measured."
 
 
 def setup(results: Results) -> str:

@@ -4,19 +4,21 @@ No speed is measured here.
 """
 
 import select
+from argparse import Namespace
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 
 from bench import options as command_line
-from bench.lines import bulk, ordinary
-from bench.lines.catalog import HEADLINE, LINES, NAMES
-from bench.report import headline, publish, results
+from bench.lines import bulk, failover, ordinary
+from bench.lines.catalog import DOCUMENTED, HEADLINE, LINES, NAMES
+from bench.report import headline, publish, results, tables
 from bench.runner import machine, search
 from bench.runner.clients import Failed
-from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER
+from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER, by_variant, case_name
 from bench.runner.session import Session, figures_of
 from bench.runner.targets import BOUND_BY_CLIENT, MET, MISSED, UNKNOWN, Target
 from tests.support.harness import checks
@@ -25,6 +27,7 @@ from tests.support.harness.wire import groups, kafka as wire
 
 FLAGS_OF_SETS = {
     "headline": "--rounds 1",
+    "documented": "--rounds 1",
     "production": "--rounds 1 --seconds 1 --warm 1 --rate 9",
     "throughput": "--rounds 1 --seconds 1 --warm 1 --megabytes 9 --half 9",
     "ordinary": "--rounds 1 --searches 2 --seconds 1 --warm 1 --rate 9",
@@ -35,7 +38,8 @@ FLAGS_OF_SETS = {
     "scale": "--rounds 1 --connections 9 --partitions 20",
     "partitions": "--partitions 20 --rounds 1 --kafka-broker jars",
     "large": "--rounds 1 --seconds 1 --warm 1 --rate 9 --brokers 4 --producers 9",
-    "failover": "--beside 1 --trials 1 --clients raw java --librdkafka system --seed 2 --plant gap --logs",
+    "failover": "--beside 1 --beside-clients raw --trials 1 --clients raw java --librdkafka system --seed 2 "
+                "--plant gap --logs",
     "groups": "--members 2 --partitions 4 --rounds 1 --warm 1",
     "commits": "--groups 9 --many 99 --connections 3 3 --seconds 1 --rounds 1",
     "rewinds": "--groups 9 --partitions 9 --rounds 1",
@@ -270,32 +274,79 @@ def test_the_search_finds_only_a_rate_that_holds():
         assert limit / 5 <= searched(10**9, limit) <= limit
 
 
-@pytest.mark.parametrize("name", ["production-librdkafka", "ordinary-librdkafka"])
-def test_the_headline_shows_a_warmed_kafka_however_it_fared(name):
-    def text(warm):
-        line = replace(results.load(results.PUBLISHED)["tail"], options={"warm": warm, "rate": 2000}, cases=cases)
-        return " ".join(publish.block("readme", {name: line}).split())
+def measured(cases, **options):
+    return replace(results.load(results.PUBLISHED)["tail"], options=options, cases=cases)
 
-    cpu = {"cpu_per_mb": 200, "cpu_per_record": 200}
-    cases = {FLUXMQ: [cpu | {"p99": 1.11}], KAFKA: [cpu | {"p99": 777, "kept_up": 0, "compiler_share": 0.3}]}
-    for expected in ("| 200 / 1.11 | 200 / 777 |", "120 s", "30 %", "Kafka fell behind"):
-        assert expected in text(120)
-    assert "777" not in text(60)
+
+@pytest.mark.parametrize(("name", "variant", "bound_ms"), [
+    ("production-librdkafka", "", 100), ("ordinary-librdkafka", "", 50), ("bulk", bulk.PACED, 50)])
+def test_a_kafka_that_fell_behind_in_any_round_has_no_latency(name, variant, bound_ms):
+    def text(block, warm=120, **last_round):
+        usual = {"cpu_per_mb": 555, "cpu_per_record": 555, "p50": bound_ms, "p99": 777, "kept_up": 1}
+        cases = {case_name(FLUXMQ, variant): [dict.fromkeys(usual, 1.11)] * 3,
+                 case_name(KAFKA, variant): [usual | {"compiler_share": 0.3}] * 2 + [usual | last_round]}
+        return " ".join(publish.block(block, {name: measured(cases, warm=warm, rate=2000)}).split())
+
+    for block in ("headline", name):
+        assert all(expected in text(block) for expected in ("777", "120 s", "30 %"))
+        assert "fell behind" not in text(block) and "777" not in text(block, warm=60)
+        for behind in (text(block, kept_up=0), text(block, p50=bound_ms + 1)):
+            assert "777" not in behind and "1.11" in behind and "Kafka fell behind" in behind
+    assert "555" in text(name, kept_up=0)
+
+
+def test_the_readme_and_its_chart_have_only_figures_with_kafkas_beside_them():
+    def failovers(usual_gap_ms):
+        kafka = {"gap_ms": 9999, "usual_gap_ms": usual_gap_ms}
+        return {"failover-kill": measured({case_name(FLUXMQ, failover.ORDINARY): [{"gap_ms": 111}],
+                                           case_name(KAFKA, failover.ORDINARY): [kafka]})}
+
+    assert "| 111 ms | 10,000 ms |" in publish.block("readme", failovers(20))
+    assert "111" not in publish.block("readme", failovers(0))  # Kafka acknowledged nothing before the fault.
+    run = failovers(1001) | {"scale-idle": measured({FLUXMQ: [{"rss_mb": 10}], KAFKA: [{"rss_mb": 400}]})}
+    readme = publish.block("readme", run)
+    assert "| 10.0 MB | 400 MB |" in readme and headline.CHART in readme and "111" not in readme
+    assert "| 111 ms | – |" in publish.block("headline", run)
+    assert headline.warnings(run)[-1].endswith("fell behind: failover-kill")
+    _, ours, kafkas = ElementTree.fromstring(headline.readme_chart(run)).findall("{*}rect")
+    assert float(kafkas.get("width")) == pytest.approx(40 * float(ours.get("width")))
+
+
+def test_only_a_release_is_named_by_its_version():
+    for printed, name in (("0.3.0 (commit 1e88b3a737c3)", "commit 1e88b3a7"),
+                          ("0.4.0 (commit a0f1451a0000)", "fluxmq 0.4.0"),
+                          ("0.4.0 (commit a0f1451a0000-dirty)", "commit a0f1451a-dirty")):
+        assert tables.build_name(replace(measured({}), version=f"fluxmq {printed}")) == name
+
+
+@pytest.mark.parametrize(("sustained", "rate"), [(50, 50), (49, 25)])
+def test_the_latency_of_bulk_is_measured_at_a_rate_that_kafka_sustains(session, monkeypatch, sustained, rate):
+    def turn(server, _megabytes, requests_per_s, _seconds):
+        mb_per_s = requests_per_s * bulk.BATCH * bulk.VALUE_BYTES / 1e6
+        return {"mb_per_s": {FLUXMQ: 80, KAFKA: 100}[server.name], "rate": requests_per_s * bulk.BATCH,
+                "p50": 51 if server.name == KAFKA and mb_per_s > sustained else 1}
+
+    session.options = command_line.of_line(session.options, "bulk")
+    monkeypatch.setattr(session, "shared_servers", lambda *_, **__: [Namespace(name=FLUXMQ), Namespace(name=KAFKA)])
+    monkeypatch.setattr(bulk, "warm_up", lambda *_: None)
+    monkeypatch.setattr(bulk, "turn", turn)
+    cases = by_variant(bulk.bulk(session, tls=False))[bulk.PACED]
+    assert {(r["mb_per_s"], r["kept_up"]) for rounds in cases.values() for r in rounds} == {(rate, 1)}
 
 
 def test_kafkas_highest_rate_is_judged_but_not_published():
     for rate in (0, 777):
         cases = {FLUXMQ: [{"highest_rate": 8000}], KAFKA: [{"highest_rate": rate}]}
-        line = replace(results.load(results.PUBLISHED)["ordinary-highest"], cases=cases)
+        line = measured(cases)
         text = publish.block("ordinary-highest", {"ordinary-highest": line})
         assert "8,000" in text and KAFKA not in text
         assert Target("highest_rate", KAFKA, 5, is_minimum=True).verdict(cases) == MET
 
 
 def test_the_set_headline_has_the_lines_of_the_manual_and_its_own_options(parse):
-    assert {figure.line for row in headline.ROWS for figure in row.figures} == HEADLINE.keys()
-    assert all(own.keys() <= {"alone", *LINES[name].options} for name, own in HEADLINE.items())
-    for words, trials in (("failover", 20), ("headline", 5), ("headline --trials 7", 7)):
+    assert {row.line for row in headline.ROWS} == HEADLINE.keys()
+    assert all(own.keys() <= {"alone", *LINES[name].options} for name, own in DOCUMENTED.items())
+    for words, trials in (("failover", 20), ("headline", 5), ("documented", 5), ("headline --trials 7", 7)):
         assert command_line.of_line(parse(words), "failover-kill").trials == trials
 
 
@@ -310,6 +361,7 @@ def test_publish_mixes_no_origins_in_the_headline(origin, tmp_path, monkeypatch)
     page.write_text("<!-- bench:headline -->\n<!-- /bench -->")
     monkeypatch.setattr(results, "PUBLISHED", tmp_path / "published.json")
     monkeypatch.setattr(publish, "PAGES", [page])
+    monkeypatch.setattr(publish, "CHART", tmp_path / "chart.svg")
     monkeypatch.setattr(publish, "draw", lambda *_: None)
     lines = ["scale-start", "scale-idle", "lab"]
     before = {name: replace(stored[name], version="older", machine="older") for name in [*lines, "tail"]}
@@ -318,6 +370,8 @@ def test_publish_mixes_no_origins_in_the_headline(origin, tmp_path, monkeypatch)
     assert published("tail") and "fluxmq lab" in page.read_text()
     assert published("lab", flags=["--partial"]) and "fluxmq lab" not in page.read_text()
     assert published(*lines) and "fluxmq lab" in page.read_text() and "the newer" in page.read_text()
+    before["16k"] = before["tail"]
+    assert published("16k") and "16k" not in results.load(results.PUBLISHED)
 
 
 def test_against_another_binary():
@@ -354,10 +408,9 @@ def test_fairness():
     ):
         ours, theirs = [{"p50": 1.11, "p99": 1.11}] * 3, [figures | {"p99": 7.77} for figures in rounds]
         run = {"compaction-latency": replace(tail, cases={FLUXMQ: ours, f"{FLUXMQ} alone": ours, KAFKA: theirs})}
-        for block in ("headline", "compaction-latency"):
-            text = publish.block(block, run)
-            is_right = "1.11" in text and ("7.77" in text) == is_shown
-            checks.check(is_right, f"the {block} table {'shows' if is_shown else 'omits'} a Kafka that {what}", text)
+        text = publish.block("compaction-latency", run)
+        is_right = "1.11" in text and ("7.77" in text) == is_shown
+        checks.check(is_right, f"the table {'shows' if is_shown else 'omits'} a Kafka that {what}", text)
 
 
 def test_a_cold_kafka_keeps_only_its_counts_of_the_device():
@@ -378,9 +431,12 @@ def test_only_a_warm_mirror_maker_is_published():
 
 def test_docs():
     shown = " ".join(publish.BLOCK.findall(publish.PAGES[0].read_text())).split()
-    wrong = [name for name, line in LINES.items() if shown.count(name) != bool(line.shown)]
-    checks.check(not wrong, "every line has a row in the docs", wrong)
+    wrong = [name for name in LINES if shown.count(name) != (name in DOCUMENTED)]
+    checks.check(not wrong, "the docs have a row for each line of the set documented, and for no other", wrong)
     published = results.load(results.PUBLISHED)
+    checks.check(published.keys() <= DOCUMENTED.keys(), "that set measures every published line again")
+    chart = publish.CHART.read_text() if publish.CHART.exists() else ""
+    checks.check(chart == headline.readme_chart(published), "the chart is current", "run ./dev bench publish")
     for page in publish.PAGES:
         text = page.read_text()
         is_current = publish.rendered(text, published) == text != publish.rendered(text, {"tail": published["tail"]})
