@@ -1087,6 +1087,9 @@ const struct config_key config_broker_keys[] = {
     WORKS("tls.enable", BOOLEAN, "false", "", NULL, OURS | UNLISTED,
           "Makes every client listener use TLS, whatever listener.security.protocol.map says. The "
           "flag --enable-tls sets it."),
+    WORKS("tls.kernel.enable", BOOLEAN, "true", "", NULL, OURS | UNLISTED,
+          "Lets the kernel encrypt responses to clients and followers, if its module tls is loaded "
+          "when the node starts."),
     WORKS("topic.policy.max.partitions", INT, "0", "[0,]", NULL,
           OURS | UNLISTED | DYNAMIC | CLUSTER_ONLY,
           "The most partitions that clients may give a topic, or 0 for no rule. It can be set only "

@@ -20,6 +20,11 @@ bool config_metrics_uses_tls(const struct config *c)
            str_eq_lit(config_static_text(c, "metrics.security.protocol"), "SSL");
 }
 
+bool config_tls_allows_kernel(const struct config *c)
+{
+    return str_eq_nocase(config_value(c, NULL, "tls.kernel.enable"), "true");
+}
+
 struct str config_tls_client_auth(const struct config *c, const char *listener, bool inherits)
 {
     return inherits ? config_listener_value(c, NULL, listener, NULL, "ssl.client.auth")

@@ -22,6 +22,7 @@ enum controller_plaintext {
 
 enum controller_plaintext config_controller_plaintext(const struct config *c);
 bool config_metrics_uses_tls(const struct config *c);
+bool config_tls_allows_kernel(const struct config *c);
 /* ssl.client.auth of a listener. As in Kafka (KIP-684), only an SSL listener `inherits` the key
  * without a prefix. */
 struct str config_tls_client_auth(const struct config *c, const char *listener, bool inherits);

@@ -242,7 +242,7 @@ static void hang_up(struct conn *c)
 /* Whether closing would lose nothing. After a hang-up, a request can finish as an orphan. */
 static bool is_finished(const struct conn *c)
 {
-    if (!c->reading_over || c->out.bytes_total > 0)
+    if (!c->reading_over || c->out.bytes_total > 0 || c->blocked)
         return false;
     return c->hung_up ? !conn_has_unserved_request(c) : list_empty(&c->requests);
 }
@@ -297,11 +297,14 @@ bool conn_flush(struct conn *c)
         c->blocked = e == ERR_AGAIN;
         touch(c);
     }
-    if (is_finished(c)) {
-        conn_close(c);
-        return false;
+    if (!is_finished(c))
+        return true;
+    if (!c->hung_up && stream_holds_output(c->stream)) {
+        c->blocked = true;
+        return true;
     }
-    return true;
+    conn_close(c);
+    return false;
 }
 
 /* CB. The connections stay in worker->flush, so conn_flush() sends the rest and sees the errors. */

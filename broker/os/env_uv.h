@@ -22,5 +22,9 @@ struct uv_loop_s *env_uv_loop(struct loop *loop);
 uint64_t env_uv_thread_delay_ns(void);
 /* The stream_detach_fn of protocol/base/stream_layer.h. */
 struct stream *env_uv_stream_detach(struct stream *stream);
+/* -1 if the stream is not a plain socket, as with TLS. */
+int env_uv_socket_of(const struct stream *s);
+/* If so, its stream will report STREAM_WRITABLE or STREAM_HANGUP when that changes. */
+bool env_uv_socket_is_full(int socket);
 
 #endif

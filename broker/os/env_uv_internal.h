@@ -86,9 +86,6 @@ void env_uv_attempt_over(struct uv_env_loop *l);
 /* Returns NULL if `env` is NULL or is not the real env. */
 struct resolver *env_uv_resolver(struct env *env);
 
-/* -1 if the stream is not a plain socket, as with TLS. */
-int env_uv_socket_of(const struct stream *s);
-
 /* The network operations of a loop. */
 enum err env_uv_listen(struct loop *loop, const struct listen_options *o, struct listener **out,
                        struct errmsg *why);

@@ -7,6 +7,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -343,6 +344,11 @@ struct stream *env_uv_stream_detach(struct stream *stream)
 int env_uv_socket_of(const struct stream *s)
 {
     return s->ops == &uv_stream_ops ? stream_of(s)->fd : -1;
+}
+
+bool env_uv_socket_is_full(int socket)
+{
+    return poll(&(struct pollfd){.fd = socket, .events = POLLOUT}, 1, 0) == 0;
 }
 
 static const void *address_of(const struct sockaddr_storage *s)

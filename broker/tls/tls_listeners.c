@@ -9,6 +9,7 @@
 #include "broker/config/config_tls.h"
 #include "broker/network/conn.h"
 #include "broker/security/audit.h"
+#include "broker/tls/tls_kernel.h"
 
 struct tls_context *tls_listener_context(struct tls_listener *l)
 {
@@ -245,6 +246,9 @@ static void register_metrics(struct tls_listeners *all, struct metrics *m)
         metrics_add_callback(m, METRIC_COUNTER, "fluxmq_tls_failures_total", labels,
                              "Connections that ended because TLS failed.", read_count,
                              (void *)&l->failures);
+        metrics_add_callback(m, METRIC_GAUGE, "fluxmq_tls_kernel_connections", labels,
+                             "Open connections whose responses the kernel encrypts.", read_count,
+                             (void *)&l->owner.kernel_streams);
         metrics_add_callback(m, METRIC_COUNTER, "fluxmq_tls_reloads_total", labels,
                              "How often changed certificates were loaded.", read_count,
                              (void *)&l->reloads);
@@ -278,6 +282,8 @@ static struct stream_layer *add(struct tls_listeners *all, const char *name, int
         .accepts_plaintext =
             use == FOR_CONTROLLERS &&
             config_controller_plaintext(all->node->config) != CONTROLLER_PLAINTEXT_OFF};
+    if (use == FOR_CLIENTS && config_tls_allows_kernel(all->node->config))
+        l->owner.kernel_version_max = tls_kernel_probe();
     l->all = all;
     l->name = name;
     l->config = config;

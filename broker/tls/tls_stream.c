@@ -3,6 +3,8 @@
 #include <openssl/err.h>
 #include <stdlib.h>
 
+#include "broker/os/env_uv.h"
+#include "broker/tls/tls_kernel.h"
 #include "storage/os/disk_posix.h"
 
 /* How much more than its caller asks for a read may take from the socket. */
@@ -74,7 +76,8 @@ static size_t take_buffered(struct tls_stream *t, void *p, size_t size)
 }
 
 /* OpenSSL's own read-ahead is off, because it moves all that it holds to the front of its buffer
- * after each record. */
+ * after each record. With SSL_OP_ENABLE_KTLS, OpenSSL 3.5 could also lose those bytes at a key
+ * update. */
 static enum err read_ahead(struct tls_stream *t)
 {
     if (t->read_budget == 0)
@@ -116,7 +119,13 @@ static int bio_write(BIO *bio, const char *p, size_t size, size_t *n)
 {
     struct tls_stream *t = BIO_get_data(bio);
 
-    if (t->collected_bytes + size < t->collected_bytes_max) {
+    if (t->kernel != NULL) {
+        BIO_clear_retry_flags(bio);
+        if (!tls_kernel_write(t, p, size)) {
+            BIO_set_retry_write(bio);
+            return 0;
+        }
+    } else if (t->collected_bytes + size < t->collected_bytes_max) {
         memcpy(buffer_bytes(t) + t->collected_bytes, p, size);
         t->collected_bytes += size;
     } else if (t->out.bytes_total <= OUT_BYTES_MAX) {
@@ -131,11 +140,13 @@ static int bio_write(BIO *bio, const char *p, size_t size, size_t *n)
 
 static long bio_control(BIO *bio, int command, long number, void *pointer)
 {
-    const struct tls_stream *t = BIO_get_data(bio);
+    struct tls_stream *t = BIO_get_data(bio);
 
-    (void)number;
-    (void)pointer;
-    return command == BIO_CTRL_FLUSH || (command == BIO_CTRL_EOF && t->socket_ended);
+    if (command == BIO_CTRL_FLUSH || command == BIO_CTRL_EOF)
+        return command == BIO_CTRL_FLUSH || t->socket_ended;
+    if (command == TLS_KERNEL_SET_KEY)
+        return tls_kernel_set_key(t, number != 0, pointer);
+    return t->kernel != NULL ? BIO_ctrl(t->kernel, command, number, pointer) : 0;
 }
 
 BIO_METHOD *tls_bio_method_new(void)
@@ -157,6 +168,8 @@ void tls_stream_begin(struct tls_stream *t)
     BIO_set_init(bio, 1);
     t->ssl = tls_context_open(t->context, t->dialed_host, &t->failure);
     SSL_set_bio(t->ssl, bio, bio);
+    if (t->kernel_version_max != 0)
+        SSL_set_options(t->ssl, SSL_OP_ENABLE_KTLS);
 }
 
 enum err tls_stream_flush(struct tls_stream *t)
@@ -170,6 +183,7 @@ static void drop_buffers(struct tls_stream *t)
 {
     SSL_free(t->ssl);
     t->ssl = NULL;
+    tls_kernel_end(t);
     free(t->in);
     t->in = NULL;
     ioqueue_consume(&t->out, t->out.bytes_total);
@@ -182,6 +196,8 @@ static bool reap(struct tls_stream *t)
         return false;
     if (t->is_away || t->notice_is_posted)
         return true;
+    if (t->closing != NULL)
+        stream_close(t->closing);
     drop_buffers(t);
     ioqueue_deinit(&t->out);
     tls_context_unref(t->context);
@@ -218,7 +234,7 @@ static unsigned own_events(const struct tls_stream *t)
 {
     if (t->state == TLS_FAILED)
         return t->wanted != 0 ? STREAM_HANGUP : 0;
-    return t->has_input ? t->wanted & STREAM_READABLE : 0;
+    return t->has_input && !t->is_updating_key ? t->wanted & STREAM_READABLE : 0;
 }
 
 static void update_interest(struct tls_stream *t)
@@ -230,6 +246,8 @@ static void update_interest(struct tls_stream *t)
 
     if (t->out.bytes_total > 0 && t->wanted != 0)
         events |= STREAM_WRITABLE;
+    if (t->is_updating_key) /* libssl reads nothing until that message is in the socket */
+        events &= ~(unsigned)STREAM_READABLE;
     stream_want(t->inner, t->state == TLS_FAILED ? 0 : events);
     if (own_events(t) != 0 && !t->notice_is_posted) {
         t->notice_is_posted = true;
@@ -357,8 +375,10 @@ static enum err tls_read(struct stream *s, void *p, size_t size, size_t *n_read)
         return ERR_NONE;
     }
 
-    enum err e = read_records(t, p, size, n_read);
+    enum err e = t->is_updating_key ? tls_kernel_update_key(t) : ERR_NONE;
 
+    if (e == ERR_NONE)
+        e = read_records(t, p, size, n_read);
     update_interest(t);
     return e;
 }
@@ -468,6 +488,23 @@ static enum err send_records(struct tls_stream *t, struct ioqueue *q)
     }
 }
 
+static enum err send_by_kernel(struct tls_stream *t, struct ioqueue *q)
+{
+    enum err e = tls_kernel_update_key(t);
+
+    update_interest(t);
+    return e == ERR_NONE ? stream_send(t->inner, q) : e;
+}
+
+/* TT2. If the socket is full, the kernel keeps its last records outside it, and a close would
+ * discard them. */
+static bool tls_holds_output(struct stream *s)
+{
+    const struct tls_stream *t = tls_of(s);
+
+    return t->state == TLS_OPEN && t->kernel != NULL && env_uv_socket_is_full(t->socket);
+}
+
 static enum err tls_send(struct stream *s, struct ioqueue *q)
 {
     struct tls_stream *t = tls_of(s);
@@ -476,7 +513,8 @@ static enum err tls_send(struct stream *s, struct ioqueue *q)
         return t->state == TLS_FAILED ? ERR_CLOSED : ERR_AGAIN;
     if (t->state == TLS_PASSING_THROUGH)
         return stream_send(t->inner, q);
-
+    if (t->kernel != NULL)
+        return send_by_kernel(t, q);
     borrow_buffer(t, TLS_HEADROOM_BYTES + q->bytes_total);
 
     enum err e = send_records(t, q);
@@ -554,7 +592,10 @@ static void tls_close(struct stream *s)
         ERR_clear_error();
         (void)tls_stream_flush(t);
     }
-    stream_close(t->inner);
+    if (t->is_away && t->state == TLS_HANDSHAKING && t->kernel_version_max != 0)
+        t->closing = t->inner; /* the step may use its descriptor, which must not be reused */
+    else
+        stream_close(t->inner);
     t->inner = NULL;
     (void)reap(t);
 }
@@ -564,6 +605,7 @@ static const struct stream_ops tls_ops = {
     .want = tls_want,
     .read = tls_read,
     .send = tls_send,
+    .holds_output = tls_holds_output,
     .peer = tls_peer,
     .peer_host = tls_peer_host,
     .close = tls_close,
@@ -578,6 +620,8 @@ struct stream *tls_stream_new(struct tls_owner *owner, struct tls_context *conte
     t->inner = inner;
     t->owner = owner;
     t->is_for_nodes = owner->is_for_nodes;
+    t->kernel_version_max = dialed_host == NULL ? owner->kernel_version_max : 0;
+    t->socket = env_uv_socket_of(inner);
     t->context = context;
     t->dialed_host = dialed_host != NULL ? xstrdup(dialed_host) : NULL;
     t->notice.run = on_notice;

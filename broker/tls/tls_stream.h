@@ -4,7 +4,7 @@
  *  TT1  The stream's loop does no public-key operation and never waits for the disk. Both run on
  *       helper loops.
  *  TT2  Bytes leave the caller's queue only when their ciphertext is with the kernel. So a caller
- *       that closes after its queue has emptied loses nothing.
+ *       that closes after its queue has emptied, and stream_holds_output() is false, loses nothing.
  *  TT3  An idle connection holds no buffer. The streams of a loop share one, and each borrows it
  *       for one read or send. Between calls, a stream keeps at most one batch that the socket has
  *       not taken, and four records that its caller has not read.
@@ -48,6 +48,8 @@ struct tls_owner {
                        const struct tls_failure *failure);
     bool is_for_nodes;      /* clients have other listeners, so these handshakes go first */
     bool accepts_plaintext; /* an accepted stream that does not start with TLS is passed through */
+    int kernel_version_max; /* for accepted streams; see tls_kernel_version_max() */
+    _Atomic uint64_t kernel_streams; /* how many of them the kernel encrypts now */
 };
 
 /* Takes over `inner` and the reference to `context`. */

@@ -28,14 +28,17 @@ struct tls_handshakes {
 
 struct tls_stream {
     struct stream stream;
-    struct stream *inner; /* NULL after the stream was closed */
+    struct stream *inner;   /* NULL after the stream was closed */
+    struct stream *closing; /* the former `inner`, until a step of the handshake is back */
     struct tls_owner *owner;
     struct tls_context *context;
     struct tls_handshakes *handshakes;
     char *dialed_host;
     enum tls_state state;
-    bool is_for_nodes; /* as in struct tls_owner */
-    bool is_node;      /* tls_stream_mark_node() */
+    bool is_for_nodes;      /* as in struct tls_owner */
+    bool is_node;           /* tls_stream_mark_node() */
+    int kernel_version_max; /* as in struct tls_owner */
+    int socket;             /* the descriptor of `inner` */
     unsigned wanted;
     struct message notice; /* delivers an event that the socket will not report */
     bool notice_is_posted;
@@ -45,6 +48,7 @@ struct tls_stream {
     struct message errand;
     bool is_away;
     SSL *ssl;
+    BIO *kernel; /* the socket, if the kernel encrypts (tls_kernel.h); otherwise NULL */
     uint8_t *in; /* read from the socket, and not yet given to OpenSSL */
     size_t in_size, in_used;
     struct ioqueue out; /* ciphertext */
@@ -58,9 +62,10 @@ struct tls_stream {
     struct iobuf *buffer;
     size_t collected_bytes, collected_bytes_max; /* of ciphertext at its front, not yet in `out` */
 
-    size_t sealed_bytes; /* at the front of the caller's queue; `out` has their ciphertext (TT2) */
-    bool was_loaded;     /* the next read of a file goes ahead, even if it seems cold again */
-    bool has_input;      /* a read would succeed without the socket */
+    size_t sealed_bytes;  /* at the front of the caller's queue; `out` has their ciphertext (TT2) */
+    bool was_loaded;      /* the next read of a file goes ahead, even if it seems cold again */
+    bool has_input;       /* a read would succeed without the socket */
+    bool is_updating_key; /* the socket has no room for the KeyUpdate message (TT9) */
     bool socket_ended;
 
     struct list_node all_node, begun_node, queue_node;

@@ -183,6 +183,11 @@ enum err stream_send(struct stream *s, struct ioqueue *q)
     return s->ops->send(s, q);
 }
 
+bool stream_holds_output(struct stream *s)
+{
+    return s->ops->holds_output != NULL && s->ops->holds_output(s);
+}
+
 const char *stream_peer(const struct stream *s)
 {
     return s->ops->peer(s);

@@ -210,6 +210,8 @@ MUST_USE enum err stream_read(struct stream *s, void *p, size_t size, size_t *n_
 /* Non-blocking: sends from the front of `q` and consumes what went; ERR_AGAIN when the socket is
  * full (some may have gone), ERR_CLOSED when the peer is away. File slices go by sendfile. */
 MUST_USE enum err stream_send(struct stream *s, struct ioqueue *q);
+/* Whether a close could lose bytes that were sent. Ask again after STREAM_WRITABLE. */
+bool stream_holds_output(struct stream *s);
 /* "192.0.2.1:4711" or "[::1]:4711"; valid for the stream's life. */
 const char *stream_peer(const struct stream *s);
 const char *stream_peer_host(const struct stream *s);
@@ -457,6 +459,7 @@ struct stream_ops {
     void (*want)(struct stream *s, unsigned events);
     enum err (*read)(struct stream *s, void *p, size_t size, size_t *n_read);
     enum err (*send)(struct stream *s, struct ioqueue *q);
+    bool (*holds_output)(struct stream *s); /* may be NULL */
     const char *(*peer)(const struct stream *s);
     const char *(*peer_host)(const struct stream *s);
     void (*close)(struct stream *s);

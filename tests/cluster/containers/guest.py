@@ -46,20 +46,25 @@ SETTINGS = {
 }
 
 
+def boot(files, disks, log):
+    """Returns QEMU's process, whose input is the console's. The guest's network is the device tap0."""
+    drives = [word for disk in disks for word in ("-drive", f"file={disk},format=raw,if=virtio,cache=unsafe")]
+    with log.open("w") as console:
+        return subprocess.Popen(
+            ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Westmere", "-smp", "1", "-m", "3G", "-nodefaults",
+             "-display", "none", "-serial", "stdio", "-no-reboot", "-kernel", files.kernel, "-initrd", files.initrd,
+             "-append", KERNEL_OPTIONS, *drives, "-netdev", "tap,id=n,ifname=tap0,script=no,downscript=no",
+             "-device", "virtio-net-pci,netdev=n,romfile="],
+            cwd=files.directory, stdin=subprocess.PIPE, stdout=console, stderr=console, bufsize=0)
+
+
 class Guest:
     def __init__(self, plane, files):
         self.plane, self.files, self.console = plane, files, plane.directory / "console.log"
         self.configure()
         self.make_disks()
         self.connect()
-        drives = [word for disk in DISKS for word in ("-drive", f"file={disk},format=raw,if=virtio,cache=unsafe")]
-        with self.console.open("w") as console:
-            self.process = subprocess.Popen(
-                ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Westmere", "-smp", "1", "-m", "3G", "-nodefaults",
-                 "-display", "none", "-serial", "stdio", "-no-reboot", "-kernel", files.kernel, "-initrd", files.initrd,
-                 "-append", KERNEL_OPTIONS, *drives, "-netdev", "tap,id=n,ifname=tap0,script=no,downscript=no",
-                 "-device", "virtio-net-pci,netdev=n,romfile="],
-                cwd=files.directory, stdin=subprocess.PIPE, stdout=console, stderr=console, bufsize=0)
+        self.process = boot(files, DISKS, self.console)
 
     def close(self):
         self.process.kill()

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.security.key_updates import UpdatingClient
 from tests.cluster.security.tls_nodes import (
     BROKER_RESOURCE,
     CLIENT_TLS,
@@ -95,6 +96,14 @@ def versions(node, ca):
             check(round_trip(conn, "t"), f"records go and come back over {conn.sock.version()}")
 
 
+def key_updates(node):
+    with wire.Connection(node.host, node.port, tls=UpdatingClient()) as conn:
+        for asks_node in (False, True):
+            conn.sock.update_key(asks_node)
+            check(round_trip(conn, "t") and conn.sock.updates_received == asks_node,
+                  f"records go and come back after a key update of {'both sides' if asks_node else 'the client'}")
+
+
 def plaintext(node):
     check(not any(is_served(node, None) for _ in range(3)), "a plaintext client is not served")
     check(len(logged(node, "sent plaintext")) == 1, "one log line names the cause")
@@ -171,6 +180,7 @@ def test_one_node(options, ca, foreign):
     with Broker(fluxmq=options.fluxmq, wrapper=flags, workers=1) as node:
         create_topic(start_with(node, ca.client()))
         versions(node, ca)
+        key_updates(node)
         plaintext(node)
         reloading(node, ca, foreign, files)
         stalled(node, options.stalled)

@@ -29,7 +29,8 @@ struct script {
     size_t in_size, in_at;
     size_t read_max; /* bytes a read may return */
     bool eof, closed;
-    bool reset;       /* sending fails */
+    bool reset; /* sending fails */
+    bool holds_output;
     size_t send_room; /* bytes the peer takes before the socket is full */
     uint8_t out[BYTES_MAX];
     size_t out_size;
@@ -106,6 +107,11 @@ static enum err script_send(struct stream *stream, struct ioqueue *q)
     return ERR_NONE;
 }
 
+static bool script_holds_output(struct stream *s)
+{
+    return script_of(s)->holds_output;
+}
+
 static const char *script_peer(const struct stream *s)
 {
     (void)s;
@@ -128,6 +134,7 @@ static const struct stream_ops script_ops = {
     .want = script_want,
     .read = script_read,
     .send = script_send,
+    .holds_output = script_holds_output,
     .peer = script_peer,
     .peer_host = script_peer_host,
     .close = script_close,
@@ -1256,6 +1263,25 @@ static void an_ended_connection_stays_for_unserved_requests(void **state)
     assert_true(f->script->closed);
 }
 
+/* C9, with kernel TLS */
+static void an_ended_connection_stays_while_its_stream_holds_output(void **state)
+{
+    struct fixture *f = *state;
+    uint8_t request[REQUEST_BYTES];
+
+    feed(f, request, unknown_versions(request, 1));
+    run(f);
+    check_answers(f, (const uint32_t[]){1}, 1);
+    f->script->holds_output = f->script->eof = true;
+    f->script->send_room = 0;
+    pass_seconds(f, 30);
+    assert_false(f->script->closed);
+    f->script->holds_output = false;
+    f->script->send_room = SIZE_MAX;
+    run(f);
+    assert_true(f->script->closed);
+}
+
 /* C9 */
 static void an_ended_connection_stays_for_a_slow_reader(void **state)
 {
@@ -1751,6 +1777,7 @@ int main(void)
         CASE(long_polls_are_answered_at_the_end_of_the_stream),
         CASE(a_waiting_request_does_not_keep_an_ended_connection),
         CASE(an_ended_connection_stays_for_unserved_requests),
+        CASE(an_ended_connection_stays_while_its_stream_holds_output),
         CASE(an_ended_connection_stays_for_a_slow_reader),
         CASE(a_muted_connection_closes_at_the_end_of_the_stream),
         CASE(a_muted_connection_with_only_fetches_closes_at_a_reset),

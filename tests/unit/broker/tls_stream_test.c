@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "broker/tls/tls_kernel.h"
 #include "broker/tls/tls_stream_internal.h"
 #include "tests/support/c/test_env.h"
 
@@ -507,6 +508,57 @@ static void a_stream_may_be_closed_during_a_step(void **state)
     assert_int_equal(f->failures, 0);
 }
 
+/* TT8 */
+static void the_kernel_gets_tls_1_3_only_if_keys_can_be_updated(void **state)
+{
+    static const char old[] = "TlsCurrTxSw\t0\n", new[] = "TlsCurrTxSw\t0\nTlsTxRekeyOk\t0\n";
+
+    (void)state;
+    assert_int_equal(tls_kernel_version_max(NULL, 0x30500000), 0);
+    assert_int_equal(tls_kernel_version_max(old, 0x30500000), TLS1_2_VERSION);
+    assert_int_equal(tls_kernel_version_max(new, 0x30000130), TLS1_2_VERSION);
+    assert_int_equal(tls_kernel_version_max(new, 0x30500000), TLS1_3_VERSION);
+}
+
+/* These sockets have no descriptor, so they take neither the handshake nor a key. */
+static void libssl_encrypts_if_the_socket_refuses(void **state)
+{
+    struct fixture *f = *state;
+    struct connection c;
+    struct ioqueue q;
+    char received[8];
+    size_t n;
+
+    f->owner.kernel_version_max = TLS1_3_VERSION;
+    dial(f, &c, "node");
+    run(f);
+    ioqueue_init(&q);
+    ioqueue_push_copy(&q, "text", 4);
+    assert_int_equal(stream_send(c.server, &q), ERR_NONE);
+    assert_int_equal(stream_read(c.client, received, sizeof received, &n), ERR_NONE);
+    assert_int_equal(n, 4);
+    assert_memory_equal(received, "text", 4);
+    assert_int_equal(f->owner.kernel_streams, 0);
+    ioqueue_deinit(&q);
+    hang_up(&c);
+}
+
+static void a_socket_stays_open_for_a_step_that_may_use_it(void **state)
+{
+    struct fixture *f = *state;
+    struct connection c;
+
+    f->owner.kernel_version_max = TLS1_3_VERSION;
+    dial(f, &c, "node");
+    (void)test_env_run(&f->t); /* the client sends its hello */
+    poll_sockets(f);
+    assert_true(tls_of(c.server)->is_away);
+    hang_up(&c);
+    assert_false(f->sockets[1].closed);
+    (void)test_env_run(&f->t);
+    assert_true(f->sockets[1].closed);
+}
+
 /* TT4 */
 static void stalled_handshakes_give_way_and_time_out(void **state)
 {
@@ -579,6 +631,9 @@ int main(void)
         CASE(a_failed_mapping_ends_only_its_connection),
         CASE(a_certificate_for_another_host_is_refused),
         CASE(a_stream_may_be_closed_during_a_step),
+        CASE(the_kernel_gets_tls_1_3_only_if_keys_can_be_updated),
+        CASE(libssl_encrypts_if_the_socket_refuses),
+        CASE(a_socket_stays_open_for_a_step_that_may_use_it),
         CASE(stalled_handshakes_give_way_and_time_out),
         CASE(a_handshake_on_a_listener_for_nodes_goes_before_a_flood),
     };
