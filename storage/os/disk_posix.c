@@ -60,6 +60,11 @@
 #define FOLIO_BYTES           ((uint64_t)32 << 10)
 #define ZEROED_STEP_BYTES_MAX ((uint64_t)2 << 20)
 
+/* See create_last_folio(). A longer write has few small folios for its size. */
+#define LAST_FOLIO_BYTES              ((uint64_t)64 << 10)
+#define LAST_FOLIO_WRITE_BYTES_MAX    ((size_t)512 << 10)
+#define LAST_FOLIO_UNSYNCED_BYTES_MIN ((uint64_t)1 << 20)
+
 /* See pad(). For a larger sync, the zeros would cost more bytes than the journal does. Background
  * syncs are further apart than the gap. */
 #define SMALL_SYNC_BYTES_MAX ((uint64_t)4 << 10)
@@ -81,7 +86,7 @@ struct posix_file {
     atomic_int refs;
     int fd;
     char *path; /* as it was opened, for messages */
-    bool read_only, no_fallocate, is_reserving, is_appended_to, is_untimed;
+    bool read_only, no_fallocate, is_reserving, is_appended_to, is_untimed, has_large_folios;
     atomic_bool kept_elsewhere; /* what was read of it is not in the page cache */
     atomic_bool counts_pages;   /* it was loaded, and cachestat() then saw its pages */
     _Atomic uint64_t size, ready_end;
@@ -270,6 +275,8 @@ static uint64_t folio_ceiling(uint64_t offset)
     return (offset + FOLIO_BYTES - 1) & ~(FOLIO_BYTES - 1);
 }
 
+static const uint8_t zeros[LAST_FOLIO_BYTES];
+
 /* Creates the pages of a mapped range. A fault would create one page, and call the file system for
  * it. A write creates a large folio, which then takes one fault and is written back as one.
  *
@@ -277,7 +284,6 @@ static uint64_t folio_ceiling(uint64_t offset)
  * failure changes nothing. */
 static void write_zeros(struct posix_file *f, uint64_t from, uint64_t end)
 {
-    static const uint8_t zeros[FOLIO_BYTES];
     struct errmsg ignored;
 
     CHECK(from >= atomic_load(&f->size));
@@ -580,6 +586,29 @@ static enum err write_filler(struct posix_file *f, uint64_t begin, uint64_t end,
     return e == ERR_NONE ? file_sync(&f->base, why) : e;
 }
 
+/* Linux of this version or a later one. */
+static bool kernel_is(long version, long patchlevel)
+{
+    struct utsname system;
+    char *end;
+
+    if (uname(&system) != 0)
+        return false;
+
+    long first = strtol(system.release, &end, 10);
+    long second = *end == '.' ? strtol(end + 1, NULL, 10) : 0;
+
+    return first > version || (first == version && second >= patchlevel);
+}
+
+bool disk_posix_has_large_folios(int fd)
+{
+    struct statfs s;
+
+    return fstatfs(fd, &s) == 0 && (((uint32_t)s.f_type == XFS_SUPER_MAGIC && kernel_is(6, 6)) ||
+                                    ((uint32_t)s.f_type == EXT4_SUPER_MAGIC && kernel_is(6, 16)));
+}
+
 /* With relatime, the first read after each append would write the access time to the inode, and
  * could wait for the journal. Only the file's owner may turn that off, so a failure is ignored. */
 static void prepare_for_appends(struct posix_file *f)
@@ -588,6 +617,7 @@ static void prepare_for_appends(struct posix_file *f)
         return;
     (void)fcntl(f->fd, F_SETFL, O_NOATIME);
     f->gate = disk_gate_new(f->fd);
+    f->has_large_folios = disk_posix_has_large_folios(f->fd);
     f->is_appended_to = true;
 }
 
@@ -778,6 +808,22 @@ static void pad(struct posix_file *f, uint64_t end)
     atomic_store(&f->padded_end, to);
 }
 
+/* A write that ends between two aligned addresses creates ever smaller folios at its end, and the
+ * next write begins with small ones. Each folio costs CPU time when it is created, sent and written
+ * back. So the last 64 KiB of an append are first created as one folio of zeros. A sync would write
+ * those zeros, so this is done only for a file that grows much between syncs. */
+static void create_last_folio(struct posix_file *f, uint64_t offset, size_t size)
+{
+    uint64_t from = (offset + size) & ~(LAST_FOLIO_BYTES - 1);
+    struct errmsg ignored;
+
+    if (f->has_large_folios && !f->is_reserving && size <= LAST_FOLIO_WRITE_BYTES_MAX &&
+        from >= MAX(offset, atomic_load(&f->size)) &&
+        from + LAST_FOLIO_BYTES <= atomic_load(&f->ready_end) &&
+        unsynced_bytes(f) >= LAST_FOLIO_UNSYNCED_BYTES_MIN)
+        (void)write_at(f, from, zeros, LAST_FOLIO_BYTES, &ignored);
+}
+
 static enum err posix_write(struct file *file, uint64_t offset, const void *p, size_t size,
                             struct errmsg *why)
 {
@@ -796,6 +842,9 @@ static enum err posix_write(struct file *file, uint64_t offset, const void *p, s
     if (copied) {
         atomic_fetch_add_explicit(&f->bytes_copied, size, memory_order_relaxed);
     } else {
+        if (size >= MEMCPY_BELOW_BYTES)
+            create_last_folio(f, offset, size);
+
         enum err e = write_at(f, offset, p, size, why);
 
         if (e != ERR_NONE)
@@ -973,15 +1022,19 @@ static bool has_all_pages(int fd, uint64_t offset, size_t size)
            pages.cached * (uint64_t)sysconf(_SC_PAGESIZE) >= span;
 }
 
+/* Whether the bytes from `offset` on have just been written, and are not synced yet. */
+static bool is_recent(const struct posix_file *f, uint64_t offset)
+{
+    return offset >= atomic_load(&f->synced_size) && offset >= atomic_load(&f->fresh_from) &&
+           coarse_ns() < atomic_load(&f->fresh_since_ns) + FRESH_NS;
+}
+
 /* The last bytes that were written, and not synced yet, count as resident, as a mapped step does.
  * That saves each follower and each consumer at the tail two system calls for each partition.
  * After some time, the kernel may have written and evicted them. */
 static bool is_fresh(const struct posix_file *f, uint64_t offset)
 {
-    return offset >= atomic_load(&f->synced_size) &&
-           offset + FRESH_BYTES >= atomic_load(&f->size) &&
-           coarse_ns() < atomic_load(&f->fresh_since_ns) + FRESH_NS &&
-           offset >= atomic_load(&f->fresh_from);
+    return offset + FRESH_BYTES >= atomic_load(&f->size) && is_recent(f, offset);
 }
 
 static bool posix_resident(struct file *file, uint64_t offset, size_t size)
@@ -1009,10 +1062,14 @@ static bool posix_resident(struct file *file, uint64_t offset, size_t size)
 
     if (!disk_gate_begin_read(gate)) /* a probe would only report the inode's lock */
         return resident_by_mincore(f->fd, offset, size);
-    for (uint64_t at = 0; there == 1 && at < size; at += every)
+
+    /* Of pages that have just been written, the kernel evicts the oldest first. */
+    size_t span = is_recent(f, offset) ? MIN(size, (size_t)1) : size;
+
+    for (uint64_t at = 0; there == 1 && at < span; at += every)
         there = probe(f->fd, offset + at);
-    if (there == 1 && size > 1 && page_floor(offset + size - 1) != page_floor(offset))
-        there = probe(f->fd, offset + size - 1);
+    if (there == 1 && span > 1 && page_floor(offset + span - 1) != page_floor(offset))
+        there = probe(f->fd, offset + span - 1);
     disk_gate_end_read(gate);
     if (there >= 0)
         return there == 1;
@@ -1169,21 +1226,6 @@ static enum err posix_write_back(struct file *file, uint64_t offset, uint64_t si
 static void posix_sync_begin(struct file *file)
 {
     (void)sync_file_range(posix(file)->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
-}
-
-/* Linux of this version or a later one. */
-static bool kernel_is(long version, long patchlevel)
-{
-    struct utsname system;
-    char *end;
-
-    if (uname(&system) != 0)
-        return false;
-
-    long first = strtol(system.release, &end, 10);
-    long second = *end == '.' ? strtol(end + 1, NULL, 10) : 0;
-
-    return first > version || (first == version && second >= patchlevel);
 }
 
 /* And only of file systems of one device that report what they could not write back: overlayfs, for

@@ -26,5 +26,8 @@ extern const struct disk_ops disk_posix_ops;
 MUST_USE bool disk_posix_copy(void *to, const void *from, size_t size);
 /* As sendfile(), but it does not wait for a blocked write to the file (disk_gate.h). */
 ssize_t disk_posix_send(struct file *f, int socket, uint64_t offset, size_t size);
+/* Whether a write to the file creates folios that are as large as its length and alignment allow.
+ */
+bool disk_posix_has_large_folios(int fd);
 
 #endif

@@ -357,6 +357,35 @@ static void small_syncs_overwrite_zeros(void **state)
     file_unref(f);
 }
 
+/* The zeros follow only much unsynced data. They stay within the preallocated space, and replace no
+ * record, also if an earlier one is written again. */
+static void a_large_append_ends_in_a_whole_folio(void **state)
+{
+    enum { BATCH = 40000, BATCHES = 60, SIZE = BATCH * BATCHES, FOLIO = 65536 };
+    struct file *f = open_new(*state);
+    bool has_large_folios = disk_posix_has_large_folios(f->ops->descriptor(f));
+    char *bytes = memset(xmalloc(SIZE), 'x', SIZE);
+    struct errmsg why;
+    size_t n;
+
+    assert_int_equal(file_ready(f, SIZE, &why), ERR_NONE);
+    for (uint64_t end = BATCH; end <= SIZE; end += BATCH) {
+        uint64_t aligned = (end + FOLIO - 1) / FOLIO * FOLIO;
+
+        assert_int_equal(file_write(f, end - BATCH, bytes, BATCH, &why), ERR_NONE);
+        if (end < 1 << 20 || !has_large_folios || aligned > SIZE)
+            assert_int_equal(size_on_disk(f), end);
+        else if (end > (1 << 20) + 2 * FOLIO)
+            assert_int_equal(size_on_disk(f), aligned);
+    }
+    assert_int_equal(file_write(f, FOLIO - 1, bytes, BATCH, &why), ERR_NONE);
+    assert_int_equal(file_read(f, 0, bytes, SIZE, &n), ERR_NONE);
+    assert_int_equal(n, SIZE);
+    assert_null(memchr(bytes, 0, n));
+    free(bytes);
+    file_unref(f);
+}
+
 /* A store into a mapped page that cannot be written goes by pwrite, and its answer counts. Here the
  * file is cut from outside; a file system that has shut down raises the same signal. */
 static void a_mapped_page_may_refuse_a_store(void **state)
@@ -446,6 +475,7 @@ int main(void)
         TEST(a_small_step_is_mapped_after_tiny_writes),
         TEST(a_file_maps_fewer_steps_if_the_process_has_many_mappings),
         TEST(with_many_mappings_a_step_after_medium_writes_is_not_mapped),
+        TEST(a_large_append_ends_in_a_whole_folio),
         TEST(a_mapped_page_may_refuse_a_store),
         TEST(what_was_loaded_is_there_without_a_page_cache),
         TEST(errors_have_names),
