@@ -2,7 +2,7 @@
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
 add_library(bench_client STATIC load/committer.c load/measure.c load/raw_client.c load/transport.c)
-target_link_libraries(bench_client PUBLIC fluxmq_warnings fluxmq_protocol dep_ssl)
+target_link_libraries(bench_client PUBLIC fluxmq_warnings fluxmq_protocol dep_ssl dep_crypto)
 
 foreach(load commit_load fetch_load group_load keyed_load produce_load txn_load)
     add_executable(${load} load/${load}.c)
