@@ -1090,6 +1090,7 @@ static void on_stop(struct message *m)
         return;
     p->stopping = true;
     atomic_store(&p->node->ready, false);
+    replica_manager_hand_over(p->node->replicas);
     membership_leave(p->membership);
 }
 

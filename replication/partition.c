@@ -174,6 +174,11 @@ bool partition_under_min_isr(const struct partition *p)
     return p->role == PARTITION_LEADER && p->isr_count < p->effective_min_isr;
 }
 
+bool partition_lacks_spare(const struct partition *p)
+{
+    return p->isr_count <= p->effective_min_isr;
+}
+
 bool partition_follower_serves_consumers(const struct partition *p)
 {
     for (int i = 0; i < p->member_count; i++)

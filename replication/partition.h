@@ -159,6 +159,9 @@ bool partition_under_min_isr(const struct partition *p);
 /* Whether consumers may read from this follower (KIP-392). If its disk is full or stalled and it
  * has left the ISR, they would wait there for minutes, so they must go back to the leader. */
 bool partition_follower_serves_consumers(const struct partition *p);
+/* Whether the ISR would be below the min ISR without its leader. The next leader could then not
+ * raise its high watermark before every replica is back (R3). */
+bool partition_lacks_spare(const struct partition *p);
 int partition_isr_count(const struct partition *p);
 int partition_replica_count(const struct partition *p);
 /* Leader: fewer are in sync than have been assigned, whoever is on the way in aside. */

@@ -52,6 +52,7 @@ struct followed {
     bool wanted;     /* can take what a request would bring (F6) */
     bool in_session; /* as the last request left it */
     bool is_awaited; /* consumers read here, and the log goes beyond the high watermark (F15) */
+    bool is_urgent;  /* its high watermark must not wait for records (F18) */
     bool is_lagging; /* as fetch_growth.h means it, by the last response that had the partition */
     struct fetch_ask told;
     int32_t slice_bytes; /* limits the next request after a pause for the throttle; 0: no limit */
@@ -75,7 +76,7 @@ struct followed {
 struct outstanding {
     uint64_t seq, sent_ns;
     int32_t session_id;
-    bool full;
+    bool full, awaits_records;
     int32_t bytes_max, partition_bytes_max;
 };
 
@@ -90,7 +91,7 @@ struct replica_fetcher {
     struct list ailing; /* the only partitions that the metrics must look at */
     struct heap retries;
     struct followed *last_effect_of; /* or NULL; its outcome usually comes next */
-    int32_t count, wanted_count, awaited_count;
+    int32_t count, wanted_count, awaited_count, urgent_count;
     bool quota_exceeded;
 
     enum link_state link;
@@ -101,6 +102,8 @@ struct replica_fetcher {
     int outstanding_count;
     uint64_t seq; /* of the last request */
     struct fetch_growth growth;
+    uint64_t records_ns;       /* when the last response with records came, or 0 */
+    bool records_are_frequent; /* the last response had some, soon after the ones before (F18) */
 
     int32_t session_id, session_epoch; /* of the next request */
     bool sessionless;                  /* the last attempt to get a session was refused */
@@ -305,9 +308,12 @@ static void note_ailing(struct replica_fetcher *f, struct followed *p)
 
 static void note_awaited(struct replica_fetcher *f, struct followed *p)
 {
-    bool is_awaited =
-        p->log.has_consumers && !p->removed && p->log.high_watermark < p->log.log_end_offset;
+    bool is_open = !p->removed && p->log.high_watermark < p->log.log_end_offset;
+    bool is_awaited = is_open && p->log.has_consumers;
+    bool is_urgent = is_awaited || (is_open && p->log.lacks_spare && !MUTANT(830));
 
+    f->urgent_count += (int32_t)is_urgent - (int32_t)p->is_urgent;
+    p->is_urgent = is_urgent;
     f->awaited_count += (int32_t)is_awaited - (int32_t)p->is_awaited;
     p->is_awaited = is_awaited;
 }
@@ -699,6 +705,7 @@ static void make_request(struct replica_fetcher *f, uint64_t now_ns, struct fetc
         .max_bytes = f->config.response_bytes_max,
         .supersedes = f->outstanding_count > 0,
         .has_no_consumers = f->config.serves_consumers && f->awaited_count == 0,
+        .awaits_records = f->records_are_frequent && f->urgent_count == 0,
     };
     if (full)
         fill_full(f, out);
@@ -711,6 +718,7 @@ static void make_request(struct replica_fetcher *f, uint64_t now_ns, struct fetc
         .sent_ns = now_ns,
         .session_id = f->session_id,
         .full = full,
+        .awaits_records = out->awaits_records,
         .bytes_max = f->config.response_bytes_max,
         .partition_bytes_max = MAX(f->config.partition_bytes_max, f->config.lagging_bytes_max),
     };
@@ -763,7 +771,8 @@ static bool has_request(const struct replica_fetcher *f)
     if (f->outstanding_count == OUTSTANDING_MAX || f->outstanding[0].full ||
         f->session_epoch == SESSION_EPOCH_INITIAL)
         return false;
-    return !list_empty(&f->to_tell) || f->told_broker_epoch != f->broker_epoch;
+    return !list_empty(&f->to_tell) || f->told_broker_epoch != f->broker_epoch ||
+           (f->outstanding[0].awaits_records && f->urgent_count > 0);
 }
 
 enum fetch_action replica_fetcher_poll(struct replica_fetcher *f, uint64_t now_ns,
@@ -1163,6 +1172,15 @@ static void update_growth(struct replica_fetcher *f, const struct fetch_answer *
     fetch_growth_on_response(&f->growth, &r);
 }
 
+/* If records are rare, a wait for them would save no response, and only age the high watermark. */
+static void note_records(struct replica_fetcher *f, bool has_records, uint64_t now_ns)
+{
+    f->records_are_frequent =
+        has_records && f->records_ns != 0 && elapsed_ns(now_ns, f->records_ns) < AWAIT_RECORDS_NS;
+    if (has_records)
+        f->records_ns = now_ns;
+}
+
 enum err replica_fetcher_on_answer(struct replica_fetcher *f, const struct fetch_answer *answer,
                                    uint64_t now_ns)
 {
@@ -1197,6 +1215,7 @@ enum err replica_fetcher_on_answer(struct replica_fetcher *f, const struct fetch
         take_part(f, &answer->parts[i], o.seq, &so_far, now_ns);
         so_far.bytes += answer->parts[i].records_size;
     }
+    note_records(f, so_far.bytes > 0, now_ns);
     return ERR_NONE;
 }
 

@@ -48,6 +48,8 @@
  *      copied again.
  *  F15 A request lets the leader delay the high watermark only if no partition that consumers read
  *      here has records above it.
+ *  F18 A request lets the high watermark wait for the next records only while records come often,
+ *      and no partition needs it. If one comes to need it, another request supersedes that one.
  *
  * Thread:    one: the worker that owns the connection.
  * Ownership: copies all it keeps. Records in effects point into the answer's bytes: they must stay
@@ -66,6 +68,9 @@
 #include "protocol/wire/cleaning_offsets.h"
 
 struct replica_fetcher;
+
+/* F18: for so long a high watermark waits for records. It covers the usual values of linger.ms. */
+#define AWAIT_RECORDS_NS UINT64_C(100000000)
 
 /* The keys replica.fetch.* and replica.socket.timeout.ms. */
 struct replica_fetcher_config {
@@ -108,6 +113,7 @@ struct fetch_log_view {
     bool lacks_producers;  /* log_lacks_producers(): it asks for them too, but keeps its records */
     bool ends_with_bucket; /* at the tiered end, and with the bucket's last leader epoch */
     bool has_consumers;    /* one has read from this replica lately */
+    bool lacks_spare;      /* partition_lacks_spare() */
     /* Of compaction (storage/log/log_cleaning.h). All are 0 for a log that was never compacted. */
     int64_t cleaned_offset, touched_offset, leader_cleaned_offset;
     int64_t removal_offset, began_under_offset;
@@ -135,7 +141,8 @@ void replica_fetcher_unfollow(struct replica_fetcher *f, const struct fetch_key 
 int32_t replica_fetcher_count(const struct replica_fetcher *f);
 
 /* The durable end, the start or the high watermark moved (needed only while durable ends count, or
- * when the start moved). Unknown partitions are ignored, here and below. */
+ * when the start moved), or the high watermark has become urgent (F18). Unknown partitions are
+ * ignored, here and below. */
 void replica_fetcher_on_log(struct replica_fetcher *f, const struct fetch_key *key,
                             const struct fetch_log_view *log);
 /* After ERR_AGAIN: the log has room again (log_wait_for_room), or has gone offline. */
@@ -179,6 +186,7 @@ struct fetch_order {
     int32_t forgotten_count;
     bool supersedes;       /* the request before it, which has not been answered */
     bool has_no_consumers; /* that a new high watermark would give records (F15) */
+    bool awaits_records;   /* a new high watermark may wait for them (F18) */
 };
 
 MUST_USE enum fetch_action replica_fetcher_poll(struct replica_fetcher *f, uint64_t now_ns,

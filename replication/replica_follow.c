@@ -41,6 +41,7 @@ bool replica_fetch_view(struct replica *r, struct fetch_log_view *out)
         .lacks_producers = log_lacks_producers(r->log),
         .durable_counts = replica_counts_durable(r),
         .has_consumers = r->consumer_credit > 0,
+        .lacks_spare = partition_lacks_spare(r->partition),
         .cleaned_offset = log_cleaned_offset(r->log),
         .touched_offset = log_touched_offset(r->log),
         .leader_cleaned_offset = r->leader_cleaned_offset,

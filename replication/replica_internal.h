@@ -140,6 +140,7 @@ struct replica_manager {
     struct counter totals[REPLICA_TOTALS]; /* of the last whole one */
     uint64_t seed;
     struct replica_follower_observer follower;
+    atomic_bool is_handing_over;
     void (*on_removal)(void *ctx, const struct log_identity *id, const struct removal_view *v);
     void *removal_ctx;
     struct throttle *leader_throttle, *follower_throttle;

@@ -129,9 +129,14 @@ void replica_wake_all(struct replica *r)
         wake(list_entry(n, struct replica_wait, node), REPLICA_CHANGED);
 }
 
-static bool is_delayed(struct replica_delay *d)
+bool replica_manager_is_handing_over(const struct replica_manager *m)
 {
-    if (d == NULL)
+    return atomic_load(&m->is_handing_over);
+}
+
+static bool is_delayed(const struct replica *r, struct replica_delay *d)
+{
+    if (d == NULL || replica_manager_is_handing_over(r->manager))
         return false;
     atomic_store(&d->missed, true); /* first: whoever ends the delay looks at it afterwards */
     return atomic_load(&d->on);
@@ -150,9 +155,32 @@ static void wake_followers(struct replica *r) REQUIRES(r->lock)
     list_for_each_safe (n, &r->follower_waits) {
         struct replica_wait *w = list_entry(n, struct replica_wait, node);
 
-        if (end >= w->offset || (high_watermark > w->high_watermark && !is_delayed(w->delay)))
+        if (end >= w->offset || (high_watermark > w->high_watermark && !is_delayed(r, w->delay)))
             wake(w, REPLICA_ADVANCED);
     }
+}
+
+static bool has_follower_waits(UNUSED void *ctx, struct replica *r)
+{
+    mutex_lock(&r->lock);
+
+    bool has_waits = !list_empty(&r->follower_waits);
+
+    mutex_unlock(&r->lock);
+    return has_waits;
+}
+
+static void end_delays(UNUSED void *ctx, struct replica *r)
+{
+    mutex_lock(&r->lock);
+    wake_followers(r);
+    mutex_unlock(&r->lock);
+}
+
+void replica_manager_hand_over(struct replica_manager *m)
+{
+    atomic_store(&m->is_handing_over, true);
+    replica_manager_each_if(m, has_follower_waits, end_delays, NULL);
 }
 
 static void wake_reached(struct replica *r) REQUIRES(r->lock)
@@ -540,6 +568,14 @@ static bool must_wait_for_append(const struct replica *r, const struct partition
            s->leader_epoch != partition_leader_epoch(r->partition) || s->link_mode != r->link.mode;
 }
 
+/* Whether this follower's fetcher may have let the high watermark wait for records (F18). */
+static bool may_await_records(const struct replica *r) REQUIRES(r->lock)
+{
+    return partition_role(r->partition) == PARTITION_FOLLOWER && r->consumer_credit == 0 &&
+           !partition_lacks_spare(r->partition) &&
+           partition_high_watermark(r->partition) < log_end_offset(r->log);
+}
+
 void replica_set_state(struct replica *r, const struct partition_state *s)
 {
     const struct replica_follower_observer *o = &r->manager->follower;
@@ -548,6 +584,7 @@ void replica_set_state(struct replica *r, const struct partition_state *s)
     effects_init(&effects);
     mutex_lock(&r->lock);
     bool later = r->cutting || must_wait_for_append(r, s);
+    bool has_awaited = may_await_records(r);
 
     if (!later) {
         replica_take_state(r, s, &effects);
@@ -560,10 +597,15 @@ void replica_set_state(struct replica *r, const struct partition_state *s)
             replica_wake_all(r);
         }
     }
+
+    bool is_urgent = has_awaited && !may_await_records(r);
+
     mutex_unlock(&r->lock);
     replica_tell_node(r, &effects);
     if (!later && o->on_state != NULL)
         o->on_state(o->ctx, r);
+    if (is_urgent && o->on_log != NULL)
+        o->on_log(o->ctx, r);
 }
 
 void replica_isr_result(struct replica *r, int32_t partition_epoch, bool refused)
@@ -929,9 +971,12 @@ static void note_cleaning(const struct replica *r, const struct replica_read *q,
 static enum err begin_read(struct replica *r, const struct replica_read *q,
                            struct replica_read_result *out, int64_t *end)
 {
+    const struct replica_follower_observer *o = &r->manager->follower;
+
     mutex_lock(&r->lock);
 
     enum err e = check_reader(r, q);
+    bool is_first_consumer = q->replica_id == -1 && may_await_records(r);
 
     out->high_watermark = partition_high_watermark(r->partition);
     out->last_stable_offset = log_last_stable_offset(r->log, out->high_watermark);
@@ -955,6 +1000,8 @@ static enum err begin_read(struct replica *r, const struct replica_read *q,
     heed_throttle(r, q, out);
     note_cleaning(r, q, out);
     mutex_unlock(&r->lock);
+    if (is_first_consumer && o->on_log != NULL)
+        o->on_log(o->ctx, r);
     return e;
 }
 

@@ -49,7 +49,7 @@ struct replica_follower_observer {
     /* A state was taken in, the log went offline, or the replica was removed: see
      * replica_following(). */
     void (*on_state)(void *ctx, struct replica *r);
-    /* A follower's durable end or start moved. */
+    /* A follower's durable end or start moved, or it now needs the high watermark soon (F18). */
     void (*on_log)(void *ctx, struct replica *r);
     void *ctx;
 };
@@ -276,6 +276,10 @@ struct replica_delay {
     _Atomic bool on;     /* who waits is not woken for the high watermark alone */
     _Atomic bool missed; /* but would have been; to be read after `on` is cleared */
 };
+/* The node is about to give up its leaderships. From now on no delay applies, so that the next
+ * leaders begin with the latest high watermarks (F18). */
+void replica_manager_hand_over(struct replica_manager *m);
+bool replica_manager_is_handing_over(const struct replica_manager *m);
 struct replica_wait {
     struct list_node node;
     struct replica *replica; /* borrowed; set while registered */

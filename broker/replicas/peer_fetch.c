@@ -225,6 +225,7 @@ static void send_request(struct peer_fetch *f, const struct fetch_order *order)
         fetch_tags_set_token(a, &q, &f->token) && fetch_tags_set_leader(a, &q, f->options.leader) &&
         (!has_stalled_disk(f) || fetch_tags_set_stalled_disk(a, &q)) &&
         (!order->has_no_consumers || fetch_tags_set_no_consumers(a, &q)) &&
+        (!order->awaits_records || fetch_tags_set_awaits_records(a, &q)) &&
         request_encode(f->api, f->version, order->correlation_id, f->client_id, &q, &f->link.out) ==
             ERR_NONE;
 

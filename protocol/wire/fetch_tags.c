@@ -11,6 +11,7 @@
 #define TAG_LEADER          28005
 #define TAG_STALLED_DISK    28008
 #define TAG_NO_CONSUMERS    28009
+#define TAG_AWAITS_RECORDS  28098
 
 #define TAG_FOLLOWER_CLEANING  28006
 #define TAG_LEADER_CLEANING    28007
@@ -48,6 +49,11 @@ bool fetch_tags_set_stalled_disk(struct arena *a, struct fetch_request *q)
 bool fetch_tags_set_no_consumers(struct arena *a, struct fetch_request *q)
 {
     return own_tag_add(a, &q->unknown_tags, TAG_NO_CONSUMERS, "", 0);
+}
+
+bool fetch_tags_set_awaits_records(struct arena *a, struct fetch_request *q)
+{
+    return own_tag_add(a, &q->unknown_tags, TAG_AWAITS_RECORDS, "", 0);
 }
 
 bool fetch_tags_set_durable_end(struct arena *a, struct fetch_request_fetch_partition *p,
@@ -171,6 +177,11 @@ bool fetch_tags_has_stalled_disk(const struct fetch_request *q)
 bool fetch_tags_has_no_consumers(const struct fetch_request *q)
 {
     return own_tag_find(q->unknown_tags, TAG_NO_CONSUMERS) != NULL;
+}
+
+bool fetch_tags_awaits_records(const struct fetch_request *q)
+{
+    return own_tag_find(q->unknown_tags, TAG_AWAITS_RECORDS) != NULL;
 }
 
 int64_t fetch_tags_durable_end(const struct fetch_request_fetch_partition *p)

@@ -7,6 +7,7 @@
  *                                           another's by now
  *     request             tag 28008  -      its disk is stalled; this is only for reports
  *     request             tag 28009  -      none of its consumers needs a new high watermark (F15)
+ *     request             tag 28098  -      a new high watermark may wait for records (F18)
  *     request, partition  tag 28002  int64  DurableEndOffset: what the follower has on stable
  *                                           storage, where durable ends count [H12]
  *
@@ -44,6 +45,7 @@ MUST_USE bool fetch_tags_set_token(struct arena *a, struct fetch_request *q,
 MUST_USE bool fetch_tags_set_leader(struct arena *a, struct fetch_request *q, int32_t node);
 MUST_USE bool fetch_tags_set_stalled_disk(struct arena *a, struct fetch_request *q);
 MUST_USE bool fetch_tags_set_no_consumers(struct arena *a, struct fetch_request *q);
+MUST_USE bool fetch_tags_set_awaits_records(struct arena *a, struct fetch_request *q);
 MUST_USE bool fetch_tags_set_durable_end(struct arena *a, struct fetch_request_fetch_partition *p,
                                          int64_t durable_end_offset);
 MUST_USE bool fetch_tags_set_wants_producers(struct arena *a,
@@ -67,6 +69,7 @@ int32_t fetch_tags_leader(const struct fetch_request *q);
 int64_t fetch_tags_durable_end(const struct fetch_request_fetch_partition *p);
 bool fetch_tags_has_stalled_disk(const struct fetch_request *q);
 bool fetch_tags_has_no_consumers(const struct fetch_request *q);
+bool fetch_tags_awaits_records(const struct fetch_request *q);
 bool fetch_tags_wants_producers(const struct fetch_request_fetch_partition *p);
 /* NULL: there are none. */
 const struct bytes *fetch_tags_producers(const struct fetch_response_partition_data *p);

@@ -143,6 +143,7 @@ MUTANTS = {
     798: ("a stale replica leads instead of an emptied one", "kept_model", KEPT_MODEL),
     800: ("any decision lifts a consumer group's hold", "group_consumer", "a_loss_recalls_all_partitions"),
     801: ("a KIP-848 member commits past a loss", "fsm_log_loss", "a_consumer_group_from_before_the_loss_is_held"),
+    830: ("an ISR without a spare waits for records", "replica_fetcher", "a_needed_high_watermark_does_not_wait"),
     799: ("a start keeps an unfinished remake", "log_move", "an_unfinished_remake_blocks_no_move"),
     795: ("the local start hides the bucket's unknown part", "rewind_model", "added_partitions"),
 }

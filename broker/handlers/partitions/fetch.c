@@ -58,7 +58,8 @@
 /* Each record is committed once the followers have asked for what follows it. To tell them so at
  * once takes a second answer and a second request for each record, half of what replication costs;
  * so it goes with the next record, or after this time. If consumers read from the follower
- * (KIP-392), it is sent at once, as in Kafka (KAFKA-9731, F15). */
+ * (KIP-392), it is sent at once, as in Kafka (KAFKA-9731, F15). A follower that expects more
+ * records soon allows AWAIT_RECORDS_NS instead (F18). */
 #define TELL_LATER_NS 10000000u
 
 #define LARGE_WAIT_MS 1000
@@ -397,6 +398,12 @@ static int64_t told_high_watermark(const struct fetch *s, int32_t i)
     return told >= 0 ? told : INT64_MAX;
 }
 
+static bool delays_high_watermark(const struct fetch *s)
+{
+    return atomic_load(&s->tells_later.on) &&
+           !replica_manager_is_handing_over(s->request->home->replicas);
+}
+
 /* Whether nothing is to be waited for, whatever the bytes. */
 static bool is_news(const struct fetch *s, int32_t i)
 {
@@ -404,8 +411,8 @@ static bool is_news(const struct fetch *s, int32_t i)
 
     return item->err != ERR_NONE || item->read.diverging_epoch >= 0 || item->preferred >= 0 ||
            item->tells_producers || item->read.data.more ||
-           (!atomic_load(&s->tells_later.on) &&
-            item->read.high_watermark > told_high_watermark(s, i));
+           (s->follower && item->read.high_watermark > told_high_watermark(s, i) &&
+            !delays_high_watermark(s));
 }
 
 /* Whether there was nothing when it was read last, and there still is nothing. What is held back
@@ -686,7 +693,9 @@ static void park(struct request *r, struct fetch *s)
     if (s->follower)
         r->on_superseded = complete;
     if (atomic_load(&s->tells_later.on))
-        until_ns = MIN(until_ns, s->waiter.began_ns + TELL_LATER_NS);
+        until_ns = MIN(until_ns,
+                       s->waiter.began_ns +
+                           (fetch_tags_awaits_records(r->body) ? AWAIT_RECORDS_NS : TELL_LATER_NS));
     waiter_set_deadline(&s->waiter, until_ns);
     listen_to_idle(s, on_idle_changed);
     s->is_parked = true;

@@ -56,7 +56,7 @@ struct fetch {
     /* Of a client that gives a replica id and is no follower. */
     enum err denial;
     bool hides_leaders;
-    /* Of how far the log is committed: that goes with records, or after TELL_LATER_NS. */
+    /* Of how far the log is committed: that goes with records, or after a delay (F15, F18). */
     struct replica_delay tells_later;
     size_t bytes_max, bytes_min, bytes;
     size_t producers_bytes;

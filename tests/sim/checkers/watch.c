@@ -14,9 +14,10 @@
 #include "tests/sim/tier/tiered.h"
 
 #define LOOK_NS           SIM_MS(40)
-#define UNHARMED_NS       SIM_S(10) /* longer than any session */
-#define DIGEST_ONE_IN     8         /* looks */
-#define DIGESTS_MAX       64        /* of the newest indexes */
+#define UNHARMED_NS       SIM_S(10)   /* longer than any session */
+#define OWED_NS           SIM_MS(400) /* F18's wait and some slack, but below a whole long poll */
+#define DIGEST_ONE_IN     8           /* looks */
+#define DIGESTS_MAX       64          /* of the newest indexes */
 #define PARTITIONS_MAX    4096
 #define REQUEST_BYTES_MAX ((int64_t)1 << 20) /* no client here sends a larger one */
 
@@ -37,6 +38,13 @@ struct last_end {
     int64_t highest; /* at any look, in any life */
 };
 
+/* A high watermark of the leader that a follower lacked, and when it was first seen to lack it. */
+struct owed {
+    int64_t high_watermark;
+    int32_t partition_epoch;
+    uint64_t since_ns;
+};
+
 struct watched {
     struct uuid topic_id;
     int32_t partition;
@@ -49,6 +57,7 @@ struct watched {
     uint64_t index;         /* of the image that this leader had then */
     struct last_look last[NODES_MAX + 1];
     struct last_end ends[NODES_MAX + 1];
+    struct owed owed[NODES_MAX + 1];
 };
 
 struct digest {
@@ -505,6 +514,31 @@ static void note_end(struct watch *w, struct watched *p, int node, const struct 
     *last = now;
 }
 
+/* F18: while nothing goes wrong, a follower in the ISR soon has the leader's high watermark. */
+static void check_follower(struct watch *w, struct watched *p, int topic, int node,
+                           const struct replica_view *v)
+{
+    struct owed *owed = &p->owed[node];
+    uint64_t now = sim_now(sim_of(w));
+    bool is_calm = now - MIN(w->run->harmed_ns, now) > UNHARMED_NS && !w->run->stopping;
+
+    if (!is_calm || (p->isr & 1u << node) == 0 || p->leader <= 0 || !p->last[p->leader].leads) {
+        *owed = (struct owed){.since_ns = now};
+        return;
+    }
+    if (v->high_watermark >= owed->high_watermark || owed->partition_epoch != p->partition_epoch) {
+        *owed = (struct owed){p->last[p->leader].high_watermark, p->partition_epoch, now};
+        return;
+    }
+    sim_checked(sim_of(w), "F18");
+    if (now - owed->since_ns > OWED_NS)
+        sim_violation(sim_of(w), "F18",
+                      "%s-%d: node %d has lacked the high watermark %lld for %llu ms",
+                      oracle_topic_name(w->run->oracle, topic), p->partition, node,
+                      (long long)owed->high_watermark,
+                      (unsigned long long)((now - owed->since_ns) / SIM_MS(1)));
+}
+
 static void watch_partition(struct watch *w, const struct image *image, const struct topic_image *t,
                             int topic, int32_t partition)
 {
@@ -525,6 +559,8 @@ static void watch_partition(struct watch *w, const struct image *image, const st
 
         if (is_there)
             note_end(w, p, node, &v);
+        if (is_there && v.role == PARTITION_FOLLOWER)
+            check_follower(w, p, topic, node, &v);
         if (is_there && v.role == PARTITION_LEADER) {
             check_leader(w, p, topic, node, &v);
             check_told_end(w, p, topic, node, image);

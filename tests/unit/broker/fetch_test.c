@@ -898,6 +898,42 @@ static void a_follower_without_consumers_gets_the_high_watermark_later(void **st
     assert_int_equal(answer(f, 0)->high_watermark, 100);
 }
 
+static void await_records(struct fixture *f)
+{
+    admit_follower(f);
+    f->logs[0].epoch_end = 100;
+    follower_request(f, 100)->high_watermark = 90;
+    assert_true(fetch_tags_set_awaits_records(&f->r.arena, f->r.body));
+    fetch(f);
+    expect_end(f, PENDING);
+}
+
+/* F18 */
+static void the_high_watermark_waits_for_records_if_the_follower_allows_it(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t asked_ns = f->t.now_ns;
+
+    await_records(f);
+    fixture_expire(f);
+    assert_int_equal(answer(f, 0)->high_watermark, 100);
+    assert_int_equal(f->t.now_ns - asked_ns, 100000000);
+}
+
+/* F18 */
+static void a_stopping_leader_delays_no_high_watermark(void **state)
+{
+    struct fixture *f = *state;
+
+    await_records(f);
+    replica_manager_hand_over(f->node.replicas);
+    fixture_run(f);
+    assert_int_equal(answer(f, 0)->high_watermark, 100);
+    follower_request(f, 100)->high_watermark = 90;
+    fetch(f);
+    assert_int_equal(answer(f, 0)->high_watermark, 100);
+}
+
 /* Having waited for that in vain, it waits for whatever comes first. */
 static void a_follower_waits_on_for_the_high_watermark(void **state)
 {
@@ -1680,6 +1716,8 @@ int main(void)
         fixture_test(a_consumer_is_woken_by_the_commit_and_not_by_the_append),
         fixture_test(a_follower_hears_of_the_high_watermark),
         fixture_test(a_follower_waits_on_for_the_high_watermark),
+        fixture_test(the_high_watermark_waits_for_records_if_the_follower_allows_it),
+        fixture_test(a_stopping_leader_delays_no_high_watermark),
         fixture_test(what_has_not_moved_is_not_read_again),
         fixture_test(a_fetch_superseded_while_it_reads_does_not_wait),
         fixture_test(many_partitions_take_several_turns),

@@ -1759,6 +1759,70 @@ static void only_consumers_make_the_high_watermark_urgent(void **state)
     assert_true(allows_delay(f, 1, read));
 }
 
+/* After `pause_ns`, partition 0 gets ten records above its high watermark. Returns whether the next
+ * request lets the high watermark wait for further ones. */
+static bool awaits_records(struct fixture *f, uint64_t pause_ns, struct fetch_log_view log)
+{
+    f->now_ns += pause_ns;
+    f->size = 0;
+    (void)add_batch(f, log.log_end_offset - 10, 10, EPOCH, 1);
+    answer(f, records_part(f, 0));
+    expect_effect(f, FETCH_EFFECT_TAKE);
+    done(f, ERR_NONE, log);
+    expect_send(f, 1, 0);
+    return f->sent.awaits_records;
+}
+
+/* F18 */
+static void the_high_watermark_waits_only_for_frequent_records(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_false(awaits_records(f, MS, log_to(110)));
+    assert_true(awaits_records(f, 99 * MS, log_to(120)));
+    assert_false(awaits_records(f, 100 * MS, log_to(130)));
+    assert_true(awaits_records(f, MS, log_to(140)));
+    answer_nothing(f);
+    expect_send(f, 0, 0);
+    assert_false(f->sent.awaits_records);
+}
+
+/* F18 */
+static void a_needed_high_watermark_does_not_wait(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_log_view read = log_to(120), alone = log_to(130), committed = log_to(140);
+
+    read.has_consumers = alone.lacks_spare = true;
+    committed.has_consumers = committed.lacks_spare = true;
+    committed.high_watermark = 140;
+    assert_false(awaits_records(f, MS, log_to(110)));
+    assert_false(awaits_records(f, MS, read));
+    assert_false(awaits_records(f, MS, alone));
+    assert_true(awaits_records(f, MS, committed));
+}
+
+/* F18 */
+static void a_late_consumer_supersedes_the_wait_for_records(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_log_view log = log_to(120);
+    struct fetch_key k = key(0);
+
+    assert_false(awaits_records(f, MS, log_to(110)));
+    assert_true(awaits_records(f, MS, log));
+    replica_fetcher_on_log(f->f, &k, &log);
+    expect_quiet(f);
+    log.has_consumers = true;
+    replica_fetcher_on_log(f->f, &k, &log);
+    expect_send(f, 0, 0);
+    assert_true(f->sent.supersedes);
+    assert_false(f->sent.awaits_records);
+    assert_int_equal(answer_to(f, f->sent.correlation_id - 1, ERR_NONE, SESSION, NULL, 0),
+                     ERR_NONE);
+    expect_quiet(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -1767,6 +1831,9 @@ int main(void)
         t(appended_records_are_acknowledged_at_once),
         t(the_leaders_numbers_arrive_without_records),
         t(only_consumers_make_the_high_watermark_urgent),
+        t(the_high_watermark_waits_only_for_frequent_records),
+        t(a_needed_high_watermark_does_not_wait),
+        t(a_late_consumer_supersedes_the_wait_for_records),
         t(a_durable_end_supersedes_the_long_poll),
         t(durable_ends_that_do_not_count_are_not_told),
         t(a_new_partition_supersedes_the_long_poll),

@@ -868,6 +868,40 @@ static void a_follower_remembers_a_consumer_for_a_while(void **state)
     assert_false(has_consumers(f));
 }
 
+static void set_min_isr(struct fixture *f, int min_isr)
+{
+    f->state.partition_epoch++;
+    f->state.effective_min_isr = min_isr;
+    replica_set_state(f->r, &f->state);
+}
+
+/* F18 */
+static void the_fetcher_hears_when_the_high_watermark_becomes_urgent(void **state)
+{
+    struct fixture *f = *state;
+    const struct replica_read q = {.log = {.offset = 100},
+                                   .leader_epoch = -1,
+                                   .last_fetched_epoch = -1,
+                                   .replica_id = -1,
+                                   .from_any = true};
+    struct replica_read_result out;
+    struct fetch_log_view view;
+
+    follow_broker_2(f);
+    set_min_isr(f, 1);
+    assert_int_equal(take(f, 6, 100, 100, 0), ERR_NONE);
+    assert_true(replica_fetch_view(f->r, &view) && !view.lacks_spare);
+    f->moves = 0;
+    set_min_isr(f, 2);
+    assert_true(replica_fetch_view(f->r, &view) && view.lacks_spare);
+    assert_int_equal(f->moves, 1);
+    set_min_isr(f, 1);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(replica_read(f->r, &q, &out), ERR_NONE);
+        assert_int_equal(f->moves, 2);
+    }
+}
+
 /* The leader counts durable ends from the moment they are configured, and knows none of a follower
  * whose log is idle: it must be told (R5). */
 static void a_follower_tells_its_durable_end_once_it_counts(void **state)
@@ -1179,6 +1213,7 @@ int main(void)
         t(a_lowered_high_watermark_is_saved_in_the_end),
         t(what_a_cut_leaves_is_synced),
         t(a_follower_remembers_a_consumer_for_a_while),
+        t(the_fetcher_hears_when_the_high_watermark_becomes_urgent),
         t(a_follower_takes_only_what_continues_its_log),
         t(a_follower_tells_its_durable_end_once_it_counts),
         t(a_follower_says_when_it_has_rejoined_after_an_unclean_election),
