@@ -190,8 +190,8 @@ def fixed_line(library: str) -> Line:
     return Line(
         f"{library}, {{rate:,}} records/s", "If a group falls 5 s behind, the round ends early.",
         partial(at_fixed_rate, library=library), TURNS | {"rate": RATE}, ["cpu_per_record", "p50", "p99"],
-        [Target("cpu_per_record", BASELINE, 0.9), Target("p99", BASELINE, 1), Target("cpu_per_record", KAFKA, 1),
-         *KEEPS_UP], shared_nodes=NODES, release=20)
+        [Target("cpu_per_record", BASELINE, 0.9), Target("p50", BASELINE, 1), Target("p99", BASELINE, 1),
+         Target("cpu_per_record", KAFKA, 1), *KEEPS_UP], shared_nodes=NODES, release=20)
 
 
 def highest_line(library: str) -> Line:
