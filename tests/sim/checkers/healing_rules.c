@@ -11,6 +11,7 @@ static int small_node;
 static const struct volume *small_volume;
 static int avoided_node, faulty_leader;
 static int cancelled_moves[NODES_MAX + 1];
+static uint64_t cancelled_ns[NODES_MAX + 1]; /* of the last of those */
 
 /* What the rounds of one controller have shown of each node, in cluster time. */
 static struct term {
@@ -205,11 +206,15 @@ static void check_item(const struct image *before, const struct fsm_step *s,
         return;
     require((target_of(now) & ~bits(was->replicas, was->replica_count) & full_nodes()) == 0, "HL6",
             t, in->partition, "adds a replica to a disk that is nearly full");
-    if (avoided_node != 0)
+    /* The timeout counts from the cancellation. A later move may have ended with its topic. */
+    if (avoided_node != 0 &&
+        sim_now(observed->sim) < cancelled_ns[avoided_node] + SIM_MS(HEALING_TIMEOUT_MS * 3 / 4))
         require((target_of(now) & ~target_of(was) & 1u << avoided_node) == 0, "HL10", t,
                 in->partition, "adds a replica to a broker that has just failed as a target");
-    for (int16_t k = 0; in->cancel && s->index > last_move && k < was->adding_count; k++)
+    for (int16_t k = 0; in->cancel && s->index > last_move && k < was->adding_count; k++) {
         cancelled_moves[was->adding[k]]++;
+        cancelled_ns[was->adding[k]] = sim_now(observed->sim);
+    }
     sim_count(observed->sim, in->cancel ? "healing cancels" : move_reason_text((int)reason));
     tell_oracle(t, in->partition, target_of(was));
     tell_oracle(t, in->partition, target_of(now));

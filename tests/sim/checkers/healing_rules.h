@@ -17,7 +17,8 @@ uint64_t healing_rules_last_move(void);
 /* HL6: until the next call, healing must add no replica to this node while its small disk is nearly
  * full. 0 is no node. */
 void healing_rules_expect_full(int node, const struct volume *v);
-/* HL10: until the next call, healing must add no replica to this node. 0 is no node. */
+/* HL10: until the next call, healing must add no replica to this node soon after it has cancelled a
+ * move there. 0 is no node. */
 void healing_rules_expect_avoided(int node);
 /* HL11: until the next call, no follower can fetch from this node. 0 is no node. */
 void healing_rules_expect_faulty_leader(int node);

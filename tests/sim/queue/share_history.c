@@ -179,10 +179,14 @@ static uint64_t lock_end_ns(const struct share_exchange *x)
     return x->sent_ns + SIM_MS(x->partition->queue->lock_ms) - CLOCK_MARGIN_NS;
 }
 
-bool share_lock_is_undisturbed(const struct share_exchange *x, const struct share_fate *f)
+struct share_exchange share_last_delivery(const struct share_fate *f)
+{
+    return f->delivery;
+}
+
+bool share_lock_is_undisturbed(const struct share_exchange *x, const struct share_exchange *d)
 {
     const struct run *r = x->partition->queue->run;
-    const struct share_exchange *d = &f->delivery;
     /* A flipped bit is a fault that strikes only when the log is read. */
     bool has_settled = d->sent_ns > r->harmed_ns && d->sent_ns - r->harmed_ns > AFTERMATH_NS &&
                        (r->plan.faults & 1u << FAULT_BIT_FLIP) == 0;
@@ -212,7 +216,7 @@ static void check_redelivery(const struct share_exchange *x, const struct share_
 
     bool is_held = sim_now(s) < MIN(f->held_until_ns, lock_end_ns(x));
 
-    if (!share_lock_is_undisturbed(x, f)) {
+    if (!share_lock_is_undisturbed(x, &f->delivery)) {
         (void)excused(s, EXCUSE_SHARE_LOCK_LOST, is_held);
         return;
     }

@@ -47,8 +47,9 @@ struct share_fate *share_on_delivery(const struct share_exchange *x, int64_t off
                                      uint32_t record, int delivery_count);
 /* Returns until when the member certainly holds the record, unless it gives the record up. */
 uint64_t share_held_until_ns(const struct share_exchange *x, const struct share_fate *f);
-/* Whether no fault can have dropped the record's last lock. */
-bool share_lock_is_undisturbed(const struct share_exchange *x, const struct share_fate *f);
+struct share_exchange share_last_delivery(const struct share_fate *f);
+/* Whether no fault can have dropped the lock that the delivery `d` has given. */
+bool share_lock_is_undisturbed(const struct share_exchange *x, const struct share_exchange *d);
 void share_on_ack_sent(struct share_fate *f, int member, enum ack_type type);
 void share_on_ack_confirmed(const struct share_exchange *x, struct share_fate *f,
                             enum ack_type type);

@@ -17,6 +17,7 @@ struct held_record {
     bool is_sent;
     enum ack_type type;
     uint64_t held_until_ns;
+    struct share_exchange delivery; /* another member may get the record before the response */
 };
 
 struct member_partition {

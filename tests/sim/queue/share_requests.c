@@ -124,6 +124,7 @@ static struct acks make_acks(struct share_member *m, struct member_partition *p,
         add_ack(&a, h->offset, &types[i]);
         if (h->fate != NULL) {
             h->held_until_ns = share_held_until_ns(&p->exchange, h->fate);
+            h->delivery = share_last_delivery(h->fate);
             share_on_ack_sent(h->fate, m->number, h->type);
         }
     }
@@ -134,7 +135,7 @@ static void check_refusal(const struct share_member *m, const struct member_part
 {
     for (const struct held_record *h = p->held; h < p->held + p->held_count; h++)
         if (h->is_sent && (sim_now(m->queue->sim) >= h->held_until_ns ||
-                           !share_lock_is_undisturbed(&p->exchange, h->fate)))
+                           !share_lock_is_undisturbed(&p->exchange, &h->delivery)))
             return;
     sim_violation(
         m->queue->sim, "SH5", "%s-%d: member %d acknowledges records that it holds, and gets %s",
