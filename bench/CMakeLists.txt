@@ -14,7 +14,7 @@ target_link_libraries(plan_load PRIVATE bench_client fluxmq_broker)
 
 file(GLOB FLOOR CONFIGURE_DEPENDS floor/*.c)
 add_executable(floor ${FLOOR})
-target_link_libraries(floor PRIVATE bench_client dep_ssl)
+target_link_libraries(floor PRIVATE bench_client fluxmq_storage dep_ssl)
 
 add_library(count_copies MODULE EXCLUDE_FROM_ALL runner/count_copies.c)
 target_link_libraries(count_copies PRIVATE fluxmq_warnings)

@@ -8,12 +8,14 @@
 #include <unistd.h>
 
 #include "bench/load/raw_client.h"
+#include "storage/os/disk_posix.h"
 
 #define LOG_MAX       ((size_t)64 << 30)
 #define ALLOCATE_STEP ((size_t)64 << 20)
 #define DROP_STEP     ((size_t)64 << 20)
 #define POPULATE_STEP ((size_t)256 << 10)
 #define PWRITE_FROM   ((size_t)32 << 10)
+#define FOLIO_BYTES   ((size_t)64 << 10)
 #define INDEX_STEP    ((size_t)64 << 10)
 
 static void close_file(struct iobuf *buf)
@@ -34,6 +36,7 @@ void floor_log_open(struct floor_log *log, const char *directory, bool is_synced
         (struct floor_log){.fd = open(directory, O_TMPFILE | O_RDWR, 0600), .is_synced = is_synced};
     if (log->fd < 0)
         fail("cannot create a file in %s: %s", directory, strerror(errno));
+    log->has_large_folios = disk_posix_has_large_folios(log->fd);
     log->map = mmap(NULL, LOG_MAX, PROT_READ | PROT_WRITE, MAP_SHARED, log->fd, 0);
     if (log->map == MAP_FAILED)
         fail("cannot map a log: %s", strerror(errno));
@@ -88,6 +91,17 @@ static void drop_old_bytes(struct floor_log *log)
     log->dropped += DROP_STEP;
 }
 
+/* As create_last_folio() in storage/os/disk_posix.c. */
+static void create_last_folio(struct floor_log *log, size_t size)
+{
+    static const uint8_t zeros[FOLIO_BYTES];
+    size_t from = (log->size + size) & ~(FOLIO_BYTES - 1);
+
+    if (size <= 8 * FOLIO_BYTES && from >= log->size && from + FOLIO_BYTES <= log->allocated &&
+        pwrite(log->fd, zeros, FOLIO_BYTES, (off_t)from) < 0)
+        fail("cannot write to a log: %s", strerror(errno));
+}
+
 int64_t floor_log_append(struct floor_log *log, const struct record_batch *batch)
 {
     size_t size = (size_t)batch->size_bytes;
@@ -99,6 +113,8 @@ int64_t floor_log_append(struct floor_log *log, const struct record_batch *batch
     index_next_batch(log);
     if (size >= PWRITE_FROM)
         log->pwrite_until = log->size + size + POPULATE_STEP;
+    if (size >= PWRITE_FROM && log->has_large_folios && !log->is_synced)
+        create_last_folio(log, size);
     if (log->size >= log->pwrite_until && !log->is_synced)
         copy_into_map(log, batch->ptr, size);
     else if (pwrite(log->fd, batch->ptr, size, (off_t)log->size) != (ssize_t)size)

@@ -25,7 +25,7 @@ struct floor_file {
 struct floor_log {
     int fd;
     struct floor_file *file;
-    bool is_synced, is_dirty;
+    bool is_synced, is_dirty, has_large_folios;
     uint8_t *map;
     size_t size, populated, allocated, pwrite_until;
     size_t retention_bytes, dropped; /* If the first is not 0, older bytes become a hole. */
