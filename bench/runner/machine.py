@@ -157,4 +157,6 @@ def description() -> str:
     memory_gib = _number("/proc/meminfo", "MemTotal") / 2**20
     kernel = ".".join(platform.release().split(".")[:2])
     processor = model.group(1) if model else platform.machine()
+    if os.path.exists("/proc/net/tls_stat"):
+        kernel += " with kernel TLS"
     return f"{len(os.sched_getaffinity(0))} cores ({processor}), {memory_gib:.0f} GiB of memory and Linux {kernel}"
