@@ -327,6 +327,20 @@ static void on_stop(struct message *m)
     loop_timer_stop(&CONTAINER_OF(m, struct tls_listeners, stop)->timer);
 }
 
+static void log_kernel_use(const struct tls_listener *l)
+{
+    const struct node *n = l->all->node;
+    const char *use = "does not use kernel TLS, because the kernel's module tls is not loaded";
+
+    if (!config_tls_allows_kernel(n->config))
+        use = "does not use kernel TLS, because tls.kernel.enable is false";
+    else if (l->owner.kernel_version_max == TLS1_3_VERSION)
+        use = "uses kernel TLS";
+    else if (l->owner.kernel_version_max != 0)
+        use = "uses kernel TLS only for TLS 1.2, because TLS 1.3 needs Linux 6.14 and OpenSSL 3.5";
+    log_info(n->logger, "tls", "listener %s %s", l->name, use);
+}
+
 /* After an error the process ends, so nothing is undone. */
 enum err tls_listeners_start(struct node *n, struct errmsg *why)
 {
@@ -353,6 +367,9 @@ enum err tls_listeners_start(struct node *n, struct errmsg *why)
         e = env_loop_new(n->env, "fluxmq-tls", NULL, NULL, &all->loops[i].helper, why);
     if (e != ERR_NONE)
         return e;
+    for (int i = 0; i < all->count; i++)
+        if (all->listeners[i].use == FOR_CLIENTS)
+            log_kernel_use(&all->listeners[i]);
     register_metrics(all, n->metrics);
     return env_loop_new(n->env, "fluxmq-tls-disk", on_disk_start, all, &all->disk, why);
 }

@@ -297,6 +297,9 @@ def test_peers(fluxmq, ca):
         check(cluster.ask(lambda conn: round_trip(conn, "t"), [1, 2, 3]),
               "three nodes replicate over mutual TLS, without cluster.secret")
 
+        loaded = Path("/proc/net/tls_stat").exists()
+        check(logged(cluster.nodes[1], "uses kernel TLS" if loaded else "module tls is not loaded"),
+              "a node says whether it uses kernel TLS")
         warning = "does not name its advertised host"
         check(logged(cluster.nodes[5], warning) and warning not in cluster.nodes[1].log_since_start(),
               "a node warns at its start if its certificate is for another host")
