@@ -102,8 +102,9 @@ struct replica_fetcher {
     int outstanding_count;
     uint64_t seq; /* of the last request */
     struct fetch_growth growth;
-    uint64_t records_ns;       /* when the last response with records came, or 0 */
-    bool records_are_frequent; /* the last response had some, soon after the ones before (F18) */
+    uint64_t records_ns;      /* when the last response with records came, or 0 */
+    uint64_t pauses_until_ns; /* until then, records are expected to pause briefly (F18) */
+    bool expects_pause;       /* the last response had records, and came before that time */
 
     int32_t session_id, session_epoch; /* of the next request */
     bool sessionless;                  /* the last attempt to get a session was refused */
@@ -705,7 +706,7 @@ static void make_request(struct replica_fetcher *f, uint64_t now_ns, struct fetc
         .max_bytes = f->config.response_bytes_max,
         .supersedes = f->outstanding_count > 0,
         .has_no_consumers = f->config.serves_consumers && f->awaited_count == 0,
-        .awaits_records = f->records_are_frequent && f->urgent_count == 0,
+        .awaits_records = f->expects_pause && f->urgent_count == 0,
     };
     if (full)
         fill_full(f, out);
@@ -1172,13 +1173,19 @@ static void update_growth(struct replica_fetcher *f, const struct fetch_answer *
     fetch_growth_on_response(&f->growth, &r);
 }
 
-/* If records are rare, a wait for them would save no response, and only age the high watermark. */
+/* F18: a longer wait saves a response only in pauses that lie between the two waits. */
 static void note_records(struct replica_fetcher *f, bool has_records, uint64_t now_ns)
 {
-    f->records_are_frequent =
-        has_records && f->records_ns != 0 && elapsed_ns(now_ns, f->records_ns) < AWAIT_RECORDS_NS;
-    if (has_records)
-        f->records_ns = now_ns;
+    f->expects_pause = false;
+    if (!has_records)
+        return;
+
+    uint64_t pause_ns = elapsed_ns(now_ns, f->records_ns);
+
+    if (f->records_ns != 0 && pause_ns >= TELL_LATER_NS && pause_ns < AWAIT_RECORDS_NS)
+        f->pauses_until_ns = now_ns + AWAIT_RECORDS_NS;
+    f->records_ns = now_ns;
+    f->expects_pause = now_ns < f->pauses_until_ns;
 }
 
 enum err replica_fetcher_on_answer(struct replica_fetcher *f, const struct fetch_answer *answer,

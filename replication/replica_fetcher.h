@@ -48,8 +48,8 @@
  *      copied again.
  *  F15 A request lets the leader delay the high watermark only if no partition that consumers read
  *      here has records above it.
- *  F18 A request lets the high watermark wait for the next records only while records come often,
- *      and no partition needs it. If one comes to need it, another request supersedes that one.
+ *  F18 A request lets the high watermark wait longer only while records come in short pauses, and
+ *      no partition needs it. If one comes to need it, another request supersedes that one.
  *
  * Thread:    one: the worker that owns the connection.
  * Ownership: copies all it keeps. Records in effects point into the answer's bytes: they must stay
@@ -69,7 +69,9 @@
 
 struct replica_fetcher;
 
-/* F18: for so long a high watermark waits for records. It covers the usual values of linger.ms. */
+/* For so long a new high watermark waits for records at the leader: as a rule, and if the follower
+ * allows it (F18). The second covers the usual values of linger.ms. */
+#define TELL_LATER_NS    UINT64_C(10000000)
 #define AWAIT_RECORDS_NS UINT64_C(100000000)
 
 /* The keys replica.fetch.* and replica.socket.timeout.ms. */

@@ -55,13 +55,6 @@
 #include "protocol/wire/fetch_tags.h"
 #include "raft-meta/image/tier_table.h"
 
-/* Each record is committed once the followers have asked for what follows it. To tell them so at
- * once takes a second answer and a second request for each record, half of what replication costs;
- * so it goes with the next record, or after this time. If consumers read from the follower
- * (KIP-392), it is sent at once, as in Kafka (KAFKA-9731, F15). A follower that expects more
- * records soon allows AWAIT_RECORDS_NS instead (F18). */
-#define TELL_LATER_NS 10000000u
-
 #define LARGE_WAIT_MS 1000
 
 /* A request with a memo can take this many changed partitions before its items must grow. */
@@ -398,6 +391,9 @@ static int64_t told_high_watermark(const struct fetch *s, int32_t i)
     return told >= 0 ? told : INT64_MAX;
 }
 
+/* To tell a follower each high watermark at once would double the requests of replication. So it
+ * goes with the next records, or after TELL_LATER_NS or AWAIT_RECORDS_NS (F18). If consumers read
+ * from the follower (KIP-392), it is sent at once, as in Kafka (KAFKA-9731, F15). */
 static bool delays_high_watermark(const struct fetch *s)
 {
     return atomic_load(&s->tells_later.on) &&

@@ -1,5 +1,7 @@
 """After a burst of records, followers learn the high watermark late (F18). No client may notice that."""
 
+import time
+
 import pytest
 
 from tests.support.harness.cluster import Cluster
@@ -9,6 +11,7 @@ from tests.support.harness.wire import share, txn
 
 RACKS = {"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
 BURST = 20
+PAUSE_S = 0.015  # Only after such pauses does a follower let the high watermark wait long.
 OFFSET_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER = 78, 6
 
 
@@ -21,6 +24,7 @@ def create(c, name, replicas):
 def burst(c, topic, leader):
     with c.nodes[leader].connect() as conn:
         for n in range(BURST):
+            time.sleep(PAUSE_S)
             wire.produce(conn, topic, 0, wire.encode_batch([(None, b"%d" % n, ())]))
 
 
@@ -66,6 +70,7 @@ def test_the_next_leader_serves_the_whole_burst(fluxmq, end):
             _, producer = txn.init(conn, "p")
             txn.add_partitions(conn, producer, [("x", 0)])
             for n in range(BURST):
+                time.sleep(PAUSE_S)
                 txn.produce(leader, producer, ("x", 0), n, b"v")
             txn.end(conn, producer, True)
             (got,) = wire.fetch(leader, [("x", [(0, 0)])], max_wait_ms=20000, min_bytes=1, isolation=1)

@@ -1774,14 +1774,18 @@ static bool awaits_records(struct fixture *f, uint64_t pause_ns, struct fetch_lo
 }
 
 /* F18 */
-static void the_high_watermark_waits_only_for_frequent_records(void **state)
+static void the_high_watermark_waits_only_after_a_short_pause(void **state)
 {
     struct fixture *f = *state;
 
     assert_false(awaits_records(f, MS, log_to(110)));
-    assert_true(awaits_records(f, 99 * MS, log_to(120)));
-    assert_false(awaits_records(f, 100 * MS, log_to(130)));
-    assert_true(awaits_records(f, MS, log_to(140)));
+    assert_false(awaits_records(f, 9 * MS, log_to(120)));
+    assert_true(awaits_records(f, 99 * MS, log_to(130)));
+    assert_false(awaits_records(f, 100 * MS, log_to(140)));
+    assert_true(awaits_records(f, 10 * MS, log_to(150)));
+    for (int i = 1; i <= 20; i++)
+        assert_int_equal(awaits_records(f, 5 * MS, log_to(150 + 10 * i)), i < 20);
+    assert_true(awaits_records(f, 10 * MS, log_to(360)));
     answer_nothing(f);
     expect_send(f, 0, 0);
     assert_false(f->sent.awaits_records);
@@ -1797,9 +1801,9 @@ static void a_needed_high_watermark_does_not_wait(void **state)
     committed.has_consumers = committed.lacks_spare = true;
     committed.high_watermark = 140;
     assert_false(awaits_records(f, MS, log_to(110)));
-    assert_false(awaits_records(f, MS, read));
-    assert_false(awaits_records(f, MS, alone));
-    assert_true(awaits_records(f, MS, committed));
+    assert_false(awaits_records(f, 20 * MS, read));
+    assert_false(awaits_records(f, 20 * MS, alone));
+    assert_true(awaits_records(f, 20 * MS, committed));
 }
 
 /* F18 */
@@ -1810,7 +1814,7 @@ static void a_late_consumer_supersedes_the_wait_for_records(void **state)
     struct fetch_key k = key(0);
 
     assert_false(awaits_records(f, MS, log_to(110)));
-    assert_true(awaits_records(f, MS, log));
+    assert_true(awaits_records(f, 20 * MS, log));
     replica_fetcher_on_log(f->f, &k, &log);
     expect_quiet(f);
     log.has_consumers = true;
@@ -1831,7 +1835,7 @@ int main(void)
         t(appended_records_are_acknowledged_at_once),
         t(the_leaders_numbers_arrive_without_records),
         t(only_consumers_make_the_high_watermark_urgent),
-        t(the_high_watermark_waits_only_for_frequent_records),
+        t(the_high_watermark_waits_only_after_a_short_pause),
         t(a_needed_high_watermark_does_not_wait),
         t(a_late_consumer_supersedes_the_wait_for_records),
         t(a_durable_end_supersedes_the_long_poll),
