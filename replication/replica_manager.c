@@ -571,7 +571,7 @@ static bool must_wait_for_append(const struct replica *r, const struct partition
 /* Whether this follower's fetcher may have let the high watermark wait for records (F18). */
 static bool may_await_records(const struct replica *r) REQUIRES(r->lock)
 {
-    return partition_role(r->partition) == PARTITION_FOLLOWER && r->consumer_credit == 0 &&
+    return r->consumer_credit == 0 && partition_role(r->partition) == PARTITION_FOLLOWER &&
            !partition_lacks_spare(r->partition) &&
            partition_high_watermark(r->partition) < log_end_offset(r->log);
 }

@@ -391,15 +391,6 @@ static int64_t told_high_watermark(const struct fetch *s, int32_t i)
     return told >= 0 ? told : INT64_MAX;
 }
 
-/* To tell a follower each high watermark at once would double the requests of replication. So it
- * goes with the next records, or after TELL_LATER_NS or AWAIT_RECORDS_NS (F18). If consumers read
- * from the follower (KIP-392), it is sent at once, as in Kafka (KAFKA-9731, F15). */
-static bool delays_high_watermark(const struct fetch *s)
-{
-    return atomic_load(&s->tells_later.on) &&
-           !replica_manager_is_handing_over(s->request->home->replicas);
-}
-
 /* Whether nothing is to be waited for, whatever the bytes. */
 static bool is_news(const struct fetch *s, int32_t i)
 {
@@ -407,8 +398,8 @@ static bool is_news(const struct fetch *s, int32_t i)
 
     return item->err != ERR_NONE || item->read.diverging_epoch >= 0 || item->preferred >= 0 ||
            item->tells_producers || item->read.data.more ||
-           (s->follower && item->read.high_watermark > told_high_watermark(s, i) &&
-            !delays_high_watermark(s));
+           (!atomic_load(&s->tells_later.on) &&
+            item->read.high_watermark > told_high_watermark(s, i));
 }
 
 /* Whether there was nothing when it was read last, and there still is nothing. What is held back
@@ -588,6 +579,9 @@ static bool watch_and_look(struct fetch *s, int32_t i)
         return true;
     if (watch(s, i) != item->read.moves)
         look_again(s, item);
+    /* After watch(), so that either this sees the handover or the handover wakes the request. */
+    if (s->follower && replica_manager_is_handing_over(s->request->home->replicas))
+        atomic_store(&s->tells_later.on, false);
     /* Only the number of bytes counts until the last pass: hold no file meanwhile. */
     ioqueue_deinit(&item->read.data.data);
     ioqueue_init(&item->read.data.data);
@@ -890,6 +884,9 @@ static void take_reader(struct request *r, struct fetch *s)
                   : STR_NULL;
     s->is_in_rack = !str_is_null(s->rack) &&
                     is_in_rack(&(struct rack_query){r, s->rack}, r->home->config->node_id);
+    /* To tell a follower each high watermark at once would double the requests of replication. So
+     * it goes with the next records, or after TELL_LATER_NS or AWAIT_RECORDS_NS (F18). If consumers
+     * read from the follower (KIP-392), it is sent at once, as in Kafka (KAFKA-9731, F15). */
     atomic_init(&s->tells_later.on, s->follower && (!r->home->config->rack_aware_readers ||
                                                     fetch_tags_has_no_consumers(in)));
     if (s->replica_id >= 0 && !s->follower)
