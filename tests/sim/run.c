@@ -946,6 +946,10 @@ static void write_everywhere(struct run *r, struct client *c, int down)
     /* Who is silent leads, and is waited for, until its session ends. */
     uint64_t within_ns = SERVE_NS + (down != 0 ? SIM_MS(r->plan.session_ms) : 0);
 
+    if (down != 0) { /* A request on an old connection to a silent node would use up that time. */
+        client_turn_to(c, down);
+        client_close(c);
+    }
     for (int t = 0; t < oracle_topic_count(o); t++) {
         if (!oracle_is_shared(o, t))
             continue;
