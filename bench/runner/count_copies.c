@@ -1,9 +1,10 @@
 /* bench/runner/count_copies.c -- a library for LD_PRELOAD that counts the bytes that a server
  * copies.
  *
- * The file $COUNT_COPIES_DIR/PID has two 64-bit numbers, which bench/runner/counts.py reads. The
+ * The file $COUNT_COPIES_DIR/PID has three 64-bit numbers, which bench/runner/counts.py reads. The
  * first counts what the read, write, receive and send calls have copied, and the second what
- * memcpy() and memmove() have. sendfile() copies nothing, so it is not here.
+ * memcpy() and memmove() have. sendfile() copies nothing, so it is not here. The third counts the
+ * zeros with which a log creates its pages, because they are no copy of a record.
  */
 #undef _FORTIFY_SOURCE
 #include <dlfcn.h>
@@ -20,7 +21,7 @@
 #include <unistd.h>
 
 struct counters {
-    _Atomic uint64_t by_kernel, by_user;
+    _Atomic uint64_t by_kernel, by_user, zeros;
 };
 
 static struct counters before_start, *counters = &before_start;
@@ -53,6 +54,12 @@ static void *next(void *_Atomic *found, const char *name)
     return *found;
 }
 
+static _Atomic uint64_t *counter_of_pwrite(const uint8_t *p, size_t n)
+{
+    return n > 0 && p[0] == 0 && memcmp(p, p + 1, n - 1) == 0 ? &counters->zeros
+                                                              : &counters->by_kernel;
+}
+
 /* Defines the function `name`, which calls the C library's and adds `bytes` to the counter. */
 #define COUNT(counter, bytes, type, name, parameters, ...)                                         \
     type name parameters;                                                                          \
@@ -61,11 +68,13 @@ static void *next(void *_Atomic *found, const char *name)
         static void *_Atomic found;                                                                \
         type result = ((__typeof__(name) *)next(&found, #name))(__VA_ARGS__);                      \
                                                                                                    \
-        counters->counter += (bytes);                                                              \
+        *(counter) += (bytes);                                                                     \
         return result;                                                                             \
     }
-#define BY_KERNEL(...) COUNT(by_kernel, result > 0 ? (size_t)result : 0, ssize_t, __VA_ARGS__)
-#define BY_USER(...)   COUNT(by_user, n, void *, __VA_ARGS__)
+#define BY_CALL(counter, ...) COUNT(counter, result > 0 ? (size_t)result : 0, ssize_t, __VA_ARGS__)
+#define BY_KERNEL(...)        BY_CALL(&counters->by_kernel, __VA_ARGS__)
+#define BY_PWRITE(...)        BY_CALL(counter_of_pwrite(p, n), __VA_ARGS__)
+#define BY_USER(...)          COUNT(&counters->by_user, n, void *, __VA_ARGS__)
 
 BY_USER(memcpy, (void *to, const void *from, size_t n), to, from, n)
 BY_USER(memmove, (void *to, const void *from, size_t n), to, from, n)
@@ -82,8 +91,8 @@ BY_KERNEL(preadv, (int fd, const struct iovec *v, int n, off_t at), fd, v, n, at
 BY_KERNEL(preadv2, (int fd, const struct iovec *v, int n, off_t at, int flags), fd, v, n, at, flags)
 BY_KERNEL(write, (int fd, const void *p, size_t n), fd, p, n)
 BY_KERNEL(writev, (int fd, const struct iovec *v, int n), fd, v, n)
-BY_KERNEL(pwrite, (int fd, const void *p, size_t n, off_t at), fd, p, n, at)
-BY_KERNEL(pwrite64, (int fd, const void *p, size_t n, off64_t at), fd, p, n, at)
+BY_PWRITE(pwrite, (int fd, const void *p, size_t n, off_t at), fd, p, n, at)
+BY_PWRITE(pwrite64, (int fd, const void *p, size_t n, off64_t at), fd, p, n, at)
 BY_KERNEL(pwritev, (int fd, const struct iovec *v, int n, off_t at), fd, v, n, at)
 BY_KERNEL(pwritev2, (int fd, const struct iovec *v, int n, off_t at, int flags), fd, v, n, at,
           flags)

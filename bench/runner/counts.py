@@ -20,8 +20,8 @@ def copies_environment(tools: Path, folder: Path) -> dict[str, str]:
     return {"LD_PRELOAD": str(tools.resolve() / "libcount_copies.so"), "COUNT_COPIES_DIR": str(folder)}
 
 
-def two_numbers(path: Path, *names: str) -> dict[str, float]:
-    return dict(zip(names, struct.unpack("=QQ", path.read_bytes()), strict=True))
+def numbers(path: Path, *names: str) -> dict[str, float]:
+    return dict(zip(names, struct.unpack(f"={len(names)}Q", path.read_bytes()), strict=True))
 
 
 def of_fluxmq(node: Broker) -> dict[str, float]:
@@ -32,12 +32,12 @@ def of_fluxmq(node: Broker) -> dict[str, float]:
 
 
 def of_floor(node: Broker) -> dict[str, float]:
-    return two_numbers(Path(node.log_dirs[0], "counters"), "requests", "produced_bytes")
+    return numbers(Path(node.log_dirs[0], "counters"), "requests", "produced_bytes")
 
 
 def copies_of(node: Broker) -> dict[str, float]:
     folder = node.environment.get("COUNT_COPIES_DIR")
-    return two_numbers(Path(folder, str(node.pid)), "kernel_bytes", "user_bytes") if folder else {}
+    return numbers(Path(folder, str(node.pid)), "kernel_bytes", "user_bytes", "zero_bytes") if folder else {}
 
 
 def summed(parts: Iterable[dict[str, float]]) -> dict[str, float]:
@@ -73,4 +73,5 @@ def figures(counts: dict[str, float], records: int, size: int) -> Figures:
     if "user_bytes" in counts and counts["produced_bytes"]:
         found |= {f"{side}_copies": counts[f"{side}_bytes"] / counts["produced_bytes"] for side in ("kernel", "user")}
         found["copies"] = found["kernel_copies"] + found["user_copies"]
+        found["zeros"] = counts["zero_bytes"] / counts["produced_bytes"]
     return found

@@ -26,6 +26,7 @@ FIGURES = {
     "copies": "copies of a stored byte",
     "kernel_copies": "copies by system calls",
     "user_copies": "copies in user space",
+    "zeros": "zeros written for a stored byte",
     "p50": "p50 in ms",
     "p99": "p99 in ms",
     "rss_mb": "resident MB",

@@ -254,6 +254,8 @@ def test_requests_sleeps_and_copies_are_counted(session):
         assert figures["requests_per_record"] >= 0.03 and figures["sleeps_per_mb"] > 0 and figures["copies"] >= 6
     assert found[FLOOR]["requests_per_mb"] == 30.1  # The producer also sends one other request.
     assert found[FLOOR]["kernel_copies"] == pytest.approx(6, abs=0.02) and 0 < found[FLOOR]["user_copies"] < 0.02
+    # If the file system has large folios, each node writes 64 KiB of zeros for each batch of 101 KB.
+    assert found[FLOOR]["zeros"] in (0, pytest.approx(3 * 65536 / 101_000, abs=0.02))
 
 
 def test_a_run_that_counted_copies_is_not_published():
