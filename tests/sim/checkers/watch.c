@@ -783,6 +783,7 @@ static bool image_is_whole(struct watch *w, int node, const struct image *image)
     return true;
 }
 
+/* R5: if the partition is durable, a follower joins the ISR only with what it has synced. */
 static int64_t lag_of(const struct watch *w, const struct watched *key,
                       const struct partition_image *p, bool of_moves)
 {
@@ -794,7 +795,8 @@ static int64_t lag_of(const struct watch *w, const struct watched *key,
     for (int k = 0; p->leader >= 0 && k < (of_moves ? p->adding_count : p->replica_count); k++) {
         if ((left_out & 1u << nodes[k]) == 0 && look(w, p->leader, key, &leader) &&
             look(w, nodes[k], key, &follower))
-            lag += leader.log_end_offset - follower.log_end_offset;
+            lag += leader.log_end_offset -
+                   (p->durable ? follower.durable_end_offset : follower.log_end_offset);
     }
     return lag;
 }
