@@ -22,6 +22,9 @@ struct building {
     const struct salvage_range *range;
     bool may_have_gaps;
     bool is_complete;    /* no further batch belongs to the range */
+    bool lacks_batch;    /* the entry has lost one, so nothing behind it is taken */
+    bool ends_invalid;   /* the last file that was read */
+    int64_t read_offset; /* after the last batch that was read */
     int64_t next_offset; /* after the last batch that was taken */
     struct piece *pieces;
     int piece_count;
@@ -96,7 +99,16 @@ static void take_batch(struct building *b, const struct record_batch *batch, uin
     b->next_offset = record_batch_last_offset(batch) + 1;
 }
 
-/* The log may be appending to the file, so the first invalid batch ends it. */
+/* KP3: a lost batch may have been a marker, and the producer's next marker would then give the
+ * transaction another's result. A replica with damage must also have a prefix of the others' logs.
+ */
+static bool reads_on(const struct building *b)
+{
+    return !b->lacks_batch && (!b->is_complete || b->open_count > 0);
+}
+
+/* The log may be appending to the file, so the first invalid batch ends it. In a compacted log,
+ * only the next file's name shows whether batches were lost there. */
 static enum err scan_file(struct building *b, int64_t base_offset, struct errmsg *why)
 {
     struct piece p = {.source_base = base_offset};
@@ -108,17 +120,21 @@ static enum err scan_file(struct building *b, int64_t base_offset, struct errmsg
     if (e != ERR_NONE)
         return e;
     batch_reader_init(&r, f, 0, file_size(f), b->buffer, BATCH_READER_LARGE);
-    while ((!b->is_complete || b->open_count > 0) &&
-           (e = batch_reader_next(&r, true, &batch, why)) == ERR_NONE) {
-        if (!b->is_complete && record_batch_last_offset(&batch) < b->next_offset)
+    b->lacks_batch = b->ends_invalid && base_offset > b->read_offset;
+    while (reads_on(b) && (e = batch_reader_next(&r, true, &batch, why)) == ERR_NONE) {
+        if (record_batch_last_offset(&batch) < b->read_offset)
             continue;
-        b->is_complete = b->is_complete || batch.base_offset >= b->range->end_offset ||
-                         (batch.base_offset > b->next_offset && !b->may_have_gaps);
+        b->lacks_batch = batch.base_offset > b->read_offset && !b->may_have_gaps;
+        if (b->lacks_batch)
+            break;
+        b->read_offset = record_batch_last_offset(&batch) + 1;
+        b->is_complete = b->is_complete || batch.base_offset >= b->range->end_offset;
         if (follow_transactions(b, &batch) && b->is_complete)
             take_marker(b, &batch);
         if (!b->is_complete)
             take_batch(b, &batch, r.position, &p);
     }
+    b->ends_invalid = e == ERR_CORRUPT;
     p.is_whole_file = p.position == 0 && p.end == file_size(f);
     if (p.end > 0)
         b->pieces[b->piece_count++] = p;
@@ -226,15 +242,14 @@ enum err salvage_range_build(struct env *env, const struct salvage_range *r, str
     struct building b = {.env = env,
                          .range = r,
                          .may_have_gaps = f.gaps,
+                         .read_offset = r->start_offset,
                          .next_offset = r->start_offset,
                          .pieces = xcalloc((size_t)f.segment_count + 1, sizeof *b.pieces),
                          .open = xmalloc(OPEN_TRANSACTIONS_MAX * sizeof *b.open),
                          .buffer = xmalloc(BATCH_READER_LARGE)};
 
-    for (int i = 0; e == ERR_NONE && i < f.segment_count; i++) {
-        if (!b.is_complete || b.open_count > 0)
-            e = scan_file(&b, f.segments[i], why);
-    }
+    for (int i = 0; e == ERR_NONE && i < f.segment_count && reads_on(&b); i++)
+        e = scan_file(&b, f.segments[i], why);
     if (e == ERR_NONE)
         e = write_pieces(&b, why);
     free(b.buffer);

@@ -18,7 +18,8 @@ struct salvage_range {
 
 /* The segments have every batch with a record of the range, up to the first that is missing or
  * damaged. They end with the markers of the transactions that are open there, if the entry has
- * them. All of it is synced. Errors: ERR_NO_SPACE, and those of the disk. */
+ * them and every batch before them. All of it is synced. Errors: ERR_NO_SPACE, and those of the
+ * disk. */
 MUST_USE enum err salvage_range_build(struct env *env, const struct salvage_range *r,
                                       struct errmsg *why);
 
