@@ -130,6 +130,25 @@ static bool is_stored(struct tier_merge *m, const struct tier_entry *object)
 
 /* ---- the history that goes on ---- */
 
+/* A sweep deletes the older heads, although the store still has their objects. Returns false if it
+ * has none of the image's. */
+static bool take_own_as_far_as_stored(struct tier_merge *m)
+{
+    const struct tier_entries *objects = &m->manifest.objects;
+
+    if (!load(m, m->own_manifest.name, &m->manifest))
+        return false;
+    for (int32_t i = objects->count - 2; i >= 0 && objects->v[i].end_offset > m->own.start_offset;
+         i--) {
+        if (is_stored(m, &objects->v[i])) {
+            tier_draft_keep_objects(&m->manifest, i + 1);
+            return true;
+        }
+    }
+    tier_manifest_deinit(&m->manifest);
+    return false;
+}
+
 static void fall_back(struct tier_merge *m)
 {
     list_heads(m);
@@ -142,6 +161,8 @@ static void fall_back(struct tier_merge *m)
             return;
         tier_manifest_deinit(&m->manifest);
     }
+    if (take_own_as_far_as_stored(m))
+        return;
     tier_draft_init_empty(&m->manifest, &m->place);
     m->manifest.partition_count = m->place.partition + 1; /* the next round describes the topic */
 }

@@ -35,6 +35,19 @@ void tier_draft_raise_start(struct tier_manifest *m, int64_t start_offset, int64
         m->open_count = 0;
 }
 
+void tier_draft_keep_objects(struct tier_manifest *m, int32_t count)
+{
+    CHECK(m->pages.count == 0 && 0 < count && count <= m->objects.count);
+    while (m->objects.count > count)
+        m->size_bytes -= m->objects.v[--m->objects.count].size_bytes;
+    m->end_offset = m->objects.v[count - 1].end_offset;
+    leader_epochs_truncate_end(&m->epochs, m->end_offset);
+    m->end_epoch = leader_epochs_latest(&m->epochs);
+    if (m->gap_end_offset > m->end_offset)
+        m->gap_offset = m->gap_end_offset = 0;
+    m->open_count = 0;
+}
+
 /* The first page's total may count objects that were dropped before, so this adds up what stays. */
 int64_t tier_draft_drop_pages(struct tier_manifest *m, int64_t start_offset)
 {

@@ -23,6 +23,9 @@ static inline int64_t tier_draft_next_offset(const struct tier_manifest *m)
 /* Drops the objects that end at or below `start_offset`, which together have `dropped_bytes`. The
  * caller has added those up, because it may take pages to do so. */
 void tier_draft_raise_start(struct tier_manifest *m, int64_t start_offset, int64_t dropped_bytes);
+/* Drops all but the first `count` objects of a manifest without pages. As after a gap, it then
+ * knows no open transaction. The footers still list the aborted ones (TS4). */
+void tier_draft_keep_objects(struct tier_manifest *m, int32_t count);
 /* Drops the pages that end at or below `start_offset`, and returns the bytes of their objects. It
  * needs no read, so DeleteRecords also gets a partition past a page that the bucket has lost. */
 int64_t tier_draft_drop_pages(struct tier_manifest *m, int64_t start_offset);

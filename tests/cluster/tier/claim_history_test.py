@@ -236,6 +236,27 @@ def test_a_bucket_that_lags(tiered: TieredCluster, bucket: FaultyStore, is_on_di
     assert not salvaged(c, 1)
 
 
+def test_a_lost_last_object_costs_no_earlier_one_after_a_sweep(tiered: TieredCluster, bucket: FaultyStore) -> None:
+    c = tiered
+    c.create_tiered("t")
+    c.fill("t", 1.5)
+    local_start = c.wait_offloaded("t")
+    out(c, "config", "set", "--topic", "t", "local.retention.bytes=-2", "segment.ms=1", "--yes")
+    upload_all(c, "t", 0.1)
+    end = upload_all(c, "t", 0.01)
+    c.stop(1)
+    for key in [*sorted(bucket.keys("/heads/"))[1:], max(bucket.keys(r"\.data$"))]:
+        del bucket.objects[key]
+    c.start()
+
+    claim = result(c, "tier", "claim", "--yes")
+    assert (claim["adopted"][0]["outcome"], claim["lost_count"]) == ("uploads-again", 0) and local_start > 0
+    await_uploads(c, "t", above=end - 1)
+    assert status(c, "--verify")["well"]
+    c.check_readable("t")
+    assert not salvaged(c, 1)
+
+
 def test_own_uploads_are_salvaged_if_the_other_history_wins(tiered: TieredCluster, bucket: FaultyStore,
                                                             tmp_path: Path) -> None:
     """Two copies upload to two replicas of the bucket, which are then merged."""
