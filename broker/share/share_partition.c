@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/share/share_pace.h"
+#include "protocol/base/elapsed.h"
 #include "protocol/base/env.h"
 #include "protocol/base/mutant.h"
 
@@ -473,13 +474,26 @@ static void unlock(struct share_span *s)
     s->state = SPAN_AVAILABLE;
 }
 
+/* Whether other members have found slower jobs while this one was idle. */
+static bool is_outdated(const struct share_partition *p, const struct share_acquisition *a,
+                        uint64_t now_ns)
+{
+    const uint64_t lock_ns = ns_of_ms(p->settings.lock_duration_ms);
+    const int32_t size = MIN(share_pace_limit(a->pace), a->records_max);
+
+    return p->finished_ns > a->pace->since_ns && a->pace->since_ns != 0 && a->pace->bulk == 0 &&
+           elapsed_ns(now_ns, a->pace->since_ns) >= lock_ns && size > 1 &&
+           p->record_ns > lock_ns / (uint64_t)size;
+}
+
 /* SH7: how many more records the member's pace allows in this response. */
 static int32_t paced_size(const struct share_partition *p, const struct share_acquisition *a,
                           uint64_t now_ns)
 {
     if (MUTANT(392))
         return INT32_MAX;
-    if (p->expired_ns > a->pace->restarted_ns || (p->has_slow_jobs && a->pace->since_ns == 0))
+    if (p->expired_ns > a->pace->restarted_ns || (p->has_slow_jobs && a->pace->since_ns == 0) ||
+        is_outdated(p, a, now_ns))
         share_pace_restart(a->pace, p->settings.lock_duration_ms, now_ns);
     return MAX(share_pace_limit(a->pace) - a->records_before, 0);
 }
@@ -666,6 +680,9 @@ static void apply_type(struct share_partition *p, struct share_pass *pass, struc
     } else if (type == SHARE_ACK_RELEASE) {
         retry(p, pass, s, now_ns);
     } else {
+        p->finished_ns = now_ns;
+        p->record_ns =
+            elapsed_ns(now_ns, s->acquired_ns) / (uint64_t)MAX(s->first_delivery_size, 1);
         unlock(s);
         if (type == SHARE_ACK_REJECT)
             archive(p, pass, s, SPAN_REJECTED);

@@ -70,6 +70,8 @@ struct share_partition {
     bool has_skipped;    /* offsets were finished since the last snapshot, without a new version */
     bool has_slow_jobs;  /* a pace has limited a delivery, so a new member starts with one record */
     uint64_t expired_ns; /* when a lock last expired, or 0 */
+    /* When a record was last accepted or rejected, and its share of its delivery's time. */
+    uint64_t finished_ns, record_ns;
     int32_t holder_count;
     struct list holders;
     struct share_summary summary;

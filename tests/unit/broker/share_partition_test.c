@@ -203,6 +203,27 @@ static void single_slow_jobs_prepare_all_members_for_a_backlog(void **state)
     assert_int_equal(fetch(f, 1, 500), 1);
 }
 
+/* SH7: no lock has expired, and the idle member was measured on quicker jobs. */
+static void an_idle_member_starts_over_if_another_has_found_slow_jobs(void **state)
+{
+    struct fixture *f = *state;
+
+    f->now_ns = 1;
+    for (int member = 1; member <= 3; member++) {
+        share_partition_join(&f->p, &f->members[member]);
+        assert_int_equal(fetch(f, member, 500), 500);
+        finish(f, member, 10);
+    }
+    f->now_ns += ns_of_ms(LOCK_MS);
+    assert_int_equal(fetch(f, 1, 500), 500);
+    finish(f, 1, 10);
+    assert_int_equal(fetch(f, 2, 500), 500); /* the jobs are still quick */
+    finish(f, 2, 10);
+    assert_int_equal(fetch(f, 1, 100), 100);
+    finish(f, 1, 20000);
+    assert_int_equal(fetch(f, 3, 500), 1);
+}
+
 static void a_short_pause_does_not_shrink_a_quick_members_fetches(void **state)
 {
     struct fixture *f = *state;
@@ -332,6 +353,7 @@ int main(void)
         TEST(after_an_expiry_a_quick_member_needs_five_fetches_for_a_full_one),
         TEST(slow_jobs_of_one_batch_expire_only_once),
         TEST(single_slow_jobs_prepare_all_members_for_a_backlog),
+        TEST(an_idle_member_starts_over_if_another_has_found_slow_jobs),
         TEST(a_short_pause_does_not_shrink_a_quick_members_fetches),
         TEST(late_deliveries_shrink_as_in_kafka),
         TEST(the_backoff_doubles_up_to_its_maximum),
