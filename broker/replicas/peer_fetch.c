@@ -642,6 +642,11 @@ static enum job_class class_of_cut(const struct fetch_effect *e, struct replica 
     /* A replica that salvages records is not in the ISR, and may copy half a segment. */
     if (e->salvage_epoch > 0 && e->offset < v.log_end_offset)
         return JOB_LONG;
+    /* The leader's start offset may have passed this log while its last restart was waiting. If it
+     * waited behind compaction again, the follower might never catch up. */
+    if (e->kind == FETCH_EFFECT_RESTART && v.log_start_offset == v.log_end_offset &&
+        v.log_end_offset > 0)
+        return JOB_CATCH_UP;
     return e->kind == FETCH_EFFECT_RESTART && lacks ? JOB_LONG : JOB_SHORT;
 }
 

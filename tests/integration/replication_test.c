@@ -860,6 +860,33 @@ static void a_follower_behind_the_leaders_start_begins_anew(void **state)
     expect_equal_logs(c);
 }
 
+/* If each attempt waited for compaction, the leader's start offset could pass every one of them. */
+static void a_follower_that_is_passed_again_waits_for_no_long_job(void **state)
+{
+    struct cluster *c = *state;
+    int64_t requested, low;
+
+    append_many(c, 1, 'a', 50);
+    wait_until(c, has_settled(c));
+    assert_int_equal(replica_delete_records(c->peers[1].replica, -1, NULL, &requested, &low),
+                     ERR_NONE);
+    wait_until(c, look(c, 3).log_start_offset == requested);
+    stop(&c->peers[3]);
+    set_isr(c, 2, (int32_t[]){1, 2});
+    append_many(c, 1, 'b', 50);
+    wait_until(c, has_settled(c));
+    assert_int_equal(replica_delete_records(c->peers[1].replica, -1, NULL, &requested, &low),
+                     ERR_NONE);
+    register_peer(&c->peers[3]);
+    start(&c->peers[3]);
+    hold_threads(c, JOB_LONG);
+    publish(c);
+    tell_all(c);
+    wait_until(c, look(c, 3).log_start_offset == requested);
+    release_threads(c);
+    wait_until(c, isr_count(c) == 3 && has_settled(c));
+}
+
 /* A new leader whose log is empty has everybody begin anew. Members of the ISR do not wait for long
  * jobs then: acknowledged writes wait for them. */
 static void an_emptied_log_keeps_no_write_waiting(void **state)
@@ -978,6 +1005,7 @@ int main(void)
         t(leadership_goes_round),
         t(a_follower_that_was_away_catches_up),
         t(a_follower_behind_the_leaders_start_begins_anew),
+        t(a_follower_that_is_passed_again_waits_for_no_long_job),
         t(an_emptied_log_keeps_no_write_waiting),
         t(a_removed_replica_ends_nothing_of_its_successor),
         t(deleted_records_go_everywhere),
