@@ -18,6 +18,9 @@
 #define EPOCH_INITIAL 0
 #define EPOCH_FINAL   (-1)
 
+/* In place of a high watermark: the partition's last response was an error. */
+#define TOLD_ERROR (-2)
+
 /* A context can take this many changed partitions before it must grow. */
 #define SPARE_ITEMS 8
 
@@ -825,7 +828,9 @@ int64_t fetch_context_told_high_watermark(const struct fetch_context *x, int32_t
 
     const struct context_item *item = &x->items[i];
 
-    return x->kind == CONTEXT_INCREMENTAL ? item->high_watermark : item->at.high_watermark;
+    if (x->kind != CONTEXT_INCREMENTAL)
+        return item->at.high_watermark;
+    return item->high_watermark == TOLD_ERROR ? 0 : item->high_watermark;
 }
 
 bool fetch_context_includes(const struct fetch_context *x, int32_t i, const struct fetch_outcome *o)
@@ -846,7 +851,7 @@ bool fetch_context_includes(const struct fetch_context *x, int32_t i, const stru
  * the error is over. */
 static void cached_told(struct cached *e, const struct fetch_outcome *o)
 {
-    e->high_watermark = o->err != ERR_NONE ? -1 : o->high_watermark;
+    e->high_watermark = o->err != ERR_NONE ? TOLD_ERROR : o->high_watermark;
     e->log_start_offset = o->log_start_offset;
 }
 

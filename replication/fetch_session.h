@@ -111,7 +111,8 @@ void fetch_context_listen(struct fetch_context *x, void (*on_changed)(void *ctx)
 bool fetch_context_is_named(const struct fetch_context *x, int32_t i);
 
 /* The high watermark that the follower was told last, or said it has when it named the partition
- * since: the answer before may have been dropped there (F1). -1: not known. */
+ * since: the answer before may have been dropped there (F1). -1: not known. After an error it is 0,
+ * so that the follower does not wait a whole long poll for the high watermark (F18). */
 int64_t fetch_context_told_high_watermark(const struct fetch_context *x, int32_t i);
 
 /* What became of partition i. */

@@ -1353,6 +1353,30 @@ static void tick(struct fixture *f)
         continue;
 }
 
+/* F18: the follower has learned of the leader epoch before the leader. */
+static void a_follower_gets_the_high_watermark_soon_after_an_error(void **state)
+{
+    struct fixture *f = *state;
+    struct session s;
+
+    admit_follower_to_a(f);
+    s = idle_session(f, true, false);
+    next_request(f, &s);
+    add(f, NULL, 1, 0, 100)->current_leader_epoch = 6;
+    fetch(f);
+    assert_int_equal(answer(f, 0)->error_code, ERR_UNKNOWN_LEADER_EPOCH);
+    f->states[0].partition_epoch++;
+    f->states[0].leader_epoch++;
+    fixture_tell_state(f, 0);
+
+    uint64_t asked_ns = f->t.now_ns;
+
+    next_request(f, &s)->max_wait_ms = 500;
+    (void)visits_of_fetch(f);
+    assert_int_equal(answer(f, 0)->high_watermark, 100);
+    assert_in_range(f->t.now_ns, asked_ns, asked_ns + 10000000);
+}
+
 static void visit_only_what_changed(struct fixture *f, bool of_follower)
 {
     struct log *logs = add_many(f);
@@ -1718,6 +1742,7 @@ int main(void)
         fixture_test(a_follower_waits_on_for_the_high_watermark),
         fixture_test(the_high_watermark_waits_for_records_if_the_follower_allows_it),
         fixture_test(a_stopping_leader_delays_no_high_watermark),
+        fixture_test(a_follower_gets_the_high_watermark_soon_after_an_error),
         fixture_test(what_has_not_moved_is_not_read_again),
         fixture_test(a_fetch_superseded_while_it_reads_does_not_wait),
         fixture_test(many_partitions_take_several_turns),
