@@ -90,6 +90,7 @@
     X(PARTITION_LOST, SKIPS, 1, "best-log: a recovery lost the tiered partition")                  \
     X(KEPT_LOSS, SKIPS, 7, "KP1, KP3, outcome: too many disks had faults")                         \
     X(KEPT_SOURCE_GONE, SKIPS, 7, "KP3: the source was purged, expired or restored")               \
+    X(KEPT_START_UNKNOWN, SKIPS, 0, "KP4: the plan warns that deleted records may return")         \
     X(KEPT_ABORTED, PASSES, 1, "outcome: the commit was not promised")                             \
     X(KEPT_OFFSET_BACK, PASSES, 0, "offset: lower after a fault")                                  \
     X(SITE_LOSS, SKIPS, 12, "Y1, Y7, Y20, TX1, promotion: a site may lose data")                   \

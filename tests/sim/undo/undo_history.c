@@ -231,12 +231,17 @@ static uint8_t inherited_marks(const struct undo_history *h, const struct undo_t
     /* A stray of a topic that exists may hold records that were deleted after it was set aside. */
     bool is_deleted_topic = !is_range && source->deleted_ns != 0;
 
-    if (has(source, record, MARK_BANNED | MARK_PURGED | (is_deleted_topic ? MARK_DELETED : 0)))
+    if (has(source, record, MARK_BANNED | MARK_PURGED))
         return MARK_BANNED;
     if (!has(source, record, MARK_WRITTEN))
         return 0;
 
     const struct kept_partition_plan *p = &plan->partitions[r->partition];
+
+    if (is_deleted_topic && has(source, record, MARK_DELETED) &&
+        !excused(h->run->sim, EXCUSE_KEPT_START_UNKNOWN, p->may_revive))
+        return MARK_BANNED;
+
     bool is_owed = is_range ? r->offset >= p->start_offset && r->offset < p->end_offset
                             : !has(source, record, MARK_DOOMED) &&
                                   (p->lack == KEPT_LACKS_NOTHING || p->lack == KEPT_LACKS_MARKERS);

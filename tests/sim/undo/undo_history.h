@@ -4,7 +4,7 @@
  *  KP3     A restored record was written to that partition, at that offset. A restored topic has
  *          each acknowledged record that its plan has promised. A range ends with its last batch.
  *  KP4     No topic serves a purged record. No restore brings back one that was deleted before its
- *          topic.
+ *          topic, unless its plan warns that the start offset is not known.
  *  KP9     A copy takes nothing from its source, whatever is then done to the copy.
  *  outcome An aborted record stays aborted, and a committed one stays committed.
  *  offset  A group's offset comes back, and is not higher than it was.
