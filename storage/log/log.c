@@ -1049,6 +1049,27 @@ static bool may_be_misled(struct log *l, const struct read_plan *p)
     return !checked;
 }
 
+/* If the next batch is cold, only the returned batches tell where they end. Without that offset,
+ * each response would list the aborted transactions of the rest of the segment. */
+static enum err find_end_offset(const struct read_plan *p, uint64_t end, int64_t *out)
+{
+    uint8_t buffer[BATCH_READER_SMALL];
+    struct batch_reader r;
+    struct record_batch b;
+    struct errmsg why;
+
+    batch_reader_init(&r, p->view.file, p->start, end, buffer, sizeof buffer);
+    r.resident_only = true;
+    while (r.position < end) {
+        enum err e = batch_reader_next(&r, false, &b, &why);
+
+        if (e != ERR_NONE)
+            return e;
+        *out = record_batch_last_offset(&b) + 1;
+    }
+    return ERR_NONE;
+}
+
 /* False: the segment was deleted or replaced, and entries for its records may have gone with it. */
 static bool collect_aborted(struct log *l, const struct read_plan *p, int64_t end_offset,
                             struct log_read_result *out)
@@ -1091,11 +1112,14 @@ static enum err read_planned(struct log *l, const struct log_read_options *o, st
     size_t size = (size_t)(end - p->start);
     int64_t end_offset, next = offset_behind(p, end);
 
-    if (!is_checked(l, p, end, next, &end_offset)) {
+    if (!is_checked(l, p, end, next, &end_offset))
+        e = ERR_AGAIN;
+    else if (o->need_aborted && next < 0)
+        e = find_end_offset(p, end, &end_offset);
+    if (e == ERR_AGAIN)
         out->load_bytes = size;
-        return ERR_AGAIN;
-    }
-    e = file_view(p->view.file, p->start, size, &view);
+    if (e == ERR_NONE)
+        e = file_view(p->view.file, p->start, size, &view);
     if (e != ERR_NONE)
         return e;
     if (o->need_aborted && !collect_aborted(l, p, end_offset, out)) {

@@ -95,6 +95,38 @@ static void a_read_lists_only_the_aborts_of_its_bytes(void **state)
     expect_each_abort(f, 200);
 }
 
+static const struct file_ops *whole_ops;
+static uint64_t cold_from;
+
+static bool is_before_cold_part(struct file *file, uint64_t offset, size_t size)
+{
+    return offset + size <= cold_from && whole_ops->resident(file, offset, size);
+}
+
+/* The next batch's header usually tells where the bytes end. */
+static void a_cold_next_batch_adds_no_aborts(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(log_fixture_append(f, .value_bytes = 5000), ERR_NONE);
+    cold_from = log_active(f->log)->size_bytes;
+    abort_many(f, 3);
+    assert_int_equal(log_segment_count(f->log), 1);
+
+    struct file *file = log_active(f->log)->file;
+
+    whole_ops = file->ops;
+    f->broken = *file->ops;
+    f->broken.resident = is_before_cold_part;
+    file->ops = &f->broken;
+
+    struct log_read_result r = read_committed(f, 0, 1);
+
+    file->ops = whole_ops;
+    assert_int_equal(r.bytes, cold_from);
+    assert_int_equal(r.aborted_count, 0);
+}
+
 static void a_long_transaction_is_listed_behind_short_ones(void **state)
 {
     struct log_fixture *f = *state;
@@ -438,6 +470,7 @@ int main(void)
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_read_lists_only_the_aborts_of_its_bytes),
+        TEST(a_cold_next_batch_adds_no_aborts),
         TEST(a_long_transaction_is_listed_behind_short_ones),
         TEST(a_lost_or_damaged_index_is_rebuilt),
         TEST(an_index_of_zeros_lists_no_transaction),
