@@ -9,6 +9,7 @@
 #include "protocol/base/list.h"
 #include "protocol/records/record_batch.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
 #include "storage/format/share_topic_id.h"
 
@@ -620,7 +621,9 @@ enum err adopt_topics(const struct adoption *a, const struct image *image, int32
             meta_create_topics__init(body);
             body->topics = xcalloc(a->count, sizeof(void *));
         }
-        body->topics[body->n_topics++] = topic_message(t, node);
+        body->topics[body->n_topics] = topic_message(t, node);
+        body->topics[body->n_topics++]->may_lack_end =
+            a->may_lack_end && log_loss_is_cautious(image);
         partitions += t->partition_count;
     }
     if (body == NULL)

@@ -46,7 +46,8 @@ struct adopted_offset;
 struct adoption {
     struct adopted_topic *v; /* sorted by name */
     size_t count;
-    bool empty; /* no folder of ours: nothing to adopt */
+    bool empty;        /* no folder of ours: nothing to adopt */
+    bool may_lack_end; /* consumers may have read records that the logs have lost */
     struct adopted_offset **offsets;
     size_t offset_count;
     int64_t offsets_read_ms;

@@ -107,6 +107,7 @@ static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
      * initial voters also creates it. */
     if (is_recovered || e == ERR_NOT_FOUND) {
         jump_leader_epochs(m);
+        m->adoption.may_lack_end = is_recovered || !log_manager_started_clean(m->node->logs);
         if (m->node->tier != NULL)
             warn_of_tiered_records(m);
     }

@@ -95,6 +95,8 @@ static int16_t create_topics_level(const MetaCommand *c)
                                     proto_view(topic->configs[e]->value)))
                 need(&level, TIERED_STORAGE_LEVEL);
         }
+        if (topic->may_lack_end)
+            need(&level, CAUTIOUS_REWIND_LEVEL);
         for (size_t m = 0; m < topic->n_manual; m++) {
             if (topic->manual[m]->leader_epoch > 0)
                 need(&level, ADOPTION_LEVEL);

@@ -186,6 +186,17 @@ static void note_lost_log(struct fsm_step *s, const struct uuid *id, int32_t par
     image_put_partition(s->after, id, partition, &p);
 }
 
+/* Q48. A consumer that has outlived the lost metadata may commit an offset beyond an adopted log.
+ * So the partition begins as after a recovery whose base has had all epochs of that log. */
+static void await_log_report(struct fsm_step *s, const struct uuid *id, int32_t partition)
+{
+    struct partition_image p = *topic_partition(image_topic_by_id(s->after, id), partition);
+
+    p.leader_recovery = LEADER_RECOVERING;
+    p.first_lost_epoch = p.jumped_epoch = p.leader_epoch;
+    image_put_partition(s->after, id, partition, &p);
+}
+
 /* ---- CreateTopics ---- */
 
 /* A checked manual assignment by partition: it may come in any order. Freed by the caller. */
@@ -403,6 +414,8 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
         add_partition(s, &id, t->n_manual > 0 ? manual[p]->replicas : t->assignments[p]->replicas,
                       (size_t)factor, fsm_tier_first_epoch(t, p, epoch), min_isr,
                       topic_is_durable(s->after, name));
+        if (t->may_lack_end && factor == 1) /* A recovering leader is alone in its ISR. */
+            await_log_report(s, &id, (int32_t)p);
     }
     free(manual);
     fsm_link_on_topic(s, t, &id);

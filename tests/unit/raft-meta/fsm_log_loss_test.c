@@ -525,6 +525,30 @@ static void only_a_consumer_that_has_outlived_a_recovery_is_held(void **state)
     assert_int_equal(commit(m, "assigned", 160, 2), 160);
 }
 
+/* The adopted log ends at 18, and a consumer that has outlived the metadata has read to 19. */
+static void an_adopted_log_bounds_late_commits(UNUSED void **state)
+{
+    struct meta *m = meta_new(3);
+    MetaCommand *create = create_topic("t", -1, -1);
+
+    set_level(m, CAUTIOUS_REWIND_LEVEL);
+    assert_int_equal(meta_do(m, fence(m, 3)), ERR_NONE);
+    assert_int_equal(meta_do(m, unfence(m, 3)), ERR_NONE);
+    add_manual(create, 0, 1, 1);
+    create->create_topics->topics[0]->manual[0]->leader_epoch = RECOVERY_EPOCH_JUMP + 5;
+    create->create_topics->topics[0]->may_lack_end = true;
+    assert_int_equal(meta_do(m, create), ERR_NONE);
+    assert_true(log_loss_awaits_report(m->image, now(m)));
+    meta_reload(m);
+    assert_int_equal(commit(m, "early", 19, 4), 19);
+    assert_int_equal(meta_do(m, report(m, 4, 18, 18)), ERR_NONE);
+    assert_int_equal(stored(m, "early", 0).offset, 18);
+    assert_int_equal(commit(m, "late", 19, 4), 18);
+    assert_int_equal(commit(m, "new", 7, 2), 7);
+    assert_int_equal(commit(m, "new", 30, now(m)->leader_epoch), 30);
+    meta_free(m);
+}
+
 /* ---- what the last known members confirm ---- */
 
 /* All three nodes have a replica. The last record has epoch 0, and the leader epoch is 2. */
@@ -771,6 +795,7 @@ int main(void)
         TEST(a_merged_loss_still_moves_a_late_commit),
         TEST(a_recent_claim_is_not_merged),
         TEST(only_a_consumer_that_has_outlived_a_recovery_is_held),
+        cmocka_unit_test(an_adopted_log_bounds_late_commits),
         TEST(a_group_stays_if_every_log_is_whole),
         TEST(a_group_stays_as_far_as_the_members_confirm_the_log),
         TEST(other_reports_confirm_nothing),
