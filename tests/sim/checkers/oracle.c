@@ -371,6 +371,16 @@ void oracle_lost_with_directory(struct oracle *o, int topic, int32_t partition, 
         p->damaged = true;
 }
 
+void oracle_replica_offline(struct oracle *o, int topic, int32_t partition, int node)
+{
+    struct part *p = part_at(o, topic, partition);
+
+    if (topic_at(o, topic)->replicas <= 1)
+        return;
+    p->seen_offline[node]++;
+    p->told[node] = (struct told){0, 0};
+}
+
 void oracle_gone_with_disk(struct oracle *o, int topic, int32_t partition, int node)
 {
     if (topic >= 0 && part_at(o, topic, partition)->damaged)
@@ -492,6 +502,7 @@ struct oracle_mark oracle_mark(struct oracle *o, int topic, int32_t partition, i
         .node = node,
         .cuts = p->cut_count,
         .lives = o->lives[node],
+        .seen_offline = p->seen_offline[node],
         .acked_end = p->told[node].acked_end,
         .kept_end = p->kept_end,
         .durable_end = p->durable_end,
@@ -506,6 +517,7 @@ struct oracle_mark oracle_mark(struct oracle *o, int topic, int32_t partition, i
 static bool same_life(struct oracle *o, const struct oracle_mark *m, int topic, int32_t partition)
 {
     return m->lives == o->lives[m->node] &&
+           m->seen_offline == part_at(o, topic, partition)->seen_offline[m->node] &&
            (part_at(o, topic, partition)->movers & (1u << m->node)) == 0 &&
            (o->nodes == 1 || m->cuts == oracle_cuts(o, topic, partition));
 }

@@ -139,6 +139,7 @@ struct oracle_mark {
     int node;
     int cuts;            /* how many the partition had had */
     int lives;           /* how often the node had been started */
+    int seen_offline;    /* how often its replica had been seen offline */
     int64_t acked_end;   /* the node's high watermark of this life was at least this */
     int64_t kept_end;    /* and the log's end at least this */
     int64_t durable_end; /* no restart may hide the records below this */
@@ -267,6 +268,8 @@ void oracle_directory_lost(struct oracle *o, int node);
 /* and with it a replica of this partition. The others have all that it had; if there are none, or
  * only damaged ones, nothing of it is believed any more. */
 void oracle_lost_with_directory(struct oracle *o, int topic, int32_t partition, int node);
+/* The replica is offline. Its node may copy it from the leader again, without a restart. */
+void oracle_replica_offline(struct oracle *o, int topic, int32_t partition, int node);
 /* The clean stop is done; with no error of the disk in this life everything is on stable storage.
  */
 void oracle_stopped(struct oracle *o, int node);

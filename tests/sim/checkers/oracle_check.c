@@ -617,11 +617,26 @@ static void only_a_diverged_replica_may_lower_its_high_watermark(void **state)
     assert_breaks(f, "P2", show_high_watermark(f, 3, 4));
 }
 
+static void a_replica_that_was_offline_may_begin_empty(void **state)
+{
+    struct fixture *f = *state;
+
+    replicate(f);
+    assert_holds(f);
+    show_high_watermark(f, 2, 9);
+    show_high_watermark(f, 3, 9);
+    oracle_replica_offline(f->o, f->topic, 0, 3);
+    show_high_watermark(f, 3, 5);
+    assert_breaks(f, "P2", show_high_watermark(f, 3, 4));
+    assert_breaks(f, "P2", show_high_watermark(f, 2, 5));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         test(a_lost_record),
         test(only_a_diverged_replica_may_lower_its_high_watermark),
+        test(a_replica_that_was_offline_may_begin_empty),
         test(a_wounded_replica_takes_nothing_from_others),
         test(a_damaged_replica_takes_nothing_from_others),
         test(a_lost_directory_may_have_had_the_last_whole_replica),

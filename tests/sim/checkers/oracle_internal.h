@@ -52,6 +52,7 @@ struct part {
     bool read_at_end;
     bool deletion_undone; /* deleted records may have returned since the last DeleteRecords began */
     struct told told[ORACLE_NODES_MAX + 1]; /* by node */
+    int seen_offline[ORACLE_NODES_MAX + 1]; /* how often, by node */
     uint32_t replicas;                      /* bits by node; 0: not known */
     uint32_t wounded;                       /* of them */
     uint32_t damaged_on;                    /* of the wounded: for ever */

@@ -555,8 +555,11 @@ static void watch_partition(struct watch *w, const struct image *image, const st
     }
     for (int node = 1; node <= w->run->node_count; node++) {
         struct replica_view v;
-        bool is_there = look(w, node, p, &v) && v.offline_reason == NULL;
+        bool is_found = look(w, node, p, &v), is_offline = is_found && v.offline_reason != NULL;
+        bool is_there = is_found && !is_offline;
 
+        if (is_offline)
+            oracle_replica_offline(w->run->oracle, topic, partition, node);
         if (is_there)
             note_end(w, p, node, &v);
         if (is_there && v.role == PARTITION_FOLLOWER)
