@@ -197,6 +197,26 @@ void sessions_on_link(struct sessions *s, const struct peer_identity *who)
         e->has_gone = false;
 }
 
+/* ---- the sender of heartbeats ---- */
+
+void heartbeat_pause_look(struct heartbeat_pause *p, uint64_t interval_ns, uint64_t now_ns)
+{
+    uint64_t late_ns = elapsed_ns(now_ns, p->beat_ns + interval_ns);
+
+    if (p->beat_ns != 0 && late_ns > interval_ns / 2) {
+        p->ended_ns = now_ns;
+        p->lasted_ns = late_ns;
+    }
+    p->beat_ns = now_ns;
+}
+
+uint64_t heartbeat_pause_turn_age(const struct heartbeat_pause *p, uint64_t age_ns)
+{
+    uint64_t since_pause_ns = elapsed_ns(p->beat_ns, p->ended_ns);
+
+    return MAX(MIN(age_ns, since_pause_ns), elapsed_ns(age_ns, p->lasted_ns));
+}
+
 /* ---- deciding ---- */
 
 static bool is_stalled(const struct sessions *s, const struct session *e)

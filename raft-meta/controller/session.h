@@ -54,6 +54,18 @@ struct session_heartbeat {
     bool has_directories; /* disk_judge.h judges its disks, so a stalled one does not fence it */
 };
 
+/* If the whole process pauses, a worker's unfinished turn grows old, although the worker does not
+ * hang. The sender of heartbeats notices such a pause by its own delay. It starts zeroed. */
+struct heartbeat_pause {
+    uint64_t beat_ns;             /* the last heartbeat */
+    uint64_t ended_ns, lasted_ns; /* the last pause */
+};
+
+/* Call it whenever a heartbeat is due. */
+void heartbeat_pause_look(struct heartbeat_pause *p, uint64_t interval_ns, uint64_t now_ns);
+/* The age of a turn without the last pause. A worker that hangs is reported that much later. */
+uint64_t heartbeat_pause_turn_age(const struct heartbeat_pause *p, uint64_t age_ns);
+
 enum session_action { SESSION_FENCE, SESSION_UNFENCE };
 
 struct session_decision {

@@ -208,6 +208,7 @@ struct raft_node {
     struct sessions *sessions;    /* NULL: this node has none */
     struct broker_probes *probes; /* NULL until a peer has hung up */
     struct loop_timer beat;
+    struct heartbeat_pause pause;
     struct raft_disks disks;
     uint64_t beat_term, beat_link; /* to whom the last heartbeat went */
     struct silence_watch silences;

@@ -400,7 +400,7 @@ static void fill_heartbeat(struct raft_node *n, struct arena *a, struct peer_hea
     codec_init(&peer_heartbeat_desc, m);
     m->broker_epoch = b != NULL && uuid_eq(&b->incarnation, &n->o.incarnation) ? b->epoch : -1;
     m->applied_index = (int64_t)stalled_log_reported_index(n);
-    m->turn_age_ms = (int64_t)(v.turn_age_ns / MS);
+    m->turn_age_ms = (int64_t)(heartbeat_pause_turn_age(&n->pause, v.turn_age_ns) / MS);
     m->disk_age_ms =
         (int64_t)MIN(MAX(v.disk_age_ns, stalled_log_hung_ns(n)) / MS, (uint64_t)INT32_MAX);
     m->serving = v.serving;
@@ -430,8 +430,10 @@ static void beat(struct raft_node *n)
     struct peer_identity self = {n->o.node_id, n->o.directory_id, n->o.incarnation};
     struct peer_heartbeat m;
     struct arena a;
+    uint64_t now_ns = node_now_ns(n), interval_ns = (uint64_t)n->o.session_heartbeat_ms * MS;
 
-    loop_timer_set(&n->beat, node_now_ns(n) + (uint64_t)n->o.session_heartbeat_ms * MS);
+    loop_timer_set(&n->beat, now_ns + interval_ns);
+    heartbeat_pause_look(&n->pause, interval_ns, now_ns);
     n->beat_term = n->leader_term;
     n->beat_link = n->link;
     if (n->state != STATE_READY || n->leader_id < 0)

@@ -387,6 +387,22 @@ static void stuck(void **state)
     assert_false(is_fenced(f, 2) || is_fenced(f, 3));
 }
 
+/* The process pauses for 1,900 ms in a worker's turn. Heartbeats are due every 500 ms. */
+static void a_pause_of_the_process_is_no_hang(UNUSED void **state)
+{
+    struct heartbeat_pause p = {0};
+
+    heartbeat_pause_look(&p, 500 * MS, 9000 * MS);
+    heartbeat_pause_look(&p, 500 * MS, 9520 * MS);
+    assert_int_equal(heartbeat_pause_turn_age(&p, 1900 * MS), 1900 * MS);
+    heartbeat_pause_look(&p, 500 * MS, 11520 * MS);
+    assert_int_equal(heartbeat_pause_turn_age(&p, 1900 * MS), 400 * MS);
+    for (uint64_t ms = 12020; ms <= 13520; ms += 500)
+        heartbeat_pause_look(&p, 500 * MS, ms * MS);
+    assert_int_equal(heartbeat_pause_turn_age(&p, 3900 * MS), 2400 * MS); /* it does hang */
+    assert_int_equal(heartbeat_pause_turn_age(&p, 1900 * MS), 1900 * MS); /* a later turn */
+}
+
 /* [H21b] Another directory may have the id of a node only when its session is over. */
 static void another_directory(void **state)
 {
@@ -483,6 +499,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(silence),
+        TEST(a_pause_of_the_process_is_no_hang),
         TEST(a_lost_decision_is_made_again),
         TEST(a_new_controller_grants_a_session),
         TEST(the_silence_of_the_leader_before_counts),
