@@ -639,16 +639,17 @@ static bool follow_brokers(struct node *n, const struct transition *x)
     return all_told;
 }
 
-/* A registration lets the tiered logs act on the image's offsets. They get these before any state
- * of the same image, as in follow_partition(). The failure of another broker changes nothing here.
- */
+/* A registration lets the tiered logs act on the image's offsets, and the same transition may move
+ * those. The logs get them before any state of the same image, as in follow_partition(). The
+ * failure of another broker alone changes nothing here. */
 static void configure_tiered_topics(struct node *n, const struct transition *x)
 {
     const struct tier_table *tiers = image_tiers(x->after);
     int64_t epoch =
         node_is_registered(n, x->after) ? image_broker(x->after, n->config->node_id)->epoch : -1;
 
-    if (epoch >= 0 && epoch == n->transitions->tiered_broker_epoch)
+    if (epoch >= 0 && epoch == n->transitions->tiered_broker_epoch && x->before != NULL &&
+        tier_table_shares_states(image_tiers(x->before), tiers))
         return;
     n->transitions->tiered_broker_epoch = epoch;
     for (const struct tier_topic *t = tier_table_topic_next(tiers, NULL); t != NULL;

@@ -237,6 +237,11 @@ const struct tier_retired *tier_table_retired_next(const struct tier_table *t,
     return retired_of(next_item(&t->retired, after));
 }
 
+bool tier_table_shares_states(const struct tier_table *a, const struct tier_table *b)
+{
+    return a->chunks.root == b->chunks.root;
+}
+
 struct tier_owner tier_table_owner(const struct tier_table *t)
 {
     return t->owner;

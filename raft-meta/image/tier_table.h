@@ -133,6 +133,8 @@ const struct tier_retired *tier_table_retired(const struct tier_table *t,
 const struct tier_retired *tier_table_retired_next(const struct tier_table *t,
                                                    const struct uuid *after);
 struct tier_owner tier_table_owner(const struct tier_table *t);
+/* If it is true, no partition's state differs. It takes constant time. */
+bool tier_table_shares_states(const struct tier_table *a, const struct tier_table *b);
 
 /* A checksum of the dynamic configs that can decide the topic's retention on that node: the
  * topic's, the node's and the cluster's. Every node computes the same sum for the same image. */

@@ -16,7 +16,9 @@
 #include "broker/node.h"
 #include "broker/replicas/log_orders.h"
 #include "broker/replicas/transitions.h"
+#include "raft-meta/image/tier_table_edit.h"
 #include "storage/dir/log_placement.h"
+#include "storage/log/log_tier.h"
 #include "storage/os/disk_posix.h"
 #include "storage/log/log_internal.h"
 #include "tests/support/c/log_fixture.h"
@@ -443,6 +445,51 @@ static void tell_replicas(struct fixture *f)
     (void)test_env_run(&f->logs.t);
 }
 
+static void edit_image(struct fixture *f, struct image *i)
+{
+    image_unref(f->meta->image);
+    f->meta->image = i;
+    image_slot_publish(&f->node.images, i);
+}
+
+/* A DeleteRecords and another broker's registration are applied in one turn. */
+static void a_tiered_log_gets_its_start_beside_a_change_of_brokers(void **state)
+{
+    struct fixture *f = *state;
+
+    join(f);
+    make_topic(f);
+
+    struct topic_change change = {.id = image_topic(f->meta->image, STR_LIT("t"))->id};
+    struct image *i = image_edit(f->meta->image);
+
+    tier_table_add_topic(image_edit_tiers(i),
+                         &(struct tier_topic){.topic_id = change.id, .folder = {{1}}}, 1);
+    edit_image(f, i);
+    tell_replicas(f);
+
+    struct replica *r = find_replica(f);
+
+    for (int64_t start = 1; start <= 2; start++) {
+        struct image *before = image_ref(f->meta->image);
+
+        i = image_edit(before);
+        tier_table_put_partition(image_edit_tiers(i), &change.id, 0,
+                                 &(struct tier_partition){.start_offset = start});
+        image_renew_partition(i, &change.id, 0);
+        edit_image(f, i);
+        transitions_push(f->node.transitions, &(struct image_delta){.before = before,
+                                                                    .after = i,
+                                                                    .topics = &change,
+                                                                    .topic_count = 1,
+                                                                    .brokers_changed = true});
+        (void)test_env_run(&f->logs.t);
+        image_unref(before);
+        assert_int_equal(log_tier_start_offset(replica_log(r)), start);
+    }
+    replica_unref(r);
+}
+
 /* Node 1 leads "t", nodes 2 and 3 follow; 3 has been away and is in no ISR. */
 static struct replica *lead_two_followers(struct fixture *f)
 {
@@ -866,6 +913,8 @@ int main(void)
                                         setup_with_two_disks, teardown),
         cmocka_unit_test_setup_teardown(a_partition_finds_a_sound_disk, setup_with_two_disks,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_tiered_log_gets_its_start_beside_a_change_of_brokers,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(a_failed_disk_keeps_nobody_out, setup_with_failed_disk,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_replica_on_a_failed_disk_is_not_looked_for_each_second,
