@@ -28,7 +28,7 @@ struct last_look {
     int64_t high_watermark;
     int64_t first_end;       /* of its log, when it was first seen to lead this epoch */
     int32_t partition_epoch; /* of the image that the node had */
-    bool leads, under_min_isr;
+    bool leads, under_min_isr, awaits_report;
 };
 
 /* How far a node's log went at the last look. */
@@ -299,11 +299,13 @@ static void check_leader(struct watch *w, struct watched *p, int topic, int node
         .partition_epoch = state != NULL ? state->partition_epoch : -1,
         .leads = true,
         .under_min_isr = v->under_min_isr,
+        .awaits_report = v->awaits_report,
     };
     bool same = last->leads && last->life == now.life && last->leader_epoch == now.leader_epoch;
     const char *name = oracle_topic_name(w->run->oracle, topic);
 
-    now.first_end = same ? last->first_end : v->log_end_offset;
+    /* The markers of the bucket's transactions come after the report (R26). */
+    now.first_end = same && !last->awaits_report ? last->first_end : v->log_end_offset;
     oracle_leader(w->run->oracle, topic, p->partition, node, v->leader_epoch);
     if (same)
         sim_checked(sim_of(w), "R2");
