@@ -27,6 +27,7 @@
 struct patient {
     struct run *run;
     int node, directory; /* the index in log.dirs; directory 0 also holds the metadata */
+    bool was_killed;     /* by the drill, so it is fenced until it has started */
 };
 
 static void set_stall(struct run *r, int node, const char *pattern, bool on)
@@ -52,7 +53,7 @@ static int state_of(const struct patient *p)
         (p->directory == 0 ? b->directory_count : state != DIRECTORY_HEALTHY))
         sim_violation(p->run->sim, "Q46", "a healthy directory is demoted beside that of node %d",
                       p->node);
-    if (b->fenced && p->directory > 0)
+    if (b->fenced && p->directory > 0 && !p->was_killed)
         sim_violation(p->run->sim, "AV4", "one directory has fenced node %d: %.*s", p->node,
                       STR_ARG(b->fence_cause));
     image_unref(image);
@@ -87,7 +88,7 @@ static void await_return(const struct patient *p, uint64_t least_ns, uint64_t mo
                       p->node, (unsigned long long)((sim_now(s) - healed_ns) / SIM_MS(1)),
                       (unsigned long long)(least_ns / SIM_MS(1)));
     if (machine_second_directory(run_machine(p->run, p->node)) != NULL)
-        await_state(&(struct patient){p->run, p->node, 1}, DIRECTORY_HEALTHY,
+        await_state(&(struct patient){p->run, p->node, 1, p->was_killed}, DIRECTORY_HEALTHY,
                     RECOVERED_NS + most_ns);
     outage_await_recovery(p->run, sim_now(s));
 }
@@ -238,8 +239,9 @@ static void expect_steady_partitions(struct run *r)
     image_unref(after);
 }
 
-/* The demoted replica catches up, and must then be able to succeed its leader (Q45). */
-static void fail_over(struct pair *x)
+/* The demoted replica catches up, and must then be able to succeed its leader (Q45). Returns the
+ * node that it has killed, or 0. */
+static int fail_over(struct pair *x)
 {
     struct run *r = x->run;
     uint64_t deadline_ns = sim_now(r->sim) + RECOVERED_NS;
@@ -254,11 +256,12 @@ static void fail_over(struct pair *x)
         fiber_sleep(r->sim, POLL_NS);
     }
     if (state.quorum_needs_leader)
-        return;
+        return 0;
     faults_take_down_by(r->faults, state.leader, FAULT_KILL);
     expect_write(x, "after the loss of its leader");
     faults_bring_back_alone(r->faults, state.leader);
     sim_count(r->sim, "a demoted replica took over");
+    return state.leader;
 }
 
 static bool is_full(const struct patient *p)
@@ -324,7 +327,7 @@ static void sicken_one_of(struct pair *x, enum directory_state illness)
         sim_count(r->sim, "a full directory was demoted");
     }
     machine_set_disk_fault(m, &(struct disk_fault_options){.kind = DISK_FAULT_NONE});
-    fail_over(x);
+    p.was_killed = fail_over(x) == p.node;
     await_return(&p, 0, SIM_MS(MACHINE_DEMOTION_MS) << DIRECTORY_RELAPSES_MAX);
 }
 
