@@ -1,5 +1,7 @@
 #include "tests/sim/checkers/healing_rules.h"
 
+#include <string.h>
+
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/healing.h"
 
@@ -53,12 +55,29 @@ int healing_rules_cancelled_moves(int node)
     return cancelled_moves[node];
 }
 
-/* A node's deletions can free the disk again. */
+/* The node's former replicas, which healing has replaced. */
+static uint64_t stray_bytes(const struct inode *dir, bool is_stray)
+{
+    uint64_t bytes = 0;
+
+    for (const struct entry *e = dir->now; e < dir->now + dir->now_count; e++) {
+        if (e->inode->is_dir)
+            bytes += stray_bytes(e->inode, strstr(e->name, "-stray") != NULL);
+        else if (is_stray)
+            bytes += e->inode->allocated;
+    }
+    return bytes;
+}
+
+/* A node's deletions can free the disk again, and a copy may take the space of strays (SA1). */
 static uint32_t full_nodes(void)
 {
     const struct volume *v = small_volume;
 
-    return v != NULL && v->total - v->hog - v->used < NEARLY_FULL_BYTES ? 1u << small_node : 0;
+    return v != NULL &&
+                   v->total - v->hog - v->used + stray_bytes(v->root, false) < NEARLY_FULL_BYTES
+               ? 1u << small_node
+               : 0;
 }
 
 static uint32_t bits(const int32_t *nodes, int count)
