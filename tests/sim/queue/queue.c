@@ -150,6 +150,19 @@ static void date_records(struct queue *q, uint64_t last_look_ns)
         q->made_ns[q->made_count++] = last_look_ns;
 }
 
+/* SH4 lets an added partition start at 0 only if the group has begun in its topic before. */
+static void note_early_partitions(struct queue *q)
+{
+    EACH_QUEUE_PARTITION (p, q) {
+        bool has_begun = p->index == 0;
+
+        for (const struct queue_partition *other = p - p->index; other < p; other++)
+            has_begun = has_begun || other->first_owed >= 0;
+        if (!has_begun && share_base_offset(p) < 0)
+            p->first_owed = -1;
+    }
+}
+
 static void look(void *arg)
 {
     struct queue *q = arg;
@@ -161,6 +174,7 @@ static void look(void *arg)
             q->state.id[0] = state->id;
         date_records(q, last_look_ns);
         last_look_ns = sim_now(q->sim);
+        note_early_partitions(q);
         EACH_QUEUE_PARTITION (p, q) {
             (void)queue_at_risk_ns(p);
             if (p->first_owed < 0) {

@@ -291,6 +291,10 @@ void share_on_ack_confirmed(const struct share_exchange *x, struct share_fate *f
         !excused(p->queue->sim, EXCUSE_SHARE_NOT_OWED, f->offset < p->excused_below))
         broken(p, f, "SH2", "is confirmed by a former leader, and its successor has delivered it");
     f->confirmation = *x;
+    /* A former holder's acknowledgement succeeds below the start offset, and writes nothing. It
+     * rests on a write that may be as old as the last delivery. */
+    if (x->member != f->delivery.member)
+        f->confirmation.sent_ns = MIN(x->sent_ns, f->delivery.sent_ns);
     f->confirmed_ns = now;
     p->confirmed_ns = MAX(p->confirmed_ns, x->sent_ns);
     if (p->waiter != NULL)
@@ -359,10 +363,15 @@ static void check_dropped(struct queue_partition *p, const struct share_fate *f)
         excused(q->sim, EXCUSE_WITH_DISASTERS, q->run->oracle == NULL))
         return;
 
+    /* The queue's image is up to one look old, so it may lack the last drop. */
+    struct image *image = run_newest_image(q->run);
+    bool is_newer = image != NULL && image_index(image) > image_index(queue_image(q));
     const struct share_drops d =
-        share_table_drops(image_shares(queue_image(q)), STR_LIT(QUEUE_GROUP),
+        share_table_drops(image_shares(is_newer ? image : queue_image(q)), STR_LIT(QUEUE_GROUP),
                           &(struct topic_partition){p->topic->id[0], p->index});
 
+    if (image != NULL)
+        image_unref(image);
     sim_checked(q->sim, "SH10");
     if (d.count == 0 || f->offset < d.first_offset || f->offset > d.last_offset)
         broken(p, f, "SH10", "was dropped, and the quorum does not say so");
