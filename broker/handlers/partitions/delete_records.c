@@ -152,12 +152,24 @@ static void record_deletions(struct request *r, struct str topic, const struct d
                          STR_ARG(topic), list.text);
 }
 
+/* If tiering has begun during the wait, the local retention may have moved the local starts, while
+ * the bucket still has the records. The client repeats the request after this error. */
+static enum err check_tiered_start(struct request *r, struct deletion *d)
+{
+    const struct log *log = replica_log(d->replica);
+    int64_t start = tier_view_log_start(request_image(r), &log_identity(log)->topic_id,
+                                        d->out->partition_index, log_start_offset(log));
+
+    d->out->low_watermark = start < d->requested ? -1 : MIN(d->out->low_watermark, start);
+    return start < d->requested ? ERR_NOT_LEADER_OR_FOLLOWER : ERR_NONE;
+}
+
 static void look(struct delete_records *s, struct deletion *d)
 {
     enum err e = ERR_NONE;
 
     if (d->waits && replica_deleted(d->replica, d->requested, &d->out->low_watermark, &e))
-        settle(s, d, e);
+        settle(s, d, e == ERR_NONE ? check_tiered_start(s->request, d) : e);
     if (d->is_tiered) /* the replicas report their local starts */
         d->out->low_watermark = MIN(d->out->low_watermark, MAX(d->requested, d->old_start));
 }

@@ -503,6 +503,38 @@ static void deletion_waits_for_live_replicas(void **state)
     assert_int_equal(f->logs[0].start, 30);
 }
 
+/* The local retention then moves the local starts, although the bucket has those records. */
+static void tiering_begins_during_a_deletion(void **state)
+{
+    struct fixture *f = *state;
+    struct replica *r = fixture_replica(f, 0);
+    struct replica_fetch fetch = {
+        .replica = 2, .broker_epoch = 2001, .leader_epoch = -1, .fetch_offset = 100};
+    struct replica_read_result read = {.diverging_epoch = -1};
+
+    fixture_add_follower(f, 0);
+    for (int64_t round = 0; round < 2; round++) {
+        int64_t requested = 30 + 40 * round;
+
+        fake_tiers = (struct tier_table){0};
+
+        const struct delete_records_response_delete_records_partition_result *p =
+            trim(f, "a", 0, requested);
+
+        expect_end(f, PENDING);
+        fake_tiers.topic.topic_id = (struct uuid){{1}};
+        fake_tiers.partition = (struct tier_partition){.generation = 1, .start_offset = 30};
+        fetch.log_start_offset = requested + 20;
+        assert_int_equal(log_advance_start(&f->logs[0], fetch.log_start_offset), ERR_NONE);
+        assert_int_equal(replica_on_fetch(r, &fetch, -1, &read), ERR_NONE);
+        fixture_run(f);
+        expect_end(f, SENT);
+        assert_int_equal(p->error_code, round == 0 ? ERR_NONE : ERR_NOT_LEADER_OR_FOLLOWER);
+        assert_int_equal(p->low_watermark, round == 0 ? 30 : -1);
+    }
+    replica_unref(r);
+}
+
 /* An eligible replica that is away may lead by now [H48h]. */
 static void deletion_asks_the_quorum_who_leads(void **state)
 {
@@ -653,6 +685,7 @@ int main(void)
         fixture_test(records_are_deleted),
         fixture_test(what_cannot_be_deleted_is_refused),
         fixture_test(deletion_waits_for_live_replicas),
+        fixture_test(tiering_begins_during_a_deletion),
         fixture_test(deletion_asks_the_quorum_who_leads),
         fixture_test(ids_come_from_blocks),
         fixture_test(without_a_block_producers_try_again),
