@@ -117,6 +117,13 @@ static void unlink_producer(struct producer_state *s, struct producer *p)
     *(p->newer != NULL ? &p->newer->older : &s->newest) = p->older;
 }
 
+static void make_newest(struct producer_state *s, struct producer *p)
+{
+    unlink_producer(s, p);
+    link_newest(s, p);
+    p->silent_since_ns = 0;
+}
+
 static struct producer *add(struct producer_state *s, int64_t producer_id)
 {
     struct producer *p = xcalloc(1, sizeof *p);
@@ -161,9 +168,7 @@ static void make_room(struct producer_state *s)
             drop(s, p);
             return;
         }
-        unlink_producer(s, p);
-        link_newest(s, p);
-        p->silent_since_ns = 0;
+        make_newest(s, p);
     }
 }
 
@@ -749,6 +754,8 @@ uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t of
 
 void producer_state_add_unknown(struct producer_state *s, const struct producer_state *from)
 {
+    uint32_t known_count = producer_state_count(s);
+
     for (const struct producer *told = from->oldest;
          told != NULL && producer_state_count(s) < PRODUCERS_PER_LOG_MAX; told = told->newer) {
         if (find(s, told->producer_id) != NULL)
@@ -763,6 +770,9 @@ void producer_state_add_unknown(struct producer_state *s, const struct producer_
         memcpy(p->batches, told->batches, sizeof p->batches);
         set_serial(s, p, told->coordinator_epoch);
     }
+    /* The added producers wrote before the log's start, so they must be forgotten first. */
+    for (uint32_t k = 0; k < known_count && producer_state_count(s) > known_count; k++)
+        make_newest(s, s->oldest);
 }
 
 static bool decode_entry(struct producer_state *s, const uint8_t *at)

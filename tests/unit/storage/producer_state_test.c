@@ -273,6 +273,23 @@ static void snapshots_come_back_whole(void **state)
     free(again);
 }
 
+/* It has written before the log's start, so it must be forgotten before those in the log. */
+static void a_learned_producer_is_the_oldest(void **state)
+{
+    struct producer_state *s = *state, told;
+
+    producer_state_init(&told, 1);
+    put(&told, data(7, 0, 0, 1, 0, 1000));
+    put(s, data(8, 0, 0, 1, 1, 1000));
+    put(s, data(9, 0, 0, 1, 2, 1000));
+    producer_state_add_unknown(s, &told);
+    producer_state_deinit(&told);
+    assert_int_equal(s->oldest->producer_id, 7);
+    assert_int_equal(s->newest->producer_id, 9);
+    producer_state_expire(s, 5000000000, 1000);
+    assert_int_equal(producer_state_count(s), 3);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -284,6 +301,7 @@ int main(void)
         TEST(only_silence_expires),
         TEST(a_new_producer_takes_the_place_of_the_most_silent),
         TEST(who_wrote_last_is_told_first),
+        TEST(a_learned_producer_is_the_oldest),
         TEST(silence_goes_on_after_a_restart),
         TEST(a_follower_takes_an_empty_marker),
         TEST(open_transaction_is_exclusive),
