@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(fluxmq VERSION 0.4.0 LANGUAGES C CXX)
+project(fluxmq VERSION 0.5.0 LANGUAGES C CXX)
 
 # Presets (CMakePresets.json) choose compiler, sanitizers and optimisation. `./dev build` makes the
 # release binary; IDEs and packagers need nothing but CMake.

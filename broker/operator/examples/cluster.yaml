@@ -4,7 +4,7 @@ kind: FluxmqCluster
 metadata:
   name: main
 spec:
-  image: registry.example.com/fluxmq:0.4.0
+  image: registry.example.com/fluxmq:0.5.0
   pools:
   - name: a
     replicas: 3

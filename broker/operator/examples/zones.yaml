@@ -4,7 +4,7 @@ kind: FluxmqCluster
 metadata:
   name: main
 spec:
-  image: registry.example.com/fluxmq:0.4.0
+  image: registry.example.com/fluxmq:0.5.0
   config:
     auto.create.topics.enable: "false"
     # A consumer that sets client.rack reads from a replica in its zone.
