@@ -17,7 +17,7 @@ static uint64_t small_log_bytes(uint64_t snapshot_bytes, uint64_t least)
     return MIN(MAX(4 * snapshot_bytes, least), SMALL_LOG_BYTES);
 }
 
-static uint64_t memory_bytes(const struct log_growth *g)
+uint64_t snapshot_policy_memory_bytes(const struct log_growth *g)
 {
     return g->bytes + g->entries * ENTRY_OVERHEAD;
 }
@@ -37,12 +37,12 @@ bool snapshot_policy_is_due(const struct log_growth *g)
     uint64_t least = g->age_ns >= QUIET_NS ? QUIET_BYTES : LEAST_BYTES;
 
     return g->bytes >= small_log_bytes(g->snapshot_bytes, least) &&
-           memory_bytes(g) >= g->snapshot_bytes / 2;
+           snapshot_policy_memory_bytes(g) >= g->snapshot_bytes / 2;
 }
 
 bool snapshot_policy_may_wait(const struct log_growth *g)
 {
-    return memory_bytes(g) < waiting_bytes(g->snapshot_bytes);
+    return snapshot_policy_memory_bytes(g) + g->overrun_bytes < waiting_bytes(g->snapshot_bytes);
 }
 
 /* libraft counts entries, so bytes are converted by the average since the last snapshot. */

@@ -8,6 +8,8 @@
  * that snapshot is small. So snapshots add about two written bytes to each byte of the log,
  * whatever the size of the image. While a follower is catching up, the snapshot waits until the log
  * has grown by three quarters of the size, because it would remove entries that the follower needs.
+ * The log also grows while the snapshot is written, so the wait ends earlier by as much as the log
+ * grew during the last one.
  *
  * This is a core: it does no I/O.
  */
@@ -22,8 +24,10 @@ struct log_growth {
     uint64_t snapshot_bytes; /* of the last snapshot; 0 if there is none */
     uint64_t bytes, entries;
     uint64_t age_ns;
+    uint64_t overrun_bytes; /* the memory that the log had when the last snapshot was complete */
 };
 
+uint64_t snapshot_policy_memory_bytes(const struct log_growth *g);
 bool snapshot_policy_is_due(const struct log_growth *g);
 /* Whether a snapshot that is due may still wait for a follower. */
 bool snapshot_policy_may_wait(const struct log_growth *g);

@@ -111,7 +111,8 @@ static struct log_growth growth_of(const struct raft_node *n)
     return (struct log_growth){.snapshot_bytes = n->snapshot_bytes,
                                .bytes = n->bytes_since_snapshot,
                                .entries = n->entries_since_snapshot,
-                               .age_ns = node_now_ns(n) - n->snapshot_ns};
+                               .age_ns = node_now_ns(n) - n->snapshot_ns,
+                               .overrun_bytes = n->snapshot_overrun_bytes};
 }
 
 /* An entry takes space in the log even if the image had it already. */
@@ -416,6 +417,7 @@ static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[]
 
     struct log_growth g = growth_of(n);
 
+    n->snapshot_overrun_bytes = snapshot_policy_memory_bytes(&g);
     /* Entries that came meanwhile were measured against the size of the snapshot before. */
     if (!n->snapshot_always && !snapshot_policy_is_due(&g))
         raft_set_snapshot_threshold(&n->raft, SNAPSHOT_NEVER);

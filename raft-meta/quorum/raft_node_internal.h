@@ -157,7 +157,8 @@ struct raft_node {
     uint64_t receivers_begun;
     bool raft_is_closed; /* for good: the node is about to be freed */
     uint64_t bytes_since_snapshot, entries_since_snapshot;
-    uint64_t snapshot_ns; /* when the last one was begun in this life, or 0 */
+    uint64_t snapshot_overrun_bytes; /* see struct log_growth */
+    uint64_t snapshot_ns;            /* when the last one was begun in this life, or 0 */
     size_t snapshot_bytes;
     struct checked_snapshot checked;   /* only within raft_node_new() */
     _Atomic size_t snapshot_bytes_max; /* SNAPSHOT_BYTES_MAX, unless a test lowers it */

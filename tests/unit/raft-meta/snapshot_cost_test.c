@@ -51,6 +51,20 @@ static void small_entries_count_with_their_memory(void **state)
     assert_true(g.bytes + g.entries * sizeof(struct raft_entry) <= 100 * MIB);
 }
 
+/* Otherwise a leader under heavy commits adds the wait to the growth during the snapshot. */
+static void the_wait_for_a_follower_leaves_room_for_the_snapshot(void **state)
+{
+    (void)state;
+    for (uint64_t overrun = 0; overrun <= 80 * MIB; overrun += 20 * MIB) {
+        struct log_growth g = grow_until_due(200 * MIB, MIB);
+
+        g.overrun_bytes = overrun;
+        while (snapshot_policy_may_wait(&g))
+            g.bytes += MIB;
+        assert_int_equal(g.bytes + overrun, MAX(150 * MIB, 100 * MIB + overrun));
+    }
+}
+
 /* Returns the next image, in which each group in [first, end) has 1 MB of new offsets. */
 static struct image *with_commits(struct image *before, int first, int end)
 {
@@ -223,6 +237,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(snapshots_add_two_bytes_to_each_byte_of_the_log),
         cmocka_unit_test(small_entries_count_with_their_memory),
+        cmocka_unit_test(the_wait_for_a_follower_leaves_room_for_the_snapshot),
         cmocka_unit_test(a_snapshot_is_written_back_in_small_steps),
         cmocka_unit_test(history_of_a_large_table_is_kept_while_it_is_cheap),
         cmocka_unit_test(a_lagging_follower_is_sent_each_entry_once),
