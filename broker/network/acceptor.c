@@ -237,6 +237,13 @@ static void on_accept(void *ctx, struct stream *s)
     image_unref(image);
 }
 
+static void on_refuse(void *ctx)
+{
+    const struct listener_context *a = ctx;
+
+    count_refusal(a->acceptor);
+}
+
 /* ---- the controller listener ---- */
 
 struct arrival {
@@ -339,6 +346,7 @@ static bool open_port(struct acceptor *p, const struct listener_config *c, int i
                                .for_clients =
                                    index != RESERVED && !connection_limits_spare(n->config, c),
                                .on_accept = on_accept,
+                               .on_refuse = on_refuse,
                                .ctx = a};
 
     *a = (struct listener_context){.acceptor = p, .node = n, .listener = c, .index = index};

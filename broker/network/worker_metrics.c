@@ -20,7 +20,7 @@ void worker_count_connection(struct worker *w, const struct listener_config *lis
 void worker_register_refusals(struct metrics *m, const struct counter *refusals)
 {
     metrics_add(m, METRIC_COUNTER, "fluxmq_connections_rejected_total", "",
-                "Connections closed at max.connections or max.connections.per.ip", refusals);
+                "Connections closed at a limit of connections or descriptors", refusals);
 }
 
 void worker_register_metrics(struct worker *w)

@@ -446,6 +446,7 @@ struct uv_listener {
     int fd, port;
     bool for_clients;
     void (*on_accept)(void *ctx, struct stream *s);
+    void (*on_refuse)(void *ctx);
     void *ctx;
 };
 
@@ -483,7 +484,7 @@ static void on_connection(uv_poll_t *h, int status, int events)
             if (errno == EINTR || errno == ECONNABORTED)
                 continue;
             if (errno == EMFILE || errno == ENFILE)
-                l->loop->env->descriptor_shortages++;
+                descriptors_note_shortage(l->loop->env);
             if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
                 uv_poll_stop(&l->poll); /* level triggered: it would spin */
                 loop_timer_set(&l->retry, monotonic_ns() + ACCEPT_RETRY_NS);
@@ -493,7 +494,9 @@ static void on_connection(uv_poll_t *h, int status, int events)
         if (fd < descriptors_end(l)) {
             l->on_accept(l->ctx, stream_new(fd, &from));
         } else {
-            l->loop->env->descriptor_shortages++;
+            descriptors_note_shortage(l->loop->env);
+            if (l->on_refuse != NULL)
+                l->on_refuse(l->ctx);
             close(fd);
         }
     }
@@ -622,6 +625,7 @@ enum err env_uv_listen(struct loop *loop, const struct listen_options *o, struct
     l->port = bound_port(fd);
     l->for_clients = o->for_clients;
     l->on_accept = o->on_accept;
+    l->on_refuse = o->on_refuse;
     l->ctx = o->ctx;
     CHECK(uv_poll_init(&loop_of(loop)->uv, &l->poll, fd) == 0);
     l->poll.data = l;

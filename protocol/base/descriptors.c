@@ -6,6 +6,8 @@
 #define OWN_PER_NODE   48
 #define OWN_PER_WORKER 6
 
+#define SHORTAGE_NS UINT64_C(10000000000)
+
 static int64_t reserve(int64_t limit)
 {
     return MAX(MIN(RESERVE_MIN, limit / 4), MIN(limit / 16, RESERVE_MAX));
@@ -31,6 +33,18 @@ int64_t descriptors_reserve_start(int64_t limit)
 int64_t descriptors_peers_end(int64_t limit)
 {
     return limit - reserve(limit) / 4;
+}
+
+void descriptors_note_shortage(struct env *env)
+{
+    env->descriptor_shortage_ns = env_now_ns(env);
+    env->descriptor_shortages++;
+}
+
+bool descriptors_are_short(struct env *env)
+{
+    return env->descriptor_shortages > 0 &&
+           env_now_ns(env) < env->descriptor_shortage_ns + SHORTAGE_NS;
 }
 
 bool descriptors_awaited(struct env *env, enum err e)

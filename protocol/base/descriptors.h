@@ -24,6 +24,11 @@ int64_t descriptors_reserve_start(int64_t limit);
 /* Connections that other nodes open get descriptors below this number. */
 int64_t descriptors_peers_end(int64_t limit);
 
+/* Call it whenever a file or a connection cannot be opened for lack of a descriptor. */
+void descriptors_note_shortage(struct env *env);
+/* Whether that has happened in the last ten seconds. */
+bool descriptors_are_short(struct env *env);
+
 /* If `e` is ERR_NO_DESCRIPTORS, pauses for a moment and returns true, and the caller tries again.
  * This is for steps whose failure would stop the node or take a replica offline. They use the
  * reserve, so they wait only if the whole system is out of files or the limit was lowered. [pool]

@@ -37,8 +37,9 @@ struct env {
      * without a mapping. A maximum of 0 means no limit. */
     _Atomic int64_t mappings;
     int64_t mappings_max;
-    /* How often a file or a connection could not be opened for lack of a file descriptor. */
-    _Atomic uint64_t descriptor_shortages;
+    /* How often a file or a connection could not be opened for lack of a file descriptor, and when
+     * that last happened. */
+    _Atomic uint64_t descriptor_shortages, descriptor_shortage_ns;
     struct slow_calls slow_disk_calls; /* only the real disk notes them */
 };
 
@@ -190,6 +191,8 @@ struct listen_options {
     bool for_clients; /* its connections may not use the reserve of descriptors.h */
     /* A connection was accepted, on the listener's loop; attach it to any loop, or close it. */
     void (*on_accept)(void *ctx, struct stream *s);
+    void (*on_refuse)(
+        void *ctx); /* A connection was closed for lack of descriptors. May be NULL. */
     void *ctx;
 };
 

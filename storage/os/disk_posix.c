@@ -425,11 +425,11 @@ static enum err posix_open(struct env *env, const char *path, unsigned flags, st
         fd = open(path, how, 0644);
     } while (fd < 0 && errno == EINTR);
     if (fd < 0 && err_of_errno(errno) == ERR_NO_DESCRIPTORS)
-        env->descriptor_shortages++;
+        descriptors_note_shortage(env);
     if (fd < 0)
         return fail(why, "cannot be opened", path);
     if ((flags & FILE_HELD) && is_of_the_last(fd)) {
-        env->descriptor_shortages++;
+        descriptors_note_shortage(env);
         errmsg_set(why, "%s: too many files are open", path);
         (void)close(fd);
         return ERR_NO_DESCRIPTORS;

@@ -12,6 +12,7 @@
 #include "broker/network/authorize.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/share/dead_letter.h"
+#include "protocol/base/descriptors.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/demotion.h"
@@ -269,6 +270,10 @@ static void add_problems(struct request *r, const struct quorum_contact *c, stru
                     STR_LIT("has a full disk under metadata.log.dir, so commits and admin requests "
                             "may be refused; free some space there"));
     add_full_listener(r, v);
+    if (descriptors_are_short(r->home->env))
+        add_problem(v, "out_of_descriptors",
+                    STR_LIT("has just run out of file descriptors, so it refuses writes or "
+                            "connections; raise the limit with LimitNOFILE= or ulimit -Hn"));
     if (c->slow_round_trip_ms > 0)
         add_problem(
             v, "slow_connection",

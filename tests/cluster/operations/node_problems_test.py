@@ -3,6 +3,7 @@
 import contextlib
 import errno
 import os
+import resource
 import shutil
 import socket
 from pathlib import Path
@@ -55,6 +56,25 @@ def test_refuses_connections(fluxmq, limits):
             assert problems(node) == [(2, "refuses_connections")]
         status_says(node, 0, "all is well")
         assert eventually(lambda: "node 2 closed new" in run(node, "events --kind connections_refused").stdout, 40, 0.2)
+
+
+def test_out_of_descriptors(fluxmq):
+    """A low limit stands in for logs that have taken the connections' descriptors."""
+    with Broker(fluxmq=fluxmq) as node:
+        status_says(node.start(), 0, "all is well")
+        soft, hard = resource.prlimit(node.pid, resource.RLIMIT_NOFILE)
+
+        def is_reported():
+            used = {int(name) for name in os.listdir(f"/proc/{node.pid}/fd")}
+            resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (min(set(range(len(used) + 1)) - used) + 2, hard))
+            with contextlib.ExitStack() as held:
+                is_refused = not is_served(node, held, "client")
+            resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (soft, hard))
+            return is_refused and problems(node) == [(1, "out_of_descriptors")]
+
+        assert eventually(is_reported, 40, 0.2)
+        assert node.metric("fluxmq_connections_rejected_total") > 0
+        status_says(node, 0, "all is well")
 
 
 def test_a_refusal_by_rate_is_an_event(fluxmq):
