@@ -249,7 +249,8 @@ static struct fetch_ask ask_of(const struct followed *p)
         .current_leader_epoch = p->follow.leader_epoch,
         .last_fetched_epoch = MUTANT(4) ? -1 : log->last_epoch, /* else it is told where to cut */
         .fetch_offset = log->log_end_offset,
-        .log_start_offset = log->kept_start_offset,
+        /* Without a start, the leader does not admit to the ISR a log that F19 then drops. */
+        .log_start_offset = log->has_lost_start ? -1 : log->kept_start_offset,
         /* Also where that counts here alone, or there: by a file that others have not got yet. */
         .durable_end_offset = log->durable_end_offset,
         .high_watermark = log->high_watermark,
@@ -932,6 +933,11 @@ static bool has_missed_tombstones(const struct followed *p)
            log->removal_offset > MAX(log->log_end_offset + MUTANT(54), log->began_under_offset);
 }
 
+static bool has_lost_records_from(const struct followed *p, int64_t leader_start)
+{
+    return p->log.has_lost_start && leader_start < p->log.log_start_offset;
+}
+
 /* `agrees`: the leader has just found that our log is a prefix of its history. */
 static void restart_at(struct replica_fetcher *f, struct followed *p, int64_t offset,
                        const struct fetch_part *records, bool agrees)
@@ -940,9 +946,10 @@ static void restart_at(struct replica_fetcher *f, struct followed *p, int64_t of
 
     e->offset = offset;
     e->missed_tombstones = has_missed_tombstones(p);
+    e->lost_start = agrees && has_lost_records_from(p, offset);
     e->salvage_epoch = is_unconfirmed(p) && !agrees ? salvage_epoch_of(p) : 0;
-    e->below_high_watermark =
-        offset < p->log.high_watermark && !is_empty(p) && !p->begins_anew && !e->missed_tombstones;
+    e->below_high_watermark = offset < p->log.high_watermark && !is_empty(p) && !p->begins_anew &&
+                              !e->missed_tombstones && !e->lost_start;
     if (records != NULL) {
         e->records = records->records;
         e->records_size = records->records_size;
@@ -1049,7 +1056,7 @@ static void take_records(struct replica_fetcher *f, struct followed *p,
         return;
     }
     p->leader_high_watermark = part->high_watermark;
-    if (has_missed_tombstones(p)) {
+    if (has_missed_tombstones(p) || has_lost_records_from(p, part->log_start_offset)) {
         restart_at(f, p, part->log_start_offset, NULL, !p->begins_anew);
         return;
     }

@@ -50,6 +50,7 @@
  *      here has records above it.
  *  F18 A request lets the high watermark wait longer only while records come in short pauses, and
  *      no partition needs it. If one comes to need it, another request supersedes that one.
+ *  F19 A log that has lost its oldest segments is copied again if the leader still has them.
  *
  * Thread:    one: the worker that owns the connection.
  * Ownership: copies all it keeps. Records in effects point into the answer's bytes: they must stay
@@ -112,7 +113,8 @@ struct fetch_log_view {
     bool durable_counts; /* flush.messages=1: the leader is told durable_end_offset [H12] */
     /* log_wants_producers(): nothing is taken before the leader has told who had written (F10). */
     bool wants_producers;
-    bool lacks_producers;  /* log_lacks_producers(): it asks for them too, but keeps its records */
+    bool lacks_producers; /* log_lacks_producers(): it asks for them too, but keeps its records */
+    bool has_lost_start;  /* log_has_lost_start(), and it is in neither the ISR nor the ELR (F19) */
     bool ends_with_bucket; /* at the tiered end, and with the bucket's last leader epoch */
     bool has_consumers;    /* one has read from this replica lately */
     bool lacks_spare;      /* partition_lacks_spare() */
@@ -285,6 +287,7 @@ struct fetch_effect {
     struct leader_cleaning leader_cleaning;
     int32_t epoch;          /* FIND_EPOCH */
     bool missed_tombstones; /* RESTART: the reason is F11 */
+    bool lost_start;        /* RESTART: the reason is F19 */
     bool below_high_watermark;
     /* TRUNCATE, RESTART: the epoch of the unclean election because of which the dropped records
      * must be salvaged (F14), or 0. */

@@ -422,6 +422,7 @@ static struct replica *replica_new(struct replica_manager *m, struct log *log,
     r->recovering_epoch = -1;
     r->partition_epoch = -1;
     r->confirmed_epoch = -1;
+    r->has_lost_start = log_has_lost_start(log);
     return r;
 }
 

@@ -613,6 +613,8 @@ static void on_cut(struct job *j)
 
 static const char *reason_of_cut(const struct fetch_effect *e)
 {
+    if (e->lost_start)
+        return "; its oldest segments were removed, and the leader still has those records";
     if (e->missed_tombstones)
         return "; the other replicas may have removed tombstones that this replica never received";
     return e->below_high_watermark

@@ -188,7 +188,7 @@ void log_dir_ask_errors(struct log_dir *d, const char *folder, int64_t recovery_
 
 void log_dir_miss_folder(struct log_dir *d, const char *name)
 {
-    log_dir_doubt(d, "the directory of %s is gone or was replaced", name);
+    log_dir_doubt(d, "the directory of %s is gone, was replaced or has lost segments", name);
     mutex_lock(&d->lock); /* several threads recover partitions */
     d->synced.count = 0;
     mutex_unlock(&d->lock);

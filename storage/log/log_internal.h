@@ -256,6 +256,7 @@ struct log {
     bool wants_producers;      /* log_wants_producers() */
     /* The first stays set, because older snapshots lack what log_add_producers() has added. */
     _Atomic bool has_lost_snapshot, lacks_producers;
+    bool has_lost_start;    /* log_has_lost_start() */
     bool found_offline;     /* by this start */
     bool has_damaged_tail;  /* that is why (S18) */
     uint32_t truncations;   /* a sync that began before one says nothing */

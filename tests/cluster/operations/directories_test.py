@@ -525,6 +525,28 @@ def test_three_nodes(fluxmq):
                       "three nodes: " + title(change, killed), found)
 
 
+@pytest.mark.parametrize("nodes, start", [([1], 0), ([1, 2], 0), ([1, 2, 3], 3)], ids=["one", "two", "all"])
+def test_oldest_segment_of_a_cluster(fluxmq, nodes, start):
+    """The records stay as long as one replica has them (F19)."""
+    def leads():
+        """node 1 leads"""
+        c.ask(wire.elect_preferred_leaders)
+        return c.leader("t", by=1) == 1 and offsets(c.nodes[1])
+
+    with Cluster(fluxmq=fluxmq) as c:
+        c.start()
+        c.create("t", configs=TOPIC_CONFIG, replicas=[[1, 2, 3]])
+        patiently(leads, PATIENCE)
+        end = produce(c.nodes[1], OLDER)[-1] + 1
+        for i in nodes:
+            c.stop(i)
+            Site(c.nodes[i], None).delete_oldest_segment()
+        c.start(nodes)
+        c.wait_in_sync()
+        assert patiently(leads, PATIENCE) == (start, end)
+        assert read(c.nodes[1], start, end) == list(range(start, end))
+
+
 def test_predecessor(fluxmq):
     """The test holds the lock and then the port, as a process does that has not finished exiting."""
     def waits_for(broker, text, held):

@@ -1246,6 +1246,31 @@ static void a_log_below_the_removal_offset_is_copied_again(void **state)
     assert_false(f->effect.below_high_watermark);
 }
 
+/* F19 */
+static void a_log_that_lost_its_start_is_copied_again(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_log_view log = log_to(100);
+    struct fetch_part part = part_of(0);
+
+    log.log_start_offset = log.kept_start_offset = part.log_start_offset = 40;
+    log.has_lost_start = true;
+    answer_nothing(f);
+    follow_as(f, 0, EPOCH, log);
+    expect_send(f, 1, 0);
+    assert_int_equal(f->sent.asks[0].log_start_offset, -1);
+    answer(f, part);
+    expect_effect(f, FETCH_EFFECT_TAKE);
+    done(f, ERR_NONE, log);
+    expect_send(f, 0, 0);
+    part.log_start_offset = 39;
+    answer(f, part);
+    expect_effect(f, FETCH_EFFECT_RESTART);
+    assert_int_equal(f->effect.offset, 39);
+    assert_true(f->effect.lost_start);
+    assert_false(f->effect.below_high_watermark);
+}
+
 /* It stays so until a leader has accepted it (F12). */
 static void a_log_from_before_an_unclean_election_is_unconfirmed(void **state)
 {
@@ -1879,6 +1904,7 @@ int main(void)
         t(a_log_that_was_compared_stays),
         t(producers_come_before_records),
         t(a_log_below_the_removal_offset_is_copied_again),
+        t(a_log_that_lost_its_start_is_copied_again),
         t(a_log_from_before_an_unclean_election_is_unconfirmed),
         t(a_dropped_log_is_salvaged_unless_a_leader_has_compared_it),
         t(a_new_cleaned_offset_is_reported_at_once),

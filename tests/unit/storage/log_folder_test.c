@@ -116,7 +116,8 @@ static void deleted_oldest_segment_moves_the_start(void **state)
     assert_int_equal(unlink(log_fixture_path(f, path, FIRST_SEGMENT)), 0);
     log_fixture_open(f);
     assert_int_equal(log_start_offset(f->log), second);
-    assert_true(claims_previous_run(f));
+    assert_true(log_has_lost_start(f->log));
+    assert_false(claims_previous_run(f));
 }
 
 /* The copy has the same names and sizes, and other records. */
