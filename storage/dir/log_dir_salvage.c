@@ -253,85 +253,6 @@ enum err log_manager_salvage_drop(struct log_manager *m, const char *id, struct 
     return err == ERR_NONE ? log_dir_sync_names(d, atomic_load(&d->names_changed), why) : err;
 }
 
-struct eviction {
-    const struct log_dir *dir;
-    bool is_for_client;
-};
-
-/* Disposable copies go first, then deletions, and then the entries that need attention. The oldest
- * go first within each group. */
-static int64_t rank_for_eviction(const void *ctx, const struct salvage_entry *e)
-{
-    const struct eviction *x = ctx;
-    const struct log_dir *d = &x->dir->manager->dirs[e->dir_index];
-    bool is_last_copy = salvage_is_last_copy(e->manifest.cause);
-
-    if (d->budget != x->dir->budget || atomic_load(&d->offline) != NULL ||
-        e->manifest.cause == SALVAGE_FOUND || (is_last_copy && !x->is_for_client)) /* SV4, SA1 */
-        return -1;
-    return MIN(e->manifest.created_unix_ms, INT64_MAX / 4) +
-           INT64_MAX / 4 * (is_last_copy + salvage_needs_attention(e));
-}
-
-uint64_t log_dir_give_way(struct log_dir *d, bool is_for_client)
-{
-    const struct eviction x = {d, is_for_client};
-    struct log_manager *m = d->manager;
-    struct salvage_entry e;
-    struct errmsg ignored;
-
-    if (m->closing || salvage_catalog_is_empty(m->shared.salvage))
-        return 0;
-    if (log_dir_remove_one(d))
-        return 1;
-    /* If appends would be refused even without the entries, deleting them gains nothing. */
-    if (log_space_shortfall_bytes(d) > log_account_entry_bytes(d) ||
-        !salvage_catalog_claim_lowest(m->shared.salvage, rank_for_eviction, &x, &e) ||
-        log_manager_delete_entry(m, &e, "to free disk space", true, &ignored) != ERR_NONE)
-        return 0;
-    if (salvage_is_last_copy(e.manifest.cause))
-        salvage_catalog_note_eviction(m->shared.salvage, &e, false);
-    if (salvage_needs_attention(&e))
-        salvage_catalog_count_eviction(m->shared.salvage);
-    return MAX(e.size_bytes, UINT64_C(1));
-}
-
-static bool free_until(struct log_dir *d, uint64_t bytes, bool is_for_client)
-{
-    uint64_t left = log_space_shortfall_for(d, bytes);
-
-    if (left == 0)
-        return true;
-    mutex_lock(&d->shared->giving_way);
-    left = log_space_shortfall_for(d, bytes);
-    /* A file system may report freed space late, so the freed bytes are counted too. */
-    for (uint64_t freed = 1; left > 0 && freed > 0;) {
-        freed = log_dir_free_space(d, is_for_client);
-
-        uint64_t shortfall = log_space_shortfall_for(d, bytes);
-
-        left = MIN(left - MIN(left, freed), shortfall);
-    }
-    mutex_unlock(&d->shared->giving_way);
-    return left == 0;
-}
-
-bool log_dir_free_for_copy(struct log_dir *d, uint64_t bytes)
-{
-    return free_until(d, bytes, false);
-}
-
-void log_dir_salvage_tick(struct log_dir *d, bool client_waits)
-{
-    uint64_t cleaner_bytes = atomic_exchange(&d->budget->cleaner_wants_bytes, 0);
-
-    if (cleaner_bytes > 0)
-        (void)log_dir_free_for_copy(d, cleaner_bytes);
-    if (!salvage_catalog_is_empty(d->shared->salvage))
-        (void)free_until(d, atomic_load(&d->below_reserve) ? LOG_SPACE_RESUME_BYTES : 1,
-                         client_waits);
-}
-
 /* ---- files that an entry shares with its log ---- */
 
 struct shared_files {
@@ -388,27 +309,178 @@ static int64_t state_of(struct log *l)
     return (int64_t)(state & INT64_MAX);
 }
 
+/* `sharer` is the directory that may have the same files, or NULL. */
+static void measure_beside(struct log_manager *m, const struct salvage_entry *e, const char *path,
+                           const char *sharer, int64_t state)
+{
+    struct shared_files x = {.own_bytes = 0};
+    struct errmsg ignored;
+
+    if (dir_list(m->env, path, add_file, &x, &ignored) == ERR_NONE &&
+        (x.count == 0 || sharer == NULL ||
+         dir_list(m->env, sharer, subtract_if_shared, &x, &ignored) == ERR_NONE))
+        salvage_catalog_set_own_bytes(m->shared.salvage, e->id, state, x.own_bytes);
+    free(x.files);
+}
+
+static bool is_kept_topic_of(const void *ctx, const struct salvage_entry *e)
+{
+    const struct salvage_entry *records = ctx;
+
+    return e->manifest.cause == SALVAGE_KEPT_TOPIC && e->dir_index == records->dir_index &&
+           e->manifest.partition == records->manifest.partition &&
+           uuid_eq(&e->manifest.topic_id, &records->manifest.topic_id);
+}
+
+/* If the replica has moved away, or its kept topic was evicted, only the entry has the files. */
+static void measure_without_log(struct log_manager *m, const struct salvage_entry *e,
+                                const char *path)
+{
+    struct salvage_catalog *c = m->shared.salvage;
+    /* It is negative, unlike a log's state, and changes when a kept topic comes or goes. */
+    int64_t state = -1 - (int64_t)salvage_catalog_bytes(c, e->dir_index, SALVAGE_KEPT_TOPIC);
+    struct salvage_entry topic;
+    char sharer[LOG_PATH_MAX];
+
+    if (!salvage_catalog_needs_measuring(c, e->id, state))
+        return;
+
+    bool is_shared = salvage_catalog_list_some(c, "", is_kept_topic_of, e, &topic, 1) > 0;
+
+    if (is_shared)
+        entry_path(m, &topic, sharer);
+    measure_beside(m, e, path, is_shared ? sharer : NULL, state);
+}
+
 /* Kept records and the copy of a repaired replica are hard links, which free nothing while the log
- * has the same files. If the log is gone, a kept topic may have them, so the last figure stays. */
+ * has the same files. */
 static void measure_own_bytes(struct log_manager *m, const struct salvage_entry *e,
                               const char *path)
 {
     struct log *l = log_manager_find(m, &e->manifest.topic_id, e->manifest.partition);
-    struct shared_files x = {.own_bytes = 0};
-    struct errmsg ignored;
 
-    if (l == NULL)
+    if (l == NULL) {
+        if (e->manifest.cause == SALVAGE_KEPT_RECORDS)
+            measure_without_log(m, e, path);
         return;
+    }
 
     int64_t state = state_of(l);
 
-    if (salvage_catalog_needs_measuring(m->shared.salvage, e->id, state) &&
-        dir_list(m->env, path, add_file, &x, &ignored) == ERR_NONE &&
-        (x.count == 0 || l->dir->index != e->dir_index ||
-         dir_list(m->env, log_folder(l).text, subtract_if_shared, &x, &ignored) == ERR_NONE))
-        salvage_catalog_set_own_bytes(m->shared.salvage, e->id, state, x.own_bytes);
-    free(x.files);
+    if (salvage_catalog_needs_measuring(m->shared.salvage, e->id, state))
+        measure_beside(m, e, path, l->dir->index == e->dir_index ? log_folder(l).text : NULL,
+                       state);
     log_unref(l);
+}
+
+/* ---- evicting (SV3) ---- */
+
+struct eviction {
+    const struct log_dir *dir;
+    bool is_for_client;
+};
+
+static bool may_evict(const struct eviction *x, const struct salvage_entry *e)
+{
+    const struct log_dir *d = &x->dir->manager->dirs[e->dir_index];
+
+    return d->budget == x->dir->budget && atomic_load(&d->offline) == NULL &&
+           e->manifest.cause != SALVAGE_FOUND &&                           /* SV4 */
+           (x->is_for_client || !salvage_is_last_copy(e->manifest.cause)); /* SA1 */
+}
+
+/* Disposable copies go first, then deletions, and then the entries that need attention. The oldest
+ * go first within each group. Kept records whose files the log still has free next to nothing, so
+ * they go after the other deletions. */
+static int64_t rank_for_eviction(const void *ctx, const struct salvage_entry *e)
+{
+    bool is_shared = e->manifest.cause == SALVAGE_KEPT_RECORDS && e->own_bytes == 0;
+    int group =
+        salvage_is_last_copy(e->manifest.cause) + is_shared + 2 * salvage_needs_attention(e);
+
+    return may_evict(ctx, e)
+               ? MIN(e->manifest.created_unix_ms, INT64_MAX / 4 - 1) + INT64_MAX / 4 * group
+               : -1;
+}
+
+static bool has_estimated_size(const void *ctx, const struct salvage_entry *e)
+{
+    return e->manifest.cause == SALVAGE_KEPT_RECORDS && e->log_state == SALVAGE_NOT_MEASURED &&
+           may_evict(ctx, e);
+}
+
+/* New kept records count the segments that retention is about to take, but the log may keep those
+ * until its followers have caught up. */
+static void measure_new_records(const struct eviction *x)
+{
+    struct log_manager *m = x->dir->manager;
+    struct salvage_entry e = {.id = ""};
+    char path[LOG_PATH_MAX];
+
+    while (salvage_catalog_list_some(m->shared.salvage, e.id, has_estimated_size, x, &e, 1) > 0) {
+        entry_path(m, &e, path);
+        measure_own_bytes(m, &e, path);
+    }
+}
+
+uint64_t log_dir_give_way(struct log_dir *d, bool is_for_client)
+{
+    const struct eviction x = {d, is_for_client};
+    struct log_manager *m = d->manager;
+    struct salvage_entry e;
+    struct errmsg ignored;
+
+    if (m->closing || salvage_catalog_is_empty(m->shared.salvage))
+        return 0;
+    if (log_dir_remove_one(d))
+        return 1;
+    measure_new_records(&x);
+    /* If appends would be refused even without the entries, deleting them gains nothing. */
+    if (log_space_shortfall_bytes(d) > log_account_entry_bytes(d) ||
+        !salvage_catalog_claim_lowest(m->shared.salvage, rank_for_eviction, &x, &e) ||
+        log_manager_delete_entry(m, &e, "to free disk space", true, &ignored) != ERR_NONE)
+        return 0;
+    if (salvage_is_last_copy(e.manifest.cause))
+        salvage_catalog_note_eviction(m->shared.salvage, &e, false);
+    if (salvage_needs_attention(&e))
+        salvage_catalog_count_eviction(m->shared.salvage);
+    return MAX(e.own_bytes, UINT64_C(1));
+}
+
+static bool free_until(struct log_dir *d, uint64_t bytes, bool is_for_client)
+{
+    uint64_t left = log_space_shortfall_for(d, bytes);
+
+    if (left == 0)
+        return true;
+    mutex_lock(&d->shared->giving_way);
+    left = log_space_shortfall_for(d, bytes);
+    /* A file system may report freed space late, so the freed bytes are counted too. */
+    for (uint64_t freed = 1; left > 0 && freed > 0;) {
+        freed = log_dir_free_space(d, is_for_client);
+
+        uint64_t shortfall = log_space_shortfall_for(d, bytes);
+
+        left = MIN(left - MIN(left, freed), shortfall);
+    }
+    mutex_unlock(&d->shared->giving_way);
+    return left == 0;
+}
+
+bool log_dir_free_for_copy(struct log_dir *d, uint64_t bytes)
+{
+    return free_until(d, bytes, false);
+}
+
+void log_dir_salvage_tick(struct log_dir *d, bool client_waits)
+{
+    uint64_t cleaner_bytes = atomic_exchange(&d->budget->cleaner_wants_bytes, 0);
+
+    if (cleaner_bytes > 0)
+        (void)log_dir_free_for_copy(d, cleaner_bytes);
+    if (!salvage_catalog_is_empty(d->shared->salvage))
+        (void)free_until(d, atomic_load(&d->below_reserve) ? LOG_SPACE_RESUME_BYTES : 1,
+                         client_waits);
 }
 
 /* ---- the metadata and the clock ---- */

@@ -72,6 +72,8 @@ struct salvage_manifest {
     bool is_doubtful;       /* a power failure may have taken the end of a kept topic's replica */
 };
 
+#define SALVAGE_NOT_MEASURED INT64_MIN
+
 struct salvage_entry {
     char id[SALVAGE_ID_SIZE];  /* unique on its node, and the same after a restart */
     char name[256];            /* of the directory */
@@ -82,6 +84,8 @@ struct salvage_entry {
     int dir_index;             /* in log.dirs */
     struct salvage_manifest manifest;
     uint64_t size_bytes;     /* of its segments */
+    uint64_t own_bytes;      /* of those that it does not share with its log */
+    int64_t log_state;       /* in which that was measured, or SALVAGE_NOT_MEASURED */
     int64_t expires_unix_ms; /* -1: never */
 };
 

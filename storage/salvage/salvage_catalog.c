@@ -8,7 +8,6 @@
 
 /* About what the directory, the manifest and the last block of a segment add to an entry. */
 #define ENTRY_OVERHEAD_BYTES 12288
-#define NOT_MEASURED         INT64_MIN
 
 struct slot {
     struct salvage_entry entry;
@@ -16,8 +15,6 @@ struct slot {
      * nothing. */
     uint64_t added_ns;
     int64_t age_when_added_ms;
-    uint64_t own_bytes; /* of the segments that it does not share with its log */
-    int64_t log_state;  /* in which that was measured */
     bool is_claimed;
 };
 
@@ -168,10 +165,10 @@ static void store_entry(struct salvage_catalog *c, struct slot *s, const struct 
                         uint64_t own_bytes) REQUIRES(c->lock)
 {
     _Atomic uint64_t *old_sum = sum_of(c, s);
-    uint64_t old_bytes = s->own_bytes;
+    uint64_t old_bytes = s->entry.own_bytes;
 
     s->entry = *e;
-    s->own_bytes = own_bytes;
+    s->entry.own_bytes = own_bytes;
     atomic_fetch_add(sum_of(c, s), own_bytes + ENTRY_OVERHEAD_BYTES);
     atomic_fetch_sub(old_sum, old_bytes + ENTRY_OVERHEAD_BYTES);
 }
@@ -189,9 +186,9 @@ void salvage_catalog_add(struct salvage_catalog *c, struct salvage_entry *e)
         salvage_make_id(e->name, attempt++, e->id);
     } while (find(c, e->id) != NULL);
     s->entry = *e;
-    s->own_bytes = e->size_bytes;
-    s->log_state = NOT_MEASURED;
-    atomic_fetch_add(sum_of(c, s), s->own_bytes + ENTRY_OVERHEAD_BYTES);
+    s->entry.own_bytes = e->size_bytes;
+    s->entry.log_state = SALVAGE_NOT_MEASURED;
+    atomic_fetch_add(sum_of(c, s), s->entry.own_bytes + ENTRY_OVERHEAD_BYTES);
 
     size_t i = index_after(c, e->id);
 
@@ -236,7 +233,7 @@ bool salvage_catalog_needs_measuring(struct salvage_catalog *c, const char *id, 
 {
     mutex_lock(&c->lock);
     const struct slot *s = find(c, id);
-    bool needs = s != NULL && s->log_state != log_state;
+    bool needs = s != NULL && s->entry.log_state != log_state;
 
     mutex_unlock(&c->lock);
     return needs;
@@ -250,7 +247,7 @@ void salvage_catalog_set_own_bytes(struct salvage_catalog *c, const char *id, in
 
     if (s != NULL && !s->is_claimed) {
         store_entry(c, s, &s->entry, own_bytes);
-        s->log_state = log_state;
+        s->entry.log_state = log_state;
     }
     mutex_unlock(&c->lock);
 }
@@ -333,8 +330,8 @@ void salvage_catalog_release(struct salvage_catalog *c, const struct salvage_ent
     if (e->manifest.renewed_unix_ms != s->entry.manifest.renewed_unix_ms)
         restart_aging(c, s);
     c->kept_changes += salvage_cause_is_kept(e->manifest.cause);
-    store_entry(c, s, e, e->size_bytes != s->entry.size_bytes ? e->size_bytes : s->own_bytes);
-    s->log_state = NOT_MEASURED;
+    store_entry(c, s, e, e->size_bytes != s->entry.size_bytes ? e->size_bytes : s->entry.own_bytes);
+    s->entry.log_state = SALVAGE_NOT_MEASURED;
     s->is_claimed = false;
     mutex_unlock(&c->lock);
 }
@@ -348,7 +345,7 @@ void salvage_catalog_remove(struct salvage_catalog *c, const struct salvage_entr
     CHECK(s != NULL && s->is_claimed);
     memmove(c->slots + i - 1, c->slots + i, (c->count - i) * sizeof(struct slot *));
     c->count--;
-    atomic_fetch_sub(sum_of(c, s), s->own_bytes + ENTRY_OVERHEAD_BYTES);
+    atomic_fetch_sub(sum_of(c, s), s->entry.own_bytes + ENTRY_OVERHEAD_BYTES);
     mutex_unlock(&c->lock);
     free(s);
 }

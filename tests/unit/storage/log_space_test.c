@@ -644,6 +644,44 @@ static void kept_records_count_once_the_log_has_given_their_files_up(void **stat
     assert_about(account(f).last_copy_bytes, 8 * MIB);
 }
 
+/* The log keeps its only segment, so the entry has no file of its own. */
+static void delete_one_record(struct fixture *f, int log)
+{
+    log_keep(f->logs[log], &(struct keep_order){.below_offset = 1, .keep_ms = INT32_MAX});
+    assert_int_equal(log_advance_start(f->logs[log], 1), ERR_NONE);
+    pass_seconds(f, 2 * IDLE_TICKS_MAX);
+}
+
+static void kept_records_count_once_their_replica_has_gone(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int log = 0; log < 2; log++) {
+        write_bytes(f, log, 2 * MIB);
+        delete_one_record(f, log);
+    }
+    assert_about(account(f).last_copy_bytes, 0);
+    log_manager_keep_deleted(f->base.manager, f->logs[0], log_end_offset(f->logs[0]));
+    pass_seconds(f, 3);
+    assert_about(account(f).last_copy_bytes, 2 * MIB); /* two entries share these */
+    log_manager_purge(f->base.manager, f->logs[1]);
+    pass_seconds(f, 3);
+    assert_about(account(f).last_copy_bytes, 4 * MIB);
+}
+
+static void kept_records_that_free_nothing_are_evicted_last(void **state)
+{
+    struct fixture *f = *state;
+
+    write_bytes(f, 1, MIB);
+    delete_one_record(f, 1);
+    make_entries(f, false);
+    for (int i = 0; i < 1000 && account(f).last_copy_bytes > (int64_t)SLACK_BYTES; i++)
+        assert_int_equal(append(f, 0, BATCH_BYTES), ERR_NONE);
+    assert_int_equal(evictions(f), 1);
+    assert_in_range(account(f).last_copy_bytes, 1, SLACK_BYTES);
+}
+
 /* ---- compacted logs (SP4, SP5) ---- */
 
 static void set_policy(struct fixture *f, bool compact)
@@ -841,6 +879,8 @@ int main(void)
         TEST(a_deletion_lets_a_full_disk_take_writes_and_stays_until_then),
         TEST(a_move_takes_disposable_space_and_spares_last_copies),
         TEST(kept_records_count_once_the_log_has_given_their_files_up),
+        TEST(kept_records_count_once_their_replica_has_gone),
+        TEST(kept_records_that_free_nothing_are_evicted_last),
         TEST(full_disk_is_compacted_although_most_records_are_live),
         TEST(full_disk_is_compacted_for_a_small_gain),
         TEST(full_disk_is_compacted_after_a_change_of_the_policy),
