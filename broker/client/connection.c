@@ -597,9 +597,11 @@ static void open_all(const struct client_security *security, struct connection_o
         if (waiting[i].fd < 0)
             continue;
         v[i].client->failure = CLIENT_NOT_SERVING;
-        errmsg_set(&v[i].why, "the node accepts connections but does not serve yet, or it hangs; "
-                              "if it is starting, its log says what it waits for, such as a "
-                              "majority of the voters; it may also have no free file descriptor");
+        errmsg_set(
+            &v[i].why,
+            "the node accepts connections but does not serve yet, or it hangs; "
+            "if it is starting, its log says what it waits for, such as a "
+            "majority of the voters or free disk space; it may also have no free file descriptor");
         give_up(&v[i]);
     }
 }

@@ -169,6 +169,8 @@ void loss_of_records(struct cli *cli, const struct partition_list *list)
 
     json_object_set_new(cli->result, "loss", loss);
     say_places(cli, loss);
+    if (number(loss, "disk_bytes") > 0)
+        cli_say(cli, "A segment frees its space only when all of its records have gone.");
     say_history(cli, loss);
     say_unknown(cli, loss);
 }

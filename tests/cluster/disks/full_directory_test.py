@@ -68,7 +68,9 @@ def test_a_full_directory_gives_way_and_returns(small):
     patiently(lambda: layout(c, "pair") == (2, [2]), what="the ISR that has allowed the write, also on other nodes")
     patiently(lambda: fetch_error(c, 1) == NOT_LEADER_OR_FOLLOWER, what="consumers that are sent back to the leader")
     assert fetch_error(c, 3) == 0
-    status_says(c.nodes[2], 1, f"node 1 has a full disk under {path}")
+    patiently(lambda: c.nodes[1].metric("kafka_server_replicafetchermanager_failedpartitionscount") > 0,
+              what="a follower that cannot append")
+    assert "cannot follow" not in status_says(c.nodes[2], 1, f"node 1 has a full disk under {path}")
     assert any(f"full disk under {path}" in text for text in events(c, "disk_demoted"))
     patiently(lambda: is_demoted(c, 1) and gauge(c.nodes[1], "slow", path) == 0, what="a demoted disk that is not slow")
 
