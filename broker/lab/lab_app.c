@@ -18,6 +18,7 @@
 #define TAKEOVER_MS     4000  /* above the interval of heartbeats, so the others notice the loss */
 #define DEAF_MS         2000  /* a woken instance works this long before a heartbeat can warn it */
 #define WOKEN_MS        3000
+#define SINK_WORK_MS    1000
 #define ASK_MS          250
 
 static struct lab_instance *end_of(struct lab *lab)
@@ -201,6 +202,10 @@ static bool is_replaced(struct lab *lab)
     if (now_ms - MAX(worked_ms, new->started_ms + lab->pace.start_ms) >
         pace_patience_ms(&lab->pace))
         return true;
+    /* No commit shows it. After a longer wait, the paused instance would know that its session has
+     * expired, and would drop its records. */
+    if (v->sink != NULL && p->committed_ms == 0)
+        return fetched_ms >= new->started_ms &&now_ms - worked_ms > SINK_WORK_MS;
     if (!lab->feeds || !lab->app.pause.is_scheduled)
         return (fetched_ms >= new->started_ms && p->committed_ms > fetched_ms) ||
                now_ms - new->started_ms > LAB_PATIENCE_MS;

@@ -183,8 +183,14 @@ bool lab_has_stalled(struct lab *lab, struct errmsg *how)
     if (error->at_ms > 0 && error->at_ms > worked_ms - pace_patience_ms(&lab->pace))
         errmsg_set(&last, "its last error was %s for %s at %.1f s", error->name, error->api,
                    seconds_at(lab, error->at_ms));
-    errmsg_set(how, "the application has stalled: it has %s nothing since %.1f s%s; %s",
-               has_sink ? "committed" : "written", seconds_at(lab, worked_ms),
-               habit_of(lab, worked_ms), last.text);
+    if (has_sink && p->committed_ms == 0)
+        errmsg_set(how, "the sink has not changed since %.1f s", seconds_at(lab, worked_ms));
+    else if (has_sink && backlog_of(lab, &lab->o->verdict) == BACKLOG_NONE)
+        errmsg_set(how, "the application has committed its input; if the sink lacks it, check "
+                        "--output-command and --id, and use --reference for a filter or a total");
+    else
+        errmsg_set(how, "the application has stalled: it has %s nothing since %.1f s%s; %s",
+                   has_sink ? "committed" : "written", seconds_at(lab, worked_ms),
+                   habit_of(lab, worked_ms), last.text);
     return true;
 }

@@ -47,7 +47,7 @@ static const char *hint_for(struct lab *lab, const json_t *check, bool has_caugh
     if (is_behind && p->output_ms > 0 && !p->has_used[API_OFFSET_COMMIT] &&
         !p->has_used[API_TXN_OFFSET_COMMIT])
         return "the application has committed no offset, so the lab cannot tell a lost record "
-               "from a late one";
+               "from a late one; let it also commit its offsets to Kafka";
     /* The check itself finds the aborted records, unless they are hidden in an aggregate. */
     if (lab->has_aborted_input && p->reads_uncommitted && lab->o->verdict.reference != NULL &&
         json_array_size(json_object_get(check, "failures")) > 0 &&

@@ -37,8 +37,12 @@ static int32_t fault_of_loss(const struct verdict_list *l, const struct anomaly 
     if (from < 0 && to < 0)
         return 0;
     /* A sink's rows have no period, which leaves the faults on both sides of the last fetch. */
-    if (str_is_null(l->output))
-        return lab_timeline_suspect(l->timeline, from - 1, MIN(from + 1, last));
+    if (str_is_null(l->output)) {
+        bool is_harmless =
+            lab_timeline_last(l->timeline, "aborted-input", MIN(from + 1, last)) == from + 1;
+
+        return lab_timeline_suspect(l->timeline, from - 1, MIN(from + 1 + is_harmless, last));
+    }
     /* The successor may have reached another node just before the fault stopped this record. */
     if (from >= to &&
         lab_timeline_ends_period(l->timeline, l->output, a->after.partition, a->after.offset))

@@ -105,6 +105,20 @@ def test_aborted_input_is_named_as_the_cause(run, options, shape, anomaly):
     assert sum("isolation.level=read_committed" in reason for reason in result["reasons"]) == 1
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("shape, verdict", [("insert", "invalid"), ("upsert", "valid")])
+def test_offsets_in_the_database(run, shape, verdict):
+    """The paused instance must wake before its client gives up the session."""
+    result = run([*TABLE, "--promise", "exactly-once", "--faults", "pause-app"], f"{shape} --own-offsets")
+    assert result["verdict"] == verdict, result["reasons"]
+
+
+@pytest.mark.slow
+def test_an_empty_sink_is_not_a_stalled_application(run):
+    result = run(["--output-command", "true", "--deadline", "45s", *REPEATS], "insert")
+    assert "check --output-command" in result["reasons"][0], result["reasons"]
+
+
 def test_a_command_that_fails_without_faults(run):
     result = run([*TOPIC, "--reference"], ["false"])
     assert result["verdict"] == "invalid"

@@ -8,6 +8,7 @@ insert   adds a row to the table
 upsert   does so by the record's id
 
 It works at least once. With --commits-first, it works at most once.
+With --own-offsets, it commits none, and stores them in the database after the rows.
 If a write of `filter` fails and it has --dead-letters, it sends the record to the topic `dead`.
 """
 
@@ -20,13 +21,16 @@ import time
 from confluent_kafka import Consumer, KafkaException, Producer
 
 SHAPE = sys.argv[1]
+OWNS_OFFSETS = "--own-offsets" in sys.argv
 SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 
 consumer = Consumer({**SERVERS, "group.id": "shapes", "auto.offset.reset": "earliest", "enable.auto.commit": False,
+                     "session.timeout.ms": 6000 if OWNS_OFFSETS else 45000,
                      "isolation.level": "read_uncommitted" if "--reads-aborted" in sys.argv else "read_committed"})
 producer = Producer({**SERVERS, "enable.idempotence": True})
 database = sqlite3.connect("state.db", timeout=60)
 database.execute(f"create table if not exists orders (id {'unique' * (SHAPE == 'upsert')}, key, amount)")
+database.execute("create table if not exists offsets (part unique, next)")
 
 
 def on_delivery(error, message):
@@ -62,10 +66,22 @@ def commit():
         print("the commit failed:", error, file=sys.stderr)
 
 
-consumer.subscribe(os.environ["LAB_INPUT_TOPIC"].split(","))
+def resume(_, partitions):
+    stored = dict(database.execute("select * from offsets"))
+    for p in partitions:
+        p.offset = stored.get(p.partition, 0)
+    consumer.assign(partitions)
+
+
+consumer.subscribe(os.environ["LAB_INPUT_TOPIC"].split(","), **({"on_assign": resume} if OWNS_OFFSETS else {}))
 while True:
     batch = [message for message in consumer.consume(100, timeout=0.1) if not message.error()]
-    if batch and "--commits-first" in sys.argv:
+    if batch and OWNS_OFFSETS:
+        work(batch)
+        with database:
+            database.executemany("insert or replace into offsets values (?, ?)",
+                                 [(message.partition(), message.offset() + 1) for message in batch])
+    elif batch and "--commits-first" in sys.argv:
         commit()
         work(batch)
     elif batch:
