@@ -272,7 +272,7 @@ def test_a_burst_from_one_host_spares_the_handshake_of_another(broker):
 
 
 @pytest.mark.slow
-@pytest.mark.old_release
+@pytest.mark.old_release(19)
 def test_an_upgrade_admits_no_client_until_the_level_is_raised(fluxmq, old_fluxmq):
     def log_in():
         conn = connect(node)

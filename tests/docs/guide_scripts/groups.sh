@@ -41,6 +41,7 @@ eventually holds copies 3
 run streams-groups.2
 prints '^totals .* streams'
 run settings.1
+run standby-tasks-across-zones.1
 
 run change-the-topology.1
 stop_application
