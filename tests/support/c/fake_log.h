@@ -407,6 +407,12 @@ bool log_wants_producers(const struct log *l)
     return false;
 }
 
+bool log_has_lost_start(const struct log *l)
+{
+    (void)l;
+    return false;
+}
+
 bool log_lacks_producers(const struct log *l)
 {
     (void)l;
