@@ -202,12 +202,15 @@ static bool is_replaced(struct lab *lab)
     if (now_ms - MAX(worked_ms, new->started_ms + lab->pace.start_ms) >
         pace_patience_ms(&lab->pace))
         return true;
-    /* No commit shows it. After a longer wait, the paused instance would know that its session has
-     * expired, and would drop its records. */
-    if (v->sink != NULL && p->committed_ms == 0)
-        return fetched_ms >= new->started_ms &&now_ms - worked_ms > SINK_WORK_MS;
-    if (!lab->feeds || !lab->app.pause.is_scheduled)
-        return (fetched_ms >= new->started_ms && p->committed_ms > fetched_ms) ||
+
+    /* If no commit can show the work, a short quiet time must do. After a longer one, the paused
+     * instance would know that its session has expired, and would drop its records. */
+    bool never_commits = v->sink != NULL && p->committed_ms == 0;
+    bool has_worked =
+        never_commits ? now_ms - worked_ms > SINK_WORK_MS : p->committed_ms > fetched_ms;
+
+    if (never_commits || !lab->feeds || !lab->app.pause.is_scheduled)
+        return (has_worked && fetched_ms >= new->started_ms) ||
                now_ms - new->started_ms > LAB_PATIENCE_MS;
     if (now_ms - lab->asked_ms < ASK_MS)
         return false;
