@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/grow.h"
 #include "storage/dir/log_dir_kept.h"
 #include "storage/dir/log_dir_tier.h"
 #include "storage/dir/log_manager.h"
@@ -271,8 +272,7 @@ static void add_file(void *ctx, const struct dir_entry *e)
 
     if (!segment_name_offset(e->name, ".log", &base_offset))
         return;
-    if ((x->count & (x->count - 1)) == 0)
-        x->files = xrealloc(x->files, MAX(2 * x->count, (size_t)1) * sizeof *x->files);
+    x->files = grow_by_one(x->files, x->count, sizeof *x->files);
     x->files[x->count++] = (struct shared_file){base_offset, e->inode, e->size_bytes};
     x->own_bytes += e->size_bytes;
 }
