@@ -43,8 +43,11 @@ def create(b, *names):
 def test_an_application_is_one_row_across_nodes_and_outages(fluxmq):
     with Cluster(fluxmq=fluxmq) as c:
         c.start()
-        c.create("orders", replicas=[[1, 2, 3]])
-        c.create("audit", replicas=[[2, 1, 3]])
+        # c.create() polls by name. If a node that is behind answered with an error, `--topic` would list the harness.
+        topics = [wire.Topic("orders", replicas=[[1, 2, 3]]), wire.Topic("audit", replicas=[[2, 1, 3]])]
+        c.ask(lambda conn: wire.create_topics(conn, topics))
+        patiently(lambda: all({("orders", 0), ("audit", 0)} <= c.partitions(by=i).keys() for i in c.nodes))
+        c.wait_serving()
         t = Tool(fluxmq, c.nodes[1].bootstrap)
         t.out("produce", "orders", given=b"1\n")
         with c.nodes[1].connect(client_id="shop") as one, c.nodes[2].connect(client_id="shop") as two:
