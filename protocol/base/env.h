@@ -191,8 +191,8 @@ struct listen_options {
     bool for_clients; /* its connections may not use the reserve of descriptors.h */
     /* A connection was accepted, on the listener's loop; attach it to any loop, or close it. */
     void (*on_accept)(void *ctx, struct stream *s);
-    void (*on_refuse)(
-        void *ctx); /* A connection was closed for lack of descriptors. May be NULL. */
+    /* A connection was closed for lack of descriptors. May be NULL. */
+    void (*on_refuse)(void *ctx);
     void *ctx;
 };
 
