@@ -448,7 +448,7 @@ void fetchers_free(struct fetchers *f) NO_LOCK_CHECK
 
 /* ---- looking ---- */
 
-bool fetchers_finding(struct fetchers *f, const struct log_identity *id,
+bool fetchers_finding(struct fetchers *f, const struct log_identity *id, bool disk_is_full,
                       char out[FETCH_FINDING_SIZE])
 {
     const struct fetch_key key = {.topic_id = id->topic_id, .partition = id->partition};
@@ -457,7 +457,8 @@ bool fetchers_finding(struct fetchers *f, const struct log_identity *id,
     mutex_lock(&f->lock);
 
     const struct followed *e = find_followed(f, &key);
-    bool found = e != NULL && peer_fetch_failure(e->at, &key, &failure);
+    bool found = e != NULL && peer_fetch_failure(e->at, &key, &failure) &&
+                 !(disk_is_full && failure.trouble == FETCH_TROUBLE_LOG);
 
     if (found)
         (void)snprintf(out, FETCH_FINDING_SIZE, "cannot follow node %d: %s%s%s", e->how.leader,

@@ -66,8 +66,9 @@ int fetchers_silent_leaders(struct fetchers *f, int64_t late_ms, struct silent_l
 
 #define FETCH_FINDING_SIZE 256
 /* Whether this replica has stopped following its leader for what does not pass by itself, and why,
- * in words: as it was within the last second. */
-bool fetchers_finding(struct fetchers *f, const struct log_identity *id,
+ * in words: as it was within the last second. A full disk has its own finding, so the appends that
+ * it refuses do not count. */
+bool fetchers_finding(struct fetchers *f, const struct log_identity *id, bool disk_is_full,
                       char out[FETCH_FINDING_SIZE]);
 
 #endif

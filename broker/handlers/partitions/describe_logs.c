@@ -134,8 +134,8 @@ static void look_for_findings(struct request *r, struct dir_survey *d, struct lo
             r, d, id,
             "its copy waits for disk space, because a copy may not evict deleted topics or "
             "salvage entries; see `fluxmq node disks`, and purge them or enlarge the volume");
-    else if (!d->view.below_reserve && /* the full disk is the cause, and has its own finding */
-             n->fetchers != NULL && fetchers_finding(n->fetchers, id, stopped))
+    else if (n->fetchers != NULL &&
+             fetchers_finding(n->fetchers, id, d->view.below_reserve, stopped))
         take_finding(r, d, id, stopped);
     if (n->scrubber != NULL && scrubber_finding(n->scrubber, id, differs))
         take_finding(r, d, id, differs);
