@@ -81,6 +81,7 @@ static void tick_dir(struct log_dir *d)
     log_dir_evict_if_full(d);
     log_dir_salvage_tick(d, client_waits);
     is_short = log_space_tick(d, client_waits);
+    atomic_store(&d->starts_full, false);
     if (log_space_is_dwindling(d)) {
         cleaner_scan_soon(d->manager->cleaner);
         /* Retention frees what it can before a salvage entry has to give way. */

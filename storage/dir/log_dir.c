@@ -1020,7 +1020,7 @@ static double count_refusing_dirs(void *ctx)
     int n = 0;
 
     for (int i = 0; i < m->dir_count; i++)
-        n += atomic_load(&m->dirs[i].below_reserve);
+        n += atomic_load(&m->dirs[i].below_reserve) || atomic_load(&m->dirs[i].starts_full);
     return n;
 }
 

@@ -201,6 +201,8 @@ static enum err write_life(struct log_dir *d, const char *name, bool synced, str
     struct storage_life l = {.directory = d->identity, .whole = d->whole, .synced = d->synced};
     enum err e = storage_life_write(d->env, d->path, name, &l, synced, why);
 
+    if (e == ERR_NO_SPACE)
+        atomic_store(&d->starts_full, true);
     if (e == ERR_NONE && strcmp(name, FILE_STORAGE_LIFE) == 0)
         log_doubt_seal(d, &l.file);
     return e;

@@ -356,6 +356,7 @@ struct log_dir {
     _Atomic(const char *) offline; /* why it is out of use; see also log_dir_failure() */
     _Atomic bool is_late;          /* storage/dir/log_late.h; it has not been admitted yet */
     _Atomic bool below_reserve;
+    _Atomic bool starts_full;     /* until the first tick, which waits for the quorum */
     _Atomic bool crowded;         /* since the last tick a file could not be opened */
     _Atomic unsigned space_epoch; /* from 1; moves once a second while there is room */
     uint64_t usable_mark_bytes;   /* of log_space_is_dwindling(), which only the tick calls */

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.disks.demotion_test import events, gauge, layout, write
-from tests.cluster.faults.small_disk_test import MIB, NOT_LEADER_OR_FOLLOWER, volume
+from tests.cluster.faults.small_disk_test import MIB, NOT_LEADER_OR_FOLLOWER, take_all_space, volume
 from tests.cluster.operations.outage_views_test import ask, status_says
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
@@ -80,6 +80,19 @@ def test_a_full_directory_gives_way_and_returns(small):
     c.fillers[1].unlink()
     c.wait_in_sync()
     patiently(lambda: events(c, "disk_reinstated"), what="the reinstatement")
+
+
+def test_a_node_that_waits_for_the_quorum_shows_its_full_disk(small):
+    c, node, full = small, small.nodes[1], "fluxmq_log_directories_below_reserve"
+    for i in c.nodes:
+        c.stop(i)
+    take_all_space(c.fillers[1].parent)
+    node.start(wait=False)
+    patiently(lambda: "loaded the metadata log" in node.log_since_start(), what="the start")
+    assert node.metric(full) == 1
+    (c.fillers[1].parent / "foreign").unlink()
+    c.start([2, 3])
+    patiently(lambda: node.metric(full) == 0, what="the free space")
 
 
 @pytest.mark.parametrize("small", [{"broker.session.timeout.ms": 3600_000}], ids=["unfenced"], indirect=True)
