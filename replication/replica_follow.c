@@ -39,7 +39,7 @@ bool replica_fetch_view(struct replica *r, struct fetch_log_view *out)
         .last_epoch = log_latest_epoch(r->log),
         .durable_end_offset = log_durable_end_offset(r->log),
         .lacks_producers = log_lacks_producers(r->log),
-        .has_lost_start = r->has_lost_start && !r->is_electable,
+        .has_lost_start = log_has_lost_start(r->log) && !r->is_electable,
         .durable_counts = replica_counts_durable(r),
         .has_consumers = r->consumer_credit > 0,
         .lacks_spare = partition_lacks_spare(r->partition),
@@ -122,7 +122,7 @@ static enum err follow_start(struct replica *r, int64_t leader_start) REQUIRES(r
     enum err e = ERR_NONE;
 
     if (leader_start >= log_start_offset(r->log))
-        r->has_lost_start = false;
+        log_forget_lost_start(r->log);
     if (start > log_start_offset(r->log)) {
         e = log_advance_start(r->log, start);
         replica_count_move(r);

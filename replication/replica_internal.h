@@ -92,8 +92,7 @@ struct replica {
     int32_t recovering_epoch GUARDED_BY(lock);     /* the greatest that began so [H21c] */
     unsigned counted_in GUARDED_BY(lock);          /* one bit for each enum replica_total */
     int64_t delete_retention_ms GUARDED_BY(lock);
-    bool is_electable GUARDED_BY(lock);   /* in the ISR or the ELR */
-    bool has_lost_start GUARDED_BY(lock); /* until a leader's log has replaced or matched it */
+    bool is_electable GUARDED_BY(lock); /* in the ISR or the ELR */
     int32_t tiered_end_epoch GUARDED_BY(lock);
     int64_t tiered_end_offset GUARDED_BY(lock);
     bool holds_retention GUARDED_BY(lock); /* R21; it counts only while the log is tiered */

@@ -422,7 +422,6 @@ static struct replica *replica_new(struct replica_manager *m, struct log *log,
     r->recovering_epoch = -1;
     r->partition_epoch = -1;
     r->confirmed_epoch = -1;
-    r->has_lost_start = log_has_lost_start(log);
     return r;
 }
 
@@ -556,6 +555,7 @@ void replica_take_state(struct replica *r, const struct partition_state *s, stru
     if (partition_role(r->partition) == PARTITION_LEADER) {
         r->leader_cleaned_offset = 0;
         log_set_cleaning_target(r->log, 0);
+        log_forget_lost_start(r->log);
     }
     replica_apply(r, effects);
     wake_reached(r); /* DeleteRecords waits for live followers only [H34] */

@@ -185,7 +185,7 @@ static bool is_partition_file(const char *name)
            strcmp(name, "partition.metadata") == 0 ||
            strcmp(name, "leader-epoch-checkpoint") == 0 || strcmp(name, FILE_GAPS) == 0 ||
            strcmp(name, FILE_CLEANED) == 0 || strcmp(name, FILE_LINK) == 0 ||
-           strcmp(name, FILE_SALVAGE) == 0;
+           strcmp(name, FILE_LOST_START) == 0 || strcmp(name, FILE_SALVAGE) == 0;
 }
 
 /* What cannot be removed, disk_remove_tree() tells of. */

@@ -19,8 +19,9 @@ struct front {
 static bool is_in_front(const char *name, int64_t segment)
 {
     static const char *const suffixes[] = {".log", ".index", ".timeindex", ".txnindex"};
-    static const char *const names[] = {"partition.metadata", "leader-epoch-checkpoint",
-                                        FILE_CLEANED, FILE_GAPS, FILE_LINK};
+    static const char *const names[] = {
+        "partition.metadata", "leader-epoch-checkpoint", FILE_CLEANED, FILE_GAPS, FILE_LINK,
+        FILE_LOST_START};
     int64_t offset;
 
     for (size_t k = 0; k < ARRAY_COUNT(suffixes); k++)

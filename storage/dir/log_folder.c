@@ -102,6 +102,8 @@ static void compare_entry(void *ctx, const struct dir_entry *e)
         c->has_epochs = true;
     } else if (swap_file_name(e->name)) {
         errmsg_set(&c->difference, "compaction has left %s", e->name);
+    } else if (strcmp(e->name, FILE_LOST_START) == 0) {
+        errmsg_set(&c->difference, "it still lacks its oldest segments");
     } else if (strcmp(e->name, FILE_CLEANED) == 0) {
         c->has_cleaned_state = true;
     } else if (strcmp(e->name, FILE_LINK) == 0) {

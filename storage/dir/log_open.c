@@ -513,15 +513,11 @@ static void compare_with_stop(struct log *l, struct log *at_stop, const char *fo
                  folder, (long long)log_start_offset(l), (long long)log_end_offset(l),
                  (long long)log_start_offset(at_stop), (long long)log_end_offset(at_stop));
         /* If it led now, the other replicas would follow its start and delete those records. */
-        l->has_lost_start = log_start_offset(l) > log_start_offset(at_stop);
-        if (l->has_lost_start)
+        if (log_start_offset(l) > log_start_offset(at_stop)) {
+            log_note_lost_start(l);
             log_dir_miss_folder(l->dir, folder);
+        }
     }
-}
-
-bool log_has_lost_start(const struct log *l)
-{
-    return l->has_lost_start;
 }
 
 static void recover_folder(struct dir_opening *d, const struct pending *p)

@@ -55,6 +55,8 @@ static void sort_entry(void *ctx, const struct dir_entry *e)
         f->gaps = true;
     else if (strcmp(e->name, FILE_LINK) == 0)
         f->link = true;
+    else if (strcmp(e->name, FILE_LOST_START) == 0)
+        f->lost = true;
     else if (strcmp(e->name, FILE_SALVAGE) == 0)
         f->manifest = true;
     else if (swap_file_name(e->name))

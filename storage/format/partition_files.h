@@ -16,6 +16,9 @@ bool partition_folder_parse(const char *name, char topic[250], int32_t *partitio
 /* If it exists, offsets may be missing in the log although no record is lost; see gaps_state.h. */
 #define FILE_GAPS "fluxmq-gaps"
 
+/* If this empty file exists, the oldest segments were removed while the node was stopped. */
+#define FILE_LOST_START "fluxmq-lost-start"
+
 /* The manifest of a salvage entry. A partition has it until its restore is finished. */
 #define FILE_SALVAGE "fluxmq-salvage"
 
@@ -31,6 +34,7 @@ struct folder {
     int cut_count;
     bool gaps;     /* it has FILE_GAPS */
     bool link;     /* it has FILE_LINK */
+    bool lost;     /* it has FILE_LOST_START */
     bool manifest; /* it has FILE_SALVAGE */
     bool swaps;    /* a cleaner has left files; see swap_files.h */
     bool links;    /* one of its entries is a symbolic link */

@@ -84,6 +84,7 @@ enum log_work {
     LOG_WORK_SNAPSHOT = 128,   /* log.deferred_snapshot */
     LOG_WORK_RESUME_POINT = 256,
     LOG_WORK_TRIM_ROLLED = 512,
+    LOG_WORK_FORGET_LOST_START = 1024,
 };
 
 /* Why a log waits for a syncer; the greater one counts. */
@@ -256,7 +257,7 @@ struct log {
     bool wants_producers;      /* log_wants_producers() */
     /* The first stays set, because older snapshots lack what log_add_producers() has added. */
     _Atomic bool has_lost_snapshot, lacks_producers;
-    bool has_lost_start;    /* log_has_lost_start() */
+    _Atomic bool has_lost_start;
     bool found_offline;     /* by this start */
     bool has_damaged_tail;  /* that is why (S18) */
     uint32_t truncations;   /* a sync that began before one says nothing */
@@ -570,6 +571,10 @@ MUST_USE enum err log_write_again(struct file *f, uint64_t from, uint64_t end, s
  * intact and were written again, so that a later sync covers them. Otherwise the log must go
  * offline (S3). Under `sync_lock` alone, while the caller still holds the files. */
 MUST_USE bool log_sync_again_later(struct log *l);
+/* log_lost_start.c */
+void log_note_lost_start(struct log *l); /* during the start */
+void log_discard_lost_start(struct log *l);
+
 /* log_cut_files.c */
 bool log_cut_is_due(const struct log *l) REQUIRES(l->lock);
 void log_discard_cut(struct log *l);

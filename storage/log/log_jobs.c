@@ -73,6 +73,8 @@ static void do_upkeep(struct log *l, unsigned work)
         log_trim_rolled(l, true);
     if (work & LOG_WORK_DISCARD_CUT)
         log_discard_cut(l);
+    if (work & LOG_WORK_FORGET_LOST_START)
+        log_discard_lost_start(l);
     if (work & LOG_WORK_RESUME_POINT)
         log_resume_point_store(l);
     if (work & LOG_WORK_REST)
@@ -106,7 +108,7 @@ static void pass_to_upkeep(struct log *l, unsigned work)
     const unsigned syncing =
         LOG_WORK_DELETE_BELOW | LOG_WORK_SNAPSHOT | LOG_WORK_RESUME_POINT | LOG_WORK_TRIM_ROLLED;
 
-    work &= syncing | LOG_WORK_DISCARD_CUT | LOG_WORK_REST;
+    work &= syncing | LOG_WORK_DISCARD_CUT | LOG_WORK_FORGET_LOST_START | LOG_WORK_REST;
     if (work == 0)
         return;
     mutex_lock(&l->lock);

@@ -1258,6 +1258,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset,
         r.folder = &f;
         l->cut_kept = f.cut_count > 0;
         l->has_manifest = f.manifest;
+        l->has_lost_start = f.lost;
         l->gaps = r.gaps = f.gaps;
         if (f.links)
             atomic_store(&l->dir->shared->spans_file_systems, true);

@@ -215,6 +215,7 @@ static void list_file(void *ctx, const struct dir_entry *e)
     }
     if (strcmp(e->name, "leader-epoch-checkpoint") == 0 ||
         strcmp(e->name, "partition.metadata") == 0 || strcmp(e->name, FILE_CLEANED) == 0 ||
+        strcmp(e->name, FILE_LOST_START) == 0 ||
         (l->metadata_log &&
          (strcmp(e->name, "quorum-state") == 0 || ends_with(e->name, ".checkpoint"))))
         return;

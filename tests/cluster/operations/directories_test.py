@@ -525,26 +525,48 @@ def test_three_nodes(fluxmq):
                       "three nodes: " + title(change, killed), found)
 
 
+def first_node_leads(c):
+    c.ask(wire.elect_preferred_leaders)
+    return c.leader("t", by=1) == 1 and offsets(c.nodes[1])
+
+
 @pytest.mark.parametrize("nodes, start", [([1], 0), ([1, 2], 0), ([1, 2, 3], 3)], ids=["one", "two", "all"])
 def test_oldest_segment_of_a_cluster(fluxmq, nodes, start):
     """The records stay as long as one replica has them (F19)."""
-    def leads():
-        """node 1 leads"""
-        c.ask(wire.elect_preferred_leaders)
-        return c.leader("t", by=1) == 1 and offsets(c.nodes[1])
-
     with Cluster(fluxmq=fluxmq) as c:
         c.start()
         c.create("t", configs=TOPIC_CONFIG, replicas=[[1, 2, 3]])
-        patiently(leads, PATIENCE)
+        patiently(lambda: first_node_leads(c), PATIENCE)
         end = produce(c.nodes[1], OLDER)[-1] + 1
         for i in nodes:
             c.stop(i)
             Site(c.nodes[i], None).delete_oldest_segment()
         c.start(nodes)
         c.wait_in_sync()
-        assert patiently(leads, PATIENCE) == (start, end)
+        assert patiently(lambda: first_node_leads(c), PATIENCE) == (start, end)
         assert read(c.nodes[1], start, end) == list(range(start, end))
+
+
+@pytest.mark.parametrize("killed", [False, True], ids=["stopped", "killed"])
+def test_oldest_segment_and_a_second_restart(fluxmq, killed):
+    """The node restarts again before it has reached a leader (F19)."""
+    with Cluster(fluxmq=fluxmq) as c:
+        c.start()
+        c.create("t", configs=TOPIC_CONFIG, replicas=[[1, 2, 3]])
+        patiently(lambda: first_node_leads(c), PATIENCE)
+        end = produce(c.nodes[1], OLDER)[-1] + 1
+        for i in (1, 2, 3):
+            c.stop(i)
+        node = c.nodes[1]
+        Site(node, None).delete_oldest_segment()
+        node.start(wait=False)
+        patiently(lambda: "or has lost segments" in node.log_since_start(), PATIENCE)
+        (node.kill if killed else node.stop)()
+        c.start()
+        c.wait_in_sync()
+        assert patiently(lambda: first_node_leads(c), PATIENCE) == (0, end)
+        assert read(node, 0, end) == list(range(end))
+        patiently(lambda: "fluxmq-lost-start" not in os.listdir(node.log_dirs[0] + "/t-0"), PATIENCE)
 
 
 def test_predecessor(fluxmq):

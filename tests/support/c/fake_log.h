@@ -413,6 +413,11 @@ bool log_has_lost_start(const struct log *l)
     return false;
 }
 
+void log_forget_lost_start(struct log *l)
+{
+    (void)l;
+}
+
 bool log_lacks_producers(const struct log *l)
 {
     (void)l;

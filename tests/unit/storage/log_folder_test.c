@@ -118,6 +118,17 @@ static void deleted_oldest_segment_moves_the_start(void **state)
     assert_int_equal(log_start_offset(f->log), second);
     assert_true(log_has_lost_start(f->log));
     assert_false(claims_previous_run(f));
+
+    log_fixture_close(f);
+    age_clean_state(f);
+    log_fixture_open(f);
+    assert_true(log_has_lost_start(f->log));
+    log_forget_lost_start(f->log);
+    (void)test_env_run(&f->t);
+    assert_false(log_fixture_exists(f, FILE_LOST_START));
+    log_fixture_close(f);
+    log_fixture_open(f);
+    assert_false(log_has_lost_start(f->log));
 }
 
 /* The copy has the same names and sizes, and other records. */
