@@ -66,10 +66,10 @@ enum err config_spellings_merge(const struct config *c, const struct image *i,
     return ERR_NONE;
 }
 
-bool fetchers_finding(struct fetchers *f, const struct log_identity *id,
+bool fetchers_finding(struct fetchers *f, const struct log_identity *id, bool disk_is_full,
                       char out[FETCH_FINDING_SIZE])
 {
-    (void)f, (void)id, (void)out;
+    (void)f, (void)id, (void)disk_is_full, (void)out;
     return false;
 }
 
