@@ -212,6 +212,22 @@ static enum err read_source(struct log *l, const struct copied_file *f, struct f
     return e == ERR_NONE ? ERR_NOT_FOUND : e;
 }
 
+/* Appends may have taken the space that the move found at the beginning of its step (SP1). */
+static enum err write_target(struct log_copy *c, const struct copied_file *f, struct file *to,
+                             const uint8_t *buffer, size_t size, struct errmsg *why)
+{
+    struct space_claim claim = {.budget = NULL};
+    enum err e = f->has_records ? log_space_claim_for_move(c->target, f->copied_bytes,
+                                                           f->copied_bytes + size, &claim, why)
+                                : ERR_NONE;
+
+    if (e != ERR_NONE)
+        return e;
+    e = file_write(to, f->copied_bytes, buffer, size, why);
+    log_space_end_claim(&claim);
+    return e;
+}
+
 static enum err transfer(struct log_copy *c, struct copied_file *f, struct file *from,
                          struct file *to, uint64_t bytes, struct errmsg *why)
 {
@@ -224,7 +240,7 @@ static enum err transfer(struct log_copy *c, struct copied_file *f, struct file 
 
         e = read_source(c->log, f, from, buffer, size, why);
         if (e == ERR_NONE)
-            e = file_write(to, f->copied_bytes, buffer, size, why);
+            e = write_target(c, f, to, buffer, size, why);
         f->copied_bytes += size;
     }
     free(buffer);

@@ -342,6 +342,19 @@ enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end, uint
     return ERR_NO_SPACE;
 }
 
+enum err log_space_claim_for_move(struct log_dir *d, uint64_t allocated_end, uint64_t needed_end,
+                                  struct space_claim *out, struct errmsg *why)
+{
+    uint64_t needed = block_ceiling(needed_end) - block_ceiling(allocated_end);
+
+    *out = (struct space_claim){.budget = d->budget, .end = needed_end, .claimed_bytes = needed};
+    if (needed <= register_claim(d, needed))
+        return ERR_NONE;
+    log_space_end_claim(out);
+    errmsg_set(why, "the target directory has too little free space");
+    return ERR_NO_SPACE;
+}
+
 void log_space_end_claim(const struct space_claim *c)
 {
     if (c->budget != NULL)

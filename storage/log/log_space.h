@@ -97,6 +97,10 @@ MUST_USE enum err log_space_claim_for_appends(struct log *l, uint64_t allocated_
 MUST_USE enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end,
                                               uint64_t needed_end, struct space_claim *out,
                                               struct errmsg *why);
+/* The same for a segment that a move copies to the directory `d`. */
+MUST_USE enum err log_space_claim_for_move(struct log_dir *d, uint64_t allocated_end,
+                                           uint64_t needed_end, struct space_claim *out,
+                                           struct errmsg *why);
 void log_space_end_claim(const struct space_claim *c);
 /* The free bytes that the cleaner may use on the log's file system. */
 uint64_t log_space_cleaner_room_bytes(const struct log *l);

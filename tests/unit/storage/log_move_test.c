@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "storage/dir/log_move.h"
+#include "storage/dir/log_manager.h"
 #include "storage/dir/log_placement.h"
 #include "tests/support/c/log_fixture.h"
 
@@ -209,6 +210,27 @@ static void appends_do_not_wait_for_the_syncs_of_many_files(UNUSED void **state)
     log_fixture_deinit(&f);
 }
 
+/* SP1: an append has claimed the target's free space, and has not allocated it yet. */
+static void a_copy_does_not_take_claimed_space(UNUSED void **state)
+{
+    struct log_fixture f;
+    char second[512];
+    int target = open_log(&f, second);
+    struct space_budget *budget = f.manager->dirs[target].budget;
+    const uint64_t all = UINT64_C(1) << 60;
+    struct log_move *move;
+    struct log_move_progress progress;
+    struct errmsg why = {""};
+
+    assert_int_equal(log_move_begin(f.log, target, false, &move, &why), ERR_NONE);
+    atomic_fetch_add(&budget->claimed_bytes, all);
+    assert_int_equal(log_move_copy(move, 1 << 20, &progress, &why), ERR_NO_SPACE);
+    assert_int_equal(atomic_fetch_sub(&budget->claimed_bytes, all), all);
+    log_move_discard(move);
+    log_move_free(move);
+    log_fixture_deinit(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -217,6 +239,7 @@ int main(void)
         cmocka_unit_test(an_unfinished_remake_blocks_no_move),
         cmocka_unit_test(a_copy_that_has_lost_its_id_is_not_unfinished),
         cmocka_unit_test(appends_do_not_wait_for_the_syncs_of_many_files),
+        cmocka_unit_test(a_copy_does_not_take_claimed_space),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
