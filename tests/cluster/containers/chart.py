@@ -33,14 +33,20 @@ def block_replication(release, pod, verb):
                     "9091-9092", "unreachable"], check=True)
 
 
-def roll(release, clients, meanwhile=lambda: None, **changes):
-    """Whenever a pod is stopped, asks the cluster itself whether the other nodes are in sync."""
+def roll(release, clients, meanwhile=lambda: None, only_if_changed=False, **changes):
+    """Whenever a pod is stopped, asks the cluster itself whether the other nodes are in sync.
+
+    With `only_if_changed`, an upgrade that keeps the pod template must stop no pod.
+    """
     stops, ids = [], sorted(release.pods(), reverse=True)
+    template = release.stateful_set()["spec"]["template"]
     release.kubelet.before_stop = lambda pod: stops.append((int(pod.name.rpartition("-")[2]), clients.outside_isr()))
     release.upgrade(**changes)
     meanwhile()
     release.wait_rolled_out()
     release.kubelet.before_stop = lambda pod: None
+    if only_if_changed and release.stateful_set()["spec"]["template"] == template:
+        ids = []
     check([i for i, _ in stops] == ids and all(behind <= {i} for i, behind in stops),
           "the update has stopped each pod once, and only while all others were in sync", stops)
 

@@ -30,7 +30,7 @@ def check_reused_values(kubelet, tools):
     clients = release.clients(password=release.secret(f"{release.name}-credentials", "admin-password"))
     load = clients.start_load(tools, "reused")
     release.chart, release.flags, release.values = CHART, ["--reuse-values"], {}
-    roll(release, clients)
+    roll(release, clients, only_if_changed=True)
     check(release.has_formed(), "the upgrade records that the single voter has formed its cluster")
     roll(release, clients, image={"tag": ""}, racks={"byNode": ["a", "b", "c"]})
     racks = {broker.node_id: broker.rack for broker in clients.ask(wire.metadata).brokers}
