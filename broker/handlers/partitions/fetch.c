@@ -253,6 +253,11 @@ static enum err locate(struct request *r, struct fetch *s, struct fetch_item *it
                           item->at->partition, &item->replica);
 }
 
+static bool may_read_tiers(const struct fetch *s)
+{
+    return s->replica_id < 0 && tier_table_topic_count(image_tiers(request_image(s->request))) > 0;
+}
+
 static void read_one(struct fetch *s, struct fetch_item *item, size_t bytes_left, bool first)
 {
     const struct fetch_partition *at = item->at;
@@ -282,8 +287,9 @@ static void read_one(struct fetch *s, struct fetch_item *item, size_t bytes_left
         return;
     }
     item->err = replica_read(item->replica, &q, &item->read);
-    /* The topic may have become tiered since this pass began. */
-    if (s->has_tiers || item->err == ERR_OFFSET_OUT_OF_RANGE)
+    /* The topic may have become tiered since this pass began, or while the request waited. */
+    s->has_tiers = s->has_tiers || may_read_tiers(s);
+    if (s->has_tiers)
         fetch_tier_read(s, item, &q);
     fetch_cold_defer(s, item);
     if (item->read.held_back)
@@ -483,7 +489,7 @@ static void read_all(struct request *r)
         sort_items(s);
     s->next = 0;
     s->bytes = 0;
-    s->has_tiers = s->replica_id < 0 && tier_table_topic_count(image_tiers(request_image(r))) > 0;
+    s->has_tiers = may_read_tiers(s);
     read_on(r);
 }
 

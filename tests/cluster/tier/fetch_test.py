@@ -15,7 +15,7 @@ from tests.cluster.tier.reading import (
     offload,
     partitions_of,
 )
-from tests.cluster.tier.tiered_cluster import OFFSET_OUT_OF_RANGE, TieredCluster, filled_batch
+from tests.cluster.tier.tiered_cluster import OFFSET_OUT_OF_RANGE, TIERED_TOPIC, TieredCluster, filled_batch
 from tests.support.harness import toolchains
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups, schema, txn
@@ -202,6 +202,19 @@ def test_a_follower_without_a_manifest_does_not_take_its_local_start_for_the_log
         wire.set_topic_configs(leader, "t", {"remote.storage.enable": "true"})
         patiently(lambda: fetch(follower, 2)["LogStartOffset"] == -1)
         assert fetch(follower, 2)["Batches"] and fetch(leader, 2)["LogStartOffset"] == 2
+
+
+def test_a_fetch_that_waits_while_tiering_begins_names_the_start_in_the_bucket(start_tiered: Start) -> None:
+    c = start_tiered(1, PATIENT)
+    c.create("t", replicas=[[1]], configs={"segment.bytes": TIERED_TOPIC["segment.bytes"]})
+    end = c.fill("t", mib=2.5)
+    with c.nodes[1].connect() as consumer, c.nodes[1].connect() as other:
+        schema.send(consumer, "Fetch", 12, fetch_request({("t", 0): end}, MaxWaitMs=600_000))
+        wire.set_topic_configs(other, "t", TIERED_TOPIC)
+        assert offload(c) > 0
+        wire.produce(other, "t", 0, filled_batch(b"x"))
+        response = partitions_of(schema.receive(consumer))["t", 0]
+    assert (response["ErrorCode"], response["LogStartOffset"]) == (NONE, 0)
 
 
 def test_librdkafka_reads_on_after_failures(start_tiered: Start) -> None:
