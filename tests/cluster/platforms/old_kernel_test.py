@@ -39,9 +39,14 @@ def test_a_cluster_keeps_its_records_through_kills(fluxmq, kernel):
         log, flushed = Written("t"), Written("flushed")
         log.write(c.nodes[1], batches=250, value_bytes=20_000)
         flushed.write(c.nodes[1], batches=5)
-        evict(c.nodes[1])
-        log.await_on(*c.nodes.values())
-        assert "cachestat refused" in kernel.notes()
+
+        def has_loaded_a_segment():
+            """Read-ahead can be faster than a busy worker, and then the node has nothing to load."""
+            evict(c.nodes[1])
+            log.await_on(*c.nodes.values())
+            return "cachestat refused" in kernel.notes()
+
+        patiently(has_loaded_a_segment, what="a cold read that is refused cachestat()")
 
         c.kill(3)
         c.start([3])
