@@ -485,6 +485,15 @@ def test_removed_log_dir(fluxmq):
               "%s\n%s" % (wrong, broker.log_since_start()))
 
 
+def await_first_leader(c):
+    """Returns the offsets of node 1, once it leads."""
+    def leads():
+        c.ask(wire.elect_preferred_leaders)
+        return c.leader("t", by=1) == 1 and offsets(c.nodes[1])
+
+    return patiently(leads, PATIENCE, what="node 1 leads")
+
+
 def test_three_nodes(fluxmq):
     """After each change node 1 catches up, and then leads with every acknowledged record."""
     def copy_from_other_replica(site):
@@ -495,11 +504,6 @@ def test_three_nodes(fluxmq):
         site.restore_older_copy()
         site.repair()
 
-    def leads():
-        """node 1 leads"""
-        c.ask(wire.elect_preferred_leaders)
-        return c.leader("t", by=1) == 1 and offsets(c.nodes[1])
-
     def write():
         """the new leader takes a record"""
         leader = c.leader("t", by=2)
@@ -508,7 +512,7 @@ def test_three_nodes(fluxmq):
     with Cluster(fluxmq=fluxmq) as c:
         c.start()
         c.create("t", configs=TOPIC_CONFIG, replicas=[[1, 2, 3]])
-        patiently(leads, PATIENCE)
+        await_first_leader(c)
         end = produce(c.nodes[1], OLDER)[-1] + 1
         site = Site(c.nodes[1], None)
         site.keep_older_copy()
@@ -520,14 +524,9 @@ def test_three_nodes(fluxmq):
                 change(site)
                 c.start([1])
                 c.wait_in_sync()
-                found = patiently(leads, PATIENCE)
+                found = await_first_leader(c)
                 check(found == (0, end) and read(c.nodes[1], 0, end) == list(range(end)),
                       "three nodes: " + title(change, killed), found)
-
-
-def first_node_leads(c):
-    c.ask(wire.elect_preferred_leaders)
-    return c.leader("t", by=1) == 1 and offsets(c.nodes[1])
 
 
 @pytest.mark.parametrize("nodes, start", [([1], 0), ([1, 2], 0), ([1, 2, 3], 3)], ids=["one", "two", "all"])
@@ -536,14 +535,14 @@ def test_oldest_segment_of_a_cluster(fluxmq, nodes, start):
     with Cluster(fluxmq=fluxmq) as c:
         c.start()
         c.create("t", configs=TOPIC_CONFIG, replicas=[[1, 2, 3]])
-        patiently(lambda: first_node_leads(c), PATIENCE)
+        await_first_leader(c)
         end = produce(c.nodes[1], OLDER)[-1] + 1
         for i in nodes:
             c.stop(i)
             Site(c.nodes[i], None).delete_oldest_segment()
         c.start(nodes)
         c.wait_in_sync()
-        assert patiently(lambda: first_node_leads(c), PATIENCE) == (start, end)
+        assert await_first_leader(c) == (start, end)
         assert read(c.nodes[1], start, end) == list(range(start, end))
 
 
@@ -553,7 +552,7 @@ def test_oldest_segment_and_a_second_restart(fluxmq, killed):
     with Cluster(fluxmq=fluxmq) as c:
         c.start()
         c.create("t", configs=TOPIC_CONFIG, replicas=[[1, 2, 3]])
-        patiently(lambda: first_node_leads(c), PATIENCE)
+        await_first_leader(c)
         end = produce(c.nodes[1], OLDER)[-1] + 1
         for i in (1, 2, 3):
             c.stop(i)
@@ -564,7 +563,7 @@ def test_oldest_segment_and_a_second_restart(fluxmq, killed):
         (node.kill if killed else node.stop)()
         c.start()
         c.wait_in_sync()
-        assert patiently(lambda: first_node_leads(c), PATIENCE) == (0, end)
+        assert await_first_leader(c) == (0, end)
         assert read(node, 0, end) == list(range(end))
         patiently(lambda: "fluxmq-lost-start" not in os.listdir(node.log_dirs[0] + "/t-0"), PATIENCE)
 
