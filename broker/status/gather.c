@@ -5,7 +5,8 @@
  * partitions; then each node that should serve tells of its own disks. All of it comes by Kafka's
  * APIs; what they have no field for stands in tagged fields (protocol/wire/own_tags.h).
  *
- * Every other address is asked which cluster it belongs to.
+ * Every other address is asked which cluster it belongs to. If the first node fails before it has
+ * described the partitions, the report begins again without its address.
  *
  * If the first node was reached on its controller listener, the voters are asked there, and the
  * brokers are not asked, because their listeners may need another login.
@@ -43,6 +44,7 @@
 #define GROUPS_MS         2000 /* for a node's list of streams groups */
 #define SLOWER_MS         250 /* a witness that responds this much later than another is replaced */
 #define SECOND_LOOK_US    500000
+#define WITNESSES_MAX     3 /* each one that hangs costs a timeout */
 
 struct gathering {
     struct node_addresses addresses;
@@ -54,6 +56,8 @@ struct gathering {
     struct status_error error;
     enum quorum_knowledge knowledge; /* of the node that `s` is from */
     struct peer_view view;           /* likewise */
+    struct status_identity identity; /* likewise */
+    struct node_address witness;
     struct peer_healing healing;
     const struct describe_cluster_response *cluster; /* its brokers may be the voters */
     bool skips_transactions, knows_transaction_rights, skips_groups;
@@ -245,6 +249,8 @@ static bool ask_cluster(struct gathering *g, struct connection *c)
     g->knowledge = quorum_knowledge(&g->a, quorum, r);
     g->s.is_out_of_touch = g->knowledge != QUORUM_CURRENT && g->knowledge != QUORUM_NO_LEADER;
     take_quorum(g, quorum_log(quorum));
+    g->identity = (struct status_identity){
+        .cluster_id = r->cluster_id, .knows_leader = g->s.quorum_leader >= 0, .members = members};
     g->s.members = (struct peer_members){0}; /* the previous node may be of another cluster */
     take_software(g, &members);
     g->s.controllers = take_members(g, &members, true, &g->s.controller_count);
@@ -349,6 +355,7 @@ static struct connection *find_witness(struct gathering *g)
     struct connection *c = best->client;
 
     best->client = NULL;
+    g->witness = best->address;
     g->s.host = str_from(best->address.host);
     g->s.port = best->address.port;
     return c;
@@ -381,17 +388,18 @@ static bool is_known_foreign(const struct gathering *g, struct str host, int32_t
 }
 
 /* Notes the address if the node `other` there is not of the cluster of `witness`. A registration
- * takes a moment to reach every node, so two nodes with one cluster id get a second look. False:
- * one of them did not respond. */
+ * takes a moment to reach every node, so two nodes with one cluster id get a second look. Only that
+ * look asks the witness, whose failure would be blamed on the other node. False: one of them did
+ * not respond. */
 static bool compare_clusters(struct gathering *g, struct connection *witness,
                              struct connection *other, struct str host, int32_t port)
 {
-    struct status_identity ours, theirs;
+    struct status_identity ours = g->identity, theirs;
 
     if (is_known_foreign(g, host, port))
         return true;
     for (int look = 0;; look++) {
-        if (!ask_identity(g, other, &theirs) || !ask_identity(g, witness, &ours))
+        if (!ask_identity(g, other, &theirs) || (look > 0 && !ask_identity(g, witness, &ours)))
             return false;
         if (!status_clusters_differ(&ours, &theirs))
             return true;
@@ -918,7 +926,10 @@ static bool gather(struct gathering *g, struct connection *c)
     g->error.lacks_rights = rights == STATUS_RIGHTS_MISSING;
     if (rights == STATUS_RIGHTS_MISSING || rights == STATUS_RIGHTS_UNKNOWN || !ask_cluster(g, c) ||
         !ask_reassignments(g, c) || !ask_partitions(g, c) || !ask_all_min_isr(g, c)) {
-        warn(g, g->error.why.text);
+        if (g->error.lacks_rights)
+            warn(g, g->error.why.text);
+        else
+            warn_of_address(g, &g->witness);
         return false;
     }
     status_share_ask(c, &g->a, &g->s);
@@ -938,17 +949,34 @@ static bool gather(struct gathering *g, struct connection *c)
     return true;
 }
 
-struct cluster_status *status_gather(const struct status_query *query, struct status_error *error)
+static void remove_address(struct node_addresses *l, const struct node_address *at)
+{
+    int kept = 0;
+
+    for (int i = 0; i < l->n; i++)
+        if (l->v[i].port != at->port || strcmp(l->v[i].host, at->host) != 0)
+            l->v[kept++] = l->v[i];
+    l->n = kept;
+}
+
+/* After a failure, `left` has the addresses that are worth another attempt. */
+static struct cluster_status *attempt(const struct status_query *query, struct node_addresses *left,
+                                      struct status_error *error)
 {
     struct gathering *g = xcalloc(1, sizeof *g);
 
     g->query = *query;
-    g->addresses = *query->addresses;
+    g->query.addresses = left;
+    g->addresses = *left;
     arena_init(&g->a, ANSWERS_BYTES_MAX);
 
     struct connection *c = find_witness(g);
     bool ok = c != NULL && gather(g, c);
 
+    if (c == NULL || g->error.lacks_rights)
+        left->n = 0;
+    else if (!ok)
+        remove_address(left, &g->witness);
     connection_close(c);
     for (int i = 0; i < g->opened_count; i++)
         connection_close(g->opened[i].client);
@@ -957,6 +985,20 @@ struct cluster_status *status_gather(const struct status_query *query, struct st
         return &g->s;
     status_free(&g->s);
     return NULL;
+}
+
+struct cluster_status *status_gather(const struct status_query *query, struct status_error *error)
+{
+    struct node_addresses *left = xcalloc(1, sizeof *left);
+    struct cluster_status *s;
+    int attempts = 0;
+
+    *left = *query->addresses;
+    do
+        s = attempt(query, left, error);
+    while (s == NULL && left->n > 0 && ++attempts < WITNESSES_MAX);
+    free(left);
+    return s;
 }
 
 void status_free(struct cluster_status *s)
