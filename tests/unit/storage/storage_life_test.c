@@ -168,7 +168,7 @@ static bool exists(struct fixture *f, const char *name)
 /* The same bytes in another file. */
 static void copy(struct fixture *f, const char *name)
 {
-    char path[1024], command[2200];
+    char path[1024], command[4200];
 
     path_of(f, path, name);
     (void)snprintf(command, sizeof command, "cp -a '%s' '%s.2' && mv '%s.2' '%s'", path, path, path,
