@@ -12,6 +12,7 @@
  */
 #include "broker/config/config_keys.h"
 
+#include <ctype.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -202,7 +203,7 @@ static bool is_duration(struct str s)
             i++;
         if (i == begin || i == s.len || s.ptr[i] == '\0')
             return false;
-        units = strchr(units, s.ptr[i] & ~0x20);
+        units = strchr(units, toupper((unsigned char)s.ptr[i]));
         if (units == NULL)
             return false;
         units++;

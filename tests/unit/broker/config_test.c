@@ -1131,6 +1131,7 @@ static void offset_reset_takes_words_and_durations(void **state)
                                       "by_duration:1H",
                                       "by_duration:PT1D",
                                       "by_duration:PT1S2H",
+                                      "by_duration:PT1 2S",
                                       "by_duration:PT-1H"};
     const struct config_key *k =
         config_resource_key_find(CONFIG_GROUP, STR_LIT("share.auto.offset.reset"));
