@@ -129,6 +129,13 @@ void log_dir_note_progress(struct log_dir *d)
     atomic_fetch_add(&d->sync_count, 1);
 }
 
+#define UNRESPONSIVE_NS UINT64_C(150000000)
+
+bool log_dir_is_unresponsive(const struct log_dir *d)
+{
+    return d->calls->stall_ns(d) >= UNRESPONSIVE_NS;
+}
+
 /* The disk has the first `changed` changes. */
 void log_dir_names_synced(struct log_dir *d, uint64_t changed)
 {

@@ -732,5 +732,7 @@ int log_dir_io_begin(struct log_dir *d);
 void log_dir_io_end(struct log_dir *d, int slot);
 /* A sync of a file with new bytes has ended, so the disk still works. */
 void log_dir_note_progress(struct log_dir *d);
+/* Whether U6 applies. It takes no lock. */
+bool log_dir_is_unresponsive(const struct log_dir *d);
 
 #endif

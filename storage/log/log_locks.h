@@ -14,9 +14,9 @@
  *  U5  The kernel can block any write, and any store into a mapping, so none is made under `lock`.
  *      An append holds `writing` from its checks until its batch is visible. A roll, a truncation,
  *      a deletion and a stop wait for that, so a late write never lands in a log that has changed.
- *  U6  While the disk does not respond, a step is not allocated and a background sync is put off.
- *      On ext4, both would wait for the journal with a lock of the inode, and so block appends that
- *      the page cache can take.
+ *  U6  While the disk does not respond, a step is not allocated. A background sync and the
+ *      write-back of a slow log are put off. On ext4, each would wait for the journal with a lock
+ *      of the inode, and so block appends that the page cache can take.
  *  U7  A roll truncates no file, because the kernel may first wait for the file's dirty pages.
  * Upkeep releases the rolled segment's preallocation, which counts in the budget until then. A lack
  * of space and log_lock_files() release it at once.

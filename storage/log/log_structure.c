@@ -654,14 +654,6 @@ static void set_allocating(struct log *l, bool allocating)
     log_unlock(l);
 }
 
-#define UNRESPONSIVE_NS UINT64_C(150000000)
-
-/* U6 */
-static bool is_disk_unresponsive(const struct log *l)
-{
-    return l->dir->calls->stall_ns(l->dir) >= UNRESPONSIVE_NS;
-}
-
 static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t wanted,
                        struct errmsg *why)
 {
@@ -673,7 +665,7 @@ static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t 
         return e;
     set_allocating(l, claim.end > there); /* U4 */
     /* If the whole step was granted, the disk is far from its reserve. */
-    if (claim.end >= wanted && wanted > needed && is_disk_unresponsive(l))
+    if (claim.end >= wanted && wanted > needed && log_dir_is_unresponsive(l->dir))
         file_ready_unallocated(f, claim.end);
     else
         e = ready(f, &claim, needed, why);
@@ -948,6 +940,8 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
         log_want(l, LOG_WORK_GIVE_BACK);
     if (log_offline_reason(l) == NULL && next_to_trim(l, true) != NULL)
         log_want(l, LOG_WORK_TRIM_ROLLED);
+    if (l->write_back.backlog_bytes > 0 && !l->write_back.scheduled && !l->syncing)
+        log_write_back_recount(l); /* its write-back was put off (U6) */
     if (l->is_dirty && l->dirty_since_ns == 0)
         l->dirty_since_ns = now;
 
@@ -958,7 +952,7 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
 
     /* A sync that is put off must still begin before `sync_behind_ms` is over. */
     if (due && dirty_ms < MIN(sync_behind_ms / 10 * 9, l->config->flush_ms))
-        due = !is_disk_unresponsive(l);
+        due = !log_dir_is_unresponsive(l->dir);
     /* Acknowledgements may wait for this sync, but each attempt that fails costs a rewrite. */
     if (l->sync_lacked_space)
         due = !atomic_load(&l->dir->below_reserve) || dirty_ms >= sync_behind_ms / 2;

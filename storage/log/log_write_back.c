@@ -217,6 +217,13 @@ static void check_ceilings(struct log *l) REQUIRES(l->lock)
     }
 }
 
+/* U6. Above the queue's limit, appends may be waiting for the backlog to fall. A fast log is not
+ * put off, because after a short delay of the disk it would be throttled until the next tick. */
+static bool is_put_off(const struct log *l, bool is_above_limit)
+{
+    return is_slow(l) && !is_above_limit && log_dir_is_unresponsive(l->dir);
+}
+
 /* Brings the directory's counts up to date, and applies WB3. `credit_bytes` is what the log has
  * earned since the last count. */
 static void count(struct log *l, uint64_t credit_bytes) REQUIRES(l->lock)
@@ -240,7 +247,7 @@ static void count(struct log *l, uint64_t credit_bytes) REQUIRES(l->lock)
     bool throttled = backlog >= piece_of(l) && total > limit;
 
     d->throttled_logs += (int)throttled - (int)w->throttled;
-    if (backlog > 0 && !w->scheduled) {
+    if (backlog > 0 && !w->scheduled && !is_put_off(l, total > limit)) {
         w->scheduled = w->wants_job = true;
         (void)log_ref(l);
         list_push_back(&d->queues[w->queue], &w->node);

@@ -97,8 +97,8 @@ void log_write_back_init(struct log_dir *d, uint64_t unit_bytes, int jobs_max);
 bool log_write_back_blocks(struct log *l);
 /* Accounts for a batch of `size` bytes that was appended to the active segment. */
 void log_write_back_appended(struct log *l, uint64_t size, bool replicated);
-/* Counts the log's backlog again, and queues the log if it has one. log_kick() must follow
- * without the lock. */
+/* Counts the log's backlog again, and queues the log if it has one, unless U6 puts that off.
+ * log_kick() must follow without the lock. */
 void log_write_back_recount(struct log *l);
 /* Returns whether a sync may write the segment's unwritten bytes at once. If not,
  * log_write_back_segment() must precede it. */

@@ -572,6 +572,50 @@ static void a_disk_that_completes_no_sync_is_stalled(void **state)
     log_dir_io_end(dir_of(x), slot);
 }
 
+static void fill_slowly(struct fixture *x, uint64_t bytes)
+{
+    while ((uint64_t)log_size_bytes(x->f.log) < bytes) {
+        test_env_advance_ms(&x->f.t, 10);
+        assert_true(append(x, x->f.log, false));
+    }
+}
+
+/* Lets the node notice an operation that hangs, and returns its slot. No probe succeeds. */
+static int stall(struct fixture *x)
+{
+    int slot = log_dir_io_begin(dir_of(x));
+
+    dir_of(x)->write_back.unit_bytes = WRITE_BACK_UNIT_BYTES;
+    dir_of(x)->probing = true;
+    test_env_advance_ms(&x->f.t, 200);
+    return slot;
+}
+
+static void end_stall(struct fixture *x, int slot)
+{
+    log_dir_io_end(dir_of(x), slot);
+    dir_of(x)->probing = false;
+}
+
+/* U6. No further append is needed to resume the write-back. */
+static void a_slow_log_is_not_written_back_to_a_stalled_disk(void **state)
+{
+    struct fixture *x = *state;
+    int slot = stall(x);
+
+    fill_slowly(x, WRITE_BACK_UNIT_BYTES / 4);
+    (void)test_env_run(&x->f.t);
+
+    uint64_t backlog_in_stall = log_write_back_backlog(dir_of(x));
+
+    end_stall(x, slot);
+    pass_ms(x, 1000);
+    (void)test_env_run(&x->f.t);
+    assert_int_equal(backlog_in_stall, WRITE_BACK_UNIT_BYTES / 4);
+    assert_int_equal(log_write_back_backlog(dir_of(x)), 0);
+    assert_int_equal(log_durable_end_offset(x->f.log), 0);
+}
+
 /* WB5, with the real unit. The clock moves, so that the logs are slow. */
 static void partitions_that_grow_together_are_written_back_in_turn(void **state)
 {
@@ -688,6 +732,7 @@ int main(void)
         TEST(replicas_that_catch_up_get_a_quarter_of_the_disk),
         TEST(an_old_operation_on_a_working_disk_is_no_stall),
         TEST(a_disk_that_completes_no_sync_is_stalled),
+        TEST(a_slow_log_is_not_written_back_to_a_stalled_disk),
         TEST(partitions_that_grow_together_are_written_back_in_turn),
         TEST(a_stride_grows_with_the_rate),
         TEST(many_logs_take_turns_in_their_background_syncs),
