@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.faults.disk_test import build_faultio
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn
@@ -169,26 +170,35 @@ def test_a_new_leader_ends_the_wait_and_the_late_batch_is_truncated(disk_cluster
     patiently(are_equal)
 
 
-def test_no_step_is_allocated_on_a_stalled_disk(disk_cluster):
-    """fallocate would wait for the journal of ext4, and lock the segment meanwhile. With lazytime, a write does not."""
+def wait_for_stall(node):
+    patiently(lambda: node.metric("fluxmq_log_disk_stall_seconds") > 0.5, pause=0.1, what="the stall")
+
+
+def test_no_step_is_allocated_on_a_stalled_disk(disk_cluster, tmp_path):
+    """fallocate would wait for the journal of ext4, and lock the segment meanwhile.
+
+    Only the node's syncs are held. If the device stalled, the kernel could block any append, because it writes back
+    and evicts pages whenever other programs need memory.
+    """
     def unwritten_bytes():
         status = segment.stat()
         return status.st_blocks * 512 - status.st_size
 
-    cluster = disk_cluster(1, metadata_dir=True, disk={"options": "lazytime"})
+    rule = tmp_path / "rule"
+    cluster = disk_cluster(1, metadata_dir=True,
+                           environment={"FAULTIO": str(rule), "LD_PRELOAD": build_faultio(tmp_path)})
     cluster.start()
     cluster.create("t", 1, 1)
     cluster.create("synced", 1, 1, {"flush.ms": "1"})
     node, disk, large = cluster.nodes[1], cluster.disks[1][0], batch(b"v" * 40000)
     with node.connect() as conn:
         wire.produce(conn, "t", 0, large)
-        wire.produce(conn, "synced", 0, batch(b"first"))
         (segment,) = disk.path.glob("data/t-0/*.log")
-        disk.sync()
-        with disk.stalled():
-            wire.produce(conn, "synced", 0, batch(b"its sync finds the stall"))
-            patiently(lambda: node.metric("fluxmq_log_disk_stall_seconds") > 0.5, pause=0.1, what="the stall")
-            for _ in range(50):
-                wire.produce(conn, "t", 0, large)
-                assert unwritten_bytes() < 64 << 10
+        rule.write_text(f"hang-sync 0 {disk.path}/")
+        wire.produce(conn, "synced", 0, batch(b"its sync finds the stall"))
+        wait_for_stall(node)
+        for _ in range(50):
+            wire.produce(conn, "t", 0, large)
+            assert unwritten_bytes() < 64 << 10
+        rule.unlink()
         patiently(lambda: wire.produce(conn, "t", 0, large) and unwritten_bytes() > 64 << 10, what="a preallocation")

@@ -13,7 +13,7 @@
  * until the line is gone. If FAULTIO_HITS names a file, one byte is appended to it for each call
  * that fails or is delayed. "slow-flush MILLISECONDS PATH" delays only the calls that can wait for
  * dirty pages, which are ftruncate and the class sync. "hang-rename 0 PATH" holds only the renames
- * of such paths.
+ * of such paths, and "hang-sync 0 PATH" only the class sync.
  *
  * Stores through a mapping are not calls and are not seen here. Calls that the C library makes
  * itself, and io_uring, are not seen either. */
@@ -58,12 +58,19 @@ static bool applies(const struct fault *f, const char *class, int fd)
 {
     if (strcmp(f->class, "slow-flush") == 0)
         return strcmp(class, "write") != 0;
+    if (strcmp(f->class, "hang-sync") == 0)
+        return strcmp(class, "sync") == 0;
     if (strcmp(class, "truncate") == 0)
         class = "write";
     if (strcmp(f->class, class) == 0 || strcmp(f->class, "slow") == 0 ||
         strcmp(f->class, "hang") == 0)
         return true;
     return strcmp(f->class, "sync") == 0 && (fcntl(fd, F_GETFL) & O_DSYNC) != 0;
+}
+
+static bool holds(const struct fault *f)
+{
+    return strcmp(f->class, "hang") == 0 || strcmp(f->class, "hang-sync") == 0;
 }
 
 static void count_hit(void)
@@ -98,9 +105,9 @@ static bool fails(const char *class, int fd)
     if (strstr(path, f.path) == NULL)
         return false;
     count_hit();
-    if (strncmp(f.class, "slow", 4) == 0 || strcmp(f.class, "hang") == 0) {
+    if (strncmp(f.class, "slow", 4) == 0 || holds(&f)) {
         usleep((useconds_t)f.number * 1000);
-        while (read_fault(&f) && strcmp(f.class, "hang") == 0)
+        while (read_fault(&f) && holds(&f))
             usleep(100000);
         errno = saved;
         return false;
