@@ -54,8 +54,10 @@ static int begin(struct log *l, int64_t offset, uint64_t position)
     if (marks_of(l->dir) == NULL || MUTANT(341))
         return -1;
 
+    int io_slot = log_dir_io_begin(l->dir); /* a store into the mapping can wait for the disk */
     int slot = sync_marks_set(marks_of(l->dir), &(struct sync_mark){key_of(l), offset, position});
 
+    log_dir_io_end(l->dir, io_slot);
     if (slot < 0)
         log_doubt_all(l->dir);
     return slot;
@@ -89,10 +91,13 @@ int log_doubt_begin_truncation(struct log *l)
 
 void log_doubt_end(struct log *l, int slot, enum err result)
 {
+    int io_slot = log_dir_io_begin(l->dir);
+
     if (result != ERR_NONE)
         log_doubt_all(l->dir);
     if (slot >= 0)
         sync_marks_clear(marks_of(l->dir), slot);
+    log_dir_io_end(l->dir, io_slot);
 }
 
 /* ---- at the start ---- */

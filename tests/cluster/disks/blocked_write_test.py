@@ -4,12 +4,14 @@ The last page of the segment is evicted before the disk stalls, so the write mus
 worker, and every check is made while the disk is still stalled.
 """
 
+import ctypes
 import os
 from pathlib import Path
 
 import pytest
 
 from tests.cluster.faults.disk_test import build_faultio
+from tests.support.harness.block_device import libc
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn
@@ -202,3 +204,30 @@ def test_no_step_is_allocated_on_a_stalled_disk(disk_cluster, tmp_path):
             assert unwritten_bytes() < 64 << 10
         rule.unlink()
         patiently(lambda: wire.produce(conn, "t", 0, large) and unwritten_bytes() > 64 << 10, what="a preallocation")
+
+
+def page_out(node, name):
+    """Drops the clean pages of a file that the node has mapped."""
+    pidfd_open, process_madvise, madv_pageout = 434, 440, 21
+    maps = Path(f"/proc/{node.pid}/maps").read_text().splitlines()
+    ranges = [[int(address, 16) for address in line.split()[0].split("-")] for line in maps if line.endswith(name)]
+    assert ranges
+    with open(libc.syscall(pidfd_open, node.pid, 0), "rb", buffering=0) as process:
+        for start, end in ranges:
+            pages = (ctypes.c_size_t * 2)(start, end - start)
+            assert libc.syscall(process_madvise, process.fileno(), pages, 1, madv_pageout, 0) > 0
+
+
+def test_a_sync_that_waits_for_its_mark_is_a_stall(disk_cluster):
+    """A single node makes no routine probes, so only the sync can show the stall."""
+    cluster = disk_cluster(1, metadata_dir=True)
+    cluster.start()
+    cluster.create("t", 1, 1)
+    node, disk = cluster.nodes[1], cluster.disks[1][0]
+    with node.connect() as conn:
+        wire.produce(conn, "t", 0, batch(b"unsynced"))
+        disk.sync()
+        page_out(node, "published-offsets")
+        with disk.stalled():
+            wire.set_topic_configs(conn, "t", {"flush.ms": 1})
+            wait_for_stall(node)
