@@ -1,4 +1,5 @@
-cmake_minimum_required(VERSION 3.25)
+# The images and the cross builds use Debian 12's tools, so the code must also build with CMake 3.25 and GCC 12.
+cmake_minimum_required(VERSION 3.25...4.4)
 project(fluxmq VERSION 0.5.0 LANGUAGES C CXX)
 
 # Presets (CMakePresets.json) choose compiler, sanitizers and optimisation. `./dev build` makes the
@@ -12,9 +13,10 @@ option(FLUXMQ_MIMALLOC "the simulators allocate by mimalloc, which is faster" OF
 set(FLUXMQ_DEBUG_INFO -g CACHE STRING "-g, or -g1 where stack traces are enough, which builds faster")
 set(FLUXMQ_SANITIZE "" CACHE STRING "address,undefined or thread")
 
-set(CMAKE_C_STANDARD 17)
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_EXTENSIONS ON)
-set(CMAKE_CXX_STANDARD 17)
+set(CMAKE_CXX_STANDARD 23)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 add_compile_definitions(_GNU_SOURCE FLUXMQ_VERSION="${PROJECT_VERSION}")
 add_compile_options(${FLUXMQ_DEBUG_INFO} -fno-omit-frame-pointer -fno-common)
@@ -98,7 +100,7 @@ target_compile_options(fluxmq_warnings INTERFACE
     -Wall -Wextra -Wconversion -Wshadow
     $<$<C_COMPILER_ID:Clang>:-Wthread-safety -Wno-gnu-folding-constant>)
 # Another version of a compiler has other warnings, which must not stop a user's build.
-if("${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}" MATCHES "^(GNU 12|Clang 14)[.]")
+if("${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}" MATCHES "^(GNU 12|GNU 16|Clang 14)[.]")
     target_compile_options(fluxmq_warnings INTERFACE -Werror)
 endif()
 

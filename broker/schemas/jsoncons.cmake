@@ -13,6 +13,8 @@ if(NOT JSONCONS_INCLUDE)
 endif()
 bundle_library(${JSONCONS_INCLUDE}/jsoncons/config/version.hpp 1.3.2)
 target_include_directories(fluxmq_node SYSTEM PRIVATE ${JSONCONS_INCLUDE})
+# GCC 16 warns of an index in to_codepoint() that the preceding check of the UTF-8 rules out.
+set_property(SOURCE broker/schemas/json_schema_validator.cc APPEND PROPERTY COMPILE_OPTIONS -Wno-array-bounds)
 
 # Its templates are slow to compile, so the validator has sanitizers only in the preset `fuzz`.
 if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)

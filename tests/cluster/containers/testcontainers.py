@@ -32,7 +32,7 @@ ATTEMPTS = 3
 def java():
     def build(directory):
         toolchains.run(["mvn", "-q", "-B", "-f", f"{MODULES}/java/pom.xml", f"-DoutputDirectory={directory}",
-                        "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"])
+                        "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"])
         toolchains.run(["javac", "-cp", f"{directory}/*", "-d", directory, f"{MODULES}/java/Start.java"])
 
     provision.install("default-jdk-headless", "maven")

@@ -378,9 +378,10 @@ class Beating:
             g, m = a.classic()
             members.setdefault(a.nodes[g], (g, m.generation, m.member_id))
         at = [(a.cluster.nodes[n].host, a.cluster.nodes[n].port, *m) for n, m in members.items()]
-        self.over = multiprocessing.Event()
-        self.queue = multiprocessing.Queue()
-        self.process = multiprocessing.Process(target=self._beat, args=(at,), daemon=True)
+        forking = multiprocessing.get_context("fork")
+        self.over = forking.Event()
+        self.queue = forking.Queue()
+        self.process = forking.Process(target=self._beat, args=(at,), daemon=True)
         self.process.start()
 
     def _beat(self, members):

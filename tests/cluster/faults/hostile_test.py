@@ -348,7 +348,7 @@ class Hostile:
         # changes from pair to pair, so that what drifts with time drifts for both.
         pairs = max(1, round(self.options.minutes * 60 / 2 / PHASE_S))
         seconds = self.options.minutes * 60 / 2 / pairs
-        queue, rss_first, rss_max, phase = multiprocessing.Queue(), None, 0, 0
+        queue, rss_first, rss_max, phase = multiprocessing.get_context("fork").Queue(), None, 0, 0
         while phase < 2 * pairs or phase % 2 == 1 or (
                 self.is_timed and phase * seconds < ENOUGH_S and self.is_late()):
             is_hostile = phase % 4 in (1, 2)
@@ -379,7 +379,7 @@ class Hostile:
     def phase(self, queue, versions, pair, seconds, is_hostile):
         topic_ids, extra = janitor(self.broker)
         self.extra_topics += extra
-        attack = multiprocessing.Process(target=attack_process, args=(
+        attack = multiprocessing.get_context("fork").Process(target=attack_process, args=(
             (self.broker.host, self.broker.port), self.options.seed * 1000 + pair, versions,
             topic_ids, seconds, is_hostile, queue))
         attack.start()

@@ -171,7 +171,7 @@ class Disk:
 
     def _start_server(self, image, size):
         program = _server_program()
-        with _opened("/dev/fuse", os.O_RDWR) as fuse, open(os.memfd_create("control"), "r+b") as control:
+        with _opened("/dev/fuse", os.O_RDWR) as fuse, tempfile.TemporaryFile(dir="/dev/shm") as control:
             control.truncate(8 * len(FIELDS))
             self._fields = memoryview(mmap.mmap(control.fileno(), 0)).cast("d")
             _call("mount", "block_server", image, "fuse", 0,

@@ -19,7 +19,7 @@ from tests.support.harness.provision import CACHE, ROOT, install, run
 
 OPERATOR = ROOT / "broker/operator"
 BUILD = ROOT / "build/operator"
-VERSION = (1, 26, 8)
+VERSION = (1, 27, 5)
 PACKAGES = ("golang-go", "ca-certificates")
 FLAGS = ("CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath '-gcflags=all=-N -l -dwarf=false'")
 # The tools spend less time on garbage collection if they may use more memory.

@@ -73,7 +73,7 @@ def librdkafka(cache):
     flags = run(["pkg-config", "--cflags", "--libs", "rdkafka", "jansson"]).split()
 
     def build(directory):
-        run(["cc", "-std=gnu17", "-O2", "-Wall", "-Wextra", "-o", f"{directory}/client",
+        run(["cc", "-std=gnu2x", "-O2", "-Wall", "-Wextra", "-o", f"{directory}/client",
              os.path.join(HERE, source), *flags])
 
     return [cache.directory("librdkafka", [source], build, versions) + "/client"]
@@ -86,7 +86,7 @@ def maven_jars(cache, name, pom, *options):
     def fetch(directory):
         run(["mvn", "-q", "-B", "-f", os.path.join(HERE, pom), *options, f"-DoutputDirectory={directory}",
              "-DincludeScope=runtime",
-             "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"])
+             "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"])
 
     return cache.directory(name, [pom], fetch)
 
@@ -114,14 +114,12 @@ def go_program(cache, source=None):
     """Builds the matrix's client, or the program or test in the file `source` with the same libraries."""
     need("go")
     found = re.search(r"go(\d+)\.(\d+)", run(["go", "version"], cwd="/"))
-    # go.mod pins the newest libraries, which want Go 1.26; older.mod those for Go 1.21.
-    mod = "go.mod" if (int(found[1]), int(found[2])) >= (1, 26) else "older.mod"
     sources = [source] if source else sorted(glob.glob("go/*.go", root_dir=HERE))
-    files = [*sources, f"go/{mod}", f"go/{mod.replace('.mod', '.sum')}"]
+    files = [*sources, "go/go.mod", "go/go.sum"]
     verb = ["test", "-c", "-vet=off"] if source and source.endswith("_test.go") else ["build"]
 
     def build(directory):
-        run(["go", *verb, f"-modfile={mod}", "-ldflags=-w", "-o", f"{directory}/client", source or "."],
+        run(["go", *verb, "-ldflags=-w", "-o", f"{directory}/client", source or "."],
             cwd=os.path.join(HERE, "go"),
             env={**os.environ, "GOFLAGS": "-mod=readonly -buildvcs=false", "GOTOOLCHAIN": "local"})
 

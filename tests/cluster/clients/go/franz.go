@@ -20,7 +20,7 @@ func newFranz(bootstrap string) (library, error) {
 func run(ctx context.Context, admin *kadm.Client, c *command) (answer, error) {
 	switch c.Do {
 	case "version":
-		return answer{"version": version("github.com/twmb/franz-go"), "cannot": cannot}, nil
+		return answer{"version": version("github.com/twmb/franz-go")}, nil
 	case "create":
 		config := map[string]*string{}
 		for name, value := range c.Config {

@@ -1,5 +1,3 @@
-//go:build go1.26
-
 // The commands share_* of tests/cluster/README.md.
 package main
 

@@ -58,7 +58,7 @@ def run(binary: str, seeds: Iterable[int], jobs: int, turns: int = TURNS,
     """Returns the failed seeds by the kind of finding, and the counts of the steps and checks."""
     failed: dict[str, list[int]] = defaultdict(list)
     counts: Counter[str] = Counter()
-    with multiprocessing.Pool(jobs, maxtasksperchild=1) as pool:
+    with multiprocessing.get_context("fork").Pool(jobs, maxtasksperchild=1) as pool:
         for report in pool.imap_unordered(functools.partial(run_sequence, binary, turns, folder), seeds):
             counts += report.counts
             counts[f"sequences: {'failed' if report.findings else 'passed'}"] += 1
