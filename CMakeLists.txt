@@ -20,6 +20,11 @@ set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 add_compile_definitions(_GNU_SOURCE FLUXMQ_VERSION="${PROJECT_VERSION}")
 add_compile_options(${FLUXMQ_DEBUG_INFO} -fno-omit-frame-pointer -fno-common)
+# Since GCC 15, {0} clears only a union's first member. protobuf-c initializes a oneof that way, and later frees what it
+# finds in the other members.
+if(CMAKE_C_COMPILER_ID STREQUAL GNU AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 15)
+    add_compile_options(-fzero-init-padding-bits=unions)
+endif()
 if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
     add_compile_options(-ffp-contract=off) # Every node must round alike, and the x86-64 build fuses nothing.
 endif()

@@ -106,9 +106,11 @@ def old_release(revision: str) -> str:
     binary = folder / "build/release/fluxmq"
     if not binary.exists():
         print(f"dev: building {revision}", file=sys.stderr, flush=True)
-        run("./dev", "install", "--preset", "release", "libmicrohttpd-dev")  # The release of level 6 links it.
+        run("./dev", "install", "--preset", "release", "g++-12", "libmicrohttpd-dev")  # Level 6 links the latter.
         folder.mkdir(parents=True, exist_ok=True)
         run("bash", "-o", "pipefail", "-c", 'git archive "$0" | tar -x -C "$1"', commit, folder)
-        run("cmake", "--preset", "release", f"-DCMAKE_PREFIX_PATH={CACHE}/libraft-0.15.0", cwd=folder)
+        # The releases up to 0.4.0 were built with GCC 12, and are not safe with GCC 15 or later.
+        run("cmake", "--preset", "release", "-DCMAKE_C_COMPILER=gcc-12", "-DCMAKE_CXX_COMPILER=g++-12",
+            f"-DCMAKE_PREFIX_PATH={CACHE}/libraft-0.15.0", cwd=folder)
         run("cmake", "--build", "--preset", "release", "--target", "fluxmq", "--", "--quiet", cwd=folder)
     return str(binary)
