@@ -457,10 +457,7 @@ def unhex(text):
 
 
 def greet(c):
-    """What a client cannot do may depend on its version; it says so itself."""
-    answer = c.call("version")
-    c.version = answer["version"]
-    c.cannot |= answer.get("cannot", {})
+    c.version = c.call("version")["version"]
 
 
 def matrix(c):
