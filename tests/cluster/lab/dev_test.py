@@ -42,6 +42,9 @@ def test_records_survive_a_kill(dev, flags):
     said = dev("up", "--detach", *flags.split())
     for expected in ("read 2000 back", "servers=127.0.0.1:9092", "console on http://127.0.0.1:9644", "127.0.0.1:8081"):
         assert expected in said
+    if "--secure" in flags:  # Python's default context is that strict.
+        (folder,) = Path("build/run").glob("secure-*")
+        subprocess.run(["openssl", "verify", "-x509_strict", "-CAfile", "ca.crt", "node.crt"], cwd=folder, check=True)
     started += pids()
     assert dev("down").startswith("stopped") and dev("down") == "not running\n"
     assert not [pid for pid in started if os.path.exists(f"/proc/{pid}/exe")]

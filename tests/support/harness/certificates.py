@@ -50,7 +50,8 @@ class Authority(Identity):
     def __init__(self, directory, subject="/CN=test authority", days=365):
         super().__init__(directory, P256)
         self.directory = directory
-        openssl("req", "-x509", "-key", self.key, "-subj", subject, "-days", days, "-out", self.certificate)
+        openssl("req", "-x509", "-key", self.key, "-subj", subject, "-days", days, "-out", self.certificate,
+                "-addext", "keyUsage=keyCertSign,cRLSign")
 
     def issue(self, subject, hosts=(), days=365, kind=P256, usage="serverAuth,clientAuth"):
         """With negative `days`, the certificate has expired."""
