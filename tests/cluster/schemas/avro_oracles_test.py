@@ -104,6 +104,20 @@ def same_value(ours, theirs):
     return type(ours) is type(theirs) and ours == theirs
 
 
+def parse_with_fastavro(schema, named):
+    """fastavro can write a fixed of size 0, which Java accepts, but its parser refuses one."""
+    import fastavro
+
+    def enlarged(part):
+        return part | {"size": part["size"] + 1} if part.get("type") == "fixed" else part
+
+    parsed = fastavro.parse_schema(json.loads(json.dumps(schema), object_hook=enlarged), named)
+    for part in named.values():
+        if part["type"] == "fixed":
+            part["size"] -= 1
+    return parsed
+
+
 @pytest.mark.requirements("tests/support/avro/requirements.txt")
 @pytest.mark.parametrize("count", [200, pytest.param(5_000, marks=pytest.mark.slow)])
 def test_records_agree_with_fastavro(driver, own_options, count):
@@ -112,7 +126,7 @@ def test_records_agree_with_fastavro(driver, own_options, count):
     rng = random.Random(own_options.seed)
     for _ in range(count):
         schema, named = Schemas(rng, plain=True).named("record", 0, ""), {}
-        source, parsed = Source("AVRO", json.dumps(schema)), fastavro.parse_schema(schema, named)
+        source, parsed = Source("AVRO", json.dumps(schema)), parse_with_fastavro(schema, named)
         for _ in range(4):
             value, native = Records(rng, named).value(parsed)
             written = io.BytesIO()
