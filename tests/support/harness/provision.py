@@ -106,11 +106,12 @@ def old_release(revision: str) -> str:
     binary = folder / "build/release/fluxmq"
     if not binary.exists():
         print(f"dev: building {revision}", file=sys.stderr, flush=True)
-        run("./dev", "install", "--preset", "release", "g++-12", "libmicrohttpd-dev")  # Level 6 links the latter.
+        run("./dev", "install", "--preset", "release", "libmicrohttpd-dev")  # The release of level 6 links it.
         folder.mkdir(parents=True, exist_ok=True)
         run("bash", "-o", "pipefail", "-c", 'git archive "$0" | tar -x -C "$1"', commit, folder)
-        # The releases up to 0.4.0 were built with GCC 12, and are not safe with GCC 15 or later.
-        run("cmake", "--preset", "release", "-DCMAKE_C_COMPILER=gcc-12", "-DCMAKE_CXX_COMPILER=g++-12",
+        # The releases up to 0.4.0 know neither a later GCC's warnings nor its unions (see CMakeLists.txt).
+        unions = "-fzero-init-padding-bits=unions" if int(run("gcc", "-dumpversion", capture=True)[:2]) >= 15 else ""
+        run("cmake", "--preset", "release", f"-DCMAKE_C_FLAGS=-w {unions}", "-DCMAKE_CXX_FLAGS=-w",
             f"-DCMAKE_PREFIX_PATH={CACHE}/libraft-0.15.0", cwd=folder)
         run("cmake", "--build", "--preset", "release", "--target", "fluxmq", "--", "--quiet", cwd=folder)
     return str(binary)
