@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 OS_RELEASE = Path("/etc/os-release")
+GCC_LIBRARIES = ("libgcc.a", "libgcc_eh.a", "libstdc++.a")
 
 
 def output(*command: str) -> str:
@@ -73,9 +74,11 @@ def owners(files: list[Path]) -> dict[Path, Package]:
     return packages
 
 
-def package_and_version(file: Path, package: Package | None) -> list[str]:
+def package_and_version(file: Path, package: Package | None, build: Path) -> list[str]:
     if package:
         return [package.name, package.version]
+    if file.name in GCC_LIBRARIES:
+        return ["-", output(cached_setting(build, "CMAKE_CXX_COMPILER"), "-dumpfullversion").strip()]
     # fetch_libraft.sh leaves its copy outside of any package.
     description = file.parent / "pkgconfig" / f"{file.stem.removeprefix('lib')}.pc"
     if not description.exists():
@@ -89,7 +92,7 @@ def jsoncons_row(build: Path) -> list[str]:
     header = folder / "jsoncons/config/version.hpp"
     numbers = re.findall(r"(?m)^#define JSONCONS_VERSION_(?:MAJOR|MINOR|PATCH) (\d+)", header.read_text())
     package = owners([header]).get(header)
-    return ["jsoncons", "header", *(package_and_version(header, package) if package else ["-", ".".join(numbers)])]
+    return ["jsoncons", "header", *([package.name, package.version] if package else ["-", ".".join(numbers)])]
 
 
 def listing(binary: Path, link_map: Path) -> str:
@@ -102,7 +105,7 @@ def listing(binary: Path, link_map: Path) -> str:
         linked["static"].append(Path(cached_setting(build, "static_protobuf_protobuf")).resolve())
     packages = owners([file for files in linked.values() for file in files])
     rows = [["LIBRARY", "LINKED", "PACKAGE", "VERSION"]]
-    rows += [[file.name, how, *package_and_version(file, packages.get(file))]
+    rows += [[file.name, how, *package_and_version(file, packages.get(file), build)]
              for how, files in linked.items() for file in files]
     rows.append(jsoncons_row(build))
     glibc = output("dpkg-query", "--show", "--showformat=${Version}\n", "libc6").split()[0]

@@ -52,6 +52,8 @@ if(FLUXMQ_STATIC)
             set(notice ${raft_PREFIX}/copyright)
         elseif(package STREQUAL libssl-dev AND OWN_OPENSSL)
             set(notice ${OWN_OPENSSL}/copyright)
+        elseif(package MATCHES "^libstdc" AND NOT EXISTS ${notice}) # The compiler is not Debian's.
+            set(notice /usr/share/doc/libstdc++6/copyright)
         elseif(package STREQUAL libjsoncons-dev AND EXISTS ${JSONCONS_INCLUDE}/../copyright)
             set(notice ${JSONCONS_INCLUDE}/../copyright)
         endif()

@@ -54,6 +54,7 @@ def libraries(built, licenses):
            ("jsoncons", "header"), ("libprotobuf.a", "static")}
           <= {(name, how) for name, how, _ in rows}, "the linked libraries are listed with their versions", listed)
     check((licenses / "libjsoncons-dev").exists(), "the notice of jsoncons is installed")
+    check(any(licenses.glob("libstdc++-*")), "the notice of libstdc++ is installed")
     # The notice of libstdc++ covers libgcc too, and libc6-dev adds only stubs that call the shared C library.
     missing = {package for _, how, package in rows if how != "shared" and not (licenses / package).exists()
                and not re.fullmatch(r"-|libc6-dev|libgcc-\d+-dev", package)}
