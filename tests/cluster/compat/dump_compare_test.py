@@ -22,6 +22,7 @@ import pytest
 from tests.runner.options import Option
 from tests.support.harness.broker import Broker
 from tests.support.harness.checks import check
+from tests.support.harness.toolchains import QUIET_JVM
 
 OPTIONS = {"data": Option(None, "compare the files below this directory"),
            "plant": Option(False, "change a bit of the sample between the two tools: the run must fail"),
@@ -80,7 +81,7 @@ def run(command):
 
 
 def kafka(jars, options, files):
-    return run(["java", "-Xmx512m", "-XX:+UseSerialGC", "-Dsun.stdout.encoding=UTF-8",
+    return run(["java", "-Xmx512m", "-XX:+UseSerialGC", *QUIET_JVM, "-Dstdout.encoding=UTF-8",
                 "-Dfile.encoding=UTF-8", "-cp", jars + "/*",
                 "org.apache.kafka.tools.DumpLogSegments"] + options + ["--files", ",".join(files)])
 

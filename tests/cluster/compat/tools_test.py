@@ -2,9 +2,9 @@
 
 One script of invocations (CASES) is run against a fresh broker. The output of Apache Kafka stands
 in tools_golden.txt, recorded by --record; so the comparison needs the tools' jars, but no control
-broker. Before comparing, only ports, random ids, times and durations are replaced (NORMAL). Every
-other difference must be told by an entry of tools_differences.txt, with its reason; an entry that
-explains nothing is a failure too, so the list cannot rot.
+broker. Before comparing, only ports, random ids, times, durations and details of the JDK are
+replaced (NORMAL). Every other difference must be told by an entry of tools_differences.txt, with
+its reason; an entry that explains nothing is a failure too, so the list cannot rot.
 
 --cluster runs another script, CLUSTER_CASES, on three nodes, with files of its own: where replicas
 are, who leads, what is left when a node dies.
@@ -486,6 +486,9 @@ CLUSTER_FILES = {
 # Ports, random ids (the name of the broker's own directory is one), times and durations: nothing else
 # may be replaced.
 NORMAL = [
+    # These depend on the JDK: its own stack frames, and the order in which Jackson finds an event's fields.
+    (r"(?m)^\tat (java\.base/|jdk\.internal\.).*\n", ""),
+    (r'(?m)^\{"timestamp":.*\}$', lambda m: json.dumps(json.loads(m.group()), sort_keys=True, separators=(",", ":"))),
     (r"((?:Topic|Cluster|Directory)\s?(?:Id|ID)[\"]?:\s*\"?)[A-Za-z0-9_-]{22}\b", r"\1ID"),
     (r"(?m)^(\d+ *\t)[A-Za-z0-9_-]{22}\t", r"\1ID\t"),     # metadata-quorum's column DirectoryId
     (r"\"directoryId\": \"[A-Za-z0-9_-]{22}\"", '"directoryId": "ID"'),

@@ -4,6 +4,8 @@ import os
 import re
 import subprocess
 
+from tests.support.harness.toolchains import QUIET_JVM
+
 _HEAD = re.compile(r"^Dumping (\S+)$")
 _BATCH = re.compile(r"^baseOffset: (\d+) lastOffset: (\d+) count: (\d+) ")
 _RECORD = re.compile(r"^\| offset: (\d+) ")
@@ -21,7 +23,8 @@ def dump(jars, files, chunk=500):
     """-> (text, exit code) of DumpLogSegments --deep-iteration over all the files."""
     text, code = [], 0
     for i in range(0, len(files), chunk):
-        run = subprocess.run(["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars + "/*",
+        run = subprocess.run(["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", *QUIET_JVM,
+                              "-cp", jars + "/*",
                               "org.apache.kafka.tools.DumpLogSegments", "--deep-iteration", "--files",
                               ",".join(files[i:i + chunk])],
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

@@ -42,7 +42,7 @@ TOOLS = {
 
 
 def java(jars, *options):
-    return ["java", "-Xmx256m", *toolchains.SHORT_LIVED_JVM,
+    return ["java", "-Xmx256m", *toolchains.SHORT_LIVED_JVM, *toolchains.QUIET_JVM,
             "-Dorg.apache.logging.log4j.simplelog.StatusLogger.level=OFF", "-Dlog4j2.level=OFF",
             *options, "-cp", jars + "/*"]
 

@@ -18,6 +18,8 @@ INSTALL_SECONDS_MAX = 600
 # A test's JVM lives for seconds, so most of its CPU time goes into loading and compiling classes.
 SHORT_LIVED_JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-XX:MetaspaceSize=128m",
                    "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"]
+# Without these, the JVM writes warnings about Kafka's libraries among a tool's output.
+QUIET_JVM = ["--sun-misc-unsafe-memory-access=allow", "--enable-native-access=ALL-UNNAMED"]
 
 
 class Missing(Exception):
