@@ -51,6 +51,15 @@ int64_t stale_position_commit_limit(const struct partition_image *p, const struc
     return from->has_stored ? MAX(limit, from->stored.offset) : limit;
 }
 
+/* An adoption of log directories leaves no trace of a recovery except in its partitions. */
+static bool has_recent_unknown_loss(const struct image *i, const struct partition_image *p)
+{
+    for (int16_t k = 0; k < p->loss_count; k++)
+        if (p->losses[k].shared_offset == SHARED_UNKNOWN && log_loss_is_recent(i, &p->losses[k]))
+            return true;
+    return p->first_lost_epoch > 0;
+}
+
 /* Whether the commit may name records that an unknown loss has taken. A recovery ends every
  * membership, so only a consumer that assigns its partitions itself can have read those, and
  * only if it has kept its position. */
@@ -58,7 +67,8 @@ static bool may_predate_recovery(const struct image *i, const struct partition_i
                                  const struct committer *from, int32_t epoch)
 {
     return !from->has_members && !from->has_begun_anew && 0 <= epoch && epoch < p->jumped_epoch &&
-           log_loss_is_cautious(i) && image_is_recently_recovered(i) && !MUTANT(783);
+           log_loss_is_cautious(i) &&
+           (image_is_recently_recovered(i) || has_recent_unknown_loss(i, p)) && !MUTANT(783);
 }
 
 /* Whether `l` is the last loss, or the last reported log has a record from after it. */

@@ -540,12 +540,19 @@ static void an_adopted_log_bounds_late_commits(UNUSED void **state)
     assert_int_equal(meta_do(m, create), ERR_NONE);
     assert_true(log_loss_awaits_report(m->image, now(m)));
     meta_reload(m);
-    assert_int_equal(commit(m, "early", 19, 4), 19);
+    commit_as(m, "early", 0, 19, 4, true);
+    assert_int_equal(stored(m, "early", 0).offset, 19);
+    assert_int_equal(commit(m, "outlived", 7, 2), 0);
     assert_int_equal(meta_do(m, report(m, 4, 18, 18)), ERR_NONE);
     assert_int_equal(stored(m, "early", 0).offset, 18);
     assert_int_equal(commit(m, "late", 19, 4), 18);
-    assert_int_equal(commit(m, "new", 7, 2), 7);
+    /* The lost metadata may have had a loss that took the records of epoch 2. */
+    assert_int_equal(commit(m, "outlived", 7, 2), 0);
+    commit_as(m, "new", 0, 7, 2, true);
+    assert_int_equal(stored(m, "new", 0).offset, 7);
     assert_int_equal(commit(m, "new", 30, now(m)->leader_epoch), 30);
+    m->now_ms += LATE_COMMIT_MS + 1;
+    assert_int_equal(commit(m, "outlived", 7, 2), 7);
     meta_free(m);
 }
 
