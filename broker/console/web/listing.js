@@ -36,7 +36,7 @@ function listing(rows) {
  * @param {(part: string, from: number) => import("./dom.js").Child[]} show
  */
 function* rowsOf(tag, numbers, line, show) {
-  for (let from = 0, to = 0; from === 0 || from < line.length; from = to) {
+  for (let from = 0, to; from === 0 || from < line.length; from = to) {
     to = from + LINE_CHARACTERS_MAX;
     if ((line.codePointAt(to - 1) ?? 0) > 0xffff) to++; // a surrogate pair stays together
     yield h(tag, {}, numbers.map((n) => h("span", {"data-line": from === 0 ? String(n) : ""})),

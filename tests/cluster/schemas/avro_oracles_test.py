@@ -98,7 +98,7 @@ def same_value(ours, theirs):
     if isinstance(theirs, dict):
         return list(ours) == list(theirs) and all(same_value(ours[key], theirs[key]) for key in theirs)
     if isinstance(theirs, list):
-        return len(ours) == len(theirs) and all(map(same_value, ours, theirs))
+        return len(ours) == len(theirs) and all(map(same_value, ours, theirs, strict=True))
     if isinstance(theirs, float):
         return float(ours) == theirs or struct.unpack("<f", struct.pack("<f", float(ours)))[0] == theirs
     return type(ours) is type(theirs) and ours == theirs

@@ -123,7 +123,7 @@ def is_same_json(ours, theirs):
         return isinstance(ours, dict) and ours.keys() == theirs.keys() and all(
             is_same_json(ours[key], value) for key, value in theirs.items())
     if isinstance(theirs, list):
-        return isinstance(ours, list) and len(ours) == len(theirs) and all(map(is_same_json, ours, theirs))
+        return isinstance(ours, list) and len(ours) == len(theirs) and all(map(is_same_json, ours, theirs, strict=True))
     if isinstance(theirs, float) and ours != theirs:
         return struct.pack("f", ours) == struct.pack("f", theirs)
     return ours == theirs and isinstance(ours, bool) == isinstance(theirs, bool)
