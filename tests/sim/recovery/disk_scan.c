@@ -43,9 +43,10 @@ static bool next_batch(const uint8_t *bytes, size_t size, enum copy_place place,
     return false;
 }
 
-/* `first` has the place, the directory, and the lowest offset that counts. */
-static void add_batches(struct disk_scan *s, const uint8_t *bytes, size_t size,
-                        struct record_copy first)
+/* `first` has the place, the directory, and the lowest offset that counts. Returns the lowest
+ * offset that counts in the bytes that follow. */
+static int64_t add_batches(struct disk_scan *s, const uint8_t *bytes, size_t size,
+                           struct record_copy first)
 {
     size_t position = 0;
     struct record_batch b;
@@ -74,11 +75,12 @@ static void add_batches(struct disk_scan *s, const uint8_t *bytes, size_t size,
         /* A torn write can zero a base offset, which the CRC does not cover. */
         first.offset = MAX(first.offset, record_batch_last_offset(&b) + 1);
     }
+    return first.offset;
 }
 
 void disk_scan_batch(struct disk_scan *s, const struct record_batch *b)
 {
-    add_batches(s, b->ptr, (size_t)b->size_bytes, (struct record_copy){.place = IN_REPLICA});
+    (void)add_batches(s, b->ptr, (size_t)b->size_bytes, (struct record_copy){.place = IN_REPLICA});
 }
 
 /* ---- the files ---- */
@@ -114,7 +116,7 @@ static void scan_directory(struct disk_scan *s, const struct entry *directory)
         uint8_t *bytes = xmalloc(size + 1);
 
         inode_read(e->inode, 0, bytes, size);
-        add_batches(s, bytes, size, first);
+        (void)add_batches(s, bytes, size, first);
         free(bytes);
     }
 }
@@ -144,13 +146,18 @@ static void read_entries(struct env *env, void *arg)
         const struct salvage_entry *e = &x->entries[i];
         struct record_copy first = {.place = place_of(e->name)};
         struct salvage_page page = {.is_last = false};
+        int64_t segment = 0;
         char path[sizeof DATA_DIRECTORY + 1 + sizeof e->name];
         struct errmsg why;
 
         snprintf(path, sizeof path, DATA_DIRECTORY "%s/%s", e->dir_index > 0 ? "2" : "", e->name);
         while (!page.is_last &&
                salvage_read(env, path, &e->manifest, page.next, 2000, &page, &why) == ERR_NONE) {
-            add_batches(x->scan, page.batches, page.size, first);
+            int64_t next = add_batches(x->scan, page.batches, page.size, first);
+
+            /* The pages of one segment count the same batches as a scan of its file. */
+            first.offset = page.next.segment == segment ? next : 0;
+            segment = page.next.segment;
             free(page.batches);
         }
     }
