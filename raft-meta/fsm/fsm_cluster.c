@@ -3,6 +3,8 @@
 #include "raft-meta/fsm/fsm_tier_topic.h"
 
 #include "raft-meta/fsm/fsm_schema.h"
+#include "raft-meta/fsm/recovery.h"
+#include "raft-meta/image/share_table.h"
 #include "raft-meta/image/txn_table.h"
 
 #define FEATURE_NAME_MAX       255
@@ -11,6 +13,15 @@
 #define PRODUCER_ID_BLOCK_MAX  1000000
 
 /* ---- FormCluster ---- */
+
+/* SH4. If a recovery's base is older than the cluster, it has had no time to note. */
+static void note_empty_base(struct image *i)
+{
+    if (raft_id_generation(image_next_raft_id(i)) > 0 &&
+        image_feature(i, "fluxmq.version") >= CAUTIOUS_REWIND_LEVEL)
+        image_edit_shares(i)->recovery =
+            (struct share_recovery){.base_ms = 0, .until_ms = image_time_ms(i) + SHARE_RECOVERY_MS};
+}
 
 MetaOutcome *fsm_form_cluster(struct fsm_step *s, const MetaFormCluster *c)
 {
@@ -42,6 +53,7 @@ MetaOutcome *fsm_form_cluster(struct fsm_step *s, const MetaFormCluster *c)
             meta_outcome__free_unpacked(fsm_alter_users(s, c->users), NULL);
         image_set_features_epoch(s->after, (int64_t)s->index);
         s->features_changed = true;
+        note_empty_base(s->after);
     }
     o = outcome_new(ERR_NONE, NULL);
     o->value = image_features_epoch(s->after);

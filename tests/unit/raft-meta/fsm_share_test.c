@@ -193,13 +193,12 @@ static int teardown(void **state)
 
 static void recover(struct meta *m)
 {
+    const struct recovery_options o = {
+        .node_id = 1, .directory_id = {{1}}, .may_be_unformed = true};
     struct recovery r;
     struct errmsg why;
 
-    assert_int_equal(recovery_make(m->image,
-                                   &(struct recovery_options){.node_id = 1, .directory_id = {{1}}},
-                                   &r, &why),
-                     ERR_NONE);
+    assert_int_equal(recovery_make(m->image, &o, &r, &why), ERR_NONE);
     image_unref(m->image);
     m->image = r.image;
     m->index = image_index(r.image);
@@ -509,6 +508,34 @@ static void for_a_day_after_a_recovery_groups_start_as_of_its_base(void **state)
     assert_int_equal(share_table_start_ms(m->image), INT64_MAX);
 }
 
+static void form_again(struct meta *m, int16_t level, bool is_recovered)
+{
+    image_unref(m->image);
+    m->image = image_new();
+    m->now_ms = INT64_C(1800000000000);
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), level);
+    if (is_recovered)
+        recover(m);
+    assert_applies(m, form_cluster("cluster"));
+    meta_reload(m);
+}
+
+/* The damage was in the log's first entry, so the base has no time. */
+static void after_a_recovery_from_nothing_groups_start_at_the_beginning(void **state)
+{
+    struct meta *m = *state;
+
+    form_again(m, CAUTIOUS_REWIND_LEVEL, false);
+    assert_int_equal(share_table_start_ms(m->image), INT64_MAX);
+    form_again(m, CAUTIOUS_REWIND_LEVEL - 1, true);
+    assert_int_equal(share_table_start_ms(m->image), INT64_MAX);
+    form_again(m, CAUTIOUS_REWIND_LEVEL, true);
+    assert_int_equal(share_table_start_ms(m->image), 0);
+    m->now_ms += SHARE_RECOVERY_MS;
+    assert_applies(m, form_cluster("cluster"));
+    assert_int_equal(share_table_start_ms(m->image), INT64_MAX);
+}
+
 static void an_import_adds_only_what_the_backup_lacks(void **state)
 {
     struct meta *m = *state;
@@ -651,6 +678,7 @@ int main(void)
         TEST(an_import_keeps_an_epoch_above_the_leaders),
         TEST(an_import_that_knows_a_later_reset_wins),
         TEST(for_a_day_after_a_recovery_groups_start_as_of_its_base),
+        TEST(after_a_recovery_from_nothing_groups_start_at_the_beginning),
         TEST(an_import_adds_only_what_the_backup_lacks),
         TEST(a_full_table_survives_a_snapshot),
         TEST(drops_add_up_and_stay_until_all_are_seen),
