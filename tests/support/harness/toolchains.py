@@ -8,7 +8,6 @@ import fcntl
 import glob
 import hashlib
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -115,7 +114,7 @@ def java(version):
 def go_program(cache, source=None):
     """Builds the matrix's client, or the program or test in the file `source` with the same libraries."""
     need("go")
-    found = re.search(r"go(\d+)\.(\d+)", run(["go", "version"], cwd="/"))
+    version = run(["go", "version"], cwd="/")
     sources = [source] if source else sorted(glob.glob("go/*.go", root_dir=HERE))
     files = [*sources, "go/go.mod", "go/go.sum"]
     verb = ["test", "-c", "-vet=off"] if source and source.endswith("_test.go") else ["build"]
@@ -125,7 +124,7 @@ def go_program(cache, source=None):
             cwd=os.path.join(HERE, "go"),
             env={**os.environ, "GOFLAGS": "-mod=readonly -buildvcs=false", "GOTOOLCHAIN": "local"})
 
-    return cache.directory("go", files, build, found[0]) + "/client"
+    return cache.directory("go", files, build, version) + "/client"
 
 
 def go(library):
