@@ -14,7 +14,8 @@
 
 /* ---- FormCluster ---- */
 
-/* SH4. If a recovery's base is older than the cluster, it has had no time to note. */
+/* SH4. If a repair has kept no entry, its base has no cluster time to count the day after the
+ * recovery from. The cluster then forms again, and that day begins here. */
 static void note_empty_base(struct image *i)
 {
     if (raft_id_generation(image_next_raft_id(i)) > 0 &&
