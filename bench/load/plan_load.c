@@ -13,7 +13,6 @@
  */
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/resource.h>
 
 #include "bench/load/measure.h"
 #include "bench/load/raw_client.h"
@@ -111,10 +110,26 @@ static void try_outages(struct plan *plan, const struct layout *l)
     free(ids);
 }
 
+/* The peak that getrusage() reports survives exec, so it can be that of the parent process. */
+static double peak_mb(void)
+{
+    static const char name[] = "VmHWM:";
+    FILE *status = fopen("/proc/self/status", "r");
+    char line[256];
+    double kib = 0;
+
+    CHECK(status != NULL);
+    while (fgets(line, sizeof line, status) != NULL) {
+        if (strncmp(line, name, strlen(name)) == 0)
+            kib = strtod(line + strlen(name), NULL);
+    }
+    CHECK(fclose(status) == 0 && kib > 0);
+    return kib * 1024 / 1e6;
+}
+
 static void time_plan(const struct layout *l, const char *kind)
 {
     uint64_t began_us = now_us();
-    struct rusage usage;
     struct plan plan;
 
     if (strcmp(kind, "heal") == 0)
@@ -123,9 +138,10 @@ static void time_plan(const struct layout *l, const char *kind)
         try_outages(&plan, l);
     else
         plan_rebalance(&plan, l, false);
-    CHECK(getrusage(RUSAGE_SELF, &usage) == 0);
-    printf("{\"plan_s\":%.3f,\"peak_mb\":%.1f,\"steps\":%d}\n", (double)(now_us() - began_us) / 1e6,
-           (double)usage.ru_maxrss * 1024 / 1e6, plan.step_count);
+
+    double plan_s = (double)(now_us() - began_us) / 1e6;
+
+    printf("{\"plan_s\":%.3f,\"peak_mb\":%.1f,\"steps\":%d}\n", plan_s, peak_mb(), plan.step_count);
     plan_deinit(&plan);
 }
 

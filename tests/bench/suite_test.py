@@ -484,3 +484,10 @@ def test_a_deleted_topic_is_not_kept_for_an_undo(session):
         wire.produce(conn, topic.name, 0, wire.encode_batch([(None, b"value", [])]))
         topic.size = 10**9  # The suite waits only for the removal of a large topic.
     assert not server.files(topic)
+
+
+@pytest.mark.build("release", "plan_load")
+def test_the_peak_memory_of_a_plan_leaves_out_that_of_the_suite(session):
+    held = b"x" * 200_000_000
+    peak_mb = session.clients.run("plan_load", "heal", "partitions=100")["peak_mb"]
+    assert 1 < peak_mb < len(held) / 1e6
