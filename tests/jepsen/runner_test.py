@@ -153,7 +153,8 @@ sandbox.enter(not sandbox.why_no_namespaces())
 subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "sleep", "600"])
 try:
     print(flush=True)
-    time.sleep(600)
+    for _ in range(6000):  # If a signal comes just before a sleep, Python runs its handler only after that sleep.
+        time.sleep(0.1)
 except KeyboardInterrupt:
     sys.exit(130)
 """
