@@ -305,8 +305,10 @@ void node_watch_tick(struct node_watch *w)
         watch_round_trips(w, &quorum.contact, now_ns);
         watch_quorum(w, &quorum, now_ns);
     }
-    if (w->has_logs)
+    if (w->has_logs) {
+        log_manager_watch_space(w->node->logs);
         watch_disk_waits(w, quorum.contact.append_wait_ms, stood_still, now_ns);
+    }
     if (w->has_logs && !stood_still) {
         watch_dirs(w);
         watch_salvage(w, now_ns);

@@ -444,6 +444,35 @@ void log_manager_on_stop(struct message *msg)
     loop_timer_stop(&m->pace_timer);
 }
 
+static void early_reading_job(struct job *j)
+{
+    struct dir_clock *c = CONTAINER_OF(j, struct dir_clock, early_reading.job);
+    struct log_dir *d = c->dir;
+
+    if (!d->manager->closing) {
+        /* This is the rule of the first log_space_tick(). */
+        bool lacks_space =
+            log_space_shortfall_for(d, LOG_SPACE_RESUME_BYTES) > log_account_entry_bytes(d);
+
+        /* If a write failed although no reading lacked space, a quota is used up. The flag that
+         * the write has set then stays. */
+        if (lacks_space || c->lacked_space)
+            atomic_store(&d->starts_full, lacks_space);
+        c->lacked_space = lacks_space;
+    }
+    end_job(d->manager, &c->early_reading);
+}
+
+void log_manager_watch_space(struct log_manager *m)
+{
+    if (m->loop != NULL)
+        return;
+    for (struct dir_clock *c = m->clocks; c < m->clocks + m->dir_count; c++)
+        if (atomic_load(&c->dir->offline) == NULL &&
+            log_manager_claim_job(m, &c->early_reading, early_reading_job))
+            log_dir_submit(c->dir, JOB_SHORT, &c->early_reading.job);
+}
+
 void log_manager_start(struct log_manager *m)
 {
     struct errmsg why;

@@ -85,6 +85,10 @@ void log_manager_open_all(struct log_manager *m, struct loop *loop, struct messa
 void log_manager_on_registered(struct log_manager *m);
 /* Starts retention, compaction, checkpoints and the sync behind the tail. */
 void log_manager_start(struct log_manager *m);
+/* Until log_manager_start(), each call reads the free space in the background, so that the metrics
+ * show a full disk while the node waits for the quorum. The logs must be open. Call it on the
+ * thread that calls log_manager_start(). */
+void log_manager_watch_space(struct log_manager *m);
 /* No log is compacted until this is called with true. The caller does that once fluxmq.version has
  * reached the level of compaction, because older software ignores an unfinished swap. */
 void log_manager_allow_cleaning(struct log_manager *m, bool allowed);

@@ -91,7 +91,8 @@ struct dir_start {
 struct dir_clock {
     struct log_dir *dir;
     struct dir_start start;
-    struct clock_job tick, maintain, removal, starts;
+    struct clock_job tick, maintain, removal, starts, early_reading;
+    bool lacked_space;    /* at the last `early_reading`, which alone uses it */
     struct list removals; /* struct removal; under log_manager.lock, as is the next */
     bool starts_wanted;
     _Atomic bool needs_space;

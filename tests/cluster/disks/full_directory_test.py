@@ -18,6 +18,8 @@ from tests.support.harness.wire import kafka as wire
 
 pytestmark = pytest.mark.namespaces("mount")
 
+BELOW_RESERVE = "fluxmq_log_directories_below_reserve"
+
 
 @pytest.fixture
 def small(fluxmq, request):
@@ -82,17 +84,35 @@ def test_a_full_directory_gives_way_and_returns(small):
     patiently(lambda: events(c, "disk_reinstated"), what="the reinstatement")
 
 
+def start_without_a_quorum(node):
+    node.start(wait=False)
+    patiently(lambda: "waiting for a majority" in node.log_since_start(), what="the start")
+
+
 def test_a_node_that_waits_for_the_quorum_shows_its_full_disk(small):
-    c, node, full = small, small.nodes[1], "fluxmq_log_directories_below_reserve"
+    c, node = small, small.nodes[1]
     for i in c.nodes:
         c.stop(i)
     take_all_space(c.fillers[1].parent)
-    node.start(wait=False)
-    patiently(lambda: "loaded the metadata log" in node.log_since_start(), what="the start")
-    assert node.metric(full) == 1
+    start_without_a_quorum(node)
+    patiently(lambda: node.metric(BELOW_RESERVE) == 1, what="the full disk")
     (c.fillers[1].parent / "foreign").unlink()
     c.start([2, 3])
-    patiently(lambda: node.metric(full) == 0, what="the free space")
+    patiently(lambda: node.metric(BELOW_RESERVE) == 0, what="the free space")
+
+
+def test_a_node_that_waits_for_the_quorum_follows_its_free_space(small):
+    """The node's own small files still fit, so no failed write shows that the disk is below its reserve."""
+    c, node = small, small.nodes[1]
+    for i in c.nodes:
+        c.stop(i)
+    fill(c, 1)
+    start_without_a_quorum(node)
+    patiently(lambda: node.metric(BELOW_RESERVE) == 1, what="the full disk")
+    c.fillers[1].unlink()
+    patiently(lambda: node.metric(BELOW_RESERVE) == 0, what="the free space")
+    fill(c, 1)
+    patiently(lambda: node.metric(BELOW_RESERVE) == 1, what="the disk that has filled during the wait")
 
 
 @pytest.mark.parametrize("small", [{"broker.session.timeout.ms": 3600_000}], ids=["unfenced"], indirect=True)
