@@ -471,6 +471,7 @@ static void begin_opening(const struct client_security *security, struct connect
     *c = (struct connection){.fd = -1, .security = security, .answer_ms = answer_ms_of(security)};
     memcpy(c->host, o->address.host, sizeof c->host);
     o->client = c;
+    o->may_repeat = false;
     if (security->inside != NULL && security->inside->is_unreachable != NULL &&
         security->inside->is_unreachable(security->inside->ctx, o->address.host, o->address.port,
                                          &o->why)) {
@@ -550,8 +551,15 @@ static void give_up_with_hint(struct connection_opening *o)
     give_up(o);
 }
 
-static void open_all(const struct client_security *security, struct connection_opening *v,
-                     int count, int grace_ms, int answer_ms)
+static void give_up_login(struct connection_opening *o)
+{
+    o->may_repeat = o->client->failure == CLIENT_CLOSED &&
+                    sasl_mechanism_is_scram(o->client->security->login.mechanism);
+    give_up(o);
+}
+
+static void open_once(const struct client_security *security, struct connection_opening *v,
+                      int count, int grace_ms, int answer_ms)
 {
     struct pollfd waiting[NODE_ADDRESSES_MAX + 1]; /* poll() skips an entry whose fd is negative */
     int left = 0;
@@ -588,7 +596,7 @@ static void open_all(const struct client_security *security, struct connection_o
             if (!has_asked || !learn_versions(c, deadline_ms, &v[i].why))
                 give_up_with_hint(&v[i]);
             else if (security_protocol_has_sasl((int)security->protocol) && !log_in(c, &v[i].why))
-                give_up(&v[i]);
+                give_up_login(&v[i]);
             else
                 deadline_ms = MIN(deadline_ms, now_ms() + grace_ms);
         }
@@ -607,6 +615,17 @@ static void open_all(const struct client_security *security, struct connection_o
 }
 
 /* An older node lacks the reserved port, and a firewall may close it. */
+/* If a SCRAM credential is replaced during the exchange, the node closes the connection without an
+ * error. Only a second login shows whether the password is still right. */
+static void open_all(const struct client_security *security, struct connection_opening *v,
+                     int count, int grace_ms, int answer_ms)
+{
+    open_once(security, v, count, grace_ms, answer_ms);
+    for (int i = 0; i < count; i++)
+        if (v[i].may_repeat)
+            open_once(security, &v[i], 1, grace_ms, answer_ms);
+}
+
 void connections_open(const struct client_security *security, struct connection_opening *v,
                       int count, int grace_ms, int answer_ms)
 {

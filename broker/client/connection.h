@@ -51,6 +51,7 @@ struct connection_opening {
     enum client_failure failure;
     struct errmsg why;
     int64_t took_ms; /* with a client: from the end of all connects until its node responded */
+    bool may_repeat; /* only for connections_open(): the node closed a SCRAM login */
 };
 /* Opens at most NODE_ADDRESSES_MAX clients. It connects to all addresses together, and then
  * waits for all responses together: `answer_ms` in total, and at most `grace_ms` after the

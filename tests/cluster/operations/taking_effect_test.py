@@ -1,5 +1,6 @@
 """A command that changes the cluster returns when every live broker acts on the change."""
 
+import asyncio
 import subprocess
 import time
 
@@ -9,7 +10,10 @@ from tests.cluster.operations.tool import Tool
 from tests.support.harness.broker import free_ports
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.cluster_links import Link, offset, produce, two_clusters
+from tests.support.harness.proxy import Policy, Proxy
+from tests.support.harness.wait import patiently
 
+SASL_AUTHENTICATE = 36
 LONG_SESSION = {"broker.session.timeout.ms": 120_000}
 
 
@@ -56,8 +60,9 @@ def test_only_the_silent_brokers_are_named(site):
     assert done.returncode == 0 and sorted(named.split(", ")) == ["2", "3", "4"], done
 
 
-def test_a_change_of_the_own_password_is_confirmed(fluxmq, tmp_path):
-    """The other brokers then refuse the command's login, and that shows that they know the change."""
+@pytest.fixture
+def scram(fluxmq, tmp_path):
+    """Three nodes, node 1's SASL address, and the options with which alice logs in."""
     ports = dict(zip((1, 2, 3), free_ports(3), strict=True))
     with Cluster(3, {"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL:SASL_PLAINTEXT",
                      "sasl.enabled.mechanisms": "SCRAM-SHA-512"}, fluxmq=fluxmq) as c:
@@ -70,10 +75,40 @@ def test_a_change_of_the_own_password_is_confirmed(fluxmq, tmp_path):
         login = tmp_path / "alice.properties"
         login.write_text("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"
                          "sasl.username=alice\nsasl.password=old\n")
-        alice = Tool(fluxmq, f"{c.nodes[1].host}:{ports[1]}", "--command-config", login)
-        done = alice.run("user", "alter", "alice", "--password", "new")
-        assert done.returncode == 0 and b"may not act" not in done.stderr, done
-        assert alice.run("topic", "list").returncode == 3
+        yield c, f"{c.nodes[1].host}:{ports[1]}", ("--command-config", login)
+
+
+def test_a_change_of_the_own_password_is_confirmed(fluxmq, scram):
+    """The other brokers then refuse the command's login, and that shows that they know the change."""
+    _, address, login = scram
+    alice = Tool(fluxmq, address, *login)
+    done = alice.run("user", "alter", "alice", "--password", "new")
+    assert done.returncode == 0 and b"may not act" not in done.stderr, done
+    assert alice.run("topic", "list").returncode == 3
+
+
+class StorePasswordAgain(Policy):
+    """Gives alice's password a new salt between the two messages of the nth SCRAM exchange."""
+
+    def __init__(self, admin, nth):
+        self.admin, self.nth, self.exchanges = admin, nth, []
+
+    async def on_answer(self, api, _version, frame, connection):
+        if api == SASL_AUTHENTICATE and connection not in self.exchanges:
+            self.exchanges.append(connection)
+            if len(self.exchanges) == self.nth:
+                await asyncio.to_thread(self.admin.out, "user", "alter", "alice", "--password", "old")
+        return frame
+
+
+@pytest.mark.parametrize("nth", [1, 2], ids=["bootstrap", "confirmation"])
+def test_a_login_is_repeated_if_its_credential_is_replaced_meanwhile(fluxmq, scram, nth):
+    c, address, login = scram
+    with Proxy(address, StorePasswordAgain(Tool(fluxmq, c.bootstrap), nth)) as proxied:
+        done = Tool(fluxmq, proxied, *login).run("quota", "set", "--user", "u", "producer_byte_rate=1000000")
+    assert done.returncode == 0 and b"may not act" not in done.stderr, done
+    patiently(lambda: any("replaced during the exchange" in node.log_since_start() for node in c.nodes.values()),
+              c.patience, 0.1, "a node logs the replaced credential")
 
 
 def test_only_a_timeout_leaves_a_change_in_doubt(fluxmq):
