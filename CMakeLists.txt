@@ -238,7 +238,14 @@ if(FLUXMQ_TESTS AND (found_cmocka_FOUND OR NOT CMAKE_BUILD_TYPE STREQUAL Release
         endif()
         string(REGEX MATCH "tests/(unit|integration)/" kind ${source})
         set(test ${CMAKE_MATCH_1}.${name})
-        add_test(NAME ${test} COMMAND ${name} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+        if(name STREQUAL raft_quorum_test) # Each of its groups waits for about a minute.
+            add_test(NAME ${test} COMMAND ${name} quick WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+            add_test(NAME ${test}.patient COMMAND ${name} patient WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+            list(APPEND test ${test}.patient)
+            set_tests_properties(${test} PROPERTIES RESOURCE_LOCK quorum_ports)
+        else()
+            add_test(NAME ${test} COMMAND ${name} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+        endif()
         set_tests_properties(${test} PROPERTIES TIMEOUT 120 ENVIRONMENT
             "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp")
     endforeach()

@@ -24,7 +24,7 @@ def ctest(*selection, preset="asan"):
 def test_program(kind, program):
     if kind != "integration":  # These only compute, so the nodes of other tests go first.
         os.nice(5)
-    ctest("-R", rf"^{kind}\.{program.removesuffix('_fuzz')}$")
+    ctest("-R", rf"^{kind}\.{program.removesuffix('_fuzz')}($|\.)")
 
 
 @pytest.mark.build("release", "unit_tests")

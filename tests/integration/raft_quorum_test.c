@@ -2385,7 +2385,8 @@ static void replay_is_refused(void **state)
     handshake_secret_free(secret);
 }
 
-int main(void)
+/* With the argument "quick" or "patient", it runs only that group. */
+int main(int argc, char **argv)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
@@ -2419,13 +2420,6 @@ int main(void)
         TEST(observer_leaves_a_stale_voter),
         TEST(observer_believes_no_nonsense),
         TEST(observer_gets_a_snapshot),
-#define PATIENT(f) cmocka_unit_test_setup_teardown(f, setup_patient, teardown)
-        PATIENT(a_leader_keeps_its_quorum_while_it_applies_a_long_entry),
-        PATIENT(a_new_leader_proposes_nothing_before_it_has_applied_its_log),
-        PATIENT(a_fence_overtakes_the_control_commands_that_wait),
-        PATIENT(a_snapshot_waits_for_the_entries_that_it_covers),
-        PATIENT(a_node_that_applies_too_slowly_takes_no_more_entries),
-        PATIENT(a_backlog_of_short_entries_takes_several_turns),
         TEST(observers_join_under_commits),
         TEST(observer_is_too_old_for_a_snapshot),
         TEST(voters_come_and_go),
@@ -2435,6 +2429,20 @@ int main(void)
         TEST(observer_remembers_the_voters),
         TEST(older_level_has_no_changes),
     };
+#define PATIENT(f) cmocka_unit_test_setup_teardown(f, setup_patient, teardown)
+    const struct CMUnitTest patient[] = {
+        PATIENT(a_leader_keeps_its_quorum_while_it_applies_a_long_entry),
+        PATIENT(a_new_leader_proposes_nothing_before_it_has_applied_its_log),
+        PATIENT(a_fence_overtakes_the_control_commands_that_wait),
+        PATIENT(a_snapshot_waits_for_the_entries_that_it_covers),
+        PATIENT(a_node_that_applies_too_slowly_takes_no_more_entries),
+        PATIENT(a_backlog_of_short_entries_takes_several_turns),
+    };
+    int failed = 0;
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    if (argc < 2 || strcmp(argv[1], "patient") != 0)
+        failed += cmocka_run_group_tests(tests, NULL, NULL);
+    if (argc < 2 || strcmp(argv[1], "quick") != 0)
+        failed += cmocka_run_group_tests(patient, NULL, NULL);
+    return failed;
 }
