@@ -614,7 +614,6 @@ static void open_once(const struct client_security *security, struct connection_
     }
 }
 
-/* An older node lacks the reserved port, and a firewall may close it. */
 /* If a SCRAM credential is replaced during the exchange, the node closes the connection without an
  * error. Only a second login shows whether the password is still right. */
 static void open_all(const struct client_security *security, struct connection_opening *v,
@@ -626,6 +625,7 @@ static void open_all(const struct client_security *security, struct connection_o
             open_once(security, &v[i], 1, grace_ms, answer_ms);
 }
 
+/* An older node lacks the reserved port, and a firewall may close it. */
 void connections_open(const struct client_security *security, struct connection_opening *v,
                       int count, int grace_ms, int answer_ms)
 {
