@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.computation, pytest.mark.build("asan", "schema_driver"
 
 OPTIONS = {"seed": Option(1, "of the random schemas and records")}
 FINDINGS_MAX = 20
+REFERENCE_AS_OBJECT = '"type" MUST be a primitive type or one of'
 FAULTS = {"NAME_MISMATCH", "FIXED_SIZE_MISMATCH", "MISSING_ENUM_SYMBOLS", "READER_FIELD_MISSING_DEFAULT_VALUE",
           "TYPE_MISMATCH", "MISSING_UNION_BRANCH", "AMBIGUOUS_FIELD_ALIAS"}
 
@@ -70,17 +71,27 @@ def printed(driver, source):
         return None
 
 
+def judged(java, pair, ours):
+    """Since 1.12.2, Java refuses the reference {"type": NAME}. We accept it, as earlier releases of both do, and store
+    it as NAME. For such a schema, Java judges the stored text, which is what clients get."""
+    expected = java(pair)
+    stored = {side: found["stored"] for side, found in ours.items()
+              if found and REFERENCE_AS_OBJECT in expected.get(f"{side}_error", "")}
+    return java(pair | stored) if stored else expected
+
+
 @pytest.mark.slow
 @pytest.mark.packages("default-jdk-headless", "maven")
 def test_schemas_and_verdicts_agree_with_java(driver, java, own_options):
     rng, seen, pairs = random.Random(own_options.seed), collections.Counter(), 10_000
     while seen["compatible"] + seen["incompatible"] < pairs:
         pair = random_pair(rng)
-        expected = java(pair)
         imports = tuple((f"import{i}", text) for i, text in enumerate(pair["imports"]))
         sources = {side: Source("AVRO", pair[side], imports) for side in ("writer", "reader")}
+        ours = {side: printed(driver, source) for side, source in sources.items()}
+        expected = judged(java, pair, ours)
         for side, source in sources.items():
-            assert printed(driver, source) == expected[side], source
+            assert ours[side] == expected[side], source
             seen["refused" if not expected[side] else "flawed" if expected[side]["flawed"] else "valid"] += 1
         if expected["reader"] and expected["writer"]:
             found, faults = driver.compare(sources["reader"], sources["writer"]), set(expected["faults"])

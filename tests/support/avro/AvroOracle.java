@@ -20,9 +20,10 @@ import org.apache.avro.SchemaCompatibility;
  * <p>Each line of the input is {"imports": [TEXT...], "reader": TEXT, "writer": TEXT}, and is answered by one line.
  */
 public class AvroOracle {
-    record Parsed(Schema schema, List<Schema> imports) {}
+    /** After an error, `schema` is null. */
+    record Parsed(Schema schema, List<Schema> imports, String error) {}
 
-    /** Confluent parses a new schema strictly, and a stored or imported one leniently. Returns null on an error. */
+    /** Confluent parses a new schema strictly, and a stored or imported one leniently. */
     static Parsed parse(JsonNode request, String side, boolean strict) {
         Schema.Parser parser = new Schema.Parser(strict ? NameValidator.STRICT_VALIDATOR : NameValidator.NO_VALIDATION);
         List<Schema> imports = new ArrayList<>();
@@ -31,9 +32,9 @@ public class AvroOracle {
             request.get("imports").forEach(text -> imports.add(parser.parse(text.asText())));
             Schema schema = parser.parse(request.get(side).asText());
             return parser.getTypes().values().stream().allMatch(AvroOracle::hasValidNames)
-                    ? new Parsed(schema, imports) : null;
+                    ? new Parsed(schema, imports, null) : new Parsed(null, imports, "a name is invalid");
         } catch (RuntimeException e) {
-            return null;
+            return new Parsed(null, imports, e.toString());
         }
     }
 
@@ -50,12 +51,12 @@ public class AvroOracle {
     @SuppressWarnings("deprecation")
     static Schema describe(JsonNode request, String side, ObjectNode response) {
         Parsed parsed = parse(request, side, false);
-        if (parsed == null) {
-            response.putNull(side);
+        if (parsed.schema == null) {
+            response.putNull(side).put(side + "_error", parsed.error);
             return null;
         }
         response.putObject(side).put("stored", parsed.schema.toString(parsed.imports, false))
-                .put("resolved", parsed.schema.toString()).put("flawed", parse(request, side, true) == null);
+                .put("resolved", parsed.schema.toString()).put("flawed", parse(request, side, true).schema == null);
         return parsed.schema;
     }
 

@@ -219,6 +219,8 @@ static void references_are_printed_by_name(UNUSED void **state)
     struct schema *s = NULL;
 
     assert_form("[ 'A', 'null' ]", import, SCHEMA_FORM_STORED, "['A','null']");
+    /* Java Avro 1.12.2 refuses this spelling, but registries hold schemas that use it. */
+    assert_form("[{'type':'A'},'null']", import, SCHEMA_FORM_STORED, "['A','null']");
     assert_form("'A'", import, SCHEMA_FORM_RESOLVED, import);
     /* Java writes out a type that lies inside a reference. */
     assert_form(ARRAY("'X'"), import, SCHEMA_FORM_STORED, ARRAY(FIXED("2")));
