@@ -6,13 +6,14 @@ import struct
 import subprocess
 import time
 import urllib.request
+from pathlib import Path
 
 import pytest
 
 from tests.cluster.clients import scenarios
 from tests.cluster.operations.outage_views_test import status_says
 from tests.cluster.security.sasl_nodes import add_listener, connect
-from tests.support.harness import kerberos, stock_tools
+from tests.support.harness import kerberos, stock_tools, toolchains
 from tests.support.harness.broker import Broker, NotReady, free_ports
 from tests.support.harness.certificates import Authority, replace
 from tests.support.harness.cluster import SECRET, Cluster
@@ -470,7 +471,6 @@ def test_clients_work_across_renewals(client, node, kafka, kdc, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.packages("python3-gssapi")
 @pytest.mark.parametrize("name", ["sarama", "kafka-python", "aiokafka"])
 def test_more_clients_over_tls(name, node, kdc, tmp_path):
     authority, path = Authority(tmp_path), tmp_path / "security.json"
@@ -481,12 +481,12 @@ def test_more_clients_over_tls(name, node, kdc, tmp_path):
                                 "password": "", "keytab": kdc.keytab("alice"), "realm": REALM,
                                 "kerberosConfig": kdc.config}, default=str))
     kdc.kinit("alice")
-    for module in ("gssapi", "decorator.py"):  # PyPI has no wheel of gssapi for Linux.
-        (tmp_path / module).symlink_to(f"/usr/lib/python3/dist-packages/{module}")
+    venv = toolchains.python_packages(toolchains.Cache(), Path(__file__).with_name("requirements.txt"))
+    (modules,) = Path(venv).glob("lib/python*/site-packages")
     with node.start().connect() as conn:
         wire.create_topics(conn, [wire.Topic("t", scenarios.PARTITIONS)])
     client = scenarios.Client(name, scenarios.Run(node.address, str(tmp_path)),
-                              ["env", f"MATRIX_SECURITY={path}", f"PYTHONPATH={tmp_path}",
+                              ["env", f"MATRIX_SECURITY={path}", f"PYTHONPATH={modules}",
                                *scenarios.prepare(name)[name]])
     client.driver.allow(scenarios.CLIENT_SECONDS_MAX)
     scenarios.greet(client)
