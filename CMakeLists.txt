@@ -248,6 +248,10 @@ if(FLUXMQ_TESTS AND (found_cmocka_FOUND OR NOT CMAKE_BUILD_TYPE STREQUAL Release
         endif()
         set_tests_properties(${test} PROPERTIES TIMEOUT 120 ENVIRONMENT
             "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp")
+        # The gate runs unit tests at a low priority, and limits their CPU time (tests/c_programs_test.py).
+        if(kind STREQUAL tests/unit/)
+            set_tests_properties(${test} PROPERTIES TIMEOUT 600)
+        endif()
     endforeach()
 
     target_link_options(raft_guard_test PRIVATE -Wl,--wrap=raft_barrier)
