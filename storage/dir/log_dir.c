@@ -678,8 +678,10 @@ void log_manager_set_aside(struct log_manager *m, struct log *l)
 /* Without one its records are in doubt after a crash, and the next start says so. */
 void log_add_witness(struct log *l)
 {
-    struct published_entry e = {
-        .topic_id = l->id.topic_id, .partition = l->id.partition, .end_offset = log_end_offset(l)};
+    struct published_entry e = {.topic_id = l->id.topic_id,
+                                .partition = l->id.partition,
+                                .end_offset = log_end_offset(l),
+                                .start_limit = log_start_limit(l)};
     struct errmsg why = {""};
 
     if (l->dir->published != NULL &&
@@ -782,6 +784,7 @@ void log_dir_recover_again(struct log *old, const struct salvage_manifest *known
         log_add_witness(l);
     else if (log_offline_reason(l) == NULL && log_witness(l, log_end_offset(l), &why) != ERR_NONE)
         log_warn(l->logger, "storage", "%s", why.text);
+    log_witness_start(l, 0);
     mutex_lock(&m->lock);
     log_manager_unlist(m, old);
     hmap_insert(&m->by_id, &l->by_id, hash_id(m, &l->id.topic_id, l->id.partition));

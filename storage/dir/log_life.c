@@ -134,6 +134,8 @@ static void read_published(struct log_dir *d)
         b->had_stamps = b->had_stamps || b->v[i].stamp != 0;
         if (!stamps_count)
             b->v[i].stamp = 0;
+        if (!cache_kept || !stamps_count)
+            b->v[i].start_limit = 0; /* L5 */
     }
     free(p);
 }
@@ -408,6 +410,7 @@ void log_dir_begin_life(struct log_dir *d, struct log **logs, size_t count)
                                               .partition = logs[i]->id.partition,
                                               .end_offset = check_log(logs[i], &w, d->clean)};
         entries[i].stamp = logs[i]->stamp;
+        entries[i].start_limit = log_start_limit(logs[i]);
     }
     if (!d->clean)
         check_missing(d, &w);

@@ -426,6 +426,8 @@ static enum err switch_with_appends_waiting(struct log_move *v, struct errmsg *w
 
     if (e == ERR_NONE)
         e = commit(v, delay_ms, why);
+    if (e == ERR_NONE)
+        log_witness_start(l, 0);
     mutex_lock(&l->lock);
     bool awaits_start = l->start_awaited;
 

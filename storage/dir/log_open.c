@@ -552,6 +552,14 @@ static void recover_folder(struct dir_opening *d, const struct pending *p)
     log_recover(l, MAX(recovery_point, (int64_t)0), MAX(start, (int64_t)0), NULL);
     if (p->at_stop != NULL)
         compare_with_stop(l, p->at_stop, folder);
+    if (log_exceeds_start_limit(l, start)) {
+        log_warn(l->logger, "storage",
+                 "%s now has log start offset %lld, because its oldest segments were removed while "
+                 "the node was stopped",
+                 folder, (long long)log_start_offset(l));
+        log_note_lost_start(l);
+        log_dir_miss_folder(l->dir, folder);
+    }
     l->synced_at_start = log_durable_end_offset(l);
     if (recovery_point <= 0 && start <= 0 && log_offline_reason(l) == NULL)
         renew_identity(l);

@@ -8,11 +8,14 @@
 #include "storage/format/sync_marks.h"
 
 #define ENTRY          ((size_t)PUBLISHED_ENTRY_SIZE)
-#define CELL           (2 * ENTRY) /* an entry or the head, and the record that follows it */
+#define CELL           (3 * ENTRY) /* an entry or the head, and the records that follow it */
 #define AT_END         24
-#define AT_WORD        (CELL - 8)
+#define AT_WORD        (ENTRY + AT_END)
+#define AT_START_LIMIT (2 * ENTRY + AT_END)
 #define STEP_BYTES     ((uint64_t)4 << 10)
 #define PATH_BYTES_MAX 4096
+
+static_assert(SYNC_MARKS_BYTES % CELL == 0);
 
 static const char head[PUBLISHED_ENTRY_SIZE] = "fluxmq published-offsets 1\n";
 
@@ -37,6 +40,7 @@ static void encode(const struct published_entry *e, uint8_t out[CELL])
     store_be32(out + 20, crc32c(0, out, 20));
     store_be64(out + AT_END, (uint64_t)e->end_offset);
     store_be64(out + AT_WORD, e->stamp);
+    store_be64(out + AT_START_LIMIT, e->start_limit);
 }
 
 /* The word that follows the record at `at`. In a file of an earlier release, it is 0. */
@@ -44,7 +48,7 @@ static uint64_t word_after(const uint8_t *p, size_t size, size_t at)
 {
     static const uint8_t zeros[AT_WORD - ENTRY];
 
-    return at + CELL <= size && memcmp(p + at + ENTRY, zeros, sizeof zeros) == 0
+    return at + 2 * ENTRY <= size && memcmp(p + at + ENTRY, zeros, sizeof zeros) == 0
                ? load_be64(p + at + AT_WORD)
                : 0;
 }
@@ -76,6 +80,7 @@ bool published_decode(const uint8_t *p, size_t size, struct published_entry **ou
         e->partition = (int32_t)load_be32(p + at + 16);
         e->end_offset = (int64_t)load_be64(p + at + AT_END);
         e->stamp = word_after(p, size, at);
+        e->start_limit = word_after(p, size, at + ENTRY);
         if (load_be32(p + at + 20) == crc32c(0, p + at, 20) && e->partition >= 0 &&
             e->end_offset >= 0 && !uuid_is_zero(&e->topic_id))
             (*count)++;
@@ -200,6 +205,9 @@ void published_forget(struct published *p, uint32_t cell)
 
     if (published_store(p, cell, -1, &ignored) != ERR_NONE)
         return; /* at worst the next start misses a log that was deleted */
+    /* A cell can span two pages, so a kill can interrupt the write of its next entry. */
+    if (published_store_start_limit(p, cell, 0, &ignored) != ERR_NONE)
+        return;
     mutex_lock(&p->lock);
     if (p->free_count == p->free_capacity) {
         p->free_capacity = MAX(p->free_capacity * 2, 16u);
@@ -231,6 +239,12 @@ enum err published_store_stamped(struct published *p, uint32_t cell, int64_t end
     store_be64(&end_word, (uint64_t)end_offset);
     return file_store_two(p->file, cell * CELL + AT_WORD, stamp_word, cell * CELL + AT_END,
                           end_word, why);
+}
+
+enum err published_store_start_limit(struct published *p, uint32_t cell, uint64_t limit,
+                                     struct errmsg *why)
+{
+    return store(p, cell * CELL + AT_START_LIMIT, limit, why);
 }
 
 enum err published_outdate(struct published *p, struct errmsg *why)

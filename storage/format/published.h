@@ -11,9 +11,9 @@
  * (int32), CRC-32C of these (uint32), end offset (int64; -1: the log was given up). The
  * records of sync_marks.h follow the entries that the file was created with.
  *
- * The head and each entry are followed by a record of 24 zeros and one word, which earlier releases
- * take for an unused one. The head's word is 1 if the file is outdated, and an entry's word is its
- * stamp (storage/log/log_stamp.h).
+ * The head and each entry are followed by two records of 24 zeros and one word, which earlier
+ * releases take for unused ones. The head's first word is 1 if the file is outdated. An entry's
+ * first word is its stamp (storage/log/log_stamp.h), and its second is its start limit (L5).
  *
  * Thread: published_store*() any, for one log one at a time; the others on pool threads, at start
  *         and at stop.
@@ -30,7 +30,8 @@ struct published_entry {
     struct uuid topic_id;
     int32_t partition;
     int64_t end_offset;
-    uint64_t stamp; /* of the batch that ends there; 0: none */
+    uint64_t stamp;       /* of the batch that ends there; 0: none */
+    uint64_t start_limit; /* the first segment begins below this offset; 0: unknown */
 };
 
 /* The entries that hold, sorted by topic id and partition; malloc'ed. False: not such a file. */
@@ -59,6 +60,8 @@ MUST_USE enum err published_store(struct published *p, uint32_t cell, int64_t en
                                   struct errmsg *why);
 MUST_USE enum err published_store_stamped(struct published *p, uint32_t cell, int64_t end_offset,
                                           uint64_t stamp, struct errmsg *why);
+MUST_USE enum err published_store_start_limit(struct published *p, uint32_t cell, uint64_t limit,
+                                              struct errmsg *why);
 /* Durably marks the file as outdated (EP2). Only the first call that succeeds syncs it. */
 MUST_USE enum err published_outdate(struct published *p, struct errmsg *why);
 /* Syncs an outdated file, and removes the mark if that succeeds. No truncation may be running. */

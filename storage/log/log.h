@@ -251,7 +251,7 @@ MUST_USE enum err log_restart(struct log *l, int64_t offset, const uint8_t *prod
 /* The log is empty and begins behind offset 0, and nothing is known of who had written before: a
  * retry of what was deleted would be stored a second time (P5). */
 bool log_wants_producers(const struct log *l);
-/* Whether the oldest segments were removed after a clean stop (D7). A restart keeps this. */
+/* Whether the oldest segments were removed by hand (D7, L5). A restart keeps this. */
 bool log_has_lost_start(const struct log *l);
 /* Ends that, because the partition's leader starts no earlier than this log. */
 void log_forget_lost_start(struct log *l);

@@ -324,7 +324,7 @@ struct log_dir_calls {
     uint64_t (*quorum_ballast_bytes)(const struct log_manager *m);
 };
 
-/* What the last process has left in published-offsets. The stamps that do not count are 0. */
+/* What the last process has left in published-offsets. Words that do not count are 0. */
 struct published_before {
     struct published_entry *v;
     size_t count;
@@ -572,6 +572,10 @@ MUST_USE enum err log_write_again(struct file *f, uint64_t from, uint64_t end, s
  * offline (S3). Under `sync_lock` alone, while the caller still holds the files. */
 MUST_USE bool log_sync_again_later(struct log *l);
 /* log_lost_start.c */
+uint64_t log_start_limit(struct log *l); /* as in struct published_entry */
+/* L5: stores the start limit, which also allows a first segment at `next_start`. [pool] */
+void log_witness_start(struct log *l, int64_t next_start);
+bool log_exceeds_start_limit(const struct log *l, int64_t checkpointed_start); /* at the start */
 void log_note_lost_start(struct log *l); /* during the start */
 void log_discard_lost_start(struct log *l);
 

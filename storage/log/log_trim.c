@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/log_locks.h"
 #include "storage/log/log_tier.h"
@@ -168,6 +169,8 @@ int log_delete_below_start(struct log *l)
         log_failed(l, e, &why);
         return 0;
     }
+    if (end >= 0 && !MUTANT(831))
+        log_witness_start(l, end);
     mutex_lock(&l->lock);
     struct segment **gone = xmalloc(((size_t)l->segment_count + 1) * sizeof(struct segment *));
 

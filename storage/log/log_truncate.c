@@ -684,6 +684,8 @@ static void end_cut(struct log *l, enum err e, const struct errmsg *why) REQUIRE
     log_failed(l, e, why);
     if (log_offline_reason(l) == NULL) /* the cut may have failed, and the log goes on */
         witness = log_witness(l, log_end_offset(l), &what);
+    if (e == ERR_NONE) /* the start may have fallen */
+        log_witness_start(l, 0);
     mutex_lock(&l->lock);
     l->gate = LOG_GATE_OPEN;
     l->phase = LOG_PHASE_SERVING;
@@ -856,6 +858,8 @@ enum err log_restart_salvaging(struct log *l, int64_t offset, const uint8_t *pro
         if (e == ERR_NONE)
             e = lower_checkpoints(l, offset, &why);
         if (e == ERR_NONE) {
+            if (!MUTANT(832))
+                log_witness_start(l, offset);
             e = take_out(l, 0, -1, &why);
             set_empty(l, offset);
             if (e == ERR_NONE)

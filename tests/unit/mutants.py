@@ -146,6 +146,10 @@ MUTANTS = {
     830: ("an ISR without a spare waits for records", "replica_fetcher", "a_needed_high_watermark_does_not_wait"),
     799: ("a start keeps an unfinished remake", "log_move", "an_unfinished_remake_blocks_no_move"),
     795: ("the local start hides the bucket's unknown part", "rewind_model", "added_partitions"),
+    831: ("a deletion stores no start limit", "storage_life", "a_deletion_before_a_kill_is_no_loss"),
+    832: ("a log's restart stores no start limit", "storage_life", "an_unfinished_restart_is_no_loss"),
+    833: ("segments that are removed after a kill count as retention", "storage_life",
+          "segments_removed_after_a_kill_are_lost"),
 }
 
 

@@ -299,7 +299,7 @@ ONE_NODE = [
     Row(Site.unreadable_partition, Offline("Permission denied", Site.make_readable), verify=None),
     Row(Site.delete_partition, EMPTY, verify=1),
     Row(Site.rename_partition, EMPTY, verify=1),
-    Row(Site.delete_oldest_segment, Serves(3, END, "log start offset 3"), Serves(3), verify=1),
+    Row(Site.delete_oldest_segment, Serves(3, END, "log start offset 3"), verify=1),
     Row(Site.delete_middle_segment, Offline(REPAIR, Site.repair, Serves(0, 3)), verify=1),
     Row(Site.delete_newest_segment, Offline(REPAIR, Site.repair, Serves(0, 9)),
         Serves(0, 9, "t-0 ends at offset 9"), verify=1),
@@ -529,8 +529,9 @@ def test_three_nodes(fluxmq):
                       "three nodes: " + title(change, killed), found)
 
 
+@pytest.mark.parametrize("killed", [False, True], ids=["stopped", "killed"])
 @pytest.mark.parametrize("nodes, start", [([1], 0), ([1, 2], 0), ([1, 2, 3], 3)], ids=["one", "two", "all"])
-def test_oldest_segment_of_a_cluster(fluxmq, nodes, start):
+def test_oldest_segment_of_a_cluster(fluxmq, nodes, start, killed):
     """The records stay as long as one replica has them (F19)."""
     with Cluster(fluxmq=fluxmq) as c:
         c.start()
@@ -538,7 +539,7 @@ def test_oldest_segment_of_a_cluster(fluxmq, nodes, start):
         await_first_leader(c)
         end = produce(c.nodes[1], OLDER)[-1] + 1
         for i in nodes:
-            c.stop(i)
+            (c.kill if killed else c.stop)(i)
             Site(c.nodes[i], None).delete_oldest_segment()
         c.start(nodes)
         c.wait_in_sync()

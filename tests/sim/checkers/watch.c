@@ -541,6 +541,20 @@ static void check_follower(struct watch *w, struct watched *p, int topic, int no
                       (unsigned long long)((now - owed->since_ns) / SIM_MS(1)));
 }
 
+/* L5: no fault removes a log's oldest segments, so no start may find that one has. */
+static void check_start(struct watch *w, const struct watched *p, int topic, int node)
+{
+    struct replica *r =
+        replica_manager_find(w->views[node].node->replicas, &p->topic_id, p->partition);
+    bool is_lost = log_has_lost_start(replica_log(r));
+
+    replica_unref(r);
+    sim_checked(sim_of(w), "L5");
+    if (is_lost)
+        sim_violation(sim_of(w), "L5", "%s-%d: node %d takes its own deletion for a loss",
+                      oracle_topic_name(w->run->oracle, topic), p->partition, node);
+}
+
 static void watch_partition(struct watch *w, const struct image *image, const struct topic_image *t,
                             int topic, int32_t partition)
 {
@@ -562,8 +576,10 @@ static void watch_partition(struct watch *w, const struct image *image, const st
 
         if (is_offline)
             oracle_replica_offline(w->run->oracle, topic, partition, node);
-        if (is_there)
+        if (is_there) {
             note_end(w, p, node, &v);
+            check_start(w, p, topic, node);
+        }
         if (is_there && v.role == PARTITION_FOLLOWER)
             check_follower(w, p, topic, node, &v);
         if (is_there && v.role == PARTITION_LEADER) {

@@ -207,7 +207,7 @@ static void damage_after_a_clean_start_is_not_served(void **state)
 static void a_damaged_stamp_changes_nothing(void **state)
 {
     struct fixture *x = *state;
-    const size_t at = 4 * PUBLISHED_ENTRY_SIZE - 8;
+    const size_t at = 5 * PUBLISHED_ENTRY_SIZE - 8;
 
     fill(x, 7);
     log_fixture_crash(&x->f);

@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "protocol/records/crc32c.h"
+#include "storage/format/published.h"
 #include "storage/os/disk_posix.h"
 #include "storage/dir/log_manager.h"
 #include "storage/tools/repair.h"
@@ -530,7 +532,145 @@ static void a_record_without_its_witness_is_not_acknowledged(void **state)
     assert_false(exists(f, FILE_STORAGE_LIFE));
 }
 
+/* ---- the oldest segments (L5) ---- */
+
+static int64_t second_base(struct fixture *f)
+{
+    assert_true(f->log.log->segment_count > 1);
+    return f->log.log->segments[1]->base_offset;
+}
+
+/* No time passes, so the new start is in no checkpoint. */
+static int64_t delete_first_segment(struct fixture *f)
+{
+    int64_t second = second_base(f);
+
+    assert_int_equal(log_advance_start(f->log.log, second), ERR_NONE);
+    (void)test_env_run(&f->log.t);
+    assert_int_equal(f->log.log->segments[0]->base_offset, second);
+    assert_false(exists(f, FILE_START_OFFSETS));
+    return second;
+}
+
+static void assert_removal_is_found(struct fixture *f)
+{
+    int64_t second = second_base(f);
+    int life = f->log.life;
+    char path[1024], name[SEGMENT_NAME_SIZE];
+
+    segment_file_name(f->log.log->segments[0]->base_offset, ".log", name);
+    log_fixture_crash(&f->log);
+    assert_int_equal(unlink(log_fixture_path(&f->log, path, name)), 0);
+    start(f);
+    assert_int_equal(log_start_offset(f->log.log), second);
+    assert_true(log_has_lost_start(f->log.log));
+    assert_int_equal(verdict_on(f, life), LOST);
+    log_forget_lost_start(f->log.log);
+    (void)test_env_run(&f->log.t);
+}
+
+static void assert_starts_without_loss(struct fixture *f, int64_t offset, enum verdict verdict)
+{
+    int life = f->log.life;
+
+    kill_and_start(f);
+    assert_int_equal(log_start_offset(f->log.log), offset);
+    assert_false(log_has_lost_start(f->log.log));
+    assert_int_equal(verdict_on(f, life), verdict);
+}
+
+static void segments_removed_after_a_kill_are_lost(void **state)
+{
+    struct fixture *f = *state;
+
+    fill(f, 200);
+    assert_removal_is_found(f); /* the limit of a new log */
+    assert_removal_is_found(f); /* of a recovered one */
+    (void)delete_first_segment(f);
+    assert_removal_is_found(f);
+    assert_int_equal(log_restart(f->log.log, 3, NULL, 0), ERR_NONE);
+    fill(f, 50);
+    assert_removal_is_found(f); /* the limit has fallen */
+}
+
+static void a_deletion_before_a_kill_is_no_loss(void **state)
+{
+    struct fixture *f = *state;
+
+    fill(f, 100);
+
+    int64_t offset = delete_first_segment(f);
+
+    assert_starts_without_loss(f, offset, KEPT);
+    assert_starts_without_loss(f, offset, KEPT);
+}
+
+static enum err fail_at_snapshot(struct env *env, const char *path, unsigned flags,
+                                 struct file **out, struct errmsg *why)
+{
+    errmsg_set(why, "no space");
+    return strstr(path, ".snapshot") != NULL ? ERR_NO_SPACE : open_file(env, path, flags, out, why);
+}
+
+/* The empty segment exists, and the restart goes no further. */
+static void an_unfinished_restart_is_no_loss(void **state)
+{
+    struct fixture *f = *state;
+
+    fill(f, 3);
+    f->log.t.disk.open = fail_at_snapshot;
+    assert_int_equal(log_restart(f->log.log, 500, (const uint8_t *)"x", 1),
+                     ERR_KAFKA_STORAGE_ERROR);
+    assert_starts_without_loss(f, 500, KEPT);
+}
+
+static void a_stale_start_limit_is_not_believed(void **state)
+{
+    struct fixture *f = *state;
+    char path[1024], command[2200];
+
+    fill(f, 100);
+    path_of(f, path, FILE_PUBLISHED);
+    (void)snprintf(command, sizeof command, "cp '%s' '%s.old'", path, path);
+    assert_int_equal(system(command), 0);
+
+    int64_t offset = delete_first_segment(f);
+
+    (void)snprintf(command, sizeof command, "mv '%s.old' '%s'", path, path);
+    assert_int_equal(system(command), 0);
+    f->change.boot.b[3] ^= 1;
+    assert_starts_without_loss(f, offset, SYNCED);
+
+    f->store_error = ERR_NO_SPACE;
+    offset = delete_first_segment(f);
+    f->store_error = ERR_NONE;
+    assert_starts_without_loss(f, offset, LOST);
+}
+
 /* ---- the files themselves ---- */
+
+/* Release 0.4.0 wrote one record after each entry. */
+static void an_earlier_file_has_no_start_limits(void **state)
+{
+    uint8_t bytes[8 * PUBLISHED_ENTRY_SIZE] = "fluxmq published-offsets 1\n";
+    struct published_entry *v;
+    size_t count;
+
+    (void)state;
+    for (uint8_t i = 1; i <= 2; i++) {
+        uint8_t *entry = bytes + (size_t)i * 2 * PUBLISHED_ENTRY_SIZE;
+
+        entry[15] = i;
+        store_be32(entry + 20, crc32c(0, entry, 20));
+        store_be64(entry + 24, 70);
+        store_be64(entry + 56, 80);
+    }
+    assert_true(published_decode(bytes, sizeof bytes, &v, &count));
+    assert_int_equal(count, 2);
+    for (size_t i = 0; i < count; i++)
+        assert_true(v[i].end_offset == 70 && v[i].stamp == 80 && v[i].start_limit == 0);
+    free(v);
+}
 
 static void life_survives_its_text(void **state)
 {
@@ -584,6 +724,11 @@ int main(void)
         TEST(pages_that_could_not_be_written_back),
         TEST(an_error_ends_the_life),
         TEST(a_record_without_its_witness_is_not_acknowledged),
+        TEST(segments_removed_after_a_kill_are_lost),
+        TEST(a_deletion_before_a_kill_is_no_loss),
+        TEST(an_unfinished_restart_is_no_loss),
+        TEST(a_stale_start_limit_is_not_believed),
+        cmocka_unit_test(an_earlier_file_has_no_start_limits),
         cmocka_unit_test(life_survives_its_text),
     };
 
