@@ -115,6 +115,12 @@ const struct last_known_end *last_known_told(const struct image *i, const struct
                : NULL;
 }
 
+static bool is_longer(const struct last_known_end *a, const struct last_known_end *b)
+{
+    return a->last_epoch != b->last_epoch ? a->last_epoch > b->last_epoch
+                                          : a->end_offset > b->end_offset;
+}
+
 int32_t last_known_longest(const struct image *i, const struct partition_image *p)
 {
     const struct last_known_end *best = NULL;
@@ -123,9 +129,7 @@ int32_t last_known_longest(const struct image *i, const struct partition_image *
     for (int16_t k = (int16_t)(p->last_known_elr_count - 1); k >= 0; k--) {
         const struct last_known_end *e = last_known_told(i, p, k);
 
-        if (e == NULL || (best != NULL && (e->last_epoch < best->last_epoch ||
-                                           (e->last_epoch == best->last_epoch &&
-                                            e->end_offset <= best->end_offset))))
+        if (e == NULL || (best != NULL && !is_longer(e, best)))
             continue;
         best = e;
         longest = p->last_known_elr[k];
@@ -462,14 +466,23 @@ static bool new_min_isr_ends_elr(const struct image *i, const struct partition_i
 }
 
 /* Whether a leader from outside the ISR and the ELR has all that any replica has synced. That is
- * known only if it is the only replica, or if the controller has compared the logs of all. */
+ * known only if it is the only replica, or if all have reported and no log is longer. The
+ * controller passes over a longer log if its broker has failed since the report. */
 static bool has_all_synced(const struct partition_image *p, const struct replica_change *c,
                            int32_t leader)
 {
+    const struct last_known_end *own = NULL;
     int compared = 0;
 
-    for (int16_t k = 0; k < p->last_known_elr_count && leader == c->last_known; k++)
-        compared += p->last_known_ends[k].broker_epoch >= 0 && p->last_known_ends[k].reached != -1;
+    for (int16_t k = 0; k < p->last_known_elr_count && leader == c->last_known; k++) {
+        if (p->last_known_elr[k] == leader)
+            own = &p->last_known_ends[k];
+    }
+    for (int16_t k = 0; k < p->last_known_elr_count && own != NULL; k++) {
+        const struct last_known_end *e = &p->last_known_ends[k];
+
+        compared += e->broker_epoch >= 0 && e->reached != -1 && (!is_longer(e, own) || MUTANT(834));
+    }
     return p->replica_count == 1 || compared == p->replica_count;
 }
 

@@ -150,6 +150,8 @@ MUTANTS = {
     832: ("a log's restart stores no start limit", "storage_life", "an_unfinished_restart_is_no_loss"),
     833: ("segments that are removed after a kill count as retention", "storage_life",
           "segments_removed_after_a_kill_are_lost"),
+    834: ("a longer log that was passed over counts as compared", "fsm_log_loss",
+          "an_election_that_passes_over_a_longer_log_is_lossy"),
 }
 
 

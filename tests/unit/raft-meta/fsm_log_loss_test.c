@@ -782,6 +782,33 @@ static void a_comparison_of_all_logs_is_not_lossy(UNUSED void **state)
     meta_free(m);
 }
 
+/* Node 3 reports, and is fenced before the election. */
+static bool is_lossy_without_node_3(int32_t last_epoch, int64_t end)
+{
+    struct meta *m = quiet_cluster(LOSSY_EPOCH_LEVEL);
+
+    lose_power(m);
+    report_end(m, 1, 1, 500);
+    report_end(m, 2, 1, 400);
+    report_end(m, 3, last_epoch, end);
+    assert_int_equal(meta_do(m, fence(m, 3)), ERR_NONE);
+    elect_longest(m);
+    assert_int_equal(now(m)->leader, 1);
+
+    bool is_lossy = now(m)->lossy_epoch == now(m)->leader_epoch;
+
+    meta_free(m);
+    return is_lossy;
+}
+
+static void an_election_that_passes_over_a_longer_log_is_lossy(UNUSED void **state)
+{
+    assert_true(is_lossy_without_node_3(1, 501));
+    assert_true(is_lossy_without_node_3(2, 100));
+    assert_false(is_lossy_without_node_3(1, 500));
+    assert_false(is_lossy_without_node_3(0, 900));
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -809,6 +836,7 @@ int main(void)
         TEST(a_confirmed_log_does_not_hide_an_earlier_loss),
         TEST(an_election_without_a_comparison_is_lossy),
         TEST(a_comparison_of_all_logs_is_not_lossy),
+        TEST(an_election_that_passes_over_a_longer_log_is_lossy),
     };
 
     cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
