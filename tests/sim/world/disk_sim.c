@@ -90,6 +90,11 @@ static bool delays(const struct disk *d, enum disk_fault kind, const char *path)
     return d->faults[kind].on && strstr(path, d->faults[kind].pattern) != NULL;
 }
 
+/* GCC does not see that release_stalled() unlinks `w` before the wait ends. */
+#pragma GCC diagnostic push
+#ifndef __clang__
+#pragma GCC diagnostic ignored "-Wdangling-pointer"
+#endif
 static void wait_while_stalled(struct disk *d, const char *path)
 {
     while (delays(d, DISK_FAULT_STALL, path)) {
@@ -100,6 +105,7 @@ static void wait_while_stalled(struct disk *d, const char *path)
             (void)fiber_sleep_until(d->sim, UINT64_MAX);
     }
 }
+#pragma GCC diagnostic pop
 
 /* A [pool] call takes about so long. */
 static void wait_for_disk(struct env *env, const char *path, const char *what, uint64_t typical_ns)
