@@ -73,7 +73,7 @@ static void cut(const struct oracle *o, struct part *p)
         p->start_floor = 0;
     /* A replica that follows who lost more loses it, too. */
     for (int i = 1; i <= ORACLE_NODES_MAX && p->replicas != 0; i++)
-        p->told[i] = (struct told){0, 0};
+        p->told[i] = (struct told){.start = 0};
 }
 
 /* What was there after `cuts` cuts up to `end` has survived all that came until `now`. */
@@ -378,7 +378,7 @@ void oracle_replica_offline(struct oracle *o, int topic, int32_t partition, int 
     if (topic_at(o, topic)->replicas <= 1)
         return;
     p->seen_offline[node]++;
-    p->told[node] = (struct told){0, 0};
+    p->told[node] = (struct told){.start = 0};
 }
 
 void oracle_gone_with_disk(struct oracle *o, int topic, int32_t partition, int node)
@@ -909,7 +909,12 @@ static void check_start(struct oracle *o, const struct oracle_mark *m, int topic
             sim_violation(o->sim, "H48h",
                           "%s-%d on m%d: the log start offset went back from %lld to %lld", t->name,
                           partition, m->node, (long long)m->start_seen, (long long)start);
-        p->told[m->node].start = MAX(p->told[m->node].start, start);
+
+        /* A slow client can read a response long after oracle_bucket_begins() has outdated it. */
+        struct told *told = &p->told[m->node];
+        bool may_be_outdated = m->asked_ns < told->bucket_ns;
+
+        told->start = MAX(told->start, may_be_outdated ? MIN(start, told->bucket_start) : start);
     } else {
         (void)excused(o->sim, EXCUSE_NEW_INCARNATION, start < m->start_seen);
     }
@@ -1192,8 +1197,11 @@ void oracle_bucket_begins(struct oracle *o, int topic, int32_t partition, int le
     struct part *p = part_at(o, topic, partition);
 
     for (int node = 1; node <= o->nodes; node++) {
-        if (node != leader)
-            p->told[node].start = MIN(p->told[node].start, start);
+        if (node == leader)
+            continue;
+        p->told[node].start = MIN(p->told[node].start, start);
+        p->told[node].bucket_ns = sim_now(o->sim);
+        p->told[node].bucket_start = start;
     }
 }
 

@@ -27,6 +27,8 @@ struct bounds {
 struct told {
     int64_t acked_end; /* greatest end acknowledged with acks=all, or high watermark */
     int64_t start;
+    uint64_t bucket_ns; /* when a bucket last began while the node followed; 0: never */
+    int64_t bucket_start;
 };
 
 /* A flipped bit in a batch's leader epoch can raise the partition's epoch by millions. */
