@@ -86,7 +86,7 @@ static void look(void *arg)
             undo_history_look(&r->undo->operators[k].history);
 }
 
-static void reconnect(struct client *c)
+void undo_reconnect(struct client *c)
 {
     struct run *r = c->run;
 
@@ -125,7 +125,7 @@ static void work_without_nodes(struct undo_operator *o)
         faults_take_down(r->faults, node);
         take_steps(o, 4 + client_below(o->client, 10));
         faults_bring_back(r->faults, node);
-        reconnect(o->client);
+        undo_reconnect(o->client);
         take_steps(o, client_below(o->client, 5));
         undo_count(r, "steps while a node is down");
     }
@@ -154,6 +154,10 @@ void undo_begin(struct client *c)
     if (r->node_count > 1)
         work_without_nodes(&u->operators[0]);
     undo_end_open_transaction(&u->operators[0]);
+    if (r->node_count > 1 && sim_seed(r->sim) % 4 == 0) {
+        undo_elect_after_missed_purge(&u->operators[0]);
+        await_whole(r);
+    }
 }
 
 /* ---- after the faults ---- */

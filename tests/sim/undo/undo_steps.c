@@ -52,23 +52,17 @@ bool undo_find_new(struct undo_operator *o, const char *name, struct uuid *id)
     return false;
 }
 
-void undo_create(struct undo_operator *o)
+static struct undo_topic *create(struct undo_operator *o, int32_t partitions, int replicas,
+                                 int min_isr)
 {
-    struct client *c = o->client;
-    int32_t partitions = 1 + (int32_t)client_below(c, UNDO_PARTITIONS_MAX);
-    int replicas = client_chance(c, 0.7) ? 3 : 1 + (int)client_below(c, 2);
     char name[ORACLE_TOPIC_NAME_SIZE];
     uint64_t born_ns = now_ns(o);
     struct uuid id;
 
-    replicas = MIN(replicas, run_of(o)->node_count);
-
-    int min_isr = replicas == 3 && client_chance(c, 0.7) ? 2 : 1;
-
     undo_new_name(o, name);
-    if (undo_create_topic(c, name, partitions, replicas, min_isr) != ERR_NONE ||
+    if (undo_create_topic(o->client, name, partitions, replicas, min_isr) != ERR_NONE ||
         !undo_find_new(o, name, &id))
-        return;
+        return NULL;
 
     struct undo_topic *t = undo_history_add(&o->history, name, partitions);
 
@@ -77,6 +71,17 @@ void undo_create(struct undo_operator *o)
     t->copy_count = min_isr;
     t->born_ns = born_ns;
     t->is_checked = true;
+    return t;
+}
+
+void undo_create(struct undo_operator *o)
+{
+    struct client *c = o->client;
+    int32_t partitions = 1 + (int32_t)client_below(c, UNDO_PARTITIONS_MAX);
+    int replicas = client_chance(c, 0.7) ? 3 : 1 + (int)client_below(c, 2);
+
+    replicas = MIN(replicas, run_of(o)->node_count);
+    (void)create(o, partitions, replicas, replicas == 3 && client_chance(c, 0.7) ? 2 : 1);
 }
 
 /* ---- writing ---- */
@@ -457,6 +462,39 @@ bool undo_check(struct undo_operator *o, struct undo_topic *t, uint64_t patience
         undo_count(run_of(o), t->is_range ? "restored records read" : "restored topic read");
     t->is_checked = true;
     return true;
+}
+
+/* ---- a drill ---- */
+
+/* With a min ISR of two, the follower stays in the ELR, so it leads without having fetched. */
+void undo_elect_after_missed_purge(struct undo_operator *o)
+{
+    struct run *r = run_of(o);
+    struct undo_topic *t = o->history.topic_count < UNDO_TOPICS_MAX ? create(o, 1, 2, 2) : NULL;
+
+    if (t == NULL || !undo_check(o, t, SIM_S(5)) || !write_batch(o, t, false))
+        return;
+
+    struct keepers k = find_keepers(o, t, 0);
+    int follower = r->node_count;
+
+    while (follower > 0 && (follower == k.leader || k.processes[follower] == NULL))
+        follower--;
+    if (follower == 0 || k.leader <= 0)
+        return;
+    faults_take_down_cleanly(r->faults, follower);
+    undo_reconnect(o->client);
+    delete_below(o, t, 0, t->partitions[0].end_offset);
+
+    bool is_purged = t->partitions[0].deleted_below > 0 && undo_purge(o, t);
+
+    faults_take_down_cleanly(r->faults, k.leader);
+    faults_bring_back_alone(r->faults, follower);
+    undo_reconnect(o->client);
+    if (undo_check(o, t, SIM_S(20)) && is_purged)
+        undo_count(r, "leader has missed a purge");
+    faults_bring_back(r->faults, k.leader);
+    undo_reconnect(o->client);
 }
 
 /* ---- a step ---- */

@@ -23,6 +23,10 @@ struct undo {
     struct undo_operator operators[UNDO_OPERATORS];
 };
 
+/* ---- undo.c ---- */
+
+void undo_reconnect(struct client *c);
+
 /* ---- undo_steps.c ---- */
 
 /* Writes a name that no topic has had. */
@@ -39,6 +43,8 @@ void undo_delete(struct undo_operator *o, struct undo_topic *t, bool purges);
 bool undo_purge(struct undo_operator *o, struct undo_topic *t);
 /* Reads the topic, and checks it. Returns false if it does not serve all that it must in time. */
 bool undo_check(struct undo_operator *o, struct undo_topic *t, uint64_t patience_ns);
+/* KP4: a follower misses a DeleteRecords and its purge, and then leads. No fault may be running. */
+void undo_elect_after_missed_purge(struct undo_operator *o);
 
 /* ---- undo_restore.c ---- */
 
