@@ -194,7 +194,9 @@ static void note_file(void *ctx, const struct dir_entry *e)
         out->is_superseded = true;
     if (!segment_name_offset(e->name, ".log", &base_offset))
         return;
-    if (out->size_bytes == 0)
+    /* KP3: an empty segment counts too. A power failure may have emptied it on this replica alone,
+     * and a restore would take a higher start for a deletion of those records. */
+    if (out->manifest.start_offset < 0)
         out->manifest.start_offset = base_offset;
     out->size_bytes += e->size_bytes;
     out->manifest.created_unix_ms = MAX(out->manifest.created_unix_ms, e->modified_unix_ms);
@@ -241,9 +243,11 @@ enum err salvage_describe(struct env *env, const char *path, struct salvage_entr
         .expires_unix_ms = -1,
     };
     take_name(path, out);
+    out->manifest.start_offset = -1;
 
     enum err e = dir_list(env, path, note_file, out, why);
 
+    out->manifest.start_offset = MAX(out->manifest.start_offset, INT64_C(0));
     if (e != ERR_NONE)
         return e;
 

@@ -704,6 +704,21 @@ static void a_crash_during_a_copy_keeps_the_start(void **state)
     assert_start_survives_crashes(*state);
 }
 
+/* KP3: a restore takes the highest start of all entries, so none may be guessed too high. */
+static void an_entry_without_a_manifest_begins_with_an_emptied_segment(void **state)
+{
+    struct log_fixture *f = *state;
+    struct salvage_entry e;
+    struct errmsg why;
+    char path[1024];
+
+    assert_int_equal(truncate(log_fixture_path(f, path, "00000000000000000000.log"), 0), 0);
+    assert_int_equal(salvage_describe(&f->t.env, log_folder(f->log).text, &e, &why), ERR_NONE);
+    assert_int_equal(e.manifest.cause, SALVAGE_FOUND);
+    assert_true(e.size_bytes > 0);
+    assert_int_equal(e.manifest.start_offset, 0);
+}
+
 /* After an unclean election, new records can have the offsets of deleted ones. */
 static void the_manifest_of_a_restore_hides_no_later_record(void **state)
 {
@@ -828,6 +843,7 @@ int main(void)
         TEST(a_restore_takes_no_unread_entry_of_a_later_epoch),
         TEST(a_crash_during_a_restore_keeps_the_start),
         TEST(a_crash_during_a_copy_keeps_the_start),
+        TEST(an_entry_without_a_manifest_begins_with_an_emptied_segment),
         TEST(the_manifest_of_a_restore_hides_no_later_record),
         TEST(an_entry_stays_if_the_disk_would_be_full_without_it),
         TEST(a_new_log_does_not_overwrite_a_directory_without_a_topic_id),
