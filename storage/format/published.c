@@ -15,7 +15,7 @@
 #define STEP_BYTES     ((uint64_t)4 << 10)
 #define PATH_BYTES_MAX 4096
 
-static_assert(SYNC_MARKS_BYTES % CELL == 0);
+_Static_assert(SYNC_MARKS_BYTES % CELL == 0, "the marks take the place of whole cells");
 
 static const char head[PUBLISHED_ENTRY_SIZE] = "fluxmq published-offsets 1\n";
 
