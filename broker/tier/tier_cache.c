@@ -364,6 +364,16 @@ static bool has_room(const struct tier_cache *c, const struct tier_item *item)
     return busy <= (is_range(item) && c->busy_range_bytes > 0 ? range_limit(c) : c->limits.bytes);
 }
 
+/* TC2. A manifest is usually far smaller than its estimate. If many estimates evicted metadata at
+ * once, the downloads of the evicted manifests would evict the rest, again and again. */
+static bool must_await_manifests(const struct tier_cache *c, const struct tier_item *item)
+{
+    size_t kept = c->busy_range_bytes + c->busy_metadata_bytes + c->idle_metadata.bytes;
+
+    return item->key.kind == TIER_ITEM_MANIFEST && c->manifest_downloads > 0 &&
+           kept + item->bytes > c->limits.bytes;
+}
+
 static struct tier_item *first_wanted(struct tier_cache *c, struct tier_shelf *s, uint64_t now_ns)
 {
     struct tier_item *item;
@@ -394,7 +404,8 @@ struct tier_item *tier_cache_next(struct tier_cache *c, uint64_t now_ns)
     c->is_starved = item != NULL && !has_room(c, item);
     if (item == NULL)
         item = first_wanted(c, &c->ahead, now_ns);
-    if (item == NULL || c->downloads >= c->limits.downloads || !has_room(c, item))
+    if (item == NULL || c->downloads >= c->limits.downloads || !has_room(c, item) ||
+        must_await_manifests(c, item))
         return NULL;
     if (is_range(item)) {
         if (c->limits.bytes_per_second > 0 && now_ns < c->throttled_until_ns)
@@ -404,6 +415,7 @@ struct tier_item *tier_cache_next(struct tier_cache *c, uint64_t now_ns)
     make_room(c, is_oversized(c, item) ? 0 : item->bytes);
     set_state(c, item, TIER_ITEM_LOADING, now_ns);
     c->downloads++;
+    c->manifest_downloads += item->key.kind == TIER_ITEM_MANIFEST;
     return item;
 }
 
@@ -439,6 +451,7 @@ void tier_cache_on_downloaded(struct tier_cache *c, struct tier_item *item, bool
 {
     CHECK(item->state == TIER_ITEM_LOADING);
     c->downloads--;
+    c->manifest_downloads -= item->key.kind == TIER_ITEM_MANIFEST;
     item->failures = succeeded ? 0 : MIN(item->failures, INT16_MAX) + 1;
     item->used_ns = item->loaded_ns = now_ns;
     item->until_ns = now_ns + (succeeded ? TIER_LEASE_NS : pause_ns(item->failures));

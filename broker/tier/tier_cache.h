@@ -12,7 +12,8 @@
  *       most one such range, and one such item of metadata.
  *  TC2  A busy item is not evicted. Spent items go first, then the other ranges, and then metadata,
  *       which frees little and is needed by the readers that wait. Within each of the last two, the
- *       least recently used item goes first.
+ *       least recently used item goes first. A manifest evicts metadata only if no other manifest
+ *       is being downloaded.
  *  TC3  A new item has a lease, so its reader can use it even if the reader's request has ended.
  *       No lease lasts longer than TIER_LEASE_NS.
  *  TC4  Demanded ranges are downloaded in the order of the demands, so every reader has its turn.
@@ -108,7 +109,7 @@ struct tier_cache {
     size_t bytes;        /* of the items that are ready or being downloaded */
     size_t busy_range_bytes, busy_metadata_bytes; /* without the next two */
     size_t oversized_range_bytes, oversized_metadata_bytes;
-    int downloads, unloaded_count;
+    int downloads, manifest_downloads, unloaded_count;
     bool is_starved; /* a demand waits for memory */
     uint64_t ticked_ns, throttled_until_ns;
     uint64_t hits, misses;

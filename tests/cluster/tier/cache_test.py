@@ -5,6 +5,8 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack
 
+import pytest
+
 from tests.cluster.tier.reading import DATA, PATIENT, fetch, fetch_request, offload, partitions_of
 from tests.cluster.tier.tiered_cluster import MIB, TieredCluster
 from tests.support.harness.wait import patiently
@@ -17,7 +19,9 @@ BATCH_OFFSETS, BLOCK_OFFSETS = 4, 60
 LEASE_IDLE_S = 1  # TIER_LEASE_IDLE_NS
 
 
-def test_a_hundred_readers_share_a_small_cache(start_tiered: Start) -> None:
+@pytest.mark.parametrize("early", [0, 20], ids=["together", "second-wave"])
+def test_a_hundred_readers_share_a_small_cache(start_tiered: Start, early: int) -> None:
+    """In the second wave, the manifests of most readers arrive when ranges have filled the cache (TC2)."""
     readers, limit = 100, 2 * MIB
     c = start_tiered(properties={"remote.log.cache.bytes": limit, "remote.fetch.max.wait.ms": 100})
     c.create_tiered("t", readers, {"local.retention.ms": 100})
@@ -29,9 +33,9 @@ def test_a_hundred_readers_share_a_small_cache(start_tiered: Start) -> None:
     with ExitStack() as stack:
         conns = [stack.enter_context(node.connect()) for _ in range(readers)]
 
-        def one_batch_for_each() -> bool:
+        def one_batch_for_each(count: int = readers) -> bool:
             began = time.monotonic()
-            behind = [i for i in range(readers) if offsets[i] < ends[i]]
+            behind = [i for i in range(count) if offsets[i] < ends[i]]
             for i in behind:
                 schema.send(conns[i], "Fetch", 12, fetch_request({("t", i): offsets[i]}, {"PartitionMaxBytes": 1}))
             assert node.metric(CACHE_BYTES) <= limit
@@ -44,6 +48,7 @@ def test_a_hundred_readers_share_a_small_cache(start_tiered: Start) -> None:
                     asked_at[i] = began
             return not behind
 
+        patiently(lambda: one_batch_for_each(early) or any(offsets), timeout=120)
         patiently(one_batch_for_each, timeout=120)
     assert node.metric(CACHE_BYTES) > 0
     # A footer and a range of each, and a few repetitions. On a busy machine, a reader may also lose its range's lease.
