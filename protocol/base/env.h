@@ -268,7 +268,11 @@ enum file_open_flags {
     FILE_TRUNCATE = 8,
     FILE_HELD = 16, /* stays open for long: ERR_NO_DESCRIPTORS when only those are left that syncs
                      * and the quorum need */
+    /* When file_write() returns, its bytes are on stable storage. If it fails, any of them may be.
+     * The address, offset and size of each read and write are multiples of FILE_BLOCK_BYTES. */
+    FILE_DURABLE = 32,
 };
+#define FILE_BLOCK_BYTES ((size_t)4 << 10)
 
 struct disk_space {
     uint64_t total_bytes, free_bytes; /* free to an unprivileged process */
