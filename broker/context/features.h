@@ -23,7 +23,7 @@ struct supported_feature {
  * raft-meta/fsm/feature_levels.h says what each level turns on.
  */
 static const struct supported_feature supported_features[] = {
-    {"fluxmq.version", 1, 21},
+    {"fluxmq.version", 1, 22},
 };
 #define SUPPORTED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(supported_features))
 

@@ -29,7 +29,7 @@ from tests.support.harness.wait import patiently
 from tests.support.harness.load.noted import NotedLoad, Tools, check_logs
 
 PARTITIONS, TIMEOUT_MS = 6, 900_000
-HIGHEST_LEVEL = 21
+HIGHEST_LEVEL = 22
 # The transactions that span all restarts have a topic of their own, because they hold back its cleaner.
 STEPS, LONG = "steps", "long"
 
