@@ -1118,6 +1118,7 @@ static void copy_configs(struct transition *x, const struct image_delta *d)
 {
     size_t bytes = 0, used = 0;
 
+    x->all_configs = d->features_changed; /* some defaults depend on the level */
     for (int32_t i = 0; i < d->config_count; i++) {
         if (d->configs[i].type == CONFIG_BROKER)
             x->all_configs = true;

@@ -1052,8 +1052,10 @@ static void flatten_features(struct image *i)
 
 void image_put_feature(struct image *i, struct str name, int16_t level)
 {
-    if (str_eq(name, STR_LIT("fluxmq.version")))
+    if (str_eq(name, STR_LIT("fluxmq.version"))) {
         i->own_level = level;
+        i->configs_index = 0; /* some defaults depend on the level */
+    }
     if (level == 0) {
         (void)pmap_remove(&i->features, str_key(name));
     } else {
