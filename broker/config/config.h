@@ -262,6 +262,7 @@ struct topic_settings {
     bool compacted; /* cleanup.policy contains compact: null keys are refused [H26] */
     int16_t min_insync_replicas;
     bool unclean_leader_election;
+    bool acks_one_waits;            /* acks.one.waits.for.isr; false below ACKS_ONE_LEVEL */
     bool validates_schemas;         /* config_schemas.h has the rules */
     int64_t max_decompressed_bytes; /* max.decompressed.message.bytes */
 };

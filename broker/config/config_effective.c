@@ -18,6 +18,7 @@
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_schemas.h"
 #include "broker/config/config_tls.h"
+#include "raft-meta/fsm/feature_levels.h"
 
 static struct str node_name(const struct config *c, char out[16])
 {
@@ -269,6 +270,8 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
         .timestamp_after_max_ms = read_number(&r, "message.timestamp.after.max.ms"),
         .min_insync_replicas = (int16_t)MIN(read_number(&r, "min.insync.replicas"), INT16_MAX),
         .unclean_leader_election = read_bool(&r, "unclean.leader.election.enable"),
+        .acks_one_waits = i != NULL && image_feature(i, "fluxmq.version") >= ACKS_ONE_LEVEL &&
+                          read_bool(&r, "acks.one.waits.for.isr"),
         .max_decompressed_bytes = read_number(&r, "max.decompressed.message.bytes"),
     };
     if (is_true(c, i, "log.cleanup.paused"))
@@ -447,7 +450,7 @@ static enum err describe_plain_topic(struct describer *d, struct config_describe
             add_broker_synonyms(d, s->broker[0]);
         if (!finish_entry(d, k, inherited_by_topic(d->c, d->i, k, number), &out[n]))
             return ERR_TOO_LARGE;
-        out[n].is_unlisted = k->unlisted;
+        out[n].is_unlisted = k->unlisted && out[n].is_default;
     }
     return ERR_NONE;
 }

@@ -7,6 +7,10 @@
 #include "broker/config/config_keys.h"
 
 const struct config_key config_broker_keys[] = {
+    WORKS("acks.one.waits.for.isr", BOOLEAN, "true", "", "acks.one.waits.for.isr",
+          DYNAMIC | OURS | UNLISTED,
+          "Default of acks.one.waits.for.isr of topics: false lets the leader alone acknowledge "
+          "acks=1, as in Kafka."),
     WORKS("acl.config.file", STRING, NULL, "", NULL, OURS,
           "A JSON file of ACLs that this node enforces together with those of the cluster. It is "
           "read at the start. The flag --acl-config sets it."),

@@ -10,6 +10,9 @@
 #define STRATEGIES     "in:" STRATEGY("Topic") "|" STRATEGY("Record") "|" STRATEGY("TopicRecord")
 
 const struct config_key config_topic_keys[] = {
+    WORKS("acks.one.waits.for.isr", BOOLEAN, "true", "", NULL, DYNAMIC | OURS | UNLISTED,
+          "Whether a Produce with acks=1 waits for the replicas that are in sync, from feature "
+          "level 22. With false, the leader alone acknowledges it, as in Kafka."),
     WORKS("cleanup.policy", LIST, "delete", "list:compact|delete", NULL,
           DYNAMIC | LOSES_IF_CHANGED | OF_LOGS,
           "With delete, old segments are deleted by time and size. With compact, the last value of "
@@ -195,6 +198,7 @@ const struct config_key config_metrics_keys[] = {
 const int config_metrics_key_count = (int)ARRAY_COUNT(config_metrics_keys);
 
 static const struct config_synonyms synonyms[] = {
+    {"acks.one.waits.for.isr", {"acks.one.waits.for.isr"}, {1}},
     {"cleanup.policy", {"log.cleanup.policy"}, {1}},
     {"compression.gzip.level", {"compression.gzip.level"}, {1}},
     {"compression.lz4.level", {"compression.lz4.level"}, {1}},

@@ -54,6 +54,21 @@ static int64_t topic_number(const struct config_entry *entries, int32_t count, c
     return v;
 }
 
+/* An older node would ignore these keys, or refuse each later change of a topic that has one. */
+static enum err check_level(const struct image *i, struct str key, struct errmsg *why)
+{
+    int level = str_eq_lit(key, HEALING_PINNED_KEY)         ? HEALING_LEVEL
+                : str_eq_lit(key, "acks.one.waits.for.isr") ? ACKS_ONE_LEVEL
+                                                            : 0;
+
+    if (level == 0 || image_feature(i, "fluxmq.version") >= level)
+        return ERR_NONE;
+    errmsg_set(why,
+               "%.*s needs fluxmq.version %d. Upgrade all nodes, and then raise the feature level.",
+               STR_ARG(key), level);
+    return ERR_INVALID_CONFIG;
+}
+
 enum err config_check_topic(const struct image *i, const struct config_entry *entries,
                             int32_t count, struct errmsg *why)
 {
@@ -72,15 +87,9 @@ enum err config_check_topic(const struct image *i, const struct config_entry *en
                    (long long)lag_min, (long long)lag_max);
         return ERR_INVALID_CONFIG;
     }
-    /* An older node would refuse each later change of a topic that has this key. */
-    if (find_entry(entries, count, HEALING_PINNED_KEY) != NULL &&
-        image_feature(i, "fluxmq.version") < HEALING_LEVEL) {
-        errmsg_set(why,
-                   HEALING_PINNED_KEY
-                   " needs fluxmq.version %d. Upgrade all nodes, and then raise the feature level.",
-                   HEALING_LEVEL);
-        return ERR_INVALID_CONFIG;
-    }
+    for (int32_t n = 0; n < count; n++)
+        if ((err = check_level(i, entries[n].key, why)) != ERR_NONE)
+            return err;
     return config_check_schema_validation(i, entries, count, why);
 }
 
@@ -259,6 +268,8 @@ enum err config_check_broker(const struct config *c, const struct image *image, 
     for (int32_t i = 0; i < count; i++) {
         enum err err = config_check_broker_entry(&entries[i], cluster_wide, why);
 
+        if (err == ERR_NONE)
+            err = check_level(image, entries[i].key, why);
         if (err == ERR_NONE)
             err = config_check_policy(image, &entries[i], why);
         if (err == ERR_NONE && !is_stored(c, image, &entries[i]))

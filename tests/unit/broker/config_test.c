@@ -1667,12 +1667,14 @@ static void keys_for_schemas_need_their_level_and_must_agree(void **state)
     struct image *i = image_new();
 
     (void)state;
-    for (int16_t level = SCHEMAS_LEVEL - 1; level <= HEALING_LEVEL; level++) {
+    for (int16_t level = SCHEMAS_LEVEL - 1; level <= ACKS_ONE_LEVEL; level++) {
         image_put_feature(i, STR_LIT("fluxmq.version"), level);
         for (const struct config_key *k = config_topic_keys;
              k < config_topic_keys + config_topic_key_count; k++) {
             const char *value = k->default_value != NULL ? k->default_value : "full";
-            int needed = strcmp(k->name, "healing.pinned") == 0 ? HEALING_LEVEL : SCHEMAS_LEVEL;
+            int needed = strcmp(k->name, "healing.pinned") == 0           ? HEALING_LEVEL
+                         : strcmp(k->name, "acks.one.waits.for.isr") == 0 ? ACKS_ONE_LEVEL
+                                                                          : SCHEMAS_LEVEL;
 
             assert_int_equal(check_schema_keys(i, k->name, value, NULL, NULL),
                              k->ours && level < needed ? ERR_INVALID_CONFIG : ERR_NONE);
@@ -1716,6 +1718,40 @@ static void a_mode_alone_turns_validation_on(void **state)
     assert_int_equal(v.key.mode, VALIDATION_BY_ID);
     assert_string_equal(v.context, ".staging");
     image_unref(i);
+    config_free(c);
+}
+
+static bool acks_one_waits(const struct config *c, const struct image *i)
+{
+    struct topic_settings s;
+
+    config_topic_settings(c, i, STR_LIT("t"), &s);
+    return s.acks_one_waits;
+}
+
+static void acks_one_waits_from_its_level_unless_it_is_turned_off(void **state)
+{
+    const struct config_entry off = {STR_LIT("acks.one.waits.for.isr"), STR_LIT("false")};
+    struct config *c = load_ok(""), *as_kafka = load_ok("acks.one.waits.for.isr=false\n");
+    struct image *i = image_new();
+    struct errmsg why;
+
+    (void)state;
+    put_topic(i, "t");
+    image_put_feature(i, STR_LIT("fluxmq.version"), ACKS_ONE_LEVEL - 1);
+    assert_false(acks_one_waits(c, NULL));
+    assert_false(acks_one_waits(c, i));
+    assert_int_equal(config_check_broker(c, i, true, &off, 1, &why), ERR_INVALID_CONFIG);
+    image_put_feature(i, STR_LIT("fluxmq.version"), ACKS_ONE_LEVEL);
+    assert_int_equal(config_check_broker(c, i, true, &off, 1, &why), ERR_NONE);
+    assert_true(acks_one_waits(c, i));
+    assert_false(acks_one_waits(as_kafka, i));
+    put(i, CONFIG_BROKER, "", "acks.one.waits.for.isr", "false");
+    assert_false(acks_one_waits(c, i));
+    put(i, CONFIG_TOPIC, "t", "acks.one.waits.for.isr", "true");
+    assert_true(acks_one_waits(as_kafka, i));
+    image_unref(i);
+    config_free(as_kafka);
     config_free(c);
 }
 
@@ -2284,6 +2320,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(contradictory_share_defaults_only_warn, alter_setup,
                                         alter_teardown),
         cmocka_unit_test(keys_for_schemas_need_their_level_and_must_agree),
+        cmocka_unit_test(acks_one_waits_from_its_level_unless_it_is_turned_off),
         cmocka_unit_test(a_mode_alone_turns_validation_on),
         cmocka_unit_test(topic_settings_come_from_the_nearest_level),
         cmocka_unit_test(throttled_replicas_are_those_of_this_node),
