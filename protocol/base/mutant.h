@@ -218,6 +218,11 @@
     X(490, "n=1,w=20015,f=7,s=8000,e=40000", "a move between directories omits its last pass")     \
     X(491, "n=1,w=5,f=7,s=5000,e=40000", "a moved replica stays assigned to its source")           \
     X(492, "n=3,w=5,f=7,s=5000,e=40000", "the copy of a failed directory wins at a start")         \
+    X(900, "n=3,w=1,f=1,s=1,e=800000", "acks=1 does not wait for the ISR")                         \
+    X(901, "n=3,w=1,f=1,s=1,e=800000", "a follower joins the ISR without the acks=1 records")      \
+    X(902, "n=3,w=1,f=1,s=1,e=800000", "a planned handover does not wait for the successor")       \
+    X(903, "n=3,w=1,f=1,s=1,e=800000", "a leader keeps a stalled follower")                        \
+    X(904, "n=3,w=1,f=1,s=1,e=800000", "a stalled leader drops its follower")                      \
     X(620, "n=1,w=1,f=1,s=10000,e=10000", "a deleted partition is reported as empty")
 
 #ifdef FLUXMQ_MUTANTS
