@@ -11,17 +11,17 @@
 #include "raft-meta/fsm/command_table.h"
 #include "raft-meta/fsm/maintenance.h"
 
-#define LAST_RELEASED_LEVEL 20
+#define LAST_RELEASED_LEVEL 21
 
 /* The field numbers of the bodies that each released level has brought. A release adds its rows. */
 static const struct {
     uint32_t first, last;
     int level;
 } released[] = {
-    {16, 33, 1},    {34, 34, 2},   {45, 45, 2},    {160, 163, 2},  {96, 96, 3},
-    {35, 35, 8},    {128, 129, 9}, {64, 64, 10},   {70, 71, 10},   {192, 192, 12},
-    {224, 230, 13}, {36, 36, 14},  {235, 235, 15}, {240, 241, 15}, {100, 102, 17},
-    {50, 53, 19},   {37, 37, 20},  {62, 62, 20},   {104, 105, 20},
+    {16, 33, 1},    {34, 34, 2},    {45, 45, 2},    {160, 163, 2},  {96, 96, 3},    {35, 35, 8},
+    {128, 129, 9},  {64, 64, 10},   {70, 71, 10},   {192, 192, 12}, {224, 230, 13}, {36, 36, 14},
+    {235, 235, 15}, {240, 241, 15}, {100, 102, 17}, {50, 53, 19},   {37, 37, 20},   {62, 62, 20},
+    {104, 105, 20}, {44, 44, 21},   {61, 61, 21},
 };
 
 /* Returns 0 if no release knows the body. */
