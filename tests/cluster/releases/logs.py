@@ -138,7 +138,7 @@ class Copied(State):
                  "ssl.endpoint.identification.algorithm="]
         (self.d.folder / "reader.properties").write_text("\n".join(login))
         self.d.run("topic", "restore", self.name, "--as", copy, "--yes", "--command-config", "reader.properties",
-                   "--bootstrap", f"{self.d.host}:{self.d.users_ports[1]}")
+                   "--bootstrap", f"{self.d.host}:{self.d.users_ports[2]}")  # KeyStore replaces the others' keys.
 
     def read(self):
         return self.d.json("topic", "purge", self.name, "--dry-run")["copies"]
