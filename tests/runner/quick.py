@@ -24,6 +24,6 @@ FEATURES = {
                 "disks/repair::test_a_replica_is_patched_while_its_node_runs[leader] operations/backup::test_single",
     "status and the console": "operations/status::test_three_nodes console/api::test_without_login",
     "the lab": "lab/verdict::test_transactions",
-    "the releases' data": "released_data::test_opens[a0f1451a-killed] released_data::test_opens[cde9b62-clean]",
+    "the releases' data": "released_data::test_opens[a896a167-killed] released_data::test_opens[cde9b62-clean]",
 }
 NAMES = [name for names in FEATURES.values() for name in names.split()]
