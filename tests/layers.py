@@ -71,10 +71,11 @@ ARROWS = {
         "image": [],
     },
     "storage": {
-        "tools": ["dir", "log", "salvage", "format"],
+        "tools": ["dir", "log", "journal", "salvage", "format"],
         "dir": ["cleaner", "log", "salvage", "format"],
         "cleaner": ["log", "format"],
-        "log": ["salvage", "format"],
+        "log": ["journal", "salvage", "format"],
+        "journal": ["format"],
         "tier": ["format"],
         "salvage": ["format"],
         "format": [],

@@ -145,6 +145,14 @@ void kept_rules_begin_log(const struct image *i, const struct topic_image *t, st
 
 /* ---- reviewing ---- */
 
+bool kept_review_has_new_purge(const struct kept_review *last, const struct image *i)
+{
+    const struct kept_table *now = image_kept(i);
+
+    return last->table.purges.root != now->purges.root ||
+           last->table.purged.by_age.root != now->purged.by_age.root;
+}
+
 bool kept_review_is_due(struct kept_review *last, const struct image *i, uint64_t entry_changes)
 {
     if (entry_changes == last->entry_changes && kept_table_same(&last->table, image_kept(i)))

@@ -38,6 +38,8 @@ struct kept_review {
     struct kept_table table;
     uint64_t entry_changes;
 };
+/* Whether records may have been purged since the last review. */
+bool kept_review_has_new_purge(const struct kept_review *last, const struct image *i);
 /* True once after each change of the table or of the entries. */
 bool kept_review_is_due(struct kept_review *last, const struct image *i, uint64_t entry_changes);
 void kept_review_deinit(struct kept_review *last);

@@ -630,6 +630,8 @@ static bool follow_brokers(struct node *n, const struct transition *x)
                                image_feature(x->after, "fluxmq.version") >= COMPACTION_LEVEL);
     if (image_feature(x->after, "fluxmq.version") >= STAMPS_LEVEL)
         log_manager_allow_stamps(n->logs);
+    if (image_feature(x->after, "fluxmq.version") >= JOURNAL_LEVEL)
+        log_manager_allow_journals(n->logs);
     tell_fetchers(n, x->after);
     while (!x->everything && (t = image_topic_next(x->after, after)) != NULL) {
         for (int32_t p = 0; p < t->partition_count && !atomic_load(x->ended); p++)
@@ -1071,6 +1073,8 @@ static void queue_review(struct transitions *t)
     struct image *i = image_slot_acquire(&t->owner->images);
 
     mutex_lock(&t->lock);
+    if (t->begun && kept_review_has_new_purge(&t->kept_review, i))
+        log_manager_erase_journals(t->owner->logs);
     if (t->begun &&
         kept_review_is_due(&t->kept_review, i, log_manager_kept_changes(t->owner->logs))) {
         struct transition *x = xcalloc(1, sizeof *x);

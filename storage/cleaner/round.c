@@ -209,9 +209,9 @@ static enum err begin(struct round *r)
      * so they are synced too. */
     r->options.high_watermark = high_watermark;
     r->stable_offset = MUTANT(86) ? high_watermark : log_last_stable_offset(l, high_watermark);
-    if (log_durable_end_offset(l) < high_watermark && !MUTANT(77))
+    if (l->recovery_point < high_watermark && !MUTANT(77))
         log_sync(l);
-    if (log_durable_end_offset(l) < high_watermark && !MUTANT(77))
+    if (l->recovery_point < high_watermark && !MUTANT(77))
         return ERR_CLOSED;
     f->now_unix_ms = env_unix_ms(l->env);
     env_random(l->env, &f->secret, sizeof f->secret);
@@ -426,10 +426,14 @@ static enum err swap(struct round *r)
 {
     struct log *l = r->log;
 
+    /* JN3. The inputs are sealed, so they get no further runs. */
+    enum err left = log_commit_leave(l, &r->progress.why);
+
+    log_commit_return(l);
     log_lock_upkeep(l);
 
     struct cleaned_state state = log_cleaned_state(l);
-    enum err e = check_log(r);
+    enum err e = left == ERR_NONE ? check_log(r) : ERR_CLOSED;
 
     if (e == ERR_NONE && is_gone(r, r->group_first))
         e = ERR_AGAIN; /* K11 */

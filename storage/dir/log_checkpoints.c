@@ -1,6 +1,7 @@
 /* storage/dir/log_checkpoints.c -- writes the offset checkpoint files of a log directory. */
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
 #include "storage/dir/log_manager.h"
 #include "storage/log/log_cleaning.h"
 
@@ -105,7 +106,7 @@ static struct written offsets_of(const struct log *l, int64_t high_watermark) RE
     struct written w = {.high_watermark = high_watermark};
 
     w.start = l->settled_start;
-    w.recovery_point = l->recovery_point;
+    w.recovery_point = MUTANT(920) ? log_durable_end_offset(l) : l->recovery_point;
     /* A start that has overtaken it has moved it: that is no word about a sync. */
     if (w.start < l->start_offset && w.recovery_point <= l->start_offset)
         w.recovery_point = w.start;

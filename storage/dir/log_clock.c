@@ -82,6 +82,7 @@ static void tick_dir(struct log_dir *d)
     log_dir_salvage_tick(d, client_waits);
     is_short = log_space_tick(d, client_waits);
     atomic_store(&d->starts_full, false);
+    log_journal_tick(d);
     if (log_space_is_dwindling(d)) {
         cleaner_scan_soon(d->manager->cleaner);
         /* Retention frees what it can before a salvage entry has to give way. */
@@ -185,7 +186,8 @@ static bool is_partition_file(const char *name)
            strcmp(name, "partition.metadata") == 0 ||
            strcmp(name, "leader-epoch-checkpoint") == 0 || strcmp(name, FILE_GAPS) == 0 ||
            strcmp(name, FILE_CLEANED) == 0 || strcmp(name, FILE_LINK) == 0 ||
-           strcmp(name, FILE_LOST_START) == 0 || strcmp(name, FILE_SALVAGE) == 0;
+           strcmp(name, FILE_LOST_START) == 0 || strcmp(name, FILE_SALVAGE) == 0 ||
+           strncmp(name, FILE_SAVED_RUNS, strlen(FILE_SAVED_RUNS)) == 0;
 }
 
 /* What cannot be removed, disk_remove_tree() tells of. */

@@ -15,6 +15,8 @@
 #include "storage/log/log_locks.h"
 #include "storage/salvage/salvage_catalog.h"
 
+#define JOURNAL_IDLE_SYNC_PERIODS 20
+
 /* A folder that was deleted or set aside, until no checkpoint names it. */
 struct left_name {
     struct text_node node;
@@ -49,6 +51,7 @@ static void deinit_dir(struct log_dir *d)
 {
     if (d->lock_file != NULL)
         file_unref(d->lock_file);
+    log_journal_deinit(d);
     published_free(d->published);
     free(d->before.v);
     free((char *)(uintptr_t)log_dir_failure(d));
@@ -147,6 +150,17 @@ void log_manager_allow_stamps(struct log_manager *m)
     atomic_store(&m->shared.has_stamps, true);
 }
 
+void log_manager_allow_journals(struct log_manager *m)
+{
+    atomic_store(&m->shared.has_journals, true);
+}
+
+void log_manager_erase_journals(struct log_manager *m)
+{
+    for (int i = 0; i < m->dir_count; i++)
+        atomic_store(&m->dirs[i].journal.must_erase, true);
+}
+
 void log_manager_configure_cleaner(struct log_manager *m, const struct cleaner_config *config)
 {
     cleaner_configure(m->cleaner, config);
@@ -181,6 +195,7 @@ static const struct log_dir_calls calls = {
     .request_sync = log_dir_request_sync,
     .lower_checkpoints = log_dir_lower_checkpoints,
     .end_life = log_dir_end_life,
+    .set_offline = log_dir_set_offline,
     .stall_ns = log_dir_stall_ns,
     .reserve_bytes = reserve_bytes,
     .quorum_reserve_bytes = quorum_reserve_bytes,
@@ -207,6 +222,7 @@ void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *p
     list_init(&d->sync_behind);
     list_init(&d->active);
     log_write_back_init(d, m->options.write_back_unit_bytes, m->options.write_back_jobs_max);
+    log_journal_init(d, JOURNAL_IDLE_SYNC_PERIODS * m->options.sync_behind_ms);
     hmap_init(&d->names_left, m->by_id.seed);
 }
 
@@ -603,8 +619,20 @@ static void give_up_witness(struct log *l)
         log_warn(l->logger, "storage", "%s", why.text);
 }
 
+/* JN3. A failure must not stop a deletion, which may be what frees the disk. The journal is closing
+ * then, and until it is gone, JN6 protects a new log of this partition. */
+static void leave_journal_for_good(struct log *l)
+{
+    struct errmsg why = {""};
+
+    if (log_commit_leave(l, &why) != ERR_NONE && log_dir_failure(l->dir) == NULL)
+        log_warn(l->logger, "storage", "%s keeps its records in the journal for now: %s",
+                 log_folder(l).text, why.text);
+}
+
 static void take_out_of_table(struct log_manager *m, struct log *l)
 {
+    leave_journal_for_good(l);
     mutex_lock(&m->lock);
     if (!atomic_load(&l->dir->is_late)) /* LD1 */
         log_manager_unlist(m, l);
@@ -733,6 +761,7 @@ int log_unlink_from_lists(struct log *l)
 
 void log_leave_lists(struct log *l)
 {
+    log_commit_forget(l);
     mutex_lock(&l->lock);
     mutex_lock(&l->dir->lock);
     int references = log_unlink_from_lists(l);
@@ -800,6 +829,7 @@ static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
 {
     char folder[288];
 
+    leave_journal_for_good(l);
     mutex_lock(&m->lock);
     bool there = find_locked(m, &l->id.topic_id, l->id.partition) == l;
 
@@ -1037,8 +1067,34 @@ static double count_logs(void *ctx)
     return n;
 }
 
+static double journal_bytes(void *ctx)
+{
+    const struct log_manager *m = ctx;
+    uint64_t n = 0;
+
+    for (int i = 0; i < m->dir_count; i++)
+        n += atomic_load(&m->dirs[i].journal.file_bytes);
+    return (double)n;
+}
+
+static double journal_writes(void *ctx)
+{
+    const struct log_manager *m = ctx;
+    uint64_t n = 0;
+
+    for (int i = 0; i < m->dir_count; i++)
+        n += atomic_load(&m->dirs[i].journal.frame_count);
+    return (double)n;
+}
+
 void log_manager_register_metrics(struct log_manager *m, struct metrics *metrics)
 {
+    metrics_add_callback(metrics, METRIC_GAUGE, "fluxmq_log_journal_bytes", "",
+                         "Size of the log directories' journals", journal_bytes, m);
+    metrics_add_callback(
+        metrics, METRIC_COUNTER, "fluxmq_log_journal_writes_total", "",
+        "Writes of the journals, each of which makes the small appends of many partitions durable",
+        journal_writes, m);
     metrics_add_callback(metrics, METRIC_GAUGE, "kafka_log_logmanager_offlinelogdirectorycount", "",
                          "Log directories that are offline", count_offline_dirs, m);
     metrics_add_callback(metrics, METRIC_GAUGE, "fluxmq_log_directories_below_reserve", "",

@@ -94,6 +94,11 @@ void log_manager_watch_space(struct log_manager *m);
 void log_manager_allow_cleaning(struct log_manager *m, bool allowed);
 /* From now on, appends are stamped (storage/log/log_stamp.h). The caller waits for the level. */
 void log_manager_allow_stamps(struct log_manager *m);
+/* From now on, the directories may have journals (storage/log/log_journal.h). The caller waits for
+ * the level, because earlier releases would not replay them. */
+void log_manager_allow_journals(struct log_manager *m);
+/* Records were purged. Within a tick, each directory begins to remove its journal's file. */
+void log_manager_erase_journals(struct log_manager *m);
 /* Until the first call, the cleaner has no threads. */
 void log_manager_configure_cleaner(struct log_manager *m, const struct cleaner_config *config);
 /* Clean stop: everything synced, trimmed, checkpointed, the marker written. The manager is gone for

@@ -134,9 +134,13 @@ enum err log_manager_reopen(struct log_manager *m, struct log *old, const struct
                                   .salvages = old->has_damaged_tail,
                                   .cause =
                                       how->may_be_last_copy ? SALVAGE_ELECTION : SALVAGE_DAMAGED};
-    enum err e = ERR_NONE;
 
     CHECK(log_offline_reason(old) != NULL);
+
+    enum err e = log_commit_leave(old, why); /* the new log's recovery replays the saved runs */
+
+    if (e != ERR_NONE)
+        return e;
     if (!how->truncates)
         log_dir_recover_again(old, &facts, &tail);
     else if (how->end.segment >= 0)

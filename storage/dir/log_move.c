@@ -453,8 +453,12 @@ enum err log_move_switch(struct log_move *v, struct errmsg *why)
     struct log_move_progress progress;
     enum err e = log_move_copy(v, LAST_PASS_BYTES_MAX, &progress, why);
 
-    if (e == ERR_NONE)
-        e = switch_with_appends_waiting(v, why);
+    if (e == ERR_NONE) {
+        e = log_commit_leave(v->log, why); /* JN3, for the log may come back */
+        if (e == ERR_NONE)
+            e = switch_with_appends_waiting(v, why);
+        log_commit_return(v->log);
+    }
     return e == ERR_NO_DESCRIPTORS && v->name[0] != '\0' ? ERR_AGAIN : e;
 }
 

@@ -321,7 +321,9 @@ static void dir_ended(struct dir_opening *d)
 
     if (s->log_count > 1)
         log_order_sort(s->logs, s->log_count, m->by_id.seed);
+    log_journal_end_replay(d->dir);
     log_dir_begin_life(d->dir, s->logs, s->log_count);
+    log_journal_end_start(d->dir);
     /* Only now, because the verdict looks in them for the partitions that it misses. */
     if (d->has_leftovers && log_dir_failure(d->dir) == NULL)
         remove_leftovers_in(d->dir);
@@ -780,7 +782,8 @@ static void find_device(struct log_dir *d, const char *folder)
 static void take_if_unchanged(struct dir_opening *d, struct pending *p)
 {
     p->at_stop = read_clean(d, p);
-    if (p->at_stop == NULL || !is_unchanged(d, p)) {
+    /* An earlier release may have stopped cleanly without replaying the journal. */
+    if (p->at_stop == NULL || log_journal_has_runs(p->at_stop) || !is_unchanged(d, p)) {
         find_device(d->dir, p->name);
         return;
     }
@@ -982,13 +985,14 @@ static void run_survey(struct job *j)
     checks_init(&d->checks, d->dir);
     hmap_init(&d->moved.by_folder, d->checks.by_folder.seed);
     log_dir_read_life(d->dir);
+
+    enum err e = log_journal_load(d->dir, &why);
+
     if (clean) /* what it vouches for holds in this page cache too: before the marker goes */
         log_dir_keep_life(d->dir);
     d->stopped_ms = d->dir->clean_state_ms;
-
-    enum err e =
-        d->dir->ours ? ERR_NONE : dir_list(d->dir->env, d->dir->path, note_device, &s, &why);
-
+    if (e == ERR_NONE && !d->dir->ours)
+        e = dir_list(d->dir->env, d->dir->path, note_device, &s, &why);
     if (e == ERR_NONE)
         e = take_marker(&s, &why);
     if (e == ERR_NONE)

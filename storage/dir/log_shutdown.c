@@ -74,6 +74,7 @@ static void stop_dir(struct log_dir *d, struct log **all, size_t count)
     struct clean_writer w;
     struct errmsg why;
 
+    log_journal_stop(d);
     if (atomic_load(&d->offline) != NULL)
         return;
     sync_together(d, all, count);
@@ -92,8 +93,10 @@ static void stop_dir(struct log_dir *d, struct log **all, size_t count)
     if (d->published != NULL)
         published_settle(d->published);
 
-    enum err e = log_dir_write_last_checkpoints(d, &why);
+    enum err e = log_journal_close(d, &why);
 
+    if (e == ERR_NONE)
+        e = log_dir_write_last_checkpoints(d, &why);
     if (e == ERR_NONE)
         e = write_marker(d, &w, &why);
     if (e != ERR_NONE)

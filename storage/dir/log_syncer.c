@@ -187,7 +187,8 @@ static void flush(struct log_dir *d, struct log *l)
     for (int i = 0; i < helpers; i++)
         start_job(d, JOB_FLUSH, run_flusher);
 
-    log_sync(l);
+    if (!log_commit_try(l)) /* the sync before may have let it return to the journal */
+        log_sync(l);
 
     mutex_lock(&d->lock);
     bool has_moved = l->dir != d;

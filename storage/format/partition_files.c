@@ -57,6 +57,8 @@ static void sort_entry(void *ctx, const struct dir_entry *e)
         f->link = true;
     else if (strcmp(e->name, FILE_LOST_START) == 0)
         f->lost = true;
+    else if (strcmp(e->name, FILE_SAVED_RUNS) == 0)
+        f->runs = true;
     else if (strcmp(e->name, FILE_SALVAGE) == 0)
         f->manifest = true;
     else if (swap_file_name(e->name))

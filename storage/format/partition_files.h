@@ -19,6 +19,9 @@ bool partition_folder_parse(const char *name, char topic[250], int32_t *partitio
 /* If this empty file exists, the oldest segments were removed while the node was stopped. */
 #define FILE_LOST_START "fluxmq-lost-start"
 
+/* The journal's runs of a log that could not be synced; see storage/journal/journal_replay.h. */
+#define FILE_SAVED_RUNS "fluxmq-runs"
+
 /* The manifest of a salvage entry. A partition has it until its restore is finished. */
 #define FILE_SALVAGE "fluxmq-salvage"
 
@@ -35,6 +38,7 @@ struct folder {
     bool gaps;     /* it has FILE_GAPS */
     bool link;     /* it has FILE_LINK */
     bool lost;     /* it has FILE_LOST_START */
+    bool runs;     /* it has FILE_SAVED_RUNS */
     bool manifest; /* it has FILE_SALVAGE */
     bool swaps;    /* a cleaner has left files; see swap_files.h */
     bool links;    /* one of its entries is a symbolic link */

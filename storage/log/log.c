@@ -78,6 +78,7 @@ void log_unref(struct log *l)
         free(log_own_producers(l));
     }
     free(l->hints);
+    log_commit_free(l);
     if (l->deferred_snapshot != NULL)
         free(l->deferred_snapshot->bytes);
     free(l->deferred_snapshot);
@@ -593,6 +594,7 @@ static enum err write_batch(struct log *l, const struct record_batch *b, const u
             s->arrival_ms = origin == APPEND_REPLICA && b->max_timestamp > 0
                                 ? MIN(now_unix_ms, b->max_timestamp)
                                 : now_unix_ms;
+        log_commit_on_append(l, s, position, bytes, (size_t)b->size_bytes);
         segment_on_written(s, b, l->config->index_interval_bytes, now_unix_ms);
         log_write_back_appended(l, (uint64_t)b->size_bytes, origin == APPEND_REPLICA);
         publish(l, s, b);
@@ -735,7 +737,10 @@ int64_t log_end_offset(const struct log *l)
 
 int64_t log_durable_end_offset(const struct log *l)
 {
-    return atomic_load_explicit(&l->recovery_point, memory_order_acquire);
+    int64_t committed = atomic_load_explicit(&l->committed_offset, memory_order_acquire);
+    int64_t synced = atomic_load_explicit(&l->recovery_point, memory_order_acquire);
+
+    return MAX(committed, synced);
 }
 
 int64_t log_checkpointed_high_watermark(const struct log *l)
@@ -750,7 +755,8 @@ static struct log *writable(const struct log *l)
 
 void log_request_sync(struct log *l)
 {
-    l->dir->calls->request_sync(l->dir, l, SYNC_AWAITED);
+    if (!log_commit_try(l))
+        l->dir->calls->request_sync(l->dir, l, SYNC_AWAITED);
 }
 
 void log_epoch_end_offset(const struct log *l, int32_t leader_epoch, int32_t *epoch_out,

@@ -113,7 +113,7 @@ void log_begin_leader_epoch(struct log *l, int32_t leader_epoch);
 
 int64_t log_start_offset(const struct log *l);
 int64_t log_end_offset(const struct log *l);
-/* Everything below it is on stable storage (fsynced, the directory entry included). */
+/* Everything below it survives a power failure, in the segments or in the directory's journal. */
 int64_t log_durable_end_offset(const struct log *l);
 /* Up to where read_committed may read (exclusive): the high watermark, or the first offset of the
  * earliest transaction that is open or whose marker is not below the high watermark (P7). It is
@@ -123,7 +123,7 @@ int64_t log_last_stable_offset(struct log *l, int64_t high_watermark);
  * nothing. */
 int64_t log_checkpointed_high_watermark(const struct log *l);
 
-/* Group commit: asks the log directory's syncer for a sync that covers log_end_offset now; the
+/* Group commit: asks for a write of the journal or a sync that covers log_end_offset now; the
  * observer's on_durable follows once it is done. */
 void log_request_sync(struct log *l);
 

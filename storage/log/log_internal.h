@@ -2,6 +2,7 @@
  * storage/log/, storage/cleaner/ and storage/dir/. No other product code includes it.
  *
  * Locks, outermost first:
+ *   those of the directory's journal, as log_journal.h says
  *   log.sync_lock  one sync or write-back at a time; held across disk waits, pool threads only
  *   log.upkeep     background work that releases `structure` across its syncs; see log_locks.h
  *   log.naming     a sync writes files by name, so the directory must keep its own
@@ -29,6 +30,7 @@
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_configs.h"
 #include "storage/log/log_descriptors.h"
+#include "storage/log/log_journal.h"
 #include "storage/log/log_space.h"
 #include "storage/log/log_waiters.h"
 #include "storage/log/log_write_back.h"
@@ -167,8 +169,9 @@ struct log {
     struct log_identity id;
 
     _Atomic int64_t start_offset, end_offset, recovery_point;
-    _Atomic int64_t tier_start_soon; /* from log_upload_set_start_soon() */
-    _Atomic(const char *) offline;   /* NULL: whole */
+    _Atomic int64_t committed_offset; /* the journal has made the log durable up to here */
+    _Atomic int64_t tier_start_soon;  /* from log_upload_set_start_soon() */
+    _Atomic(const char *) offline;    /* NULL: whole */
 
     struct mutex sync_lock;
     struct mutex upkeep, naming, structure, storing_cleaned;
@@ -196,6 +199,7 @@ struct log {
     struct position_hints *hints;            /* NULL while nobody writes or reads */
     struct remembered_producers *remembered; /* or NULL */
     _Atomic(struct keep_mark *) keep;        /* NULL until log_keep(); freed with the log */
+    struct log_commit *commit;               /* NULL until it uses the journal */
     struct log_observer observer;
     struct log_cleaning cleaning;
     struct log_write_back write_back;
@@ -293,9 +297,10 @@ struct log_dir_shared {
     /* A partition may have files on another file system than its log directory, through a link or a
      * mount. A sync of the log directory's file system does not cover them. */
     _Atomic bool spans_file_systems;
-    _Atomic bool needs_space; /* appends were refused since retention was last checked */
-    _Atomic bool has_stamps;  /* see log_stamp.h; it is never cleared */
-    _Atomic bool may_evict;   /* SP9; see storage/dir/log_dir_tier.h */
+    _Atomic bool needs_space;  /* appends were refused since retention was last checked */
+    _Atomic bool has_stamps;   /* see log_stamp.h; it is never cleared */
+    _Atomic bool has_journals; /* the feature level allows them; it is never cleared */
+    _Atomic bool may_evict;    /* SP9; see storage/dir/log_dir_tier.h */
     struct descriptor_share descriptors;
     struct log_configs configs;
     struct salvage_catalog *salvage;
@@ -315,6 +320,7 @@ struct log_dir_calls {
     void (*request_sync)(struct log_dir *d, struct log *l, enum sync_need need);
     enum err (*lower_checkpoints)(struct log *l, struct errmsg *why);
     void (*end_life)(struct log_dir *d);
+    void (*set_offline)(struct log_dir *d, const char *why);
     uint64_t (*stall_ns)(const struct log_dir *d);
     /* log.dir.reserve.bytes, or -1 for the default. */
     int64_t (*reserve_bytes)(const struct log_manager *m);
@@ -398,6 +404,8 @@ struct log_dir {
     _Atomic(struct sync_marks *) sync_marks;
     atomic_bool has_void_marks;
     atomic_bool needs_syncfs; /* DB6 */
+
+    struct dir_journal journal;
 
     struct mutex checkpoint_lock;  /* one writer of the checkpoints; held across disk waits */
     bool stopped;                  /* under it: the last checkpoints are written */

@@ -14,6 +14,7 @@ static void assert_offsets(const struct log *l) REQUIRES(l->lock)
     int64_t start = l->start_offset, end = l->end_offset;
 
     DCHECK(start >= 0 && start <= end && l->recovery_point <= end); /* S1 */
+    DCHECK(l->committed_offset <= end);                             /* JN1 */
     /* S13: no checkpoint may hide records that the log still serves. */
     DCHECK(l->settled_start <= start);
     /* A truncation lowers the recovery point first, and removes segments before it sets the end. */

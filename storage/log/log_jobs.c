@@ -187,6 +187,8 @@ static void log_work(struct job *j)
         tend_active_segment(l, work);
         mutex_unlock(&l->structure);
         pass_to_upkeep(l, work);
+        if (lacks_space && !log_account_is_copy(l))
+            log_journal_give_way(l->dir);
         lacks_space = lacks_space && !make_room_by_deleting(l);
         if (lacks_space) /* it takes the `structure` of other logs, so ours must be free */
             log_space_reclaim(l, give_back_if_in_use, log_make_room_or_refuse);

@@ -6,6 +6,7 @@
 #include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "storage/format/gaps_state.h"
+#include "storage/log/log_doubt.h"
 #include "storage/log/log_locks.h"
 #include "storage/log/log_salvage.h"
 #include "storage/salvage/salvage_catalog.h"
@@ -276,6 +277,34 @@ static bool take_mark(struct keeping *x)
     return x->count > 0 && x->wanted.start_offset < x->wanted.end_offset;
 }
 
+/* The journal's runs are replayed only into the log, so the entry needs those bytes synced. */
+static enum err sync_journaled(const struct keeping *x, struct errmsg *why)
+{
+    struct log *l = x->log;
+    enum err e = ERR_NONE;
+
+    for (int i = 0; e == ERR_NONE && i < x->count; i++) {
+        mutex_lock(&l->lock);
+
+        const struct segment *s = l->segments[log_find_segment(l, x->bases[i])];
+        bool is_due = log_commit_is_pinned(l) && s->file != NULL && (s->dirty || l->syncing);
+        struct file *f = is_due ? file_ref(s->file) : NULL;
+
+        log_unlock(l);
+        if (f == NULL)
+            continue;
+
+        int mark = log_doubt_begin_sync(l);
+
+        e = file_sync(f, why);
+        log_doubt_end(l, mark, e);
+        file_unref(f);
+    }
+    if (e != ERR_NONE)
+        log_failed(l, ERR_IO, why); /* S3 */
+    return e;
+}
+
 /* A failure does not stop the deletion, which may be what frees the disk. */
 void log_keep_marked(struct log *l)
 {
@@ -289,10 +318,12 @@ void log_keep_marked(struct log *l)
         log_trim_rolled(l, false); /* the links would keep the preallocation too */
 
         bool paused = log_pause_upkeep(l);
+        enum err e = sync_journaled(&x, &why);
         bool exists =
+            e == ERR_NONE &&
             salvage_catalog_claim_lowest(l->dir->shared->salvage, rank_for_extension, &x, &x.entry);
 
-        if ((exists ? extend_entry(&x, &why) : make_entry(&x, &why)) != ERR_NONE)
+        if (e != ERR_NONE || (exists ? extend_entry(&x, &why) : make_entry(&x, &why)) != ERR_NONE)
             log_warn(l->logger, "storage",
                      "%s-%d: this replica cannot keep the deleted offsets %" PRId64 " to %" PRId64
                      " for `fluxmq topic restore`: %s",

@@ -117,6 +117,7 @@ static bool pick_up(struct log *l, struct sync_set *set)
     }
     set->directory = l->directory_dirty;
     set->metadata = l->metadata_dirty;
+    log_commit_begin_sync(l, set->directory || set->metadata);
     set->in_sync = l->in_sync;
     set->cut_is_due = log_cut_is_due(l);
     if (epochs_are_due(l)) {
@@ -314,6 +315,10 @@ static void sync_once(struct log *l)
     mutex_lock(&l->lock);
     l->syncing = false;
     l->sync_lacked_space = is_put_off || set.lacks_epochs;
+    if (e != ERR_NONE) {
+        log_mark_dirty(l);
+        log_commit_end_sync(l, false, false);
+    }
     log_write_back_recount(l);
     log_unlock(l);
     if (e == ERR_NO_DESCRIPTORS)
@@ -333,9 +338,13 @@ static void sync_once(struct log *l)
         return;
     }
     mutex_lock(&l->lock);
-    if (l->phase != LOG_PHASE_TRUNCATING && !set.lacks_epochs &&
-        set.truncations == l->truncations && !(set.has_skipped && log_offline_reason(l) != NULL) &&
-        set.end_offset > l->recovery_point) {
+
+    bool is_synced = !(set.has_skipped && log_offline_reason(l) != NULL);
+    bool counts = is_synced && l->phase != LOG_PHASE_TRUNCATING && !set.lacks_epochs &&
+                  set.truncations == l->truncations;
+
+    log_commit_end_sync(l, is_synced, counts);
+    if (counts && set.end_offset > l->recovery_point) {
         atomic_store_explicit(&l->recovery_point, set.end_offset, memory_order_release);
         moved = true;
         log_resume_point_consider(l);
@@ -476,6 +485,7 @@ void log_stop_synced(struct log *l)
     } else if (is_synced) {
         l->directory_dirty = l->metadata_dirty = false;
         log_mark_clean(l);
+        log_commit_unpin(l);
         atomic_store_explicit(&l->recovery_point, l->end_offset, memory_order_release);
     }
     log_unlock(l);

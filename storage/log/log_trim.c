@@ -69,6 +69,8 @@ static void set_start(struct log *l, int64_t offset) REQUIRES(l->lock)
     leader_epochs_truncate_start(&l->epochs, offset);
     if (l->recovery_point < offset)
         atomic_store_explicit(&l->recovery_point, offset, memory_order_release);
+    if (MUTANT(921) && l->recovery_point >= l->committed_offset)
+        log_commit_unpin(l);
 }
 
 enum err log_sync_folder(struct log *l, struct errmsg *why)

@@ -603,6 +603,8 @@ static enum err lower_recovery_point(struct log *l, int64_t end, struct errmsg *
 
     if (lower)
         atomic_store_explicit(&l->recovery_point, end, memory_order_release);
+    if (!MUTANT(923))
+        l->committed_offset = 0; /* the log has left the journal */
     l->phase = LOG_PHASE_TRUNCATING;
     log_unlock(l);
 
@@ -724,6 +726,17 @@ static enum err salvage_tail(struct log *l, struct cut *c, const struct salvage_
     return log_salvage(l, order, &tail, why);
 }
 
+/* JN3. If this succeeds, log_commit_return() must follow. */
+static bool leave_journal(struct log *l)
+{
+    struct errmsg ignored;
+
+    if (log_commit_leave(l, &ignored) == ERR_NONE)
+        return true;
+    log_commit_return(l);
+    return false;
+}
+
 enum err log_truncate(struct log *l, int64_t offset)
 {
     return log_truncate_salvaging(l, offset, NULL);
@@ -736,8 +749,13 @@ enum err log_truncate_salvaging(struct log *l, int64_t offset, const struct salv
 
     if (offset < 0)
         return ERR_OFFSET_OUT_OF_RANGE;
+
+    bool leaves = offset < log_end_offset(l);
+
+    if (leaves && !leave_journal(l))
+        return ERR_KAFKA_STORAGE_ERROR;
     log_lock_files(l);
-    bool nothing = offset >= log_end_offset(l);
+    bool nothing = !leaves || offset >= log_end_offset(l);
     bool may = begin_cut(l, nothing);
 
     if (may && nothing)
@@ -772,6 +790,8 @@ enum err log_truncate_salvaging(struct log *l, int64_t offset, const struct salv
         end_cut(l, e, &why);
     }
     log_unlock_files(l);
+    if (leaves)
+        log_commit_return(l);
     log_kick(l);
     return !may || e != ERR_NONE ? ERR_KAFKA_STORAGE_ERROR : ERR_NONE;
 }
@@ -793,6 +813,7 @@ static enum err lower_checkpoints(struct log *l, int64_t offset, struct errmsg *
         atomic_store_explicit(&l->start_offset, point, memory_order_release);
     if (l->recovery_point > point)
         atomic_store_explicit(&l->recovery_point, point, memory_order_release);
+    l->committed_offset = 0; /* the log has left the journal */
     l->phase = LOG_PHASE_TRUNCATING;
 
     bool wrong = l->written_max > point;
@@ -845,6 +866,8 @@ enum err log_restart_salvaging(struct log *l, int64_t offset, const uint8_t *pro
 
     if (offset < 0)
         return ERR_OFFSET_OUT_OF_RANGE;
+    if (!leave_journal(l))
+        return ERR_KAFKA_STORAGE_ERROR;
     log_lock_files(l);
     bool may = begin_cut(l, false);
 
@@ -878,6 +901,7 @@ enum err log_restart_salvaging(struct log *l, int64_t offset, const uint8_t *pro
         log_dir_start_moved(l->dir);
     }
     log_unlock_files(l);
+    log_commit_return(l);
     log_kick(l);
     return !may || e != ERR_NONE ? ERR_KAFKA_STORAGE_ERROR : ERR_NONE;
 }

@@ -1245,6 +1245,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset,
                          .recovery_point = recovery_point,
                          .gap_limit = GAP_LIMIT_UNKNOWN};
     char path[LOG_PATH_MAX];
+    int64_t durable_end = 0;
     struct folder f;
 
     r.tail = tail != NULL ? *tail : tail_at_start(l);
@@ -1263,13 +1264,18 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset,
         if (f.links)
             atomic_store(&l->dir->shared->spans_file_systems, true);
         remove_leftovers(l, &f);
-        e = f.link ? recover_link(&r) : ERR_NONE;
+        e = log_journal_replay(l, &f, recovery_point > start_offset ? recovery_point : 0,
+                               &durable_end, &r.why);
+        if (e == ERR_NONE && f.link)
+            e = recover_link(&r);
         if (e == ERR_NONE && f.gaps)
             e = gaps_state_read(l->env, log_folder(l).text, &r.gap_limit, &r.why);
         if (e == ERR_NONE)
             e = recover_cleaned(&r, &f, start_offset);
         if (e == ERR_NONE)
             e = store_gap_limit(&r);
+        if (e == ERR_NONE)
+            log_journal_check_end(l, durable_end);
         free(r.buffer);
     }
     if (e != ERR_NONE) {

@@ -421,6 +421,8 @@ static enum err posix_open(struct env *env, const char *path, unsigned flags, st
         how |= O_EXCL;
     if (flags & FILE_TRUNCATE)
         how |= O_TRUNC;
+    if (flags & FILE_DURABLE)
+        how |= O_DSYNC;
     do {
         fd = open(path, how, 0644);
     } while (fd < 0 && errno == EINTR);
@@ -445,6 +447,9 @@ static enum err posix_open(struct env *env, const char *path, unsigned flags, st
         (void)close(fd);
         return ERR_IO;
     }
+
+    if (flags & FILE_DURABLE) /* a file system without direct writes is only slower */
+        (void)fcntl(fd, F_SETFL, O_DIRECT);
 
     struct posix_file *f = xcalloc(1, sizeof *f);
 

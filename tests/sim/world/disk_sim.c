@@ -58,7 +58,7 @@ struct handle {
     struct inode *inode;   /* NULL: the process that held it is dead */
     int refs;
     char *path;
-    bool read_only, is_reserving, holds_lock, is_allocating;
+    bool read_only, is_reserving, is_durable, holds_lock, is_allocating;
     uint64_t size, ready_end;
     struct {
         uint64_t begin, end;
@@ -312,6 +312,7 @@ static enum err sim_open(struct env *env, const char *path, unsigned flags, stru
     h->refs = 1;
     h->path = xstrdup(path);
     h->is_reserving = (flags & FILE_RESERVING) != 0;
+    h->is_durable = (flags & FILE_DURABLE) != 0;
     h->read_only = (flags & FILE_READ_ONLY) != 0;
     h->size = h->ready_end = i->size;
     inode_open(i);
@@ -395,8 +396,8 @@ static void sim_ready_unallocated(struct file *file, uint64_t end)
     sim_count(disk_of(file->env)->sim, "step left unallocated");
 }
 
-static enum err sim_write(struct file *file, uint64_t offset, const void *p, size_t size,
-                          struct errmsg *why)
+static enum err write_cached(struct file *file, uint64_t offset, const void *p, size_t size,
+                             struct errmsg *why)
 {
     struct handle *h = handle_of(file);
     struct disk *d = disk_of(file->env);
@@ -631,6 +632,27 @@ static enum err sim_sync_from(struct file *file, uint64_t offset, struct errmsg 
 static enum err sim_sync(struct file *file, struct errmsg *why)
 {
     return sim_sync_from(file, 0, why);
+}
+
+/* Until a durable write returns, a power failure can tear it. One that fails may land all the same.
+ * It bypasses the page cache, so the failure of another write does not affect it. */
+static enum err sim_write(struct file *file, uint64_t offset, const void *p, size_t size,
+                          struct errmsg *why)
+{
+    struct handle *h = handle_of(file);
+    struct disk *d = disk_of(file->env);
+    enum err e = write_cached(file, offset, p, size, why);
+
+    if (e != ERR_NONE || !h->is_durable)
+        return e;
+    CHECK(((uintptr_t)p | offset | size) % FILE_BLOCK_BYTES == 0);
+    sim_count(d->sim, "disk: durable write");
+    e = sim_sync_from(file, offset, why);
+    if (e == ERR_NONE || sim_below(d->sim, DICE_DISK, 2) == 0) {
+        inode_write(h->inode, offset, p, size);
+        inode_commit_from(h->inode, offset);
+    }
+    return e;
 }
 
 /* It makes nothing durable, but it consumes the file's error as a sync does.
