@@ -7,6 +7,9 @@
 #include "raft-meta/fsm/fsm_log_loss.h"
 
 #define ISRS_MAX 1000 /* in one command */
+/* A broker marks at most 10,000 partitions a second, and 500 in one command. */
+#define MARKS_MAX 500
+#define MARK_NS   100000
 
 /* A proposal of one replica, from its thread to the meta loop. All that wait go in one command:
  * they share a lane, and when a node returns there is one for each partition. */
@@ -143,12 +146,38 @@ static void log_reports(struct isr_proposer *m)
     }
 }
 
+/* Puts the next marks behind the waiting proposals, if their pace allows it. */
+static void admit_marks(struct isr_proposer *m)
+{
+    uint64_t count = 0;
+
+    if (list_empty(&m->marks_waiting))
+        return;
+    if (m->ended) {
+        list_splice_back(&m->isr_waiting, &m->marks_waiting);
+        return;
+    }
+
+    uint64_t now_ns = env_now_ns(m->node->env);
+
+    if (now_ns < m->next_marks_ns) {
+        loop_timer_set(&m->marks_due, m->next_marks_ns);
+        return;
+    }
+    for (; count < MARKS_MAX && !list_empty(&m->marks_waiting); count++)
+        list_push_back(&m->isr_waiting, list_pop_front(&m->marks_waiting));
+    m->next_marks_ns = now_ns + count * MARK_NS;
+}
+
 static void propose_isrs(struct isr_proposer *m)
 {
     struct own_proposal *o;
     MetaPartitionChange *c;
 
-    if (!list_empty(&m->isr_flying) || list_empty(&m->isr_waiting))
+    if (!list_empty(&m->isr_flying))
+        return;
+    admit_marks(m);
+    if (list_empty(&m->isr_waiting))
         return;
     if (m->ended) {
         while (!list_empty(&m->isr_waiting))
@@ -188,12 +217,17 @@ static void on_isrs_again(struct loop_timer *t)
     propose_isrs(CONTAINER_OF(t, struct isr_proposer, isrs_again));
 }
 
+static void on_marks_due(struct loop_timer *t)
+{
+    propose_isrs(CONTAINER_OF(t, struct isr_proposer, marks_due));
+}
+
 static void on_isr_proposal(struct message *msg)
 {
     struct isr_proposal *p = CONTAINER_OF(msg, struct isr_proposal, message);
     struct isr_proposer *m = p->proposer;
 
-    list_push_back(&m->isr_waiting, &p->node);
+    list_push_back(p->has_durable ? &m->marks_waiting : &m->isr_waiting, &p->node);
     if (m->isrs_are_due)
         return;
     m->isrs_are_due = true;
@@ -229,16 +263,19 @@ void isr_proposer_init(struct isr_proposer *m, struct node *n)
     m->isrs_due.run = on_isrs_due;
     list_init(&m->isr_waiting);
     list_init(&m->isr_flying);
+    list_init(&m->marks_waiting);
 }
 
 void isr_proposer_attach(struct isr_proposer *m, struct loop *meta_loop)
 {
     loop_timer_init(&m->isrs_again, meta_loop, on_isrs_again);
+    loop_timer_init(&m->marks_due, meta_loop, on_marks_due);
 }
 
 void isr_proposer_end(struct isr_proposer *m)
 {
     m->ended = true;
     loop_timer_stop(&m->isrs_again);
+    loop_timer_stop(&m->marks_due);
     propose_isrs(m); /* none any more: those that wait end */
 }

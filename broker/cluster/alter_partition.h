@@ -13,6 +13,11 @@ struct isr_proposer {
     struct node *node;
     bool ended;                          /* the node stops, so nothing more is proposed */
     struct list isr_waiting, isr_flying; /* struct isr_proposal; those in flight in their order */
+    /* Proposals that change only the mark `durable`. A new default brings one for each partition,
+     * so they are paced, and go after the others. */
+    struct list marks_waiting;
+    uint64_t next_marks_ns;
+    struct loop_timer marks_due;
     bool isrs_are_due;
     struct message isrs_due;
     struct loop_timer isrs_again; /* some had no answer */

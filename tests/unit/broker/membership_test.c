@@ -888,11 +888,50 @@ static void a_replica_on_a_failed_disk_is_not_looked_for_each_second(void **stat
     }
 }
 
+static void propose_isr(struct fixture *f, int32_t partition, bool is_mark)
+{
+    const struct effect e = {.has_durable = is_mark, .durable = is_mark};
+
+    membership_propose_isr(f->membership,
+                           &(struct log_identity){.topic = "t", .partition = partition}, &e);
+}
+
+/* A new default brings a mark for each partition. Those must not hold up a change of an ISR. */
+static void marks_of_durable_partitions_are_paced(void **state)
+{
+    struct fixture *f = *state;
+
+    join(f);
+    for (int32_t p = 0; p < 1200; p++)
+        propose_isr(f, p, true);
+    (void)test_env_run(&f->logs.t);
+
+    struct proposal *p = apply_next(f, META_COMMAND__BODY_PARTITION_CHANGE);
+
+    assert_int_equal(p->command->partition_change->n_items, 500);
+    answer(f, p, ERR_NONE);
+    assert_int_equal(f->proposed_count, 0);
+
+    propose_isr(f, 1200, false);
+    (void)test_env_run(&f->logs.t);
+    p = apply_next(f, META_COMMAND__BODY_PARTITION_CHANGE);
+    assert_int_equal(p->command->partition_change->n_items, 1);
+    answer(f, p, ERR_NONE);
+
+    pass_time(f, 49);
+    assert_int_equal(f->proposed_count, 0);
+    pass_time(f, 1);
+    p = apply_next(f, META_COMMAND__BODY_PARTITION_CHANGE);
+    assert_int_equal(p->command->partition_change->n_items, 500);
+    answer(f, p, ERR_NONE); /* the rest still waits when the node stops */
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_lost_report_is_made_again),
+        TEST(marks_of_durable_partitions_are_paced),
         TEST(replicas_that_fail_together_are_told_together),
         TEST(known_producer_ids_are_not_given_out),
         TEST(a_leader_begins_above_the_epochs_of_its_log),
