@@ -118,6 +118,8 @@ struct cluster_status {
     /* Topics with one replica in a cluster of several brokers. The cluster still counts as well. */
     struct str *unreplicated;
     int32_t unreplicated_count;
+    struct str *unsynced; /* see unsynced.h */
+    int32_t unsynced_count;
     /* The fewest replicas of a partition of the share groups' state topic; 0: it does not exist. */
     int32_t share_replicas, share_replicas_wanted;
     struct str *unready_groups; /* sorted; see streams_groups.h */

@@ -29,6 +29,7 @@
 #include "broker/status/slow_nodes.h"
 #include "broker/status/streams_groups.h"
 #include "broker/status/transactions.h"
+#include "broker/status/unsynced.h"
 #include "protocol/base/grow.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
@@ -524,7 +525,10 @@ static bool ask_partitions(struct gathering *g, struct connection *c)
         if (r == NULL)
             return false;
         for (int32_t t = 0; t < r->topics.n; t++) {
-            g->s.topics_total += !str_eq(r->topics.v[t].name, last);
+            if (!str_eq(r->topics.v[t].name, last)) {
+                g->s.topics_total++;
+                status_unsynced_take_topic(&g->s, r->topics.v[t].name);
+            }
             last = r->topics.v[t].name;
             for (int32_t p = 0; p < r->topics.v[t].partitions.n; p++)
                 take_partition(g, last, &r->topics.v[t].partitions.v[p]);
@@ -575,13 +579,14 @@ static bool ask_min_isr(struct gathering *g, struct connection *c, int64_t from,
     return r != NULL;
 }
 
-static bool ask_all_min_isr(struct gathering *g, struct connection *c)
+static bool ask_topic_configs(struct gathering *g, struct connection *c)
 {
     for (int64_t i = 0; i < g->s.partition_count;)
         if (!ask_min_isr(g, c, i, &i))
             return false;
 
-    bool ok = status_racks_ask(c, &g->a, &g->s, &g->error.why);
+    bool ok = status_racks_ask(c, &g->a, &g->s, &g->error.why) &&
+              status_unsynced_ask(c, &g->a, &g->s, &g->error.why);
 
     g->error.failure = connection_failure(c);
     return ok;
@@ -925,7 +930,7 @@ static bool gather(struct gathering *g, struct connection *c)
     g->error.failure = connection_failure(c);
     g->error.lacks_rights = rights == STATUS_RIGHTS_MISSING;
     if (rights == STATUS_RIGHTS_MISSING || rights == STATUS_RIGHTS_UNKNOWN || !ask_cluster(g, c) ||
-        !ask_reassignments(g, c) || !ask_partitions(g, c) || !ask_all_min_isr(g, c)) {
+        !ask_reassignments(g, c) || !ask_partitions(g, c) || !ask_topic_configs(g, c)) {
         if (g->error.lacks_rights)
             warn(g, g->error.why.text);
         else
@@ -1013,6 +1018,7 @@ void status_free(struct cluster_status *s)
     free(s->disk_moves);
     free(s->problems);
     free(s->unreplicated);
+    free(s->unsynced);
     free(s->unready_groups);
     free(s->cleaning);
     free(s->transactions);

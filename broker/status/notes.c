@@ -4,6 +4,7 @@
 
 #include "broker/client/view.h"
 #include "broker/status/healing.h"
+#include "broker/status/unsynced.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
 #include "broker/text/words.h"
@@ -105,6 +106,7 @@ void status_notes_print(const struct cluster_status *s, int limit, struct text *
             text_add(t, " and %d more", s->unreplicated_count - limit);
         text_add(t, "\n  %s\n", single_replica_advice);
     }
+    status_unsynced_print(s, limit, t);
     for (size_t i = 0; i < json_array_size(missing); i++)
         text_add(t, "missing from this report: %s\n",
                  json_string_value(json_array_get(missing, i)));
@@ -134,4 +136,5 @@ void status_notes_put(const struct cluster_status *s, int limit, json_t *report)
     json_object_set_new(report, "single_replica_topics",
                         json_pack("{si so ss?}", "count", s->unreplicated_count, "topics", topics,
                                   "why", s->unreplicated_count > 0 ? single_replica_advice : NULL));
+    json_object_set_new(report, "unsynced_topics", status_unsynced_json(s, limit));
 }

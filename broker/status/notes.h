@@ -12,8 +12,8 @@
 int64_t status_notes_count(const struct cluster_status *s, int64_t count);
 void status_notes_print_age(const struct cluster_status *s, struct text *t);
 void status_notes_print_problems(const struct cluster_status *s, int limit, struct text *t);
-/* Prints the moves of healing and between disks, the topics with one replica, and what the report
- * lacks. */
+/* Prints the moves of healing and between disks, the topics with one replica or without synced
+ * writes, and what the report lacks. */
 void status_notes_print(const struct cluster_status *s, int limit, struct text *t);
 /* Adds all of these to the report. */
 void status_notes_put(const struct cluster_status *s, int limit, json_t *report);

@@ -54,17 +54,23 @@ function reasons(s) {
   ].filter(Boolean).map((reason) => h("li", {}, reason));
 }
 
+/** @param {string} lead @param {{count: number, topics: string[]}} list */
+function topicsNote(lead, {count: total, topics}) {
+  const named = topics.slice(0, REASONS_SHOWN);
+  return total > 0 && [lead, ...named.flatMap((t, i) => [i > 0 && ", ", link(t, "topics", t)]),
+    total > named.length && ` and ${count(total - named.length)} more`];
+}
+
 /** What `fluxmq status` mentions although it is no fault. @param {Status} s */
 function notes(s) {
-  const {count: total, topics} = s.single_replica_topics;
-  const named = topics.slice(0, REASONS_SHOWN);
   const resting = [...s.controllers, ...s.nodes].filter((n) => n.maintenance).map((n) => n.id);
   const all = [
     ...s.missing.map((part) => `missing from this report: ${part}`),
     ...s.node_problems.filter((p) => !p.needs_attention).map((p) => p.text),
-    total > 0 && ["these topics have one replica, so one node that stops makes partitions unavailable: ",
-      ...named.flatMap((t, i) => [i > 0 && ", ", link(t, "topics", t)]),
-      total > named.length && ` and ${count(total - named.length)} more`],
+    topicsNote("these topics have one replica, so one node that stops makes partitions unavailable: ",
+      s.single_replica_topics),
+    topicsNote("these topics acknowledge records before they are on disk, so a power failure can lose some: ",
+      s.unsynced_topics),
     s.share_group_state?.note,
     ...(s.critical_racks?.racks ?? []).map((r) => `without rack ${r.rack}, ${r.why}: ${r.remedies.join("; ")}`),
     ...(s.healing?.summary ? [s.healing.summary, ...s.healing.notes] : []).map((text) => `healing: ${text}`),

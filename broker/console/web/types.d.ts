@@ -34,6 +34,7 @@ interface Status {
   missing: string[]; partitions_with_silent_leader: number;
   node_problems: { node: number; kind: string; text: string; needs_attention: boolean }[];
   single_replica_topics: { count: number; topics: string[] };
+  unsynced_topics: { count: number; topics: string[] };
   critical_racks: { count: number; racks: { rack: string; why: string; remedies: string[] }[] } | null;
   healing: {
     summary: string | null; notes: string[]; moves: HealingMove[]; unrepaired_replicas: number;

@@ -415,7 +415,8 @@ static void json_says_the_same(void **state)
         "\"critical_racks\":null,"
         "\"stale\":false,\"view_age_ms\":null,\"view_node\":null,\"missing\":[],"
         "\"node_problems\":[],\"partitions_with_silent_leader\":0,\"disk_moves\":[],"
-        "\"healing\":null,\"single_replica_topics\":{\"count\":0,\"topics\":[],\"why\":null}}");
+        "\"healing\":null,\"single_replica_topics\":{\"count\":0,\"topics\":[],\"why\":null},"
+        "\"unsynced_topics\":{\"count\":0,\"topics\":[],\"why\":null}}");
     free(text);
     json_decref(report);
 }
