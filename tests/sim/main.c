@@ -55,6 +55,7 @@ static const char *const expected[] = {
     "corrupt batch refused",
     "offset out of range",
     "acknowledged with flush.messages=1",
+    "topic that syncs by default",
     "more than four flush threads at once",
     "flush thread refused",
     "node started",

@@ -428,6 +428,17 @@ static void draw_silences(struct plan *p)
         p->extras |= 1u << EXTRA_SILENCES;
 }
 
+/* The other runs opt out on all nodes, so that power failures still lose records. */
+static void draw_syncs(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x510e527fade682d1) + 29;
+
+    if (draw_chance(&x, 40))
+        p->extras |= 1u << EXTRA_SYNCED;
+    else if (draw_chance(&x, 25))
+        p->extras |= 1u << EXTRA_MIXED_SYNCS;
+}
+
 void plan_draw(struct plan *p, uint64_t seed)
 {
     static const int64_t index_bytes[] = {8, 16, 24, 64, 400, 1 << 20};
@@ -467,11 +478,26 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_undo_or_moves(p);
     draw_healing(p);
     draw_silences(p);
+    draw_syncs(p);
 }
 
 int32_t plan_first_partitions(const struct plan *p, int topic)
 {
     return 1 + topic % p->partitions;
+}
+
+/* With an upgrade, the default changes during the run. */
+bool plan_syncs_by_default(const struct plan *p)
+{
+    return (p->extras & 1u << EXTRA_SYNCED) != 0 && !p->has_link && p->disasters == 0 &&
+           (p->workloads & 1u << WORKLOAD_UPGRADE) == 0;
+}
+
+bool plan_node_opts_out(const struct plan *p, int node)
+{
+    if ((p->extras & 1u << EXTRA_SYNCED) != 0)
+        return false;
+    return (p->extras & 1u << EXTRA_MIXED_SYNCS) == 0 || (p->seed + (uint64_t)node) % 2 == 0;
 }
 
 /* Before its upgrade, a cluster has neither transactions nor compaction. */
@@ -493,7 +519,7 @@ static bool has_real_write_back(const struct plan *p, int node)
     return node % 3 == 0 || (p->nodes == 5 && plan_has_outages(p, EXTRA_HEALING));
 }
 
-#define OVERRIDES_MAX 52
+#define OVERRIDES_MAX 53
 
 struct overrides {
     char text[OVERRIDES_MAX][96];
@@ -605,6 +631,8 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
 
     override_number(o, "log.flush.offset.checkpoint.interval.ms", p->checkpoint_ms);
     override_number(o, "log.flush.start.offset.checkpoint.interval.ms", p->checkpoint_ms);
+    if (plan_node_opts_out(p, node))
+        override(o, "log.flush.interval.messages", UNSYNCED);
     override_number(o, "log.retention.check.interval.ms", p->retention_check_ms);
     override_number(o, "group.min.session.timeout.ms", 500);
     override_number(o, "group.initial.rebalance.delay.ms", 200);

@@ -119,7 +119,9 @@ const char *fault_name(enum fault_kind f);
     X(ROT, "damage in all copies of a partition")                                                  \
     X(DIR_MOVES, "moves between log directories") /* with any number of nodes */                   \
     X(HEALING, "cluster.healing=on")                                                               \
-    X(SILENCES, "default timers, with lost and with late nodes")
+    X(SILENCES, "default timers, with lost and with late nodes")                                   \
+    X(SYNCED, "the default of flush.messages") /* with any number of nodes */                      \
+    X(MIXED_SYNCS, "only some nodes that opt out of synced writes")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,
@@ -260,6 +262,8 @@ const char *tier_run_kind_name(enum tier_run_kind k);
 
 #define SCHEMA_CLIENTS 4
 
+#define UNSYNCED "9223372036854775807" /* the value of flush.messages that opts out */
+
 #define NODES_MAX ORACLE_NODES_MAX
 /* group.consumer.session.timeout.ms: the node says how long members of such groups may be silent.
  */
@@ -311,6 +315,11 @@ void plan_add_tiers(struct plan *p);
 void plan_fit_tiers(struct plan *p);
 /* How many partitions one of the plan's first topics is created with. */
 int32_t plan_first_partitions(const struct plan *p, int topic);
+/* Whether a topic without flush.messages must sync its writes on every node, from the run's start.
+ */
+bool plan_syncs_by_default(const struct plan *p);
+/* Whether the node's file sets log.flush.interval.messages to UNSYNCED. */
+bool plan_node_opts_out(const struct plan *p, int node);
 /* Whether the run has the single outages of this extra. */
 bool plan_has_outages(const struct plan *p, enum extra e);
 

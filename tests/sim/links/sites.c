@@ -129,8 +129,8 @@ static struct overrides *draw_config(struct sites *w, int site)
     override(o, "log.flush.offset.checkpoint.interval.ms", MAX(p->checkpoint_ms, 1000));
     if (site == 0)
         override(o, "log.retention.ms", EXPIRING_MS);
-    if (w->sites[site].is_durable)
-        override(o, "log.flush.interval.messages", 1);
+    if (!w->sites[site].is_durable)
+        override(o, "log.flush.interval.messages", INT64_MAX);
     if (site_node_count(w, site) == 1)
         return o;
     override(o, "min.insync.replicas", 2);

@@ -171,13 +171,17 @@ static void make_site(struct rescue *r, int site, int nodes, int voters)
     struct run *run = &w->sites[site].run;
     const char *wait = "unclean.recovery.wait.ms=" TEXT(RECOVERY_WAIT_MS);
     const char *min_isr = rescue_chance(r, 0.6) ? "min.insync.replicas=2" : "min.insync.replicas=1";
-    const char *flush = rescue_chance(r, 0.15)  ? "log.flush.interval.messages=1"
-                        : rescue_chance(r, 0.5) ? "log.flush.offset.checkpoint.interval.ms=2000"
-                                                : "log.flush.offset.checkpoint.interval.ms=60000";
+    bool syncs = rescue_chance(r, 0.15);
+    const char *flush =
+        syncs ? "log.flush.interval.messages=1" : "log.flush.interval.messages=" UNSYNCED;
+    const char *checkpoints = !syncs && rescue_chance(r, 0.5)
+                                  ? "log.flush.offset.checkpoint.interval.ms=2000"
+                                  : "log.flush.offset.checkpoint.interval.ms=60000";
     const char *const overrides[] = {
         wait,
         min_isr,
         flush,
+        checkpoints,
         "log.retention.ms=-1",
         "log.cleaner.backoff.ms=1000",
         "log.cleaner.dedupe.buffer.size=1048576",

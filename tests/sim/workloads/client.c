@@ -271,7 +271,8 @@ void client_forget(struct client *c)
 /* Then a Produce waits for the disk, which may have hundreds of segments to sync. */
 static bool may_flush(const struct plan *p)
 {
-    return p->flush_share > 0 || (p->workloads & 1u << WORKLOAD_CONFIGS) != 0;
+    return p->flush_share > 0 || (p->workloads & 1u << WORKLOAD_CONFIGS) != 0 ||
+           (p->extras & (1u << EXTRA_SYNCED | 1u << EXTRA_MIXED_SYNCS)) != 0;
 }
 
 /* `since_ns`: from when on the client has looked; before that it may have been there. A Produce

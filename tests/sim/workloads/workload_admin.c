@@ -80,15 +80,18 @@ static void wish_unclean(struct topic_wish *w)
 static void draw_wish(struct client *c, struct topic_wish *w)
 {
     const struct plan *p = &c->run->plan;
+    bool is_default = plan_syncs_by_default(p);
 
-    *w = (struct topic_wish){.flush = client_chance(c, p->flush_share)};
+    *w = (struct topic_wish){.flush = client_chance(c, MAX(p->flush_share, is_default ? 0.7 : 0))};
     wish(w, "segment.index.bytes", p->segment_index_bytes);
     wish(w, "index.interval.bytes", p->index_interval_bytes);
     wish(w, "segment.ms", p->segment_ms);
     wish(w, "file.delete.delay.ms", p->delete_delay_ms);
     wish(w, "segment.bytes", 1 << 20);
-    if (w->flush)
-        wish(w, "flush.messages", 1);
+    if (w->flush != is_default)
+        wish(w, "flush.messages", w->flush ? 1 : INT64_MAX);
+    else if (w->flush)
+        sim_count(c->run->sim, "topic that syncs by default");
     w->replicas = w->min_isr = 1;
     if (c->run->node_count == 1)
         return;
@@ -442,6 +445,13 @@ static const struct change changes[] = {
     {"segment.ms", "60000", -1, false},
 };
 
+/* They replace the first rows of `changes` where the default is 1. */
+static const struct change changes_of_synced[] = {
+    {"flush.messages", "1", SETTING_FLUSH, true},
+    {"flush.messages", NULL, SETTING_FLUSH, true},
+    {"flush.messages", UNSYNCED, SETTING_FLUSH, false},
+};
+
 /* An index of 16 bytes makes a segment of each batch. Only the runs that begin with such an index
  * have disks that can sync so many files in time. */
 static bool overloads_disks(const struct run *r, const struct change *g)
@@ -707,6 +717,8 @@ void workload_configs(struct client *c)
             g = &changes[client_below(c, ARRAY_COUNT(changes))];
             if (overloads_disks(c->run, g))
                 g++;
+            if (g->setting == SETTING_FLUSH && plan_syncs_by_default(&c->run->plan))
+                g = &changes_of_synced[g - changes];
             try_change(c, topic, g);
             /* What retention leaves is known once it has been off for a while, in peace. */
             if (g->on && g->setting != SETTING_FLUSH && run_has(c->run, EXTRA_PEACE)) {
