@@ -31,7 +31,7 @@ from bench.profile.wide_fetch import TIMEOUT_S, WideFetch
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn
 from tests.support.harness.broker import Broker, NotReady
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED_NODE, Cluster
 from tests.support.harness.provision import ROOT, build, install, old_release
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire.primitives import WireError
@@ -194,7 +194,8 @@ def count_path(path: HotPath, topic: str, cluster: Cluster, clock: SteppedClock,
 def count(binary: str, paths: list[HotPath], adjust: Callable[[Cluster], None] = lambda _: None,
           on_profile: Callable[[str], None] = lambda _: None) -> Counts:
     counts: Counts = {}
-    with tempfile.TemporaryDirectory() as folder, Cluster(1, NO_TIMEOUTS, fluxmq=binary, workers=1) as cluster:
+    properties = NO_TIMEOUTS | UNSYNCED_NODE  # How many records share a sync depends on the timing.
+    with tempfile.TemporaryDirectory() as folder, Cluster(1, properties, fluxmq=binary, workers=1) as cluster:
         callgrind = Callgrind(Path(folder))
         cluster.patience = TIMEOUT_S
         cluster.add(COUNTED).wrapper = callgrind.wrapper

@@ -16,7 +16,7 @@ from bench.runner.clients import Client, Clients, Report, started
 from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, Cases, Figures, case_name
 from bench.runner.servers import Cost, FloorCluster, Server, Settings
 from tests.support.harness.certificates import Authority
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED_NODE, Cluster
 
 Turns = Mapping[str, Callable[[float], Figures]]  # for each case, a function that gets the length of a turn
 
@@ -36,8 +36,11 @@ class Session:
         self.left_to_remove: list[Server] = []  # Removing many directories is slow, so the results come first.
         self.per_second: list[int] = []  # records in each second, if the current line counts them
 
-    def add(self, kind: str, nodes: int = 1, name: str = "", properties: Settings | None = None, **more: Any) -> Server:
-        """A server that has not started yet, and ends with the line. It has its default number of threads."""
+    def add(self, kind: str, nodes: int = 1, name: str = "", properties: Settings | None = None, *,
+            default_syncs: bool = False, **more: Any) -> Server:
+        """A server that has not started yet, and ends with the line. It has its default number of threads.
+
+        Without `default_syncs`, fluxmq opts out of synced writes, so that it does the same work as Kafka."""
         o, settings = self.options, dict(PROMPT_DELETION if properties is None else properties)
         if o.copies and kind != KAFKA:
             more["environment"] = more.get("environment", {}) | counts.copies_environment(o.tools, self.clients.work)
@@ -52,6 +55,7 @@ class Session:
             }
             cluster = Cluster(nodes, settings, kafka=o.kafka, heap="1g", **more)
         else:
+            settings = settings if default_syncs else UNSYNCED_NODE | settings
             cluster = Cluster(nodes, settings, fluxmq=o.baseline if kind == BASELINE else o.fluxmq, workers=0, **more)
         self.servers.append(Server(name or kind, cluster, self.clients))
         return self.servers[-1]
