@@ -123,7 +123,8 @@ class Plan:
 
     @property
     def syncs_before_acknowledging(self) -> bool:
-        return self.topic_settings.get("flush.messages", self.node_settings.get("log.flush.interval.messages")) == "1"
+        default = self.node_settings.get("log.flush.interval.messages", None if self.kafka or self.old else "1")
+        return self.topic_settings.get("flush.messages", default) == "1"
 
     def why_loss_is_allowed(self, losses: Collection[tuple[Loss, int]]) -> str | None:
         """`losses` has, for each fault of the run, what it took and from how many nodes."""

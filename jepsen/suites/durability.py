@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from jepsen.runner import batch
 from jepsen.runner.session import Result
 
-SYNCED = " --set flush.messages=1"
+UNSYNCED = f" --set flush.messages={2**63 - 1}"
 
 
 @dataclass(frozen=True)
@@ -25,17 +25,18 @@ class Line:
 LINES = {
     "kill": Line("--faults kill:all,kill:last-isr"),
     "one-node": Line("--faults power-loss:leader,wipe:leader"),
-    "power": Line("--faults power-loss:all", loses=True),
+    "power": Line("--faults power-loss:all"),
     "two-disks": Line("--faults wipe:last-isr --nodes 5", loses=True),
     "partition": Line("--faults partition"),
     "full-disk": Line("--faults disk-full:leader,disk-full:all"),
 }
-LINES |= {f"{name}-synced": Line(line.arguments + SYNCED, name == "two-disks") for name, line in LINES.items()}
+LINES |= {f"{name}-unsynced": Line(line.arguments + UNSYNCED, line.loses or name == "power")
+          for name, line in LINES.items()}
 LINES |= {
     "acks-1": Line("--faults isolate:leader --acks 1 --fault-count 8", loses=True),
     "acks-0": Line("--faults isolate:leader --acks 0 --fault-count 8", loses=True),
-    "offsets": Line("--faults power-loss:all --workload groups" + SYNCED),
-    "metadata": Line("--faults power-loss:all --workload admin" + SYNCED),
+    "offsets": Line("--faults power-loss:all --workload groups"),
+    "metadata": Line("--faults power-loss:all --workload admin"),
     "compaction": Line("--faults kill,isolate --workload compact"),
     "damage": Line("--faults damage"),
 }

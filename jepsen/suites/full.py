@@ -22,8 +22,8 @@ ROWS = {
     # With three nodes, these two would add little to `isolate`.
     "halves": ["--faults", "halves", "--nodes", "5"],
     "bridge": ["--faults", "bridge", "--nodes", "5"],
-    # With this setting, the schedule also takes the power from a majority and from all nodes.
-    "power-loss-synced": ["--faults", "power-loss", "--set", "flush.messages=1"],
+    # With this setting, the schedule takes the power from only one node at a time.
+    "power-loss-unsynced": ["--faults", "power-loss", "--set", f"flush.messages={2**63 - 1}"],
     "mix": ["--faults", "mix"],
 }
 

@@ -8,7 +8,7 @@ RUNS = {
     "processes": "--workload share --faults kill,stop,pause",
     "network": "--workload share --faults partition,loss,delay",
     "disks": "--workload share --faults disk,power-loss,wipe",
-    "synced": "--workload share --faults power-loss:all --set flush.messages=1",
+    "synced": "--workload share --faults power-loss:all",
     "operator": "--workload share-admin --faults kill,pause,isolate --nodes 5",
     "production": "--workload share --faults kill:leader,kill:coordinator,stop:leader --profile production",
 }

@@ -45,7 +45,8 @@ class ScheduleTest(unittest.TestCase):
             return {step.target for step in first_steps(plan, 30)}
 
         synced = {"flush.messages": "1"}
-        self.assertEqual(aimed_at(plan_of("power-loss")), set(targets.ONE_NODE))
+        self.assertEqual(aimed_at(plan_of("power-loss", topic_settings={"flush.messages": "2"})), set(targets.ONE_NODE))
+        self.assertEqual(aimed_at(plan_of("power-loss")), set(catalogue.ANY))
         self.assertEqual(aimed_at(plan_of("power-loss", topic_settings=synced)), set(catalogue.ANY))
         self.assertEqual(aimed_at(plan_of("wipe", topic_settings=synced)), set(targets.ONE_NODE))
         self.assertEqual(aimed_at(plan_of("power-loss:all")), {"all"})
@@ -67,9 +68,12 @@ class ScheduleTest(unittest.TestCase):
 class AllowedLossTest(unittest.TestCase):
     def test_the_table_of_the_durability_page(self):
         synced = {"topic_settings": {"flush.messages": "1"}}
+        unsynced = {"node_settings": {"log.flush.interval.messages": "1000"}}
         for loss, nodes, fields, allowed in [
-                (Loss.NOTHING, 3, {}, False), (Loss.PAGE_CACHE, 1, {}, False), (Loss.DISK, 1, {}, False),
-                (Loss.PAGE_CACHE, 2, {}, True), (Loss.PAGE_CACHE, 3, synced, False), (Loss.DISK, 2, synced, True),
+                (Loss.NOTHING, 3, {}, False), (Loss.PAGE_CACHE, 1, unsynced, False), (Loss.DISK, 1, {}, False),
+                (Loss.PAGE_CACHE, 3, {}, False), (Loss.PAGE_CACHE, 3, unsynced | synced, False),
+                (Loss.PAGE_CACHE, 2, {"kafka": "jars"}, True), (Loss.PAGE_CACHE, 2, unsynced, True),
+                (Loss.PAGE_CACHE, 3, synced, False), (Loss.DISK, 2, synced, True),
                 (Loss.NOTHING, 1, {"acks": "1"}, True), (Loss.DISK, 2, {"strict": True}, False),
                 (Loss.DISK, 1, {"topic_settings": {"min.insync.replicas": "1"}}, True),
                 (Loss.DISK, 2, {"topic_settings": {"min.insync.replicas": "3"}}, False)]:
