@@ -11,6 +11,7 @@
 #include "broker/cluster/kept_reports.h"
 #include "broker/cluster/replica_reports.h"
 #include "broker/config/config_controller.h"
+#include "broker/config/config_flush.h"
 #include "broker/context/features.h"
 #include "broker/context/node_context.h"
 #include "broker/replicas/dir_mover.h"
@@ -19,6 +20,7 @@
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
+#include "raft-meta/fsm/topic_durability.h"
 #include "raft-meta/image/tier_table.h"
 #include "storage/dir/log_late.h"
 
@@ -137,12 +139,14 @@ static void add_settings(const struct config *c, struct own_proposal *o, MetaReg
 
 static void fill_features(struct membership *m, struct own_proposal *o, MetaRegisterBroker *r)
 {
-    r->features = own_array(o, (size_t)SUPPORTED_FEATURE_COUNT + 2 + CONTROLLER_SETTINGS_MAX,
+    r->features = own_array(o, (size_t)SUPPORTED_FEATURE_COUNT + 3 + CONTROLLER_SETTINGS_MAX,
                             sizeof *r->features);
     for (int32_t i = 0; i < SUPPORTED_FEATURE_COUNT; i++)
         add_feature(o, r, m->node->features[i]);
     if (m->node->tier != NULL)
         add_feature(o, r, (struct supported_feature){.name = TIER_FEATURE});
+    if (config_flush_file_opts_out(m->node->config))
+        add_feature(o, r, (struct supported_feature){.name = UNSYNCED_FEATURE});
     add_settings(m->node->config, o, r);
     if (m->options.software == NULL)
         return;

@@ -15,6 +15,7 @@
 #include "broker/config/config_controller.h"
 #include "broker/config/config_derived.h"
 #include "broker/config/config_dynamic.h"
+#include "broker/config/config_flush.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_schemas.h"
 #include "broker/config/config_tls.h"
@@ -44,6 +45,15 @@ static bool dynamic_value(const struct image *i, enum config_resource type, stru
     return image_config_get(i, type, name, str_from(k->name), out) && read_dynamic(k, *out, out);
 }
 
+/* The default of a broker key at the image's feature level, or NULL if it is the table's. */
+static const char *former_default(const struct image *i, const struct config_key *k)
+{
+    return i != NULL && image_feature(i, "fluxmq.version") < DURABLE_DEFAULT_LEVEL &&
+                   strcmp(k->name, FLUSH_DEFAULT_KEY) == 0
+               ? "9223372036854775807"
+               : NULL;
+}
+
 struct str config_value(const struct config *c, const struct image *i, const char *name)
 {
     const struct config_key *k = config_key_find(str_from(name));
@@ -57,6 +67,8 @@ struct str config_value(const struct config *c, const struct image *i, const cha
         if (dynamic_value(i, CONFIG_BROKER, STR_EMPTY, k, &v))
             return v;
     }
+    if (former_default(i, k) != NULL && !config_is_set(c, name))
+        return str_from(former_default(i, k));
     return config_canonical_value(k, config_static_text(c, name));
 }
 
@@ -358,9 +370,13 @@ static bool may_be_dynamic(const struct config_key *k)
     return k->dynamic || config_stored_only(str_from(k->name), &row) != STORED_ONLY_NO;
 }
 
-/* Some defaults depend on other keys. */
-static struct str default_of(const struct config_key *k, const struct config_static_value *fixed)
+/* Some defaults depend on other keys, or on the feature level. */
+static struct str default_of(const struct image *i, const struct config_key *k,
+                             const struct config_static_value *fixed)
 {
+    if (former_default(i, k) != NULL)
+        return str_from(former_default(i, k));
+
     bool is_derived = fixed->origin == ORIGIN_DEFAULT && config_default_is_derived(k->name);
 
     return str_from(is_derived ? fixed->text : k->default_value);
@@ -396,7 +412,7 @@ static void add_broker_synonyms(struct describer *d, const char *name)
             if (level == 2 && fixed->origin != ORIGIN_DEFAULT)
                 add_synonym(d, k, str_from(fixed->text), CONFIG_SOURCE_STATIC_BROKER);
             if (level == 3 && k->default_value != NULL && !k->unlisted)
-                add_synonym(d, k, default_of(k, fixed), CONFIG_SOURCE_DEFAULT);
+                add_synonym(d, k, default_of(d->i, k, fixed), CONFIG_SOURCE_DEFAULT);
         }
     }
     for (keep = begin; keep < d->count && !str_eq_lit(d->synonyms[keep].name, name); keep++)

@@ -454,9 +454,10 @@ const struct config_key config_broker_keys[] = {
     WORKS("log.dirs", LIST, NULL, "", NULL, 0,
           "Directories that hold the data, separated by commas; a new partition goes to the one "
           "with the fewest partitions. If it is not set, log.dir is used."),
-    WORKS("log.flush.interval.messages", LONG, "9223372036854775807", "[1,]", "flush.messages",
-          DYNAMIC,
-          "Default of flush.messages of topics: 1 makes every acknowledgement wait for the disk."),
+    WORKS(
+        "log.flush.interval.messages", LONG, "1", "[1,]", "flush.messages", DYNAMIC | DEVIATES,
+        "Default of flush.messages of topics. With 1, every acknowledgement waits for the disk. "
+        "Kafka's default is 9223372036854775807. That is also the default below feature level 22."),
     WORKS("log.flush.interval.ms", LONG, NULL, "", "flush.ms", DYNAMIC,
           "Default of flush.ms of topics; if it is not set, log.flush.scheduler.interval.ms is "
           "used."),

@@ -49,9 +49,11 @@ const struct config_key config_topic_keys[] = {
           "Whether share groups may write dead letters to this topic."),
     WORKS("file.delete.delay.ms", LONG, "60000", "[0,]", NULL, DYNAMIC,
           "How long the files of a deleted partition stay before they are removed."),
-    WORKS("flush.messages", LONG, "9223372036854775807", "[1,]", NULL, DYNAMIC,
+    WORKS("flush.messages", LONG, "1", "[1,]", NULL, DYNAMIC | DEVIATES,
           "The number of records after which the log is synced to the disk. With 1, every "
-          "acknowledgement waits for a sync, and concurrent requests share one."),
+          "acknowledgement waits for a sync, and concurrent requests share one. With more, none "
+          "waits. Kafka's default is 9223372036854775807. That is also the default below feature "
+          "level 22."),
     WORKS("flush.ms", LONG, "9223372036854775807", "[0,]", NULL, DYNAMIC,
           "The time after which the log is synced to the disk."),
     WORKS("follower.replication.throttled.replicas", LIST, "", "throttled", NULL, DYNAMIC,

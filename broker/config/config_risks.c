@@ -1,6 +1,7 @@
 #include "broker/config/config_risks.h"
 
 #include "broker/config/config_authorizer.h"
+#include "broker/config/config_flush.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/config_tls.h"
 #include "raft-meta/image/acl_table.h"
@@ -36,6 +37,10 @@ const char *config_risks_next(const struct config *c, const struct image *i, siz
         {c->previous_secret != NULL,
          "still accepts cluster.previous.secret, so a program with the old secret can join; remove "
          "the key when all nodes have the new secret"},
+        {!c->controller_only && config_flush_node_opts_out(c, i),
+         "has its own log.flush.interval.messages above 1, so a power failure can lose "
+         "acknowledged "
+         "records of the partitions that it leads, unless their topic has flush.messages=1"},
         {lacks_its_vote(c, i),
          "is named in its controller.quorum.voters, but does not vote; run `fluxmq quorum "
          "add-voter`, or correct the setting"},

@@ -2,8 +2,10 @@
 
 #include <stdlib.h>
 
+#include "broker/config/config_flush.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/config_tier.h"
+#include "raft-meta/fsm/topic_durability.h"
 #include "raft-meta/image/link_table.h"
 
 /* The log applies the local retention, also to a mirror. The leader applies the total retention,
@@ -27,7 +29,12 @@ static void read_tier_rules(const struct node *n, const struct image *i, struct 
 static struct log_config log_config_of(const struct topic_rules *rules, int32_t partition)
 {
     struct log_config log = rules->settings.log;
+    int32_t leader = topic_partition(rules->topic, partition)->leader;
 
+    /* A leader that waits for the disks would take a follower that does not sync for lagging. */
+    if (rules->depends_on_leader && leader >= 0 && leader != rules->node_id &&
+        topic_is_durable(rules->image, rules->topic->name, leader))
+        log.flush_messages = 1;
     if (rules->tiers != NULL) {
         struct tier_partition tier =
             tier_table_partition(rules->tiers, &rules->topic->id, partition);
@@ -45,7 +52,10 @@ void topic_rules_read(const struct node *n, struct topic_settings_cache *cache,
     out->settings = *topic_settings_cache_get(cache, i, t);
     if (mirror_is_read_only(link_table_mirror(image_links(i), &t->id)))
         out->settings.log.retention_ms = out->settings.log.retention_bytes = -1; /* Y5 */
+    out->image = i;
     out->topic = t;
+    out->depends_on_leader =
+        out->settings.log.flush_messages > 1 && config_flush_node_opts_out(n->config, i);
     out->node_id = n->config->node_id;
     out->tiers = NULL;
     if (tier_table_topic(image_tiers(i), &t->id) != NULL)

@@ -12,8 +12,12 @@
 struct topic_rules {
     struct topic_settings settings;
     bool *leaders, *followers; /* that are throttled, by partition; NULL: none */
+    const struct image *image;
     const struct topic_image *topic;
     int32_t node_id;
+    /* This node opts out of synced writes, but the leaders of its partitions may not. The rules
+     * must then be applied again when a leader changes. */
+    bool depends_on_leader;
     /* If the topic is tiered, the table whose offsets its logs may act on. Otherwise NULL. */
     const struct tier_table *tiers;
 };

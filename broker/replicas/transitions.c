@@ -408,7 +408,8 @@ static void follow_partition(struct node *n, const struct transition *x,
         r = replica_manager_add(n->replicas, l, log_checkpointed_high_watermark(l));
         topic_rules_apply(rules, r, partition);
         log_unref(l);
-    } else if (rules->settings.log.is_tiered || changes_mode(x, &t->id)) {
+    } else if (rules->settings.log.is_tiered || rules->depends_on_leader ||
+               changes_mode(x, &t->id)) {
         topic_rules_apply(rules, r, partition);
     }
     tell_replica(n, x->after, p, r);
@@ -487,7 +488,9 @@ static void change_topic(struct node *n, const struct transition *x, const struc
 
         bool is_here = new != NULL &&replica_index(new, me) >= 0;
 
-        if (is_here && was_here && old->move_reason != new->move_reason)
+        if (is_here && was_here &&
+            (old->move_reason != new->move_reason ||
+             (rules.depends_on_leader && old->leader != new->leader)))
             configure_partition(n, &rules, p);
         if (is_here && (!all_told || is_new_mode))
             follow_partition(n, x, after, p, x->before != NULL && !was_here, &rules);

@@ -50,9 +50,6 @@ static inline bool contains(const int32_t *ids, int16_t count, int32_t id)
  * factor nor less than 1. Only here [H6]. */
 int16_t effective_min_isr(const struct image *i, struct str topic, int32_t replication_factor);
 
-/* flush.messages=1 in the topic's own configuration: so it holds from the first record on. */
-bool topic_is_durable(const struct image *i, struct str topic);
-
 /* Registered, unfenced and not shutting down. */
 bool broker_is_active(const struct image *i, int32_t node);
 bool partition_has_live_replica(const struct image *i, const struct partition_image *p);

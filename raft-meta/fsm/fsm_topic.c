@@ -15,6 +15,7 @@
 #include "raft-meta/fsm/fsm_origin.h"
 #include "raft-meta/fsm/fsm_tier_topic.h"
 #include "raft-meta/fsm/recovery.h"
+#include "raft-meta/fsm/topic_durability.h"
 #include "raft-meta/fsm/topic_policy.h"
 #include "raft-meta/image/share_table.h"
 #include "raft-meta/image/tier_table_edit.h"
@@ -139,7 +140,7 @@ static bool any_active(const struct fsm_step *s, const int32_t *replicas, size_t
 /* A new partition: in sync are those that are active, the first of them leads; where a node has
  * one log dir its replicas live there. */
 static void add_partition(struct fsm_step *s, const struct uuid *id, const int32_t *replicas,
-                          size_t count, int32_t leader_epoch, int16_t min_isr, bool durable)
+                          size_t count, int32_t leader_epoch, int16_t min_isr, struct str topic)
 {
     int32_t copy[REPLICAS_MAX], isr[REPLICAS_MAX];
     struct uuid directories[REPLICAS_MAX];
@@ -149,8 +150,7 @@ static void add_partition(struct fsm_step *s, const struct uuid *id, const int32
                                 .directories = directories,
                                 .leader = -1,
                                 .leader_epoch = leader_epoch,
-                                .effective_min_isr = min_isr,
-                                .durable = durable};
+                                .effective_min_isr = min_isr};
 
     /* A partition begins above epoch 0 only if older logs of it may exist, with other records. */
     if (image_feature(s->after, "fluxmq.version") >= RESERVED_IDS_LEVEL)
@@ -169,6 +169,7 @@ static void add_partition(struct fsm_step *s, const struct uuid *id, const int32
 
     if (successor >= 0) /* Q42, Q45 */
         p.leader = successor;
+    p.durable = topic_is_durable(s->after, topic, p.leader); /* so from the first record on */
     image_add_partition(s->after, id, &p);
     step_topic_changed(s, id);
 }
@@ -412,8 +413,7 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
         int32_t epoch = t->n_manual > 0 ? MAX(manual[p]->leader_epoch, 0) : 0;
 
         add_partition(s, &id, t->n_manual > 0 ? manual[p]->replicas : t->assignments[p]->replicas,
-                      (size_t)factor, fsm_tier_first_epoch(t, p, epoch), min_isr,
-                      topic_is_durable(s->after, name));
+                      (size_t)factor, fsm_tier_first_epoch(t, p, epoch), min_isr, name);
         if (t->may_lack_end && factor == 1) /* A recovering leader is alone in its ISR. */
             await_log_report(s, &id, (int32_t)p);
     }
@@ -637,8 +637,7 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
     for (int32_t p = now; p < in->count; p++) {
         const MetaAssignment *a = growth_of(in, now, p);
 
-        add_partition(s, &id, a->replicas, a->n_replicas, epoch, min_isr,
-                      topic_is_durable(s->after, name));
+        add_partition(s, &id, a->replicas, a->n_replicas, epoch, min_isr, name);
         if (epoch > 0 && image_is_recently_recovered(s->after) && !MUTANT(782))
             note_lost_log(s, &id, p);
     }

@@ -59,15 +59,6 @@ int16_t effective_min_isr(const struct image *i, struct str topic, int32_t repli
     return (int16_t)MAX(1, MIN(value, replication_factor));
 }
 
-bool topic_is_durable(const struct image *i, struct str topic)
-{
-    struct str text;
-    int64_t value;
-
-    return image_config_get(i, CONFIG_TOPIC, topic, STR_LIT("flush.messages"), &text) &&
-           parse_int64(text, &value) && value == 1;
-}
-
 bool unclean_allowed(const struct image *i, struct str topic, bool by_default)
 {
     const struct str key = STR_LIT("unclean.leader.election.enable");

@@ -1936,6 +1936,31 @@ static void assert_entry(const struct description *d, const char *name, const ch
     assert_int_equal(e->is_default, e->source == CONFIG_SOURCE_DEFAULT);
 }
 
+static void the_default_of_flush_messages_depends_on_the_level(void **state)
+{
+    struct description *d = *state;
+    struct config *opted_out = load_ok("log.flush.interval.messages=500\n");
+    struct topic_settings s;
+
+    image_put_feature(d->image, STR_LIT("fluxmq.version"), DURABLE_DEFAULT_LEVEL - 1);
+    config_topic_settings(d->config, d->image, STR_LIT("plain"), &s);
+    assert_int_equal(s.log.flush_messages, INT64_MAX);
+    assert_int_equal(describe(d, CONFIG_TOPIC, "plain"), ERR_NONE);
+    assert_entry(d, "flush.messages",
+                 "9223372036854775807 5 [log.flush.interval.messages=9223372036854775807@5]");
+    config_topic_settings(opted_out, d->image, STR_LIT("plain"), &s);
+    assert_int_equal(s.log.flush_messages, 500);
+
+    image_put_feature(d->image, STR_LIT("fluxmq.version"), DURABLE_DEFAULT_LEVEL);
+    config_topic_settings(d->config, d->image, STR_LIT("plain"), &s);
+    assert_int_equal(s.log.flush_messages, 1);
+    assert_int_equal(describe(d, CONFIG_TOPIC, "plain"), ERR_NONE);
+    assert_entry(d, "flush.messages", "1 5 [log.flush.interval.messages=1@5]");
+    config_topic_settings(opted_out, d->image, STR_LIT("plain"), &s);
+    assert_int_equal(s.log.flush_messages, 500);
+    config_free(opted_out);
+}
+
 /* Names, values, sources and the order of synonyms as Kafka answers them; its defaults of
  * min.insync.replicas and our own apart. */
 static void topics_are_described_as_kafka_does(void **state)
@@ -2304,6 +2329,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_listener_has_limits_of_its_own),
         cmocka_unit_test(settings_of_deleted_topics_do_not_pile_up),
         cmocka_unit_test(listed_hosts_have_limits_of_their_own),
+        cmocka_unit_test_setup_teardown(the_default_of_flush_messages_depends_on_the_level,
+                                        describe_setup, describe_teardown),
         cmocka_unit_test_setup_teardown(nobody_is_locked_out_by_a_missing_list, alter_setup,
                                         alter_teardown),
         cmocka_unit_test_setup_teardown(changes_get_kafkas_verdict, alter_setup, alter_teardown),

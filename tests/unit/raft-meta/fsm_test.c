@@ -1,4 +1,5 @@
 /* The state machine: Kafka's answers, leaders and ISR/ELR through lives and deaths of nodes. */
+#include "raft-meta/fsm/topic_durability.h"
 #include "tests/support/c/meta_fixture.h"
 
 #include <stdio.h>
@@ -440,6 +441,64 @@ static void synced_topics_lose_nothing_with_the_page_cache(void **state)
     assert_int_equal(meta_do(m, unfence(m, 1)), ERR_NONE);
     assert_int_equal(image_unclean_elections(m->image), 1);
     assert_false(partition_of(m, "t", 0)->durable); /* until its leader says so again */
+}
+
+static bool begins_durable(struct meta *m, const char *flush_messages)
+{
+    MetaCommand *c = create_topic("t", 1, 1);
+
+    if (flush_messages != NULL)
+        add_config(c, "flush.messages", flush_messages);
+    assert_int_equal(meta_do(m, c), ERR_NONE);
+    assert_int_equal(meta_do(m, create_partitions("t", 2)), ERR_NONE);
+
+    bool durable = partition_of(m, "t", 0)->durable;
+
+    assert_int_equal(partition_of(m, "t", 1)->durable, durable);
+    assert_int_equal(meta_do(m, delete_topic("t")), ERR_NONE);
+    return durable;
+}
+
+static void set_flush_default(struct meta *m, const char *broker, const char *value)
+{
+    assert_int_equal(meta_do(m, set_config(CONFIG_BROKER, broker, "log.flush.interval.messages",
+                                           META_SET_CONFIGS__OP__SET, value)),
+                     ERR_NONE);
+}
+
+/* The topic's value counts first, then the leader's dynamic one, the cluster's and its file's. */
+static void a_new_partition_is_durable_unless_its_leader_opts_out(void **state)
+{
+    struct meta *m = *state;
+
+    image_put_feature(m->image, STR_LIT("fluxmq.version"), DURABLE_DEFAULT_LEVEL);
+    assert_true(begins_durable(m, NULL));
+    assert_false(begins_durable(m, "2"));
+
+    struct broker_image b = *image_broker(m->image, 1);
+
+    b.features = &(struct broker_feature){.name = STR_LIT(UNSYNCED_FEATURE)};
+    b.feature_count = 1;
+    image_put_broker(m->image, &b);
+    assert_false(begins_durable(m, NULL));
+    assert_true(begins_durable(m, "1"));
+    set_flush_default(m, "", "1");
+    assert_true(begins_durable(m, NULL));
+    set_flush_default(m, "2", "100");
+    assert_true(begins_durable(m, NULL));
+    set_flush_default(m, "1", "100");
+    assert_false(begins_durable(m, NULL));
+}
+
+static void below_its_level_only_a_topics_own_setting_makes_it_durable(void **state)
+{
+    struct meta *m = *state;
+
+    image_put_feature(m->image, STR_LIT("fluxmq.version"), DURABLE_DEFAULT_LEVEL - 1);
+    assert_false(begins_durable(m, NULL));
+    set_flush_default(m, "", "1");
+    assert_false(begins_durable(m, NULL));
+    assert_true(begins_durable(m, "1"));
 }
 
 /* The life that counts is the one that was registered last, whatever the directory vouches for. */
@@ -1284,6 +1343,8 @@ int main(void)
         ONE(single_replica_leads_after_restart),
         ONE(suspect_single_replica_leads_and_is_counted),
         ONE(synced_topics_lose_nothing_with_the_page_cache),
+        ONE(a_new_partition_is_durable_unless_its_leader_opts_out),
+        ONE(below_its_level_only_a_topics_own_setting_makes_it_durable),
         THREE(an_earlier_life_does_not_count),
         THREE(suspect_replica_waits_for_others),
         THREE(the_longest_log_leads_when_all_have_lost_something),
