@@ -12,6 +12,7 @@ import pytest
 
 from tests.cluster.faults.disk_test import build_faultio
 from tests.support.harness.block_device import libc
+from tests.support.harness.cluster import UNSYNCED
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn
@@ -190,8 +191,8 @@ def test_no_step_is_allocated_on_a_stalled_disk(disk_cluster, tmp_path):
     cluster = disk_cluster(1, metadata_dir=True,
                            environment={"FAULTIO": str(rule), "LD_PRELOAD": build_faultio(tmp_path)})
     cluster.start()
-    cluster.create("t", 1, 1)
-    cluster.create("synced", 1, 1, {"flush.ms": "1"})
+    cluster.create("t", 1, 1, UNSYNCED)
+    cluster.create("synced", 1, 1, UNSYNCED | {"flush.ms": "1"})
     node, disk, large = cluster.nodes[1], cluster.disks[1][0], batch(b"v" * 40000)
     with node.connect() as conn:
         wire.produce(conn, "t", 0, large)
@@ -222,7 +223,7 @@ def test_a_sync_that_waits_for_its_mark_is_a_stall(disk_cluster):
     """A single node makes no routine probes, so only the sync can show the stall."""
     cluster = disk_cluster(1, metadata_dir=True)
     cluster.start()
-    cluster.create("t", 1, 1)
+    cluster.create("t", 1, 1, UNSYNCED)
     node, disk = cluster.nodes[1], cluster.disks[1][0]
     with node.connect() as conn:
         wire.produce(conn, "t", 0, batch(b"unsynced"))

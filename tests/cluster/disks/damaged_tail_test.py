@@ -9,7 +9,7 @@ from tests.cluster.disks.repair_test import PATCHES, TRUNCATIONS, damage
 from tests.cluster.operations.tool import Tool
 from tests.cluster.operations.undo_test import await_well, held
 from tests.support.harness.broker import Broker
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED, Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -20,7 +20,7 @@ AT_VALUE, AT_LENGTH = 500, 10
 def write_and_kill(c, keeps_page_cache=True):
     """Each record is a batch. Returns the records."""
     c.start()
-    c.create("t", replicas=[list(c.nodes)])
+    c.create("t", replicas=[list(c.nodes)], configs=UNSYNCED)
     c.wait_in_sync()
     with c.nodes[1].connect() as conn:
         for value in VALUES:

@@ -43,18 +43,29 @@ def test_the_only_copy_survives(disk_cluster, options, acks):
     assert cluster.ask(lambda conn: read(conn, 0)) == list(enumerate(values))
 
 
+def coordinator_of(cluster, name):
+    def find(conn):
+        error, node = txn.find_coordinator(conn, name)
+        if error:
+            raise wire.KafkaError(error)
+        return node
+    return cluster.nodes[cluster.ask(find)]
+
+
 def process(cluster, inputs, transactions):
     """Makes an output of each input, and commits the group's offset in the same transaction."""
-    with cluster.nodes[cluster.leader("t")].connect() as conn, cluster.nodes[1].connect() as any_node:
-        producer, done = start(any_node, "billing"), 0
+    group_node = cluster.nodes[cluster.ask(lambda conn: groups.find_coordinator(conn, "billing"))]
+    with (cluster.nodes[cluster.leader("t")].connect() as conn, group_node.connect() as group,
+          coordinator_of(cluster, "billing").connect() as coordinator):
+        producer, done = start(coordinator, "billing"), 0
         for _ in range(transactions):
-            assert ask(txn.add_partitions, any_node, producer, [OUTPUT]) == {OUTPUT: 0}
+            assert ask(txn.add_partitions, coordinator, producer, [OUTPUT]) == {OUTPUT: 0}
             for value in inputs[done:done + len(inputs) // transactions]:
                 assert ask(txn.produce, conn, producer, OUTPUT, done, value) == 0
                 done += 1
-            assert ask(txn.add_offsets, any_node, producer, "billing") == 0
-            assert ask(txn.commit_offsets, any_node, producer, "billing", {INPUT: done}) == {INPUT: 0}
-            assert ask(txn.end, any_node, producer, True)[0] == 0
+            assert ask(txn.add_offsets, coordinator, producer, "billing") == 0
+            assert ask(txn.commit_offsets, group, producer, "billing", {INPUT: done}) == {INPUT: 0}
+            assert ask(txn.end, coordinator, producer, True)[0] == 0
 
 
 @pytest.mark.parametrize("transactions", [1, 10])
@@ -74,7 +85,12 @@ def test_committed_offsets_have_their_output(disk_cluster, options, transactions
             values, is_settled = txn.read_committed(conn, OUTPUT)
         return is_settled and [values]
     assert patiently(settled_output, what="the markers of the transactions")[0] == orders
-    with cluster.nodes[1].connect() as conn:
-        ask(groups.find_coordinator, conn, "billing")
-        assert ask(groups.fetch, conn, "billing", [INPUT], stable=True)[1][INPUT] == (0, len(orders))
+
+    def committed(conn):
+        with cluster.nodes[groups.find_coordinator(conn, "billing")].connect() as coordinator:
+            error, offsets = groups.fetch(coordinator, "billing", [INPUT], stable=True)
+        if error := error or offsets[INPUT][0]:
+            raise wire.KafkaError(error)
+        return offsets[INPUT][1]
+    assert cluster.ask(committed) == len(orders)
     assert not any("may have lost the end of its log" in node.log_since_start() for node in cluster.nodes.values())

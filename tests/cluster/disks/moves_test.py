@@ -15,7 +15,7 @@ from tests.cluster.disks.demotion_test import events, layout
 from tests.cluster.faults.small_disk_test import volume
 from tests.support.harness import stock_tools
 from tests.support.harness.broker import NotReady
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED, Cluster
 from tests.support.harness.wait import eventually, patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire.schema import call
@@ -96,7 +96,7 @@ def creation_error(node, **topic):
     return ask(node, "CreateTopics", 7, request)["Topics"][0]["ErrorCode"]
 
 
-@pytest.mark.parametrize("configs", [{}, {"flush.messages": "1"}], ids=["plain", "flushed"])
+@pytest.mark.parametrize("configs", [UNSYNCED, {}], ids=["plain", "flushed"])
 def test_leaders_and_followers_move_without_an_error(fluxmq, configs):
     with two_dirs(3, {"broker.session.timeout.ms": 30000}, fluxmq=fluxmq) as c, ThreadPoolExecutor() as pool:
         c.create("t", replicas=[[1, 2, 3]], configs=SMALL_SEGMENTS | configs | {"min.insync.replicas": "3"})

@@ -1,6 +1,6 @@
 """All nodes lose their power at once under load, and their disks drop all or half of the writes that no flush covered.
 
-With flush.messages=1, every node must start again, and every acknowledged record must be at its offset.
+With default settings, every node must start again, and every acknowledged record must be at its offset.
 """
 
 import contextlib
@@ -13,12 +13,13 @@ import pytest
 
 from tests.runner.options import Option
 from tests.support.harness.block_device import CLOUD
+from tests.support.harness.cluster import UNSYNCED
 from tests.support.harness.wait import eventually, patiently
 from tests.support.harness.wire import kafka as wire
 
 OPTIONS = {"cuts": Option(2, "the number of power cuts"),
            "nodes": Option(3, "the number of nodes, each of which has a replica"),
-           "no_flush": Option(False, "leave out flush.messages=1; the test must find losses and fail")}
+           "no_flush": Option(False, "opt out of synced writes; the test must find losses and fail")}
 pytestmark = pytest.mark.root
 
 VALUE_BYTES = (200, 5000, 70000)  # by partition; the last one rolls a segment between two cuts
@@ -69,7 +70,7 @@ def lost(cluster, acknowledged):
 def run(disk_cluster, options):
     cluster = disk_cluster(options.nodes, disk=CLOUD | {"flush_ms": 2, "write_cache": True})
     cluster.start()
-    configs = {"segment.bytes": str(1 << 20)} | ({} if options.no_flush else {"flush.messages": "1"})
+    configs = {"segment.bytes": str(1 << 20)} | (UNSYNCED if options.no_flush else {})
     cluster.create("t", len(VALUE_BYTES), options.nodes, configs)
     acknowledged = {partition: [] for partition in range(len(VALUE_BYTES))}
     for cut in range(options.cuts):

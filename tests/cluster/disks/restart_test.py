@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.faults.disk_test import build_faultio
+from tests.support.harness.cluster import UNSYNCED
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -29,7 +30,7 @@ def filled_node(disk_cluster, batches=160, configs=None, **disk):
     """No checkpoint is written, so recovery must check all records."""
     cluster = disk_cluster(1, {"log.flush.offset.checkpoint.interval.ms": 3600000}, metadata_dir=True, disk=disk)
     cluster.start()
-    cluster.create("t", 1, 1, configs)
+    cluster.create("t", 1, 1, configs or UNSYNCED)
     fill(cluster, batches)
     return cluster, cluster.disks[1][0]
 
@@ -66,7 +67,8 @@ def snapshot_offsets(folder):
                 yield int(path.stem)
 
 
-def test_a_restart_does_not_read_the_whole_segment(disk_cluster):
+@pytest.mark.parametrize("syncs", [UNSYNCED | {"flush.ms": "1000"}, {}], ids=["unsynced", "default"])
+def test_a_restart_does_not_read_the_whole_segment(disk_cluster, syncs):
     """The producer's only batch is the first of the segment, so only a snapshot can tell of it.
 
     Recovery starts no later than the time index ends. fill() repeats one batch, so the node sets the timestamps.
@@ -83,7 +85,7 @@ def test_a_restart_does_not_read_the_whole_segment(disk_cluster):
         recovery_point = int(checkpoint.read_text().split()[-1]) if checkpoint.exists() else 0
         return min(max(offsets, default=0), recovery_point) > fetch(cluster.nodes[1]).high_watermark - 120
 
-    cluster, disk = filled_node(disk_cluster, 0, {"flush.ms": "1000", "message.timestamp.type": "LogAppendTime"})
+    cluster, disk = filled_node(disk_cluster, 0, syncs | {"message.timestamp.type": "LogAppendTime"})
     data = disk.path / "data"
     assert produce_first() == 0
     fill(cluster, 400)
@@ -147,7 +149,7 @@ def test_a_failure_that_another_program_took_is_repaired(disk_cluster, fs, tmp_p
     cluster.start()
     cluster.create("first", replicas=[[1]])
     patiently((cluster.disks[1][0].path / "data/first-0").exists)
-    cluster.create("t", replicas=[[1]])
+    cluster.create("t", replicas=[[1]], configs=UNSYNCED)
     fill(cluster, 1)
     disk, node = cluster.disks[1][1], cluster.nodes[1]
     (segment,) = disk.path.glob("data/t-0/*.log")

@@ -12,6 +12,7 @@ import pytest
 
 from tests.cluster.operations.tool import Tool
 from tests.cluster.operations.undo_test import await_reports
+from tests.support.harness.cluster import UNSYNCED
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -33,12 +34,12 @@ def get(node, path):
         return refusal.code, refusal.read().decode()
 
 
-def filled(disk_cluster, nodes=1, topics=("well", "sick"), **disk):
+def filled(disk_cluster, nodes=1, topics=("well", "sick"), configs=None, **disk):
     """Node 1 has `well` in its first log directory, which holds the metadata, and `sick` in its second."""
     c = disk_cluster(nodes, {"min.insync.replicas": 1}, log_dirs=2, disk=disk)
     c.start()
     for k, topic in enumerate(topics):
-        c.create(topic, replicas=[[1]])
+        c.create(topic, replicas=[[1]], configs=configs)
         assert write(c, topic) == 0
         assert Path(c.nodes[1].log_dirs[k % 2], f"{topic}-0").exists()
     return c, c.nodes[1], c.disks[1][1]
@@ -93,7 +94,7 @@ def test_a_stop_does_not_wait_for_the_directory(disk_cluster):
 
 @pytest.mark.slow
 def test_a_lost_page_cache_is_found_at_the_arrival(disk_cluster):
-    c, node, disk = filled(disk_cluster, write_cache=True)
+    c, node, disk = filled(disk_cluster, configs=UNSYNCED, write_cache=True)
     c.power_cut()
     with disk.stalled():
         c.start()

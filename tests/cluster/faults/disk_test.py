@@ -29,6 +29,7 @@ import pytest
 
 from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
+from tests.support.harness.cluster import UNSYNCED
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness import loop_fs
 from tests.support.harness.checks import check
@@ -69,7 +70,7 @@ class Scenario:
 
     def prepare(self):
         self.broker.start()
-        flush = {"flush.messages": "1"} if self.name != "full" else {}
+        flush = {"flush.messages": "1"} if self.name != "full" else UNSYNCED
         plans = [TopicPlan("a", 6, {"segment.bytes": "1048576", **flush}, shape="mixed"),
                  TopicPlan("b", 6, flush, shape="small")]
         with self.broker.connect() as conn:

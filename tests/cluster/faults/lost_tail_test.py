@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from jepsen.runner.log_losses import REPORT
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED, Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups, schema, txn
 from tests.support.harness.wire import kafka as wire
@@ -74,7 +74,7 @@ def restore(cluster, backup):
 def test_power_failure_of_a_single_node(fluxmq):
     with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
         c.start()
-        c.create("t", replication_factor=1)
+        c.create("t", replication_factor=1, configs=UNSYNCED)
         node = c.nodes[1]
         write(node, "synced", 100)
         assert c.stop(1) == 0
@@ -120,7 +120,7 @@ def test_a_running_member_without_epochs_is_sent_back(fluxmq, in_transaction):
 
     with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
         c.start()
-        c.create("t", replication_factor=1)
+        c.create("t", replication_factor=1, configs=UNSYNCED)
         node = c.nodes[1]
         write(node, "synced", 100)
         assert c.stop(1) == 0
@@ -147,7 +147,7 @@ def test_a_consumer_protocol_member_without_epochs_is_sent_back(fluxmq):
 
     with Cluster(1, fluxmq=fluxmq) as c:
         c.start()
-        c.create("t", replication_factor=1)
+        c.create("t", replication_factor=1, configs=UNSYNCED)
         node = c.nodes[1]
         write(node, "synced", 100)
         assert c.stop(1) == 0
@@ -169,7 +169,7 @@ def test_a_consumer_protocol_member_without_epochs_is_sent_back(fluxmq):
 def test_restores_of_a_backup_from_before_the_loss(fluxmq, tmp_path):
     with Cluster(1, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
         c.start()
-        c.create("t", replication_factor=1)
+        c.create("t", replication_factor=1, configs=UNSYNCED)
         node = c.nodes[1]
         write(node, "synced", 100)
         assert c.stop(1) == 0
@@ -225,7 +225,7 @@ def test_a_group_stays_if_every_log_is_whole(fluxmq):
     """The leader epoch rises after the last record, and no checkpoint has the high watermark."""
     with Cluster(3, {"group.initial.rebalance.delay.ms": 0}, fluxmq=fluxmq) as c:
         c.start()
-        c.create("t", replicas=[[1, 2, 3]])
+        c.create("t", replicas=[[1, 2, 3]], configs=UNSYNCED)
         c.wait_in_sync()
         write(c.nodes[1], "quiet", 100)
         assert c.stop(1) == 0

@@ -6,11 +6,11 @@ written back, and the image as it then stands is what the next life finds: all e
 life runs with another boot id, bound over the kernel's in a mount namespace of its own.
 
 Four idempotent producers write to topics with flush.messages=1, as in crash_test.py; beside them goes
-unchecked traffic to topics without, whose pages are torn: of these the log must be readable,
+unchecked traffic to topics that opt out, whose pages are torn: of these the log must be readable,
 without gaps, and hold nothing that was not sent.
 
 With --nodes 3 it fails for all nodes of a cluster at once, which lets acknowledged records of
-default topics go with the page caches. They must serve again within a minute, each loss named in a
+opted-out topics go with the page caches. They must serve again within a minute, each loss named in a
 node's log and counted; flush.messages=1 topics lose nothing and are not counted. Every other time
 all processes are killed instead, with their page caches kept: then nothing is lost anywhere, and
 nobody is suspected.
@@ -33,6 +33,7 @@ import pytest
 from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import dump_log
+from tests.support.harness.cluster import UNSYNCED
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness import loop_fs
 from tests.support.harness.checks import check
@@ -42,7 +43,7 @@ OPTIONS = {"times": Option(30, "the number of power failures"),
            "seed": Option(1, "the seed of the moments, the pages and the load"),
            "plant": Option(False, "falsify one note before the last look; the test must fail"),
            "nodes": Option(1, "the nodes of a cluster; the power fails for all"),
-           "no_flush": Option(False, "leave out flush.messages=1; the test must find losses and fail"),
+           "no_flush": Option(False, "opt out of synced writes; the test must find losses and fail"),
            "kafka_broker": KAFKA_BROKER}
 pytestmark = [pytest.mark.slow, pytest.mark.root, pytest.mark.heavy, pytest.mark.namespaces("mount")]
 
@@ -52,7 +53,7 @@ LOOSE_PARTITIONS = 6
 
 
 def plans(segment, flush):
-    durable = {**segment, **({"flush.messages": "1"} if flush else {})}
+    durable = segment | ({"flush.messages": "1"} if flush else UNSYNCED)  # The control, Kafka, needs the setting.
     return [
         TopicPlan("keep", 4, durable, weight=3),
         TopicPlan("roll", 3, {**durable, "retention.bytes": "400000", "file.delete.delay.ms": "100"},
@@ -108,7 +109,7 @@ class PowerFail:
         with self.broker.connect() as conn:
             segment = {"internal.segment.bytes": "131072"}
             loose = wire.Topic(LOOSE, LOOSE_PARTITIONS)
-            if wire.create_topics(conn, [loose._replace(configs=segment)], check=False)[LOOSE][0]:
+            if wire.create_topics(conn, [loose._replace(configs=segment | UNSYNCED)], check=False)[LOOSE][0]:
                 segment = {"segment.bytes": "1048576"}
                 wire.create_topics(conn, [loose._replace(configs=segment)])
             topics = plans(segment, flush=not self.options.no_flush)
@@ -241,7 +242,7 @@ class PowerFail:
 # ---------------------------------------------------------------- all nodes of a cluster
 
 SERVES_AGAIN_S = 60
-CLUSTER_TOPICS = {"default": {}, "always": {"flush.messages": "1"}}
+CLUSTER_TOPICS = {"unsynced": UNSYNCED, "always": {"flush.messages": "1"}}
 CLUSTER_PARTITIONS = 4
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.cluster.faults import small_disk_test as small_disk
 from tests.cluster.faults.small_disk_test import MIB, PARTITIONS, PATIENCE_S, STORAGE_ERROR
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED, Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
@@ -76,7 +76,7 @@ def under_quota(fluxmq, directory, at, nodes=1):
                                            pytest.param("allocate", 3, marks=pytest.mark.slow)])
 def test_records_use_up_the_quota(at, nodes, fluxmq, tmp_path):
     with under_quota(fluxmq, tmp_path, at, nodes) as s:
-        s.cluster.create("first", PARTITIONS, nodes, {"flush.messages": "1"} if at == "sync" else {})
+        s.cluster.create("first", PARTITIONS, nodes, {"flush.messages": "1"} if at == "sync" else UNSYNCED)
         s.fill("first")
         s.groups_work("under the quota", 600)
         ends = s.ends("first")

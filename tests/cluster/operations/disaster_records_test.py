@@ -12,7 +12,7 @@ from tests.cluster.operations.disaster_test import (FAST, PATIENCE, add_brokers,
                                                     strays, wait_for_exit, wait_for_log, write)
 from tests.support.harness.broker import CLUSTER_ID
 from tests.support.harness.checks import check
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED, Cluster
 from tests.support.harness.registry import Registry
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
@@ -99,7 +99,7 @@ def test_power_failure_during_a_restart(fluxmq):
         add_brokers(c, 2, 3, 4)
         c.start()
         for topic, configs in TOPICS.items():
-            c.create(topic, replicas=[[2, 3, 4]], configs=configs)
+            c.create(topic, replicas=[[2, 3, 4]], configs=configs | UNSYNCED)
             write(c, topic, b"early")
             write(c, topic, b"late")
         c.wait_in_sync()

@@ -14,7 +14,7 @@ from tests.cluster.links.commands_test import login
 from tests.cluster.links.go_back_test import begin, end, values
 from tests.cluster.operations.tool import Tool, numbered
 from tests.support.harness.broker import free_ports
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED, Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn
@@ -212,7 +212,7 @@ def test_deleted_records_stay_deleted_if_the_awaited_broker_crashes(site):
 
 def test_a_replica_that_lost_power_does_not_count_as_complete(site):
     c, t = site
-    c.create("t", replicas=[[2, 3]], configs={"min.insync.replicas": "2"})
+    c.create("t", replicas=[[2, 3]], configs={"min.insync.replicas": "2"} | UNSYNCED)
     t.out("produce", "t", given=b"acknowledged\n")
     c.kill(3)
     stop(c, 2)

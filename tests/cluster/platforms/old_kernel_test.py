@@ -16,7 +16,7 @@ from tests.cluster.tier.faulty_store import FaultyStore
 from tests.cluster.tier.reading import offload
 from tests.cluster.tier.tiered_cluster import TieredCluster
 from tests.support.harness.broker import Broker
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED, Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -34,7 +34,7 @@ def test_a_cluster_keeps_its_records_through_kills(fluxmq, kernel):
     with Cluster(fluxmq=fluxmq, environment=kernel.environment, properties={"io.uring.enable": "true"}) as c:
         c.start()
         assert re.search("runs without io_uring.*Function not implemented", c.nodes[1].log_since_start())
-        c.create("t", replicas=[[1, 2, 3]], configs={"segment.bytes": 2 << 20})
+        c.create("t", replicas=[[1, 2, 3]], configs={"segment.bytes": 2 << 20} | UNSYNCED)
         c.create("flushed", replicas=[[1, 2, 3]], configs={"flush.messages": 1, "min.insync.replicas": 2})
         log, flushed = Written("t"), Written("flushed")
         log.write(c.nodes[1], batches=250, value_bytes=20_000)

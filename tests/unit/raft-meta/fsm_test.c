@@ -484,8 +484,6 @@ static void a_new_partition_is_durable_unless_its_leader_opts_out(void **state)
     assert_true(begins_durable(m, "1"));
     set_flush_default(m, "", "1");
     assert_true(begins_durable(m, NULL));
-    set_flush_default(m, "2", "100");
-    assert_true(begins_durable(m, NULL));
     set_flush_default(m, "1", "100");
     assert_false(begins_durable(m, NULL));
 }
