@@ -14,7 +14,7 @@ from tests.cluster.share import scenario
 from tests.cluster.transactions import asking
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED_NODE, Cluster
 from tests.support.harness.lock_count import LockCounter, counting
 from tests.support.harness.wire import acls, groups, quotas, txn
 from tests.support.harness.wire import kafka as wire
@@ -28,7 +28,8 @@ HIGH_RATE = 10**9
 BROKER_RESOURCE = 4
 SMALL, LARGE = (wire.encode_batch([(None, bytes(size), ())]) for size in (10, 40000))
 # A light load would be packed on one worker, which shares no lock with another.
-APART = {"workers.balance.enable": "false"}
+# A request for a sync takes a wider lock, which docs/internals/locks.md lists as an exception.
+APART = {"workers.balance.enable": "false", **UNSYNCED_NODE}
 PROPERTIES = {"num.replica.fetchers": WORKERS, "replica.fetch.wait.max.ms": 10000, **APART}
 
 
