@@ -65,12 +65,6 @@
 #define LAST_FOLIO_WRITE_BYTES_MAX    ((size_t)512 << 10)
 #define LAST_FOLIO_UNSYNCED_BYTES_MIN ((uint64_t)1 << 20)
 
-/* See pad(). For a larger sync, the zeros would cost more bytes than the journal does. Background
- * syncs are further apart than the gap. */
-#define SMALL_SYNC_BYTES_MAX ((uint64_t)4 << 10)
-#define SMALL_SYNC_GAP_NS    UINT64_C(5000000000)
-#define SMALL_SYNCS_MIN      8
-
 /* One mapped step of a file. Views hold it, so that it stays mapped while they are out (S2). */
 struct window {
     atomic_int refs;
@@ -102,8 +96,6 @@ struct posix_file {
     _Atomic uint64_t bytes_copied, bytes_pwritten, writes;
     /* The size at the last sync, and its growth since the sync before; UINT64_MAX: no sync yet. */
     _Atomic uint64_t synced_size, bytes_per_sync;
-    _Atomic uint64_t synced_ns, small_syncs; /* the last sync, and how many in a row were small */
-    _Atomic uint64_t padded_end;
     _Atomic uint64_t mapped_ns; /* when its last step was mapped, or 0 */
 };
 
@@ -797,22 +789,6 @@ static void note_fresh(struct posix_file *f, uint64_t offset)
     atomic_store(&f->fresh_since_ns, now_ns);
 }
 
-/* If a file has grown or has a new block, its sync also commits the journal, which costs another
- * write and another cache flush. So a segment with many small syncs gets zeros after its last
- * record, and most syncs only overwrite them. The zeros stay within the preallocated space. */
-static void pad(struct posix_file *f, uint64_t end)
-{
-    /* If much is unsynced, the syncs have ended or have grown, and their count is out of date. */
-    if (atomic_load(&f->small_syncs) < SMALL_SYNCS_MIN || end <= atomic_load(&f->padded_end) ||
-        unsynced_bytes(f) > SMALL_SYNC_BYTES_MAX || !f->is_appended_to || f->is_reserving)
-        return;
-
-    uint64_t to = MIN(folio_ceiling(end + 1), atomic_load(&f->ready_end));
-
-    write_zeros(f, end, to);
-    atomic_store(&f->padded_end, to);
-}
-
 /* A write that ends between two aligned addresses creates ever smaller folios at its end, and the
  * next write begins with small ones. Each folio costs CPU time when it is created, sent and written
  * back. So the last 64 KiB of an append are first created as one folio of zeros. A sync would write
@@ -861,11 +837,8 @@ static enum err posix_write(struct file *file, uint64_t offset, const void *p, s
 
     note_fresh(f, offset);
     atomic_fetch_add_explicit(&f->writes, 1, memory_order_relaxed);
-    if (end > posix_size(file)) {
+    if (end > posix_size(file))
         atomic_store_explicit(&f->size, end, memory_order_release);
-        if (!copied)
-            pad(f, end);
-    }
     if (end > posix_ready_end(file))
         atomic_store_explicit(&f->ready_end, end, memory_order_release);
     return ERR_NONE;
@@ -1142,23 +1115,12 @@ static enum err posix_load(struct file *file, uint64_t offset, size_t size)
 
 /* ---- durability ---- */
 
-static void count_small_syncs(struct posix_file *f, uint64_t now_ns)
-{
-    bool is_soon = now_ns < atomic_exchange(&f->synced_ns, now_ns) + SMALL_SYNC_GAP_NS;
-
-    if (is_soon && unsynced_bytes(f) <= SMALL_SYNC_BYTES_MAX)
-        atomic_fetch_add(&f->small_syncs, 1);
-    else
-        atomic_store(&f->small_syncs, 0);
-}
-
 static enum err posix_sync(struct file *file, struct errmsg *why)
 {
     struct posix_file *f = posix(file);
     uint64_t began_ns = coarse_ns();
     int r;
 
-    count_small_syncs(f, began_ns);
     atomic_store(&f->bytes_per_sync, unsynced_bytes(f));
     atomic_store(&f->synced_size, posix_size(file));
     do {
@@ -1280,7 +1242,6 @@ static enum err cut_to(struct posix_file *f, uint64_t size, struct errmsg *why)
     struct disk_gate *gate = f->gate;
     int r;
 
-    atomic_store(&f->padded_end, 0);
     disk_gate_begin_write(gate);
     do {
         r = ftruncate(f->fd, (off_t)size);
