@@ -5,6 +5,7 @@
 #include "broker/commands/files.h"
 #include "broker/commands/recover.h"
 #include "broker/commands/verify.h"
+#include "storage/tools/offline_journal.h"
 #include "storage/tools/repair.h"
 #include "broker/commands/commands.h"
 
@@ -151,21 +152,46 @@ static int repair_raft(struct survey *s, bool yes, bool *was_damaged)
     return code;
 }
 
+/* The plan must see the logs as a start would, and no run may outlast a truncation (JN3). Returns
+ * false if the repair cannot go on. */
+static bool replay_journal(struct survey *s, bool yes, bool *is_damaged)
+{
+    struct verify_report r = {.v = NULL};
+    struct errmsg why = {""};
+
+    if (s->dir_count == 0)
+        return true;
+    if (yes && offline_journal_replay(s->env, &s->dirs[0], stdout, &why) != ERR_NONE) {
+        fprintf(stderr, "fluxmq repair: stopped: %s\n", why.text);
+        return false;
+    }
+    offline_journal_verify(s->env, s->dirs[0].path, &r);
+    survey_print_findings(&r);
+    *is_damaged = r.weights[FINDING_DAMAGE] > 0;
+    if (*is_damaged)
+        printf("with --yes, what is left of the journal is replayed first, and this directory's "
+               "replicas leave the ISR until they have caught up\n");
+    verify_report_deinit(&r);
+    return true;
+}
+
 static int repair_locked(struct survey *s, const char *argument, bool yes, bool has_duplicates)
 {
     struct repair_plan plan = {.v = NULL};
     struct errmsg why = {""};
-    bool raft_was_damaged = false;
+    bool raft_was_damaged = false, journal_is_damaged = false;
     int code_of_raft = repair_raft(s, yes, &raft_was_damaged), code = code_of_raft;
 
     if (raft_was_damaged)
         printf("the metadata log %s\n", code == EXIT_OK ? "was repaired" : "is still damaged");
     else if (code != EXIT_OK)
         printf("the metadata log could not be checked\n");
+    if (!replay_journal(s, yes, &journal_is_damaged))
+        return EXIT_FINDING;
     make_plan(s, &plan);
-    if (plan.count > 0 || !has_duplicates)
+    if (plan.count > 0 || (!has_duplicates && !journal_is_damaged))
         print_plan(&plan, yes, !raft_was_damaged && code_of_raft == EXIT_OK);
-    if (plan.count > 0)
+    if (plan.count > 0 || journal_is_damaged)
         code = EXIT_FINDING;
     if (yes && plan.count > plan.impossible) {
         if (repair_apply(&plan, s->env, s->dirs, s->dir_count, &why) != ERR_NONE)

@@ -11,6 +11,7 @@
 #include "broker/commands/files.h"
 #include "broker/os/env_uv.h"
 #include "protocol/base/bytes.h"
+#include "storage/tools/offline_journal.h"
 #include "broker/commands/commands.h"
 
 /* ---- verify: which directories, and their partitions on the pool ---- */
@@ -114,7 +115,7 @@ bool survey_is_locked(struct env *env, const char *directory, struct file **lock
     return disk_lock(env, path, lock, &why) == ERR_EXISTS;
 }
 
-static void warn_of_servers(struct survey *s)
+static void check_journals_unless_in_use(struct survey *s)
 {
     struct file *lock;
 
@@ -124,6 +125,8 @@ static void warn_of_servers(struct survey *s)
                     "fluxmq verify: a server has %s open, so its current writes may be reported as "
                     "damage; stop it for a reliable result\n",
                     s->dirs[i].path);
+        else
+            offline_journal_verify(s->env, s->dirs[i].path, &s->report);
         if (lock != NULL)
             file_unref(lock);
     }
@@ -414,7 +417,7 @@ static int run_verify(struct cli *cli)
         if (!(s.compare ? add_compared : survey_add_directory)(&s, cli->options.operands[i]))
             code = EXIT_USAGE;
     if (code == EXIT_OK)
-        warn_of_servers(&s);
+        check_journals_unless_in_use(&s);
     if (code == EXIT_OK && s.compare) {
         code = compare_all(&s);
     } else if (code == EXIT_OK) {

@@ -35,11 +35,14 @@ void journal_entry_encode(const struct journal_entry *e, uint8_t *out)
         memcpy(out + JOURNAL_ENTRY_HEADER_BYTES + e->topic.len, e->batches, e->size);
 }
 
-/* The name becomes a part of a path. */
+/* The name becomes a part of a path and of messages. */
 static bool is_valid_name(struct str topic)
 {
-    return topic.len > 0 && memchr(topic.ptr, '/', (size_t)topic.len) == NULL &&
-           memchr(topic.ptr, '\0', (size_t)topic.len) == NULL;
+    for (int32_t i = 0; i < topic.len; i++) {
+        if (topic.ptr[i] <= ' ' || topic.ptr[i] > '~' || topic.ptr[i] == '/')
+            return false;
+    }
+    return topic.len > 0;
 }
 
 bool journal_entry_decode(const uint8_t *p, size_t size, size_t *at, struct journal_entry *out)

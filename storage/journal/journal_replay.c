@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/descriptors.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/segment.h"
 
@@ -181,4 +182,39 @@ enum err journal_replay_saved(const struct journal_target *t, int64_t *end_offse
     text_deinit(&file);
     text_deinit(&damaged);
     return removed != ERR_NONE ? removed : e;
+}
+
+/* ---- after the replay ---- */
+
+/* With a `new_name`, the file is renamed instead. */
+static enum err remove_file(struct env *env, const char *dir, const char *name,
+                            const char *new_name, struct errmsg *why)
+{
+    struct text path = {.ptr = NULL}, new_path = {.ptr = NULL};
+
+    text_add(&path, "%s/%s", dir, name);
+    if (new_name != NULL)
+        text_add(&new_path, "%s/%s", dir, new_name);
+
+    enum err e = new_name != NULL ? disk_rename(env, path.ptr, new_path.ptr, why)
+                                  : disk_unlink(env, path.ptr, why);
+
+    text_deinit(&path);
+    text_deinit(&new_path);
+    if (e != ERR_NONE && e != ERR_NOT_FOUND)
+        return e;
+    do {
+        e = dir_sync(env, dir, why);
+    } while (descriptors_awaited(env, e));
+    return e;
+}
+
+/* The marker goes first, because a marker without a journal means a loss. */
+enum err journal_remove(struct env *env, const char *dir, bool is_damaged, struct errmsg *why)
+{
+    enum err e = remove_file(env, dir, FILE_JOURNAL_MARKER, NULL, why);
+
+    return e == ERR_NONE
+               ? remove_file(env, dir, FILE_JOURNAL, is_damaged ? FILE_JOURNAL_DAMAGED : NULL, why)
+               : e;
 }

@@ -38,4 +38,8 @@ MUST_USE enum err journal_load_saved(struct env *env, const char *path, struct j
 MUST_USE enum err journal_replay_saved(const struct journal_target *t, int64_t *end_offset,
                                        struct errmsg *why);
 
+/* Durably removes the journal of the log directory `dir`, or renames it if it `is_damaged`. */
+MUST_USE enum err journal_remove(struct env *env, const char *dir, bool is_damaged,
+                                 struct errmsg *why);
+
 #endif

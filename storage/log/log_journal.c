@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/base/descriptors.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "storage/journal/journal_replay.h"
@@ -149,28 +148,6 @@ static enum err remove_pins(struct log_dir *d, struct errmsg *why)
     return e;
 }
 
-/* With a `new_name`, the file is renamed instead. */
-static enum err remove_file(struct log_dir *d, const char *name, const char *new_name,
-                            struct errmsg *why)
-{
-    char path[LOG_PATH_MAX], new_path[LOG_PATH_MAX];
-    int slot = log_dir_io_begin(d);
-    enum err e;
-
-    (void)log_dir_path(d, name, path);
-    if (new_name != NULL && log_dir_path(d, new_name, new_path))
-        e = disk_rename(d->env, path, new_path, why);
-    else
-        e = disk_unlink(d->env, path, why);
-    while (e == ERR_NONE || e == ERR_NOT_FOUND || descriptors_awaited(d->env, e)) {
-        e = dir_sync(d->env, d->path, why);
-        if (e != ERR_NO_DESCRIPTORS)
-            break;
-    }
-    log_dir_io_end(d, slot);
-    return e;
-}
-
 static void let_go_of_file(struct dir_journal *j)
 {
     log_journal_lock_writing(j);
@@ -203,10 +180,12 @@ static enum err close_file(struct log_dir *d, struct errmsg *why) REQUIRES(d->jo
 
     enum err e = remove_pins(d, why);
 
-    if (e == ERR_NONE)
-        e = remove_file(d, FILE_JOURNAL_MARKER, NULL, why);
-    if (e == ERR_NONE)
-        e = remove_file(d, FILE_JOURNAL, j->is_damaged ? FILE_JOURNAL_DAMAGED : NULL, why);
+    if (e == ERR_NONE) {
+        int slot = log_dir_io_begin(d);
+
+        e = journal_remove(d->env, d->path, j->is_damaged, why);
+        log_dir_io_end(d, slot);
+    }
     if (e == ERR_NONE) {
         j->is_damaged = false;
         let_go_of_file(j);
@@ -438,14 +417,15 @@ static void tend(struct log_dir *d) REQUIRES(d->journal.files)
     struct dir_journal *j = &d->journal;
     bool has_ticked = atomic_exchange(&j->has_ticked, false);
     bool erases = atomic_exchange(&j->must_erase, false);
+    char path[LOG_PATH_MAX];
     struct errmsg why = {""};
 
     if (erases || j->state != JOURNAL_OPEN || !tend_open_file(d, has_ticked)) {
         enum err e = close_file(d, &why);
 
-        if (e == ERR_NONE && erases)
-            e = remove_file(d, FILE_JOURNAL_DAMAGED, NULL, &why);
-        if (e != ERR_NONE && erases)
+        if (e == ERR_NONE && erases && log_dir_path(d, FILE_JOURNAL_DAMAGED, path))
+            e = disk_unlink(d->env, path, &why);
+        if (e != ERR_NONE && e != ERR_NOT_FOUND && erases)
             atomic_store(&j->must_erase, true);
     }
     if (is_due_to_open(d)) {

@@ -11,6 +11,8 @@
 #include "storage/format/segment.h"
 #include "storage/format/swap_files.h"
 #include "storage/format/txn_index.h"
+#include "storage/journal/journal_format.h"
+#include "storage/tools/offline_journal.h"
 
 #define SMALL_FILE_BYTES_MAX ((size_t)1 << 30)
 #define FILE_NAME_OFFSET_LEN 20
@@ -794,6 +796,14 @@ bool dump_file(struct env *env, const char *path, const struct dump_options *o,
     fprintf(out, "Dumping %s\n", path);
     if (is_text(d.name)) {
         dump_text(&d);
+        return d.good;
+    }
+    if (strcmp(d.name, FILE_JOURNAL) == 0) {
+        char *dir = xstrdup(slash != NULL ? path : "./");
+
+        *strrchr(dir, '/') = '\0';
+        d.good = offline_journal_dump(env, dir, out, err);
+        free(dir);
         return d.good;
     }
     if (swap_file_name(d.name) && strstr(d.name, ".log.") != NULL)

@@ -209,6 +209,12 @@ static void list_file(void *ctx, const struct dir_entry *e)
         l->w->gaps = true;
         return;
     }
+    if (strcmp(e->name, FILE_SAVED_RUNS) == 0) {
+        note_stray(l, e->name,
+                   "records from the journal that the segments may lack; the next start or `fluxmq "
+                   "repair --yes` writes them there");
+        return;
+    }
     if (strcmp(e->name, FILE_LINK) == 0) {
         check_link_state(l->w);
         return;

@@ -51,6 +51,7 @@ enum finding_kind {
     FINDING_STRAY,
     FINDING_REPLICAS,
     FINDING_CLEANED_STATE,
+    FINDING_JOURNAL,
     FINDING_KINDS,
 };
 const char *finding_kind_name(enum finding_kind kind);

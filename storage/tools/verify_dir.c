@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "storage/dir/clean_state.h"
+#include "storage/journal/journal_format.h"
 #include "storage/tools/verify_internal.h"
 #include "storage/log/log_quota.h"
 
@@ -353,10 +354,10 @@ static const char *stray_reason(const struct dir_entry *e)
         return NULL; /* the quorum's: whoever knows it looks at it */
 
     static const char *const files[] = {
-        "meta.properties",      ".lock",           ".kafka_cleanshutdown",
-        "fluxmq-clean-state",   "fluxmq-format",   "fluxmq-adopted",
-        "bootstrap.checkpoint", FILE_STORAGE_LIFE, FILE_DISK_LIFE,
-        FILE_PUBLISHED,         FILE_RESERVE};
+        "meta.properties",  ".lock",          ".kafka_cleanshutdown", "fluxmq-clean-state",
+        "fluxmq-format",    "fluxmq-adopted", "bootstrap.checkpoint", FILE_STORAGE_LIFE,
+        FILE_DISK_LIFE,     FILE_PUBLISHED,   FILE_RESERVE,           FILE_JOURNAL,
+        FILE_JOURNAL_MARKER};
 
     if (ends_with(e->name, "-delete"))
         return "old segments or a deleted replica, which the node removes when it runs";
@@ -366,6 +367,8 @@ static const char *stray_reason(const struct dir_entry *e)
         return "salvaged records; see `fluxmq salvage list`";
     if (ends_with(e->name, "-future"))
         return "a partition that was moving to this directory";
+    if (strcmp(e->name, FILE_JOURNAL_DAMAGED) == 0)
+        return "a journal that could not be replayed whole, which the node does not read again";
     if (strcmp(e->name, "lost+found") == 0)
         return NULL;
     if (e->is_dir)

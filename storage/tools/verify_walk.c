@@ -32,6 +32,7 @@ const char *finding_kind_name(enum finding_kind kind)
         "stray file",
         "replicas differ",
         "fluxmq-cleaned",
+        "journal",
     };
 
     return kind >= 0 && kind < FINDING_KINDS ? names[kind] : "?";
