@@ -58,6 +58,7 @@ static const char *const expected[] = {
     "topic that syncs by default",
     "more than four flush threads at once",
     "flush thread refused",
+    "disk: durable write",
     "node started",
     "record lost with the page cache",
     "producer id",

@@ -6,7 +6,8 @@
  *     TOPIC-N.fail     The sync then fails with EIO.
  *     threads.fail     pthread_create() creates threads.refused, and fails.
  *
- * The syncs of segments do not reach the disk. */
+ * The syncs of segments do not reach the disk. Each write of a journal fails with EIO, so that the
+ * partitions sync their own files. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -45,12 +46,34 @@ static void create(const char *name, const char *suffix)
         (void)mknod(path, S_IFREG | 0600, 0);
 }
 
-int fdatasync(int fd)
+static bool path_has(int fd, const char *part, char path[PATH_MAX])
 {
-    char link[64], path[PATH_MAX] = "";
+    char link[64];
 
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    if (readlink(link, path, sizeof path - 1) < 0 || strstr(path, "0.log") == NULL)
+    return readlink(link, path, PATH_MAX - 1) >= 0 && strstr(path, part) != NULL;
+}
+
+ssize_t pwrite(int fd, const void *p, size_t size, off_t offset)
+{
+    char path[PATH_MAX] = "";
+
+    if (!path_has(fd, "/fluxmq-journal", path))
+        return REAL(pwrite)(fd, p, size, offset);
+    errno = EIO;
+    return -1;
+}
+
+ssize_t pwrite64(int fd, const void *p, size_t size, off64_t offset)
+{
+    return pwrite(fd, p, size, offset);
+}
+
+int fdatasync(int fd)
+{
+    char path[PATH_MAX] = "";
+
+    if (!path_has(fd, "0.log", path))
         return REAL(fdatasync)(fd);
 
     const char *partition = basename(dirname(path));

@@ -2,7 +2,7 @@
  *
  * SYNC_WATCH names a file, to which each sync appends the number of dirty bytes that it covers.
  * If SYNC_FAKE_MS is set, each sync takes that long, and neither it nor a write-back does any I/O.
- * A synchronous write, as to the Raft log, is real, and takes at least that long.
+ * A synchronous write, as to the Raft log or a journal, is real, and takes at least that long.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -100,6 +100,16 @@ ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t offset)
 ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t offset)
 {
     return pwritev(fd, parts, count, offset);
+}
+
+ssize_t pwrite(int fd, const void *p, size_t size, off_t offset)
+{
+    return pwritev(fd, &(struct iovec){(void *)p, size}, 1, offset);
+}
+
+ssize_t pwrite64(int fd, const void *p, size_t size, off64_t offset)
+{
+    return pwrite(fd, p, size, offset);
 }
 
 int sync_file_range(int fd, off_t offset, off_t size, unsigned flags)
