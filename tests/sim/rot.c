@@ -295,12 +295,30 @@ static void damage_all_copies(const struct rot *x)
     restart_cleanly(x);
 }
 
+/* Only flipped bits can take what was durable. */
+static void check_replays(struct run *r)
+{
+    if ((r->plan.faults & 1U << FAULT_BIT_FLIP) != 0 || plan_has_outages(&r->plan, EXTRA_ROT))
+        return;
+    for (int node = 1; node <= r->node_count; node++) {
+        const struct machine *m = run_machine(r, node);
+
+        sim_checked(r->sim, "JN1");
+        if (machine_durable_loss(m) != NULL)
+            sim_violation(r->sim, "JN1", "node %d: %s", node, machine_durable_loss(m));
+        sim_checked(r->sim, "JN5");
+        if (machine_damaged_journals(m) > 0)
+            sim_violation(r->sim, "JN5", "node %d has taken its journal for damaged", node);
+    }
+}
+
 void rot_check_torn_writes(struct run *r)
 {
     const uint32_t disk_faults =
         1U << FAULT_DISK_FULL | 1U << FAULT_WRITE_EIO | 1U << FAULT_READ_EIO |
         1U << FAULT_SYNC_EIO | 1U << FAULT_NAME_EIO | 1U << FAULT_BIT_FLIP | 1U << FAULT_DIRECTORY;
 
+    check_replays(r);
     if ((r->plan.faults & disk_faults) != 0 || plan_has_outages(&r->plan, EXTRA_ROT))
         return;
     for (int node = 1; node <= r->node_count; node++) {

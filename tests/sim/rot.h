@@ -9,7 +9,8 @@
 
 /* It runs on the driver before the clients start, and returns when the cluster has recovered. */
 void rot_run(struct client *c);
-/* At the end of a run without disk faults, no node has taken a torn write for damage (S18). */
+/* At the end of a run without disk faults, no node has taken a torn write for damage (S18).
+ * Without flipped bits, each start has also replayed all that was durable (JN1 and JN5). */
 void rot_check_torn_writes(struct run *r);
 
 #endif

@@ -8,6 +8,7 @@
 #include "protocol/records/crc32c.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 #include "tests/sim/world/disk_sim.h"
+#include "tests/sim/world/durable_ends.h"
 #include "tests/sim/world/env_sim.h"
 #include "tests/sim/world/net.h"
 #include "tests/sim/world/raft_disk_sim.h"
@@ -32,7 +33,7 @@ struct incarnation {
     struct node *node;
     struct fiber *main;
     const struct supported_feature *features; /* NULL: this software's */
-    bool ready, stop_asked, stopped;
+    bool has_logs, ready, stop_asked, stopped;
     int visits; /* that are under way */
     uint64_t started;
 };
@@ -56,7 +57,8 @@ struct machine {
     bool stopped_cleanly; /* with that code */
     uint64_t exit_ns;
     char exit_reason[512];
-    int quorum_shortages, damaged_tails;
+    int quorum_shortages, damaged_tails, damaged_journals;
+    struct durable_ends durable_ends;
     struct fiber *stop_watcher;
 };
 
@@ -79,7 +81,15 @@ static void to_trace(void *ctx, const char *line, size_t size)
 
     static const char shortage[] = "metadata changes are refused";
     static const char damaged_tail[] = "this is no torn write";
+    static const char damaged_journal[] = "cannot be replayed whole";
+    static const char logs_open[] = " partitions open after ";
+    struct incarnation *i = ctx;
 
+    if (i->node != NULL && memmem(line, size, logs_open, sizeof logs_open - 1) != NULL) {
+        i->has_logs = true;
+        durable_ends_compare(&m->durable_ends, i->node->logs);
+    }
+    m->damaged_journals += memmem(line, size, damaged_journal, sizeof damaged_journal - 1) != NULL;
     m->quorum_shortages += memmem(line, size, shortage, sizeof shortage - 1) != NULL;
     m->damaged_tails += memmem(line, size, damaged_tail, sizeof damaged_tail - 1) != NULL;
     sim_trace(m->sim, "log %.*s", (int)(size > 0 ? size - 1 : 0), line);
@@ -442,6 +452,8 @@ struct process *machine_process(const struct machine *m)
 void machine_crash(struct machine *m, enum crash_kind kind)
 {
     sim_count(m->sim, kind == CRASH_POWER ? "crash: power" : "crash: kill -9");
+    if (m->now != NULL && m->now->has_logs && !m->now->stop_asked && m->now->node != NULL)
+        durable_ends_note(&m->durable_ends, m->now->node->logs);
     if (kind == CRASH_POWER)
         net_power(m->net, m->o.number, false);
     if (m->now != NULL)
@@ -569,6 +581,16 @@ int machine_quorum_shortages(const struct machine *m)
 void machine_set_disk_fault(struct machine *m, const struct disk_fault_options *o)
 {
     disk_set_fault(m->disk, o);
+}
+
+int machine_damaged_journals(const struct machine *m)
+{
+    return m->damaged_journals;
+}
+
+const char *machine_durable_loss(const struct machine *m)
+{
+    return m->durable_ends.loss.text[0] != '\0' ? m->durable_ends.loss.text : NULL;
 }
 
 int machine_damaged_tails(const struct machine *m)

@@ -139,6 +139,10 @@ void machine_set_disk_fault(struct machine *m, const struct disk_fault_options *
 int machine_quorum_shortages(const struct machine *m);
 /* How many lines of its log have reported a damaged tail (S18). */
 int machine_damaged_tails(const struct machine *m);
+/* The same for a journal that could not be replayed whole (JN5). */
+int machine_damaged_journals(const struct machine *m);
+/* Describes a log that a start has recovered below its durable end (JN1), or returns NULL. */
+const char *machine_durable_loss(const struct machine *m);
 /* Flips a bit in the durable image of a random file that matches, while the node is down. Writes
  * what it hit. */
 bool machine_flip_bit(struct machine *m, const char *pattern, char what[256]);
