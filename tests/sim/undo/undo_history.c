@@ -216,8 +216,11 @@ void undo_history_purged(struct undo_history *h, struct undo_topic *t)
     for (uint32_t k = 0; k < h->record_count; k++) {
         if (!has(t, k, t->is_purged ? MARK_WRITTEN : MARK_DELETED))
             continue;
-        for (struct undo_topic *holder = t; holder != NULL; holder = former_self(holder))
-            holder->marks[k] |= MARK_PURGED;
+        t->marks[k] |= MARK_PURGED;
+        /* A topic that was restored from strays may have a live source, which is not purged. */
+        for (struct undo_topic *was = former_self(t); was != NULL; was = former_self(was))
+            if (was->deleted_ns != 0)
+                was->marks[k] |= MARK_PURGED;
     }
 }
 
