@@ -3,6 +3,8 @@
 import pytest
 
 from tests.cluster.disks.power_cut_test import read
+from tests.cluster.disks.stalled_start_test import UNCLEAN_ELECTIONS
+from tests.cluster.operations.tool import Tool
 from tests.cluster.transactions.asking import ask, start
 from tests.runner.options import Option
 from tests.support.harness.block_device import CLOUD
@@ -94,3 +96,33 @@ def test_committed_offsets_have_their_output(disk_cluster, options, transactions
         return offsets[INPUT][1]
     assert cluster.ask(committed) == len(orders)
     assert not any("may have lost the end of its log" in node.log_since_start() for node in cluster.nodes.values())
+
+
+@pytest.mark.slow
+@pytest.mark.old_release(21)
+def test_existing_partitions_become_durable_with_the_level(disk_cluster, fluxmq, old_fluxmq):
+    """There are more partitions than one command marks."""
+    def write(value):
+        cluster.wait_serving()
+        cluster.ask(lambda conn: wire.produce(conn, "t", 0, wire.encode_batch([(None, value, ())])))
+
+    def is_quiet():
+        """a second without a metadata command"""
+        indexes.append(node.metric("fluxmq_raft_applied_index"))
+        return indexes[-1] == indexes[-2]
+
+    cluster = disk_cluster(1, fluxmq=old_fluxmq, disk={"write_cache": True})
+    node, indexes = cluster.nodes[1], [-1]
+    cluster.start()
+    cluster.create("t", 600, 1)
+    write(b"old")
+    assert cluster.stop(1) == 0
+    node.binary = fluxmq
+    cluster.start()
+    write(b"upgraded")
+    Tool(fluxmq, cluster.bootstrap).out("feature", "upgrade", "--yes")
+    patiently(is_quiet, pause=1)
+    write(b"raised")
+    cut_and_start(cluster)
+    assert cluster.ask(lambda conn: read(conn, 0)) == list(enumerate([b"old", b"upgraded", b"raised"]))
+    assert node.metric(UNCLEAN_ELECTIONS) == 0
