@@ -76,6 +76,9 @@ struct partition {
     int isr_count, incoming;
     bool in_flight; /* a proposal is */
     int64_t high_watermark;
+    /* Leader (R29): where the last acks=1 append ends that waits for the ISR, and how far the ISR
+     * has come towards that. */
+    int64_t awaited_end, reached_end;
     int64_t removal_offset;
     int64_t epoch_start_offset;  /* leader: where its epoch began */
     int64_t wanted_start_offset; /* leader: what DeleteRecords still waits for, or 0 (R21) */
@@ -147,6 +150,11 @@ bool partition_has_led_since(const struct partition *p, int32_t leader_epoch)
 int64_t partition_high_watermark(const struct partition *p)
 {
     return p->high_watermark;
+}
+
+int64_t partition_in_sync_end(const struct partition *p)
+{
+    return MAX(p->high_watermark, p->reached_end);
 }
 
 int partition_isr_count(const struct partition *p)
@@ -238,9 +246,10 @@ static void assert_leader(const struct partition *p, const struct log_view *log)
     DCHECK(p->wanted_start_offset <= p->high_watermark); /* R21 */
     DCHECK(p->high_watermark <= log->log_end_offset);
     DCHECK(p->epoch_start_offset <= log->log_end_offset);
-    DCHECK(p->opened_end_offset <= p->epoch_start_offset); /* R23 */
-    for (int i = 0; i < p->member_count; i++)
-        DCHECK(p->members[i].log_end_offset <= log->log_end_offset);
+    DCHECK(p->opened_end_offset <= p->epoch_start_offset);                             /* R23 */
+    DCHECK(p->reached_end <= p->awaited_end && p->awaited_end <= log->log_end_offset); /* R29 */
+    for (const struct member *m = p->members; m < p->members + p->member_count; m++)
+        DCHECK(m->log_end_offset <= log->log_end_offset);
     /* R26: only the log start offset can move the high watermark that is being reported. */
     if (p->report != NULL)
         DCHECK(p->high_watermark == p->report->high_watermark ||
@@ -256,6 +265,18 @@ static void assert_commit(const struct partition *p)
         DCHECK(m->id == p->node_id || !in_maximal_isr(m) || m->log_end_offset >= p->high_watermark);
     }
     DCHECK(!partition_under_min_isr(p) || p->high_watermark <= p->epoch_start_offset || MUTANT(26));
+}
+
+/* R29: each replica that may be in the ISR has the records that the leader now acknowledges, and so
+ * has one that it proposes. */
+static void assert_reached(const struct partition *p, enum effect_kind kind)
+{
+    for (const struct member *m = p->members; m < p->members + p->member_count; m++) {
+        bool counts = kind == EFFECT_ISR_REACHED ? in_maximal_isr(m) : m->proposed && !m->in_isr;
+
+        DCHECK(m->id == p->node_id || !counts || m->log_end_offset >= p->reached_end ||
+               MUTANT(901));
+    }
 }
 
 /* What holds after each event. A mutant is exempt where a checker of the simulator must find it. */
@@ -278,6 +299,8 @@ static void assert_invariants(const struct partition *p, const struct log_view *
         DCHECK(e->kind != EFFECT_HW_ADVANCED || e->offset == p->high_watermark);
         if (e->kind == EFFECT_HW_ADVANCED && leads && e->offset > log->log_start_offset)
             assert_commit(p);
+        if (e->kind == EFFECT_ISR_REACHED || e->kind == EFFECT_ALTER_ISR)
+            assert_reached(p, e->kind);
     }
 }
 #else
@@ -369,6 +392,13 @@ bool partition_awaits(const struct partition *p, int32_t replica, const struct l
     return p->role == PARTITION_LEADER && m != NULL && is_awaited(p, m, log, now_ns);
 }
 
+int64_t partition_follower_end(const struct partition *p, int32_t replica)
+{
+    const struct member *m = find_member(p, replica);
+
+    return p->role == PARTITION_LEADER && m != NULL ? m->log_end_offset : -1;
+}
+
 /* The lowest end over all of them. */
 static int64_t lowest_end(const struct partition *p, const struct log_view *log, uint64_t now_ns)
 {
@@ -414,11 +444,15 @@ static void advance_high_watermark(struct partition *p, const struct log_view *l
         return; /* After a restart, this leader must be able to report the same (R26). */
 
     int64_t lowest = lowest_end(p, log, now_ns);
+    int64_t reached = MIN(lowest, p->awaited_end);
 
     if (partition_under_min_isr(p) && !MUTANT(26))
         lowest = MIN(lowest, limit_below_min_isr(p, log));
     if (lowest > p->high_watermark)
         push_high_watermark(p, lowest, out);
+    if (reached > partition_in_sync_end(p))
+        (void)effects_push(out, EFFECT_ISR_REACHED);
+    p->reached_end = MAX(p->reached_end, reached);
 }
 
 /* A checkpoint may lie below a start that has moved since, or above a log that was cut. */
@@ -545,14 +579,16 @@ static bool is_stuck_outside(const struct partition *p, const struct member *m,
 /* A follower joins once it has all that consumers may have read and all of earlier epochs: else it
  * could lead before it holds what was committed between the leader's HW and its epoch's start. And
  * it has followed all acknowledged deletions: that stays deleted whoever leads [H34]. None
- * joins before an unclean election is settled, which is with the leader alone [H21c]. */
+ * joins before an unclean election is settled, which is with the leader alone [H21c]. Below the min
+ * ISR, acks=1 records are acknowledged above the high watermark, and it needs those too (R29). */
 static void maybe_expand_isr(struct partition *p, struct member *joins, const struct log_view *log,
                              struct effects *out)
 {
     int64_t end = counted_end(joins, log->durable_counts);
 
     if (p->in_flight || p->recovering || joins->in_isr || !is_eligible(joins) ||
-        end < p->high_watermark || end < p->epoch_start_offset || !has_deleted_enough(joins, log) ||
+        end < (MUTANT(901) ? p->high_watermark : partition_in_sync_end(p)) ||
+        end < p->epoch_start_offset || !has_deleted_enough(joins, log) ||
         is_stuck_outside(p, joins, log))
         return;
     for (int i = 0; i < p->member_count; i++)
@@ -816,8 +852,10 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
     }
     follow_report(p, s, log, !led || new_epoch);
 
-    if (led && p->role != PARTITION_LEADER)
+    if (led && p->role != PARTITION_LEADER) {
+        p->awaited_end = p->reached_end = 0;
         effects_push(out, EFFECT_FAIL_WAITERS)->err = ERR_NOT_LEADER_OR_FOLLOWER;
+    }
     if (p->role == PARTITION_LEADER)
         lead(p, log, !led || new_epoch, now_ns, out);
     assert_invariants(p, log, out);
@@ -851,6 +889,12 @@ enum err partition_check_append(const struct partition *p, bool acks_all)
     if (p->role != PARTITION_LEADER || (p->report != NULL && !MUTANT(377)))
         return ERR_NOT_LEADER_OR_FOLLOWER;
     return acks_all && partition_under_min_isr(p) ? ERR_NOT_ENOUGH_REPLICAS : ERR_NONE;
+}
+
+void partition_await_isr(struct partition *p, int64_t offset)
+{
+    CHECK(p->role == PARTITION_LEADER);
+    p->awaited_end = MAX(p->awaited_end, offset);
 }
 
 enum err partition_readable_end(const struct partition *p, int64_t first_unstable_offset,

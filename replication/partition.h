@@ -25,6 +25,8 @@
  *      until the image has the report.
  *  R27 A follower on a full or stalled disk stays in the ISR until it holds up a commit for a
  *      second. Outside the ISR, nothing waits for it.
+ *  R29 An acks=1 append may wait for the ISR, also below the min ISR. A follower joins the ISR only
+ *      if it has every record that was acknowledged so.
  *
  * Thread:    one at a time; replica_manager.c holds the replica's lock around each call.
  * Ownership: borrows the log's numbers through `log_view` of each event; owns its follower table.
@@ -103,6 +105,7 @@ struct log_view {
 
 enum effect_kind {
     EFFECT_HW_ADVANCED,  /* offset: the new high watermark */
+    EFFECT_ISR_REACHED,  /* partition_in_sync_end() has advanced beyond the high watermark */
     EFFECT_ALTER_ISR,    /* propose `isr` with these epochs; answer by partition_on_isr_result() */
     EFFECT_BEGIN_EPOCH,  /* this replica leads from now on: log_begin_leader_epoch(epoch) */
     EFFECT_FAIL_WAITERS, /* leadership gone: everyone who waits gets `err` */
@@ -180,6 +183,13 @@ MUST_USE enum err partition_check_append(const struct partition *p, bool acks_al
 /* R26: the image lacks the leader's report, so no marker is appended and no consumer is served. */
 bool partition_awaits_report(const struct partition *p);
 
+/* R29: an acks=1 append waits until partition_in_sync_end() has reached `offset`. The caller then
+ * reports the append with partition_on_log(). */
+void partition_await_isr(struct partition *p, int64_t offset);
+/* The ISR has the records below this offset. It is the high watermark, or above it if acks=1
+ * appends have waited below the min ISR. */
+int64_t partition_in_sync_end(const struct partition *p);
+
 /* The log grew, became durable further, or its start moved. */
 void partition_on_log(struct partition *p, const struct log_view *log, uint64_t now_ns,
                       struct effects *out);
@@ -232,6 +242,9 @@ bool partition_is_quiet(const struct partition *p, const struct log_view *log);
  * Whoever is held up holds up all who write with acks=all then. */
 bool partition_awaits(const struct partition *p, int32_t replica, const struct log_view *log,
                       uint64_t now_ns);
+
+/* Leader: the offset that this follower has fetched last in this leader epoch, or -1. */
+int64_t partition_follower_end(const struct partition *p, int32_t replica);
 
 /* KIP-392: a live member of the ISR whose log, as it last told, holds `offset`; the most caught-up
  * first, this node before others. -1: none of those for which wanted() is true. */

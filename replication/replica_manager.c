@@ -184,6 +184,25 @@ void replica_manager_hand_over(struct replica_manager *m)
     replica_manager_each_if(m, has_follower_waits, end_delays, NULL);
 }
 
+static int64_t end_for(const struct replica *r, const struct replica_wait *w) REQUIRES(r->lock)
+{
+    if (w->durable)
+        return log_durable_end_offset(r->log);
+    return w->in_sync ? partition_in_sync_end(r->partition)
+                      : partition_high_watermark(r->partition);
+}
+
+/* Readers see neither the durable end nor the end of the ISR, so no watch fires for those (R18). */
+static void wake_writers(struct replica *r) REQUIRES(r->lock)
+{
+    list_for_each_safe (n, &r->waits) {
+        struct replica_wait *w = list_entry(n, struct replica_wait, node);
+
+        if ((w->durable || w->in_sync) && w->offset <= end_for(r, w))
+            wake(w, REPLICA_ADVANCED);
+    }
+}
+
 static void wake_reached(struct replica *r) REQUIRES(r->lock)
 {
     /* A consumer that waits at an open transaction is out of range once the start passes it (R9).
@@ -193,17 +212,10 @@ static void wake_reached(struct replica *r) REQUIRES(r->lock)
 
     r->woken_start_offset = start_offset;
     replica_count_move(r);
-    if (list_empty(&r->waits))
-        return;
-
-    int64_t high_watermark = partition_high_watermark(r->partition);
-    int64_t durable_end = log_durable_end_offset(r->log);
-
     list_for_each_safe (n, &r->waits) {
         struct replica_wait *w = list_entry(n, struct replica_wait, node);
 
-        if (start_moved || w->offset < 0 ||
-            w->offset <= (w->durable ? durable_end : high_watermark))
+        if (start_moved || w->offset < 0 || w->offset <= end_for(r, w))
             wake(w, REPLICA_ADVANCED);
     }
 }
@@ -229,6 +241,8 @@ void replica_apply(struct replica *r, const struct effects *effects)
                 replica_link_follow_skip(r);
             wake_reached(r);
             wake_followers(r);
+        } else if (e->kind == EFFECT_ISR_REACHED) {
+            wake_writers(r);
         }
     }
 }
@@ -748,8 +762,10 @@ static bool is_acknowledged(struct replica *r, int16_t acks, int64_t required_of
 {
     if (acks == 0)
         return true;
-    if (acks == 1 || MUTANT(1))
+    if (acks == 1 || MUTANT(1) || (acks == ACKS_ONE_IN_SYNC && MUTANT(900)))
         return !replica_counts_durable(r) || log_durable_end_offset(r->log) >= required_offset;
+    if (acks == ACKS_ONE_IN_SYNC)
+        return partition_in_sync_end(r->partition) >= required_offset;
     return partition_high_watermark(r->partition) >= required_offset;
 }
 
@@ -865,6 +881,8 @@ static enum err append(struct replica *r, const struct replica_append *a,
         e = log_append(r->log, a->batch, a->bytes, leader_epoch, a->now_unix_ms, &out->log);
         mutex_lock(&r->lock);
     }
+    if (e == ERR_NONE && a->acks == ACKS_ONE_IN_SYNC)
+        partition_await_isr(r->partition, out->log.last_offset + 1);
     if (e == ERR_NONE || a->txn != NULL) /* markers may precede a batch that is refused */
         on_append(r, effects);
     if (e == ERR_NONE) /* R24: a write that has outlasted the leadership is not acknowledged */

@@ -114,6 +114,9 @@ void replica_look(struct replica *r, struct replica_view *out);
 
 /* ---- produce ---- */
 
+/* In place of acks=1, this waits for the ISR, but does not need the min ISR (R29). */
+#define ACKS_ONE_IN_SYNC 2
+
 struct replica_append {
     struct record_batch *batch; /* validated */
     uint8_t *bytes;             /* its bytes, writable */
@@ -140,9 +143,10 @@ struct replica_append_result {
 MUST_USE enum err replica_append(struct replica *r, const struct replica_append *a,
                                  struct replica_append_result *out);
 /* acks=all: HW >= required (then still ERR_NOT_ENOUGH_REPLICAS_AFTER_APPEND when the ISR is too
- * small); acks=1: stored, and durable where flush.messages=1. False: wait; true with *err: the
- * wait is over, and so it ended (ERR_NOT_LEADER_OR_FOLLOWER when this node has not led ever since
- * `leader_epoch`, ERR_KAFKA_STORAGE_ERROR, ERR_UNKNOWN_TOPIC_OR_PARTITION). */
+ * small); acks=1: stored, and durable where flush.messages=1; ACKS_ONE_IN_SYNC: the same on each
+ * member of the ISR. False: wait; true with *err: the wait is over, and so it ended
+ * (ERR_NOT_LEADER_OR_FOLLOWER when this node has not led ever since `leader_epoch`,
+ * ERR_KAFKA_STORAGE_ERROR, ERR_UNKNOWN_TOPIC_OR_PARTITION). */
 bool replica_acknowledged(struct replica *r, int16_t acks, int32_t leader_epoch,
                           int64_t required_offset, enum err *err);
 
@@ -287,6 +291,7 @@ struct replica_wait {
     struct replica *replica; /* borrowed; set while registered */
     int64_t offset;          /* wake when the high watermark is >= this; -1: at any advance */
     bool durable;            /* compare with this log's own durable end instead */
+    bool in_sync;            /* compare with partition_in_sync_end() instead */
     /* A follower waits: wake when this log's own end is >= offset, or the high watermark is above
      * `high_watermark`. Of the caller, before it is added. */
     bool log_end;

@@ -274,7 +274,7 @@ static void check(struct request *r)
 
         if (!d->waits || !waiter_take_woken(&s->waiter, i))
             continue;
-        waiter_watch(&s->waiter, i, d->replica, -1, false);
+        waiter_watch(&s->waiter, i, d->replica, -1);
         look(s, d);
         if (!d->waits)
             waiter_unwatch(&s->waiter, i);

@@ -564,7 +564,7 @@ static uint64_t watch(struct fetch *s, int32_t i)
     /* Any further advance of the high watermark; one that asks beyond it waits for its offset. */
     int64_t from = MAX(item->at->fetch_offset, item->read.high_watermark);
 
-    return waiter_watch(&s->waiter, i, item->replica, from + 1, false);
+    return waiter_watch(&s->waiter, i, item->replica, from + 1);
 }
 
 /* Reads one partition again, only for what it would yield. */

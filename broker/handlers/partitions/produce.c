@@ -4,7 +4,8 @@
  * of large compressed batches, room in the log) goes to the pool and the walk continues from that
  * partition. A request names a partition once, and the next one begins when all are appended: so
  * appends of one connection to one partition happen in request order [H11]. Then the request waits,
- * if its acks ask for it, until every partition is acknowledged or the timeout is over.
+ * if its acks ask for it, until every partition is acknowledged or the timeout is over. With
+ * acks=1, the topic decides whether that takes the ISR or only the leader (R29).
  *
  * Each append is a job (produce_write.h). If a partition loses its leader while the request waits
  * for the write or for room, the request goes on without it.
@@ -75,6 +76,7 @@ struct append {
     struct iobuf *rewritten;
     int64_t required_offset;
     int32_t leader_epoch;
+    int16_t acks; /* the request's, or ACKS_ONE_IN_SYNC */
     struct log_room_waiter room;
     struct produce *room_for; /* NULL: it has not had to wait yet */
     bool needs_schema_check;
@@ -92,6 +94,7 @@ struct produce {
     struct produce_write *write; /* of the append at `next`, while it is under way */
     struct request *request;
     bool failed;
+    bool awaits_isr;               /* with acks=1, some append may wait for a follower */
     bool has_given_up;             /* on its disk, so nothing more is appended */
     struct produce_txn *txn;       /* NULL: no batch is transactional */
     struct produce_schema *schema; /* NULL until a batch needs it */
@@ -266,10 +269,20 @@ static void acknowledge(struct produce *s, struct append *a)
     enum err e = ERR_NONE;
 
     if (a->state != APPEND_WAITS ||
-        !replica_acknowledged(a->replica, s->acks, a->leader_epoch, a->required_offset, &e))
+        !replica_acknowledged(a->replica, a->acks, a->leader_epoch, a->required_offset, &e))
         return;
     s->waiting--;
     answer_error(a, told(s->request, a, e));
+}
+
+static void watch(struct produce *s, int32_t i)
+{
+    const struct append *a = &s->appends[i];
+
+    (void)waiter_watch_for(&s->waiter, i, a->replica,
+                           &(struct replica_wait){.offset = a->required_offset,
+                                                  .durable = a->acks == 1,
+                                                  .in_sync = a->acks == ACKS_ONE_IN_SYNC});
 }
 
 /* Looks at what was woken; registers again what is still not there, and looks once more. */
@@ -285,7 +298,7 @@ static void check(struct request *r)
         acknowledge(s, a);
         if (a->state != APPEND_WAITS)
             continue;
-        waiter_watch(&s->waiter, i, a->replica, a->required_offset, s->acks == 1);
+        watch(s, i);
         acknowledge(s, a);
         if (a->state != APPEND_WAITS)
             waiter_unwatch(&s->waiter, i);
@@ -331,16 +344,19 @@ static void all_appended(struct request *r)
         request_overflow(r);
         return;
     }
-    if (s->acks == 1) /* it waits for this node's disk */
+    if (s->acks == 1 && !s->awaits_isr) /* it waits for this node's disk */
         s->waiter.counts_as = NULL;
-    waiter_set_deadline(&s->waiter,
-                        s->waiter.began_ns + (uint64_t)MAX(in->timeout_ms, 0) * 1000000u);
+
+    /* Kafka ignores the timeout of acks=1, so a client may send any. */
+    int32_t timeout_ms = MAX(in->timeout_ms, s->awaits_isr ? DISK_WAIT_MS_MIN : 0);
+
+    waiter_set_deadline(&s->waiter, s->waiter.began_ns + ns_of_ms(timeout_ms));
     for (int32_t i = 0; i < s->count; i++) {
         struct append *a = &s->appends[i];
 
         if (a->state != APPEND_WAITS)
             continue;
-        waiter_watch(&s->waiter, i, a->replica, a->required_offset, s->acks == 1);
+        watch(s, i);
         acknowledge(s, a); /* it may have been so before we stood in the list */
         if (a->state != APPEND_WAITS)
             waiter_unwatch(&s->waiter, i);
@@ -634,6 +650,9 @@ static bool prepare(struct request *r, struct produce *s, struct append *a)
         const struct topic_settings *settings =
             topic_settings_cache_get(r->worker->topic_settings, request_image(r), t);
 
+        a->acks = (int16_t)(s->acks == 1 && settings->acks_one_waits ? ACKS_ONE_IN_SYNC : s->acks);
+        s->awaits_isr |=
+            a->acks == ACKS_ONE_IN_SYNC && topic_partition(t, a->in->index)->replica_count > 1;
         a->needs_schema_check = settings->validates_schemas;
         a->rules = make_rules(r, t, settings);
         a->verdict = arena_raw_array(&r->arena, 1, sizeof *a->verdict); /* validate() fills it */
@@ -834,7 +853,7 @@ static void start_write(struct request *r, struct produce *s, struct append *a,
     const struct replica_append append = {
         .batch = &a->verdict->batch,
         .bytes = a->bytes,
-        .acks = s->acks,
+        .acks = a->acks,
         .now_unix_ms = a->rules->now_unix_ms,
         .leader_epoch = -1,
         .txn = txn,

@@ -58,11 +58,9 @@ uint64_t waiter_watch_for(struct waiter *w, int32_t i, struct replica *replica,
     return replica_wait_add(replica, &e->wait);
 }
 
-uint64_t waiter_watch(struct waiter *w, int32_t i, struct replica *replica, int64_t offset,
-                      bool durable)
+uint64_t waiter_watch(struct waiter *w, int32_t i, struct replica *replica, int64_t offset)
 {
-    return waiter_watch_for(w, i, replica,
-                            &(struct replica_wait){.offset = offset, .durable = durable});
+    return waiter_watch_for(w, i, replica, &(struct replica_wait){.offset = offset});
 }
 
 bool waiter_take_woken(struct waiter *w, int32_t i)

@@ -46,8 +46,7 @@ MUST_USE bool waiter_init(struct waiter *w, struct request *r, int32_t count,
 /* From now on `check` runs when entry i's replica has reached `offset` (replica_wait) or has
  * changed. Having registered, the caller looks again: it may have been so already. He need not
  * where replica_moves(), which is returned, is still what it was when he looked. */
-uint64_t waiter_watch(struct waiter *w, int32_t i, struct replica *replica, int64_t offset,
-                      bool durable);
+uint64_t waiter_watch(struct waiter *w, int32_t i, struct replica *replica, int64_t offset);
 /* The same for what `how` says, but for wake(). */
 uint64_t waiter_watch_for(struct waiter *w, int32_t i, struct replica *replica,
                           const struct replica_wait *how);
