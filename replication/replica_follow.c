@@ -141,6 +141,7 @@ static enum err take(struct replica *r, const struct replica_take *t, size_t *ta
         e = ERR_OFFSET_OUT_OF_RANGE;
     if (e != ERR_NONE)
         return e;
+    r->closed_epoch = -1; /* an earlier refusal has passed */
     if (t->producers != NULL && log_lacks_producers(r->log))
         log_add_producers(r->log, t->producers, t->producers_size);
     follow_cleaning(r, t);

@@ -103,6 +103,8 @@ struct replica {
     /* From the last response that this follower took: its leader epoch, and the leader's cleaned
      * offset. */
     int32_t confirmed_epoch GUARDED_BY(lock);
+    /* The leader of this epoch appends nothing more for clients, or -1 (R30). */
+    int32_t closed_epoch GUARDED_BY(lock);
     int64_t leader_cleaned_offset GUARDED_BY(lock);
     struct replica_throttled throttled GUARDED_BY(lock);
     /* The log is being cut on the pool: nobody appends, looks or leads meanwhile. A state that

@@ -436,6 +436,7 @@ static struct replica *replica_new(struct replica_manager *m, struct log *log,
     r->recovering_epoch = -1;
     r->partition_epoch = -1;
     r->confirmed_epoch = -1;
+    r->closed_epoch = -1;
     return r;
 }
 
@@ -862,6 +863,8 @@ static enum err append(struct replica *r, const struct replica_append *a,
     effects->count = 0;
     if (a->is_abandoned != NULL && atomic_load(a->is_abandoned))
         e = ERR_NOT_LEADER_OR_FOLLOWER;
+    if (e == ERR_NONE && r->closed_epoch == leader_epoch)
+        e = ERR_NOT_LEADER_OR_FOLLOWER; /* R30 */
     if (e == ERR_NONE && replica_is_read_only(r) && !MUTANT(204))
         e = ERR_POLICY_VIOLATION; /* Y4 */
     if (e == ERR_NONE)

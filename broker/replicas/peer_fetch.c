@@ -15,6 +15,7 @@
 #include "protocol/wire/frame.h"
 #include "protocol/base/mutant.h"
 #include "replication/fetch_stalls.h"
+#include "replication/replica_handover.h"
 #include "replication/replica_job.h"
 #include "storage/log/log_keep.h"
 #include "storage/log/log_salvage.h"
@@ -709,6 +710,14 @@ static void find_epoch(struct peer_fetch *f, const struct fetch_effect *e, struc
     replica_fetcher_on_epoch_end(f->core, &e->key, e->ticket, epoch, end, &view, now_ns(f));
 }
 
+/* An old leader that a reassignment has removed no longer knows the partition. */
+static bool is_leader_gone(const struct fetch_effect *e)
+{
+    return e->trouble == FETCH_TROUBLE_LEADER &&
+           (e->err == ERR_FENCED_LEADER_EPOCH || e->err == ERR_NOT_LEADER_OR_FOLLOWER ||
+            e->err == ERR_UNKNOWN_TOPIC_OR_PARTITION || e->err == ERR_UNKNOWN_TOPIC_ID);
+}
+
 static void report_trouble(struct peer_fetch *f, const struct fetch_effect *e)
 {
     struct replica *r = e->key.partition >= 0 ? find_replica(f, &e->key) : NULL;
@@ -717,6 +726,8 @@ static void report_trouble(struct peer_fetch *f, const struct fetch_effect *e)
     if (e->key.partition >= 0 && r == NULL)
         return; /* it was removed meanwhile: no trouble */
     atomic_fetch_add(&f->troubles, 1);
+    if (r != NULL && is_leader_gone(e))
+        replica_on_leader_gone(r, e->leader_epoch);
     if (id == NULL)
         log_warn(f->options.logger, "fetcher",
                  "node %d rejects this follower's fetch requests: %s; retrying", f->options.leader,

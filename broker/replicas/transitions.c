@@ -9,6 +9,7 @@
 #include "broker/replicas/dir_rules.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/follower_token.h"
+#include "broker/replicas/handover.h"
 #include "broker/replicas/kept_rules.h"
 #include "broker/replicas/log_orders.h"
 #include "broker/replicas/repair_rules.h"
@@ -36,7 +37,8 @@
 #include "storage/log/log_account.h"
 #include "storage/log/log_cleaning.h"
 
-#define RETRY_NS 5000000000u
+#define RETRY_NS         5000000000u
+#define HANDOVER_POLL_NS 5000000u
 
 struct transition {
     struct list_node node;
@@ -61,6 +63,9 @@ struct transition {
     struct log_remaking remaking;
     bool admits; /* it begins with the admission of a late directory */
     int admitted_index;
+    uint64_t pushed_ns;
+    bool has_sought_handovers;
+    struct handovers handovers;
     struct topic_settings_cache *settings;
     const _Atomic bool *ended; /* the node stops: do no more of it */
 };
@@ -93,6 +98,12 @@ struct transitions {
     struct message tier_orders_over, *over; /* of transitions_end() */
     struct loop *over_loop;
     struct line_budget empty_lines;
+    /* The first transition waits for a handover. The job posts the message, which sets the timer.
+     */
+    bool is_paused GUARDED_BY(lock);
+    struct message pause;
+    struct loop_timer resume;
+    bool has_timer; /* of the meta thread */
     struct job job;
 };
 
@@ -724,21 +735,40 @@ static void carry_out(struct node *n, const struct transition *x)
 
 /* ---- a fenced node ---- */
 
-static void resign_topic(struct node *n, const struct image *i, const struct topic_change *c)
+static void resign(const struct image *i, struct replica *r)
+{
+    const struct log_identity *id = log_identity(replica_log(r));
+    struct partition_state state;
+
+    fill_state(i, topic_partition(image_topic_by_id(i, &id->topic_id), id->partition), id, &state);
+    state.leader = -1; /* it begins to follow only in its turn in the queue */
+    replica_set_state(r, &state);
+}
+
+static bool awaits_handover(const struct node *n, const struct leader_change *c, struct str topic)
+{
+    struct topic_settings settings;
+
+    if (!handover_is_planned(c))
+        return false;
+    config_topic_settings(n->config, c->after, topic, &settings);
+    return handover_is_needed(c, &settings);
+}
+
+static void resign_topic(struct node *n, const struct image_delta *d, const struct topic_change *c)
 {
     int32_t me = n->config->node_id;
 
     for (int32_t k = 0; k < MIN(c->before->partition_count, c->after->partition_count); k++) {
-        const struct partition_image *p = topic_partition(c->after, k);
-        bool is_lost = topic_partition(c->before, k)->leader == me && p->leader != me;
+        const struct leader_change change = {d->before, d->after, topic_partition(c->before, k),
+                                             topic_partition(c->after, k)};
+        bool is_lost = change.old->leader == me && change.new->leader != me &&
+                       !awaits_handover(n, &change, c->after->name);
         struct replica *r = is_lost ? replica_manager_find(n->replicas, &c->id, k) : NULL;
-        struct partition_state state;
 
         if (r == NULL)
             continue;
-        fill_state(i, p, log_identity(replica_log(r)), &state);
-        state.leader = -1; /* it begins to follow only in its turn in the queue */
-        replica_set_state(r, &state);
+        resign(d->after, r);
         replica_unref(r);
     }
 }
@@ -753,7 +783,7 @@ static void resign_if_fenced(struct node *n, const struct image_delta *d)
     for (int32_t i = 0; me != NULL && (me->fenced || me->health_count > 0) && i < d->topic_count;
          i++)
         if (d->topics[i].before != NULL && d->topics[i].after != NULL)
-            resign_topic(n, d->after, &d->topics[i]);
+            resign_topic(n, d, &d->topics[i]);
 }
 
 /* ---- the queue ---- */
@@ -765,6 +795,7 @@ static void transition_free(struct transition *x)
     image_unref(x->after);
     if (x->reopens != NULL)
         log_unref(x->reopens);
+    handovers_deinit(&x->handovers);
     free(x->topics);
     free(x->config_topics);
     free(x->names);
@@ -913,23 +944,64 @@ static void run_transition(struct transitions *t, struct transition *x)
     transition_free(x);
 }
 
+/* R30. The time counts from the delta's arrival, so the waits of several deltas do not add up. */
+static bool must_wait(struct transitions *t, struct transition *x)
+{
+    struct node *n = t->owner;
+
+    for (int32_t i = 0; !x->has_sought_handovers && i < x->topic_count; i++)
+        handovers_add_topic(&x->handovers, n, x->settings, x->before, x->after, &x->topics[i]);
+    x->has_sought_handovers = true;
+    if (handovers_advance(&x->handovers, x->after, resign))
+        return false;
+    if (elapsed_ns(env_now_ns(n->env), x->pushed_ns) < HANDOVER_NS)
+        return true;
+    log_warn(n->logger, "node",
+             "the next leaders of %zu partitions may not have caught up within %d s, so records "
+             "that were acknowledged with acks=1 may be lost",
+             x->handovers.count, (int)(HANDOVER_NS / 1000000000));
+    return false;
+}
+
+/* Returns false, and frees the transition, if the node has stopped meanwhile. */
+static bool put_back(struct transitions *t, struct transition *x) REQUIRES(t->lock)
+{
+    if (!t->begun) {
+        transition_free(x);
+        return false;
+    }
+    list_push_front(&t->queue, &x->node);
+    t->is_paused = true;
+    loop_post(t->owner->meta_loop, &t->pause);
+    return true;
+}
+
+static bool has_next(const struct transitions *t) REQUIRES(t->lock)
+{
+    return !t->is_paused && !list_empty(&t->queue);
+}
+
 static void work(struct job *j)
 {
     struct transitions *t = CONTAINER_OF(j, struct transitions, job);
 
     mutex_lock(&t->lock);
-    while (!list_empty(&t->queue) || t->must_collect) {
-        struct list_node *next = list_pop_front(&t->queue);
+    while (has_next(t) || t->must_collect) {
+        struct transition *x =
+            has_next(t) ? list_entry(list_pop_front(&t->queue), struct transition, node) : NULL;
 
         t->must_collect = false;
         mutex_unlock(&t->lock);
-        if (next != NULL)
-            run_transition(t, list_entry(next, struct transition, node));
+
+        bool waits = x != NULL && must_wait(t, x);
+
+        if (x != NULL && !waits)
+            run_transition(t, x);
 
         uint64_t unblocked = collect_log_orders(t);
 
         mutex_lock(&t->lock);
-        t->done += next != NULL;
+        t->done += waits ? !put_back(t, x) : x != NULL;
         /* After the last waiter, the job must not touch the node again. */
         if (!t->must_collect || !atomic_load(&t->ended))
             t->settled = MAX(t->settled, MIN(t->done, unblocked));
@@ -942,7 +1014,7 @@ static void work(struct job *j)
 
 static void run_if_needed(struct transitions *t) REQUIRES(t->lock)
 {
-    if (t->running || (!t->must_collect && (!t->begun || list_empty(&t->queue))))
+    if (t->running || (!t->must_collect && (!t->begun || !has_next(t))))
         return;
     t->running = true;
     t->job.work = work;
@@ -958,6 +1030,28 @@ static void enqueue(struct transitions *t, struct transition *x) REQUIRES(t->loc
     list_push_back(&t->queue, &x->node);
     x->sequence = ++t->pushed;
     run_if_needed(t);
+}
+
+static void on_resume(struct loop_timer *timer)
+{
+    struct transitions *t = CONTAINER_OF(timer, struct transitions, resume);
+
+    mutex_lock(&t->lock);
+    t->is_paused = false;
+    run_if_needed(t);
+    mutex_unlock(&t->lock);
+}
+
+static void on_pause(struct message *m)
+{
+    struct transitions *t = CONTAINER_OF(m, struct transitions, pause);
+
+    if (atomic_load(&t->ended))
+        return;
+    if (!t->has_timer)
+        loop_timer_init(&t->resume, t->owner->meta_loop, on_resume);
+    t->has_timer = true;
+    loop_timer_set(&t->resume, env_now_ns(t->owner->env) + HANDOVER_POLL_NS);
 }
 
 static void on_tier_orders_due(struct node *n)
@@ -986,6 +1080,7 @@ struct transitions *transitions_new(struct node *n)
 
     t->owner = n;
     t->tiered_broker_epoch = -1;
+    t->pause.run = on_pause;
     t->settings = topic_settings_cache_new(n->config, env_random_u64(n->env));
     t->tier_orders = tier_orders_new(n, on_tier_orders_due);
     t->log_orders = log_orders_new(n, &t->ended, collect_soon);
@@ -1155,6 +1250,7 @@ void transitions_push(struct transitions *t, const struct image_delta *d)
         x->before = image_ref((struct image *)(uintptr_t)d->before);
         x->after = image_ref((struct image *)(uintptr_t)d->after);
         x->brokers = d->brokers_changed || d->features_changed; /* the level decides the tokens */
+        x->pushed_ns = env_now_ns(t->owner->env);
         copy_topics(x, d);
         copy_configs(x, d);
         resign_if_fenced(t->owner, d);
@@ -1189,6 +1285,8 @@ void transitions_end(struct transitions *t, struct loop *loop, struct message *m
     struct list_node *n;
 
     atomic_store(&t->ended, true);
+    if (t->has_timer)
+        loop_timer_stop(&t->resume);
     mutex_lock(&t->lock);
     t->begun = false;
     while ((n = list_pop_front(&t->queue)) != NULL) {

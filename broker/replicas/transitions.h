@@ -6,7 +6,7 @@
  * to take back a stray, to mark a salvage entry, and for the truncations that a link or the bucket
  * orders. replication and raft-meta do not know each other; this is where one becomes the other.
  * When brokers change, every replica is told anew who lives, and the fetchers where the others are
- * reached.
+ * reached. A delta that moves a leadership may first wait for a handover (handover.h).
  *
  * Thread: push, begin and end on the meta thread; after() from any.
  */
