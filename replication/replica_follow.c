@@ -7,6 +7,11 @@
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_salvage.h"
 
+struct replica_follower_slot *replica_follower_slot(struct replica *r)
+{
+    return &r->follower_slot;
+}
+
 bool replica_following(struct replica *r, struct replica_following *out)
 {
     mutex_lock(&r->lock);

@@ -73,6 +73,7 @@ struct replica {
     atomic_int abandoned_jobs;
     _Atomic int64_t behind_epoch; /* 1 above the leader epoch that refuses writes (TS9), or 0 */
     struct replica *next_woken;
+    struct replica_follower_slot follower_slot;
     struct replica_manager *manager;
     struct log *log;        /* one reference */
     struct mutex appending; /* is taken before `lock`, and is held across writes (R25) */

@@ -294,9 +294,8 @@ static struct replica *replica_of_log(struct replica_manager *m, struct log *l)
     return replica_manager_find(m, &id->topic_id, id->partition);
 }
 
-static void on_log_moved(void *ctx, struct log *l)
+static void on_log_moved(struct replica_manager *m, struct log *l, bool only_durable)
 {
-    struct replica_manager *m = ctx;
     struct replica *r = replica_of_log(m, l);
     struct effects effects;
 
@@ -314,12 +313,25 @@ static void on_log_moved(void *ctx, struct log *l)
 
     partition_on_log(r->partition, &view, replica_now_ns(r), &effects);
     replica_apply(r, &effects);
-    wake_reached(r); /* the durable end or the start has moved, if not the high watermark */
+    if (only_durable && view.log_start_offset == r->woken_start_offset)
+        wake_writers(r);
+    else
+        wake_reached(r);
     mutex_unlock(&r->lock);
     replica_tell_node(r, &effects);
     if (follows && m->follower.on_log != NULL)
         m->follower.on_log(m->follower.ctx, r);
     replica_unref(r);
+}
+
+static void on_log_durable(void *ctx, struct log *l)
+{
+    on_log_moved(ctx, l, true);
+}
+
+static void on_log_start(void *ctx, struct log *l)
+{
+    on_log_moved(ctx, l, false);
 }
 
 static void on_log_offline(void *ctx, struct log *l, const char *why)
@@ -461,8 +473,8 @@ struct replica *replica_manager_add(struct replica_manager *m, struct log *log,
     if (!added)
         return r;
     log_observe(log, &(struct log_observer){
-                         .on_durable = on_log_moved,
-                         .on_start_offset = on_log_moved,
+                         .on_durable = on_log_durable,
+                         .on_start_offset = on_log_start,
                          .on_offline = on_log_offline,
                          .keeps_producer = replica_manager_keeps_producer,
                          .ctx = m,

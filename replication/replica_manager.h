@@ -53,6 +53,13 @@ struct replica_follower_observer {
     void (*on_log)(void *ctx, struct replica *r);
     void *ctx;
 };
+/* Memory in each replica for that observer, so that on_log() needs no lookup. It begins zeroed. */
+struct replica_follower_slot {
+    _Atomic(void *) fetcher;
+    struct replica *next;
+    atomic_bool is_queued;
+};
+struct replica_follower_slot *replica_follower_slot(struct replica *r);
 /* Before the first replica is added. */
 void replica_manager_observe_followers(struct replica_manager *m,
                                        const struct replica_follower_observer *o);

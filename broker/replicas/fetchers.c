@@ -13,6 +13,14 @@
  * session may have. */
 #define ANSWER_OVERHEAD_MAX ((size_t)24 * 1024 * 1024)
 
+/* One connection to a leader. Thousands of its logs may become durable at the same instant, so they
+ * gather on a stack, and only the first one takes a lock and posts a message. */
+struct shard {
+    struct peer_fetch *at; /* NULL: not needed yet */
+    struct fetchers *owner;
+    _Atomic(struct replica *) moved; /* linked by their slots, with a reference each */
+};
+
 /* Another node, and the connections to it; made when it is first heard of. */
 struct peer {
     struct list_node node;
@@ -20,7 +28,7 @@ struct peer {
     char host[256];
     int port;
     struct uuid token;
-    struct peer_fetch **shards; /* NULL: not needed yet */
+    struct shard *shards;
 };
 
 /* A replica that follows somebody, and where. */
@@ -29,7 +37,6 @@ struct followed {
     struct fetch_key key;
     struct peer_fetch *at;
     struct replica_following how; /* as last told there */
-    _Atomic bool moved;           /* a message that says so is on its way */
 };
 
 struct fetchers {
@@ -56,6 +63,7 @@ struct order {
     struct peer_fetch *at;
     struct fetchers *owner;
     struct fetch_key key;
+    struct shard *shard;     /* ORDER_LOG */
     struct replica *replica; /* ORDER_FOLLOW: one reference */
     struct replica_following how;
     int64_t broker_epoch;
@@ -64,7 +72,7 @@ struct order {
     int port;
 };
 
-static void clear_moved(struct fetchers *f, const struct fetch_key *key);
+static void take_moved(struct shard *s);
 static void on_quiet(void *ctx);
 
 static void carry_out(struct message *m)
@@ -86,8 +94,7 @@ static void carry_out(struct message *m)
         peer_fetch_unfollow(o->at, &o->key);
         break;
     case ORDER_LOG:
-        clear_moved(o->owner, &o->key); /* before looking: what moves from now on posts again */
-        peer_fetch_on_log(o->at, &o->key);
+        take_moved(o->shard);
         break;
     case ORDER_CLOSE:
         peer_fetch_close(o->at, on_quiet, o->owner);
@@ -184,7 +191,7 @@ static struct peer_fetch *new_shard(struct fetchers *f, const struct peer *p, in
     return at;
 }
 
-static struct peer_fetch *place_of(struct fetchers *f, int32_t leader, const struct fetch_key *key)
+static struct shard *place_of(struct fetchers *f, int32_t leader, const struct fetch_key *key)
     REQUIRES(f->lock)
 {
     struct peer *p = find_peer(f, leader);
@@ -192,9 +199,11 @@ static struct peer_fetch *place_of(struct fetchers *f, int32_t leader, const str
         hash_bytes((uint64_t)(uint32_t)key->partition, key->topic_id.b, sizeof key->topic_id.b);
     int shard = (int)(hash % (uint64_t)f->options.shards);
 
-    if (p->shards[shard] == NULL)
-        p->shards[shard] = new_shard(f, p, shard);
-    return p->shards[shard];
+    if (p->shards[shard].at == NULL) {
+        p->shards[shard].at = new_shard(f, p, shard);
+        p->shards[shard].owner = f;
+    }
+    return &p->shards[shard];
 }
 
 void fetchers_set_peer(struct fetchers *f, int32_t id, const char *host, int port,
@@ -208,15 +217,15 @@ void fetchers_set_peer(struct fetchers *f, int32_t id, const char *host, int por
         (void)snprintf(p->host, sizeof p->host, "%s", host);
         p->port = port;
         for (int i = 0; i < f->options.shards && !f->ended; i++)
-            if (p->shards[i] != NULL)
-                give_address(f, p, p->shards[i]);
+            if (p->shards[i].at != NULL)
+                give_address(f, p, p->shards[i].at);
     }
     /* After the address: the previous address must not be sent the new token. */
     if (!uuid_eq(&p->token, token)) {
         p->token = *token;
         for (int i = 0; i < f->options.shards && !f->ended; i++)
-            if (p->shards[i] != NULL)
-                give_self(f, p, p->shards[i]);
+            if (p->shards[i].at != NULL)
+                give_self(f, p, p->shards[i].at);
     }
     mutex_unlock(&f->lock);
 }
@@ -230,8 +239,8 @@ void fetchers_set_self(struct fetchers *f, int64_t broker_epoch)
             struct peer *p = list_entry(n, struct peer, node);
 
             for (int i = 0; i < f->options.shards && !f->ended; i++)
-                if (p->shards[i] != NULL)
-                    give_self(f, p, p->shards[i]);
+                if (p->shards[i].at != NULL)
+                    give_self(f, p, p->shards[i].at);
         }
     }
     mutex_unlock(&f->lock);
@@ -256,17 +265,6 @@ static struct followed *find_followed(struct fetchers *f, const struct fetch_key
             return e;
     }
     return NULL;
-}
-
-static void clear_moved(struct fetchers *f, const struct fetch_key *key)
-{
-    mutex_lock(&f->lock);
-
-    struct followed *e = find_followed(f, key);
-
-    if (e != NULL)
-        atomic_store(&e->moved, false);
-    mutex_unlock(&f->lock);
 }
 
 static void leave(struct fetchers *f, const struct followed *e) REQUIRES(f->lock)
@@ -294,14 +292,15 @@ static bool same_following(const struct replica_following *a, const struct repli
 static void follow(struct fetchers *f, struct followed *e, struct replica *r,
                    const struct replica_following *how) REQUIRES(f->lock)
 {
-    struct peer_fetch *at = place_of(f, how->leader, &e->key);
+    struct shard *shard = place_of(f, how->leader, &e->key);
+    struct peer_fetch *at = shard->at;
     struct order *o;
 
     if (e->at != NULL && e->at != at)
         leave(f, e);
     e->at = at;
     e->how = *how;
-    atomic_store(&e->moved, false);
+    atomic_store(&replica_follower_slot(r)->fetcher, shard); /* before the order reads the log */
     o = new_order(ORDER_FOLLOW, f, at);
     o->key = e->key;
     o->replica = replica_ref(r);
@@ -334,6 +333,7 @@ static void on_state(void *ctx, struct replica *r)
         }
         follow(f, e, r, &how);
     } else if (!follows && e != NULL) {
+        atomic_store(&replica_follower_slot(r)->fetcher, NULL);
         leave(f, e);
         hmap_remove(&f->followed, &e->node);
         free(e);
@@ -342,22 +342,82 @@ static void on_state(void *ctx, struct replica *r)
     replica_unref(present);
 }
 
-static void on_log(void *ctx, struct replica *r)
+/* ---- logs that have moved ---- */
+
+/* The first replica on an empty stack posts the order that empties it. */
+static void announce_moved(struct shard *s)
 {
-    struct fetchers *f = ctx;
-    struct fetch_key key = key_of(r);
+    struct fetchers *f = s->owner;
 
     mutex_lock(&f->lock);
 
-    struct followed *e = f->ended ? NULL : find_followed(f, &key);
+    bool has_ended = f->ended;
 
-    if (e != NULL && !atomic_exchange(&e->moved, true)) {
-        struct order *o = new_order(ORDER_LOG, f, e->at);
+    if (!has_ended) {
+        struct order *o = new_order(ORDER_LOG, f, s->at);
 
-        o->key = key;
+        o->shard = s;
         give(o);
     }
     mutex_unlock(&f->lock);
+    for (struct replica *r = has_ended ? atomic_exchange(&s->moved, NULL) : NULL, *next; r != NULL;
+         r = next) {
+        next = replica_follower_slot(r)->next;
+        replica_unref(r);
+    }
+}
+
+static void on_log(UNUSED void *ctx, struct replica *r)
+{
+    struct replica_follower_slot *slot = replica_follower_slot(r);
+    struct shard *s = atomic_load(&slot->fetcher);
+
+    if (s == NULL || atomic_exchange(&slot->is_queued, true))
+        return;
+
+    struct replica *top = atomic_load(&s->moved);
+
+    replica_ref(r);
+    do
+        slot->next = top;
+    while (!atomic_compare_exchange_weak(&s->moved, &top, r));
+    if (top == NULL)
+        announce_moved(s);
+}
+
+/* Returns how many it has taken. */
+static int take_stack(struct shard *s)
+{
+    int count = 0;
+
+    for (struct replica *r = atomic_exchange(&s->moved, NULL), *next; r != NULL; r = next) {
+        struct replica_follower_slot *slot = replica_follower_slot(r);
+        struct fetch_key key = key_of(r);
+
+        next = slot->next;
+        /* This precedes the look at the log, so that a later change queues the replica again. */
+        atomic_store(&slot->is_queued, false);
+        if (atomic_load(&slot->fetcher) == s)
+            peer_fetch_on_log(s->at, &key);
+        else
+            on_log(s->owner, r); /* it has another leader now */
+        replica_unref(r);
+        count++;
+    }
+    return count;
+}
+
+/* The burst may still be under way, and the rest of it would have to wait for a round trip. So the
+ * Fetch leaves only when the stack stays empty, or after a few passes. */
+static void take_moved(struct shard *s)
+{
+    enum { PASSES_MAX = 8 };
+    int passes = 0;
+
+    while (passes < PASSES_MAX && take_stack(s) > 0)
+        passes++;
+    if (passes > 0)
+        peer_fetch_report_logs(s->at);
 }
 
 /* ---- life ---- */
@@ -413,10 +473,10 @@ void fetchers_end(struct fetchers *f, struct loop *loop, struct message *m)
         struct peer *p = list_entry(n, struct peer, node);
 
         for (int i = 0; i < f->options.shards; i++) {
-            if (p->shards[i] == NULL)
+            if (p->shards[i].at == NULL)
                 continue;
             f->closing++;
-            give(new_order(ORDER_CLOSE, f, p->shards[i]));
+            give(new_order(ORDER_CLOSE, f, p->shards[i].at));
         }
     }
     mutex_unlock(&f->lock);
@@ -434,7 +494,7 @@ void fetchers_free(struct fetchers *f) NO_LOCK_CHECK
         struct peer *p = list_entry(n, struct peer, node);
 
         for (int i = 0; i < f->options.shards; i++)
-            peer_fetch_free(p->shards[i]);
+            peer_fetch_free(p->shards[i].at);
         free(p->shards);
         free(p);
     }
@@ -480,8 +540,8 @@ int fetchers_silent_leaders(struct fetchers *f, int64_t late_ms, struct silent_l
         for (int i = 0; i < f->options.shards; i++) {
             struct peer_fetch_view v = {0};
 
-            if (p->shards[i] != NULL)
-                peer_fetch_look(p->shards[i], &v);
+            if (p->shards[i].at != NULL)
+                peer_fetch_look(p->shards[i].at, &v);
             longest_ms = MAX(longest_ms, v.silence_ms);
         }
         if (count < max && longest_ms >= f->options.fetch.max_wait_ms + late_ms)
@@ -502,9 +562,9 @@ static struct peer_fetch_view total(struct fetchers *f)
         struct peer *p = list_entry(n, struct peer, node);
 
         for (int i = 0; i < f->options.shards; i++) {
-            if (p->shards[i] == NULL)
+            if (p->shards[i].at == NULL)
                 continue;
-            peer_fetch_look(p->shards[i], &v);
+            peer_fetch_look(p->shards[i].at, &v);
             sum.lag_max = MAX(sum.lag_max, v.lag_max);
             sum.partitions += v.partitions;
             sum.failed += v.failed;

@@ -1032,6 +1032,10 @@ void peer_fetch_on_log(struct peer_fetch *f, const struct fetch_key *key)
     if (replica_fetch_view(r, &view))
         replica_fetcher_on_log(f->core, key, &view);
     replica_unref(r);
+}
+
+void peer_fetch_report_logs(struct peer_fetch *f)
+{
     drive(f);
 }
 

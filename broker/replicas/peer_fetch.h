@@ -65,8 +65,10 @@ void peer_fetch_set_address(struct peer_fetch *f, const char *host, int port);
 void peer_fetch_follow(struct peer_fetch *f, struct replica *r,
                        const struct replica_following *how);
 void peer_fetch_unfollow(struct peer_fetch *f, const struct fetch_key *key);
-/* A follower's durable end or start moved. */
+/* A follower's durable end or start moved. After a series of these, peer_fetch_report_logs() sends
+ * one Fetch for all of them. */
 void peer_fetch_on_log(struct peer_fetch *f, const struct fetch_key *key);
+void peer_fetch_report_logs(struct peer_fetch *f);
 /* Ends the connection; quiet() follows, at once or once what is on the pool has ended. What waits
  * for room then still is dropped when the log says so, or closes. */
 void peer_fetch_close(struct peer_fetch *f, void (*quiet)(void *ctx), void *ctx);
