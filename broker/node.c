@@ -66,6 +66,7 @@
 #include "broker/security/audit.h"
 #include "broker/security/quota_buckets.h"
 #include "broker/tls/tls_listeners.h"
+#include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/commit_history.h"
@@ -118,6 +119,8 @@ struct node_private {
     bool overrides_wait;
     uint64_t overrides_again_ns; /* a host had no address; 0: all had */
     struct loop_timer tick;
+    uint64_t chores_ns; /* when the tick next does more than a round over the replicas */
+    bool is_tick_early; /* it comes before that time */
     /* stop */
     struct message export_over, links_over, tier_over, registry_over, events_over, repairer_over;
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
@@ -305,6 +308,15 @@ static void follow_overrides(struct node *n, const struct image *i)
                                n);
 }
 
+static void set_tick(struct node_private *p, uint64_t now_ns)
+{
+    uint64_t usual_ns = elapsed_ns(p->chores_ns, now_ns);
+    uint64_t wait_ns = replica_manager_tick_interval_ns(p->node->replicas, usual_ns);
+
+    p->is_tick_early = wait_ns < usual_ns;
+    loop_timer_set(&p->tick, now_ns + wait_ns);
+}
+
 static void on_tick(struct loop_timer *t)
 {
     struct node_private *p = CONTAINER_OF(t, struct node_private, tick);
@@ -312,6 +324,10 @@ static void on_tick(struct loop_timer *t)
 
     if (!replica_manager_tick(p->node->replicas, ns_of_ms(lag_max_ms))) {
         loop_timer_set(t, env_now_ns(p->node->env) + REPLICA_SLICE_NS);
+        return;
+    }
+    if (p->is_tick_early) {
+        set_tick(p, env_now_ns(p->node->env));
         return;
     }
 
@@ -333,7 +349,8 @@ static void on_tick(struct loop_timer *t)
     healer_tick(p->healer);
     node_watch_tick(p->watch);
     backup_slot_tick(p->node->backup_slot, env_now_ns(p->node->env));
-    loop_timer_set(t, env_now_ns(p->node->env) + REPLICA_TICK_NS);
+    p->chores_ns = env_now_ns(p->node->env) + REPLICA_TICK_NS;
+    set_tick(p, p->chores_ns - REPLICA_TICK_NS);
 }
 
 /* A cluster whose features are of a newer software is not for this one. */

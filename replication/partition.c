@@ -5,6 +5,7 @@
 
 #include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
+#include "replication/follower_stall.h"
 
 /* Until partition_on_tick() has brought the configured one. */
 #define LAG_MAX_NS_DEFAULT (30ull * 1000000000u)
@@ -40,17 +41,19 @@ struct history {
     /* When it fetched below the log start offset, or NEVER if it has restarted its log since.
      * DeleteRecords does not pass it before spared_until_ns (R21). */
     uint64_t overtaken_ns, spared_until_ns;
+    struct follower_stall stall; /* its times are moments (R31) */
 };
 
 /* One replica as the image names it, and what the leader knows of it. */
 struct member {
     int32_t id;
     /* Told by the image. */
-    bool live;                /* unfenced and not shutting down */
-    bool is_stuck;            /* its disk is full or stalled (R27) */
-    bool in_isr;              /* committed in partition_epoch */
-    bool proposed;            /* in the proposal in flight (R7) */
-    bool unresolved;          /* in one of this partition epoch whose outcome is unknown (R7) */
+    bool live;       /* unfenced and not shutting down */
+    bool is_stuck;   /* its disk is full or stalled (R27) */
+    bool in_isr;     /* committed in partition_epoch */
+    bool proposed;   /* in the proposal in flight (R7) */
+    bool unresolved; /* in one of this partition epoch whose outcome is unknown (R7) */
+    uint32_t directory;
     int64_t registered_epoch; /* -1: unknown */
     /* Told by its fetches in this leader epoch; -1: none yet (R4). */
     int64_t log_end_offset, durable_end_offset, log_start_offset;
@@ -70,7 +73,7 @@ struct partition {
     int32_t leads_since_epoch; /* leader: the first of its present reign */
     int effective_min_isr;
     bool recovering, awaits_report, durable, lacks_replicas;
-    bool reassigning;
+    bool reassigning, drops_stalled;
     struct member *members; /* all replicas, this node among them, in the image's order */
     int member_count;
     int isr_count, incoming;
@@ -376,12 +379,25 @@ static bool is_near(const struct partition *p, const struct member *m, const str
            moment(now_ns) <= m->history->near_ns + p->lag_max_ns && is_caught_up(p, m, log, now_ns);
 }
 
+static bool is_stalled(const struct member *m)
+{
+    return m->history != NULL && m->history->stall.is_stalled;
+}
+
+/* R31: a follower that has stalled repeatedly returns early only if the min ISR needs it. */
+static bool is_kept_out(const struct partition *p, const struct member *m, uint64_t now_ns)
+{
+    return is_stalled(m) || (m->history != NULL && !partition_under_min_isr(p) &&
+                             follower_stall_is_barred(&m->history->stall, moment(now_ns)));
+}
+
 /* The maximal ISR, and whoever is about to join: without the latter a follower could chase a moving
  * high watermark for ever and never get in (R3). */
 static bool is_awaited(const struct partition *p, const struct member *m,
                        const struct log_view *log, uint64_t now_ns)
 {
-    return in_maximal_isr(m) || (is_eligible(m) && !m->is_stuck && is_near(p, m, log, now_ns));
+    return in_maximal_isr(m) || (is_eligible(m) && !m->is_stuck && is_near(p, m, log, now_ns) &&
+                                 !is_kept_out(p, m, now_ns));
 }
 
 bool partition_awaits(const struct partition *p, int32_t replica, const struct log_view *log,
@@ -582,14 +598,14 @@ static bool is_stuck_outside(const struct partition *p, const struct member *m,
  * joins before an unclean election is settled, which is with the leader alone [H21c]. Below the min
  * ISR, acks=1 records are acknowledged above the high watermark, and it needs those too (R29). */
 static void maybe_expand_isr(struct partition *p, struct member *joins, const struct log_view *log,
-                             struct effects *out)
+                             uint64_t now_ns, struct effects *out)
 {
     int64_t end = counted_end(joins, log->durable_counts);
 
     if (p->in_flight || p->recovering || joins->in_isr || !is_eligible(joins) ||
         end < (MUTANT(901) ? p->high_watermark : partition_in_sync_end(p)) ||
         end < p->epoch_start_offset || !has_deleted_enough(joins, log) ||
-        is_stuck_outside(p, joins, log))
+        is_stuck_outside(p, joins, log) || is_kept_out(p, joins, now_ns))
         return;
     for (int i = 0; i < p->member_count; i++)
         p->members[i].proposed = p->members[i].in_isr;
@@ -604,7 +620,7 @@ static void maybe_expand_isr_by_any(struct partition *p, const struct log_view *
 {
     for (int i = 0; i < p->member_count && !p->in_flight; i++)
         if (p->members[i].id != p->node_id && is_caught_up(p, &p->members[i], log, now_ns))
-            maybe_expand_isr(p, &p->members[i], log, out);
+            maybe_expand_isr(p, &p->members[i], log, now_ns, out);
 }
 
 void partition_on_isr_result(struct partition *p, int32_t partition_epoch, bool refused,
@@ -624,6 +640,75 @@ void partition_on_isr_result(struct partition *p, int32_t partition_epoch, bool 
     assert_invariants(p, log, out);
 }
 
+/* ---- stalled followers (R31) ---- */
+
+static uint64_t disk_of(const struct member *m)
+{
+    return ((uint64_t)m->id + 1) << 32 | m->directory;
+}
+
+/* One event may find a stall and the end of another one. The last of them counts. */
+static void push_stalled_disk(uint64_t disk, struct effects *out)
+{
+    struct effect *e = out->list;
+
+    while (e < out->list + out->count && e->kind != EFFECT_STALLED_DISK)
+        e++;
+    (e < out->list + out->count ? e : effects_push(out, EFFECT_STALLED_DISK))->disk = disk;
+}
+
+/* A follower that has not fetched in this epoch may be busy with a large change of leaders. */
+static void observe_stall(const struct partition *p, struct member *m, const struct log_view *log,
+                          uint64_t now_ns)
+{
+    int64_t end = counted_end(m, true);
+    bool is_behind = log->durable_counts && end >= 0 && end < log->log_end_offset;
+    bool holds_up =
+        is_behind && (MUTANT(904) || (end < log->durable_end_offset &&
+                                      count_holders(p, log, end, true) >= p->effective_min_isr));
+
+    follower_stall_observe(&m->history->stall, end, is_behind, holds_up, moment(now_ns));
+}
+
+/* Returns true if a member of the ISR has just been found to be stalled. Each partition would take
+ * a second to find that, and a producer's waits would add up. So they share what they find. */
+static bool find_stalls(struct partition *p, const struct log_view *log, bool is_tick,
+                        uint64_t now_ns, struct effects *out)
+{
+    bool has_found = false;
+
+    for (struct member *m = p->members; p->drops_stalled && m < p->members + p->member_count; m++) {
+        if (m->history == NULL)
+            continue;
+        observe_stall(p, m, log, now_ns);
+        if (m->history->stall.holds_ns == 0 || !is_awaited(p, m, log, now_ns) || MUTANT(903))
+            continue;
+        if (log->stalled_disk == disk_of(m) &&
+            follower_stall_on_stalled_disk(&m->history->stall, moment(now_ns))) {
+            has_found |= m->in_isr;
+        } else if (is_tick && follower_stall_on_tick(&m->history->stall, moment(now_ns))) {
+            has_found |= m->in_isr;
+            push_stalled_disk(disk_of(m), out);
+        }
+    }
+    return has_found;
+}
+
+bool partition_suspects_stall(const struct partition *p, const struct log_view *log,
+                              uint64_t now_ns)
+{
+    for (int i = 0; p->role == PARTITION_LEADER && i < p->member_count; i++) {
+        const struct member *m = &p->members[i];
+
+        if (m->history != NULL && follower_stall_is_near(&m->history->stall, moment(now_ns)) &&
+            is_awaited(p, m, log, now_ns))
+            return true;
+    }
+    return false;
+}
+
+/* ---- the review of the ISR ---- */
+
 static void review_isr(struct partition *p, const struct log_view *log, uint64_t now_ns,
                        struct effects *out)
 {
@@ -632,7 +717,8 @@ static void review_isr(struct partition *p, const struct log_view *log, uint64_t
     for (int i = 0; i < p->member_count; i++) {
         struct member *m = &p->members[i];
         bool lags = m->in_isr && m->id != p->node_id &&
-                    (!is_caught_up(p, m, log, now_ns) || is_stuck_behind(p, m, log, now_ns));
+                    (!is_caught_up(p, m, log, now_ns) || is_stuck_behind(p, m, log, now_ns) ||
+                     (is_stalled(m) && m->history->stall.holds_ns != 0));
 
         m->proposed = m->in_isr && !lags;
         lagging += lags;
@@ -647,12 +733,26 @@ static void review_isr(struct partition *p, const struct log_view *log, uint64_t
     }
 }
 
+/* Follows each event but the tick that may change which replica has which record. */
+static void advance(struct partition *p, const struct log_view *log, uint64_t now_ns,
+                    struct effects *out)
+{
+    bool has_found_stall = find_stalls(p, log, false, now_ns, out);
+
+    advance_high_watermark(p, log, now_ns, out);
+    if (has_found_stall && !p->in_flight)
+        review_isr(p, log, now_ns, out);
+    else
+        maybe_settle_durable(p, log, now_ns, out);
+}
+
 void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t lag_max_ns,
                        uint64_t now_ns, struct effects *out)
 {
     out->count = 0;
     p->lag_max_ns = lag_max_ns;
     if (p->role == PARTITION_LEADER) {
+        (void)find_stalls(p, log, true, now_ns, out);
         /* A follower outside the ISR may have stopped being caught up: it holds nothing back then.
          */
         advance_high_watermark(p, log, now_ns, out);
@@ -727,6 +827,9 @@ static void take_members(struct partition *p, const struct partition_state *s, u
             old->history = NULL;
         members[i].registered_epoch = registered_epoch_of(s, i, &members[i].live);
         members[i].is_stuck = s->is_stuck[i];
+        members[i].directory = s->directories[i];
+        if (!members[i].live && members[i].history != NULL) /* the controller decides its return */
+            members[i].history->stall = (struct follower_stall){.end = 0};
         if (!members[i].live || members[i].is_stuck) /* DeleteRecords may not wait for it (R12) */
             members[i].required_start_offset = -1;
         if (MUTANT(7) && members[i].fetched_epoch >= 0 && members[i].registered_epoch >= 0)
@@ -843,6 +946,7 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
     p->removal_offset = s->removal_offset;
     p->incoming = s->incoming;
     p->reassigning = s->reassigning;
+    p->drops_stalled = s->drops_stalled;
     if (!led) {
         p->leads_since_epoch = s->leader_epoch;
         p->leads_since_ns = now_ns;
@@ -1108,8 +1212,7 @@ void partition_on_log(struct partition *p, const struct log_view *log, uint64_t 
          * checkpoint can lie above. */
         if (p->high_watermark < log->log_start_offset)
             push_high_watermark(p, log->log_start_offset, out);
-        advance_high_watermark(p, log, now_ns, out);
-        maybe_settle_durable(p, log, now_ns, out);
+        advance(p, log, now_ns, out);
     } else {
         clamp_high_watermark(p, log);
     }
@@ -1175,16 +1278,26 @@ enum err partition_on_replica_fetch(struct partition *p, const struct replica_fe
         /* Nothing carries over from the life before, but that a member keeps its time to be caught
          * up again. */
         m->history->mark_ns = m->history->found_ns = m->history->near_ns = NEVER;
+        m->history->stall = (struct follower_stall){.end = 0};
         if (!m->in_isr)
             m->caught_up_ns = NEVER;
     }
+
+    struct log_view seen = *log;
+
+    if (log->stalled_disk == disk_of(m) && m->durable_end_offset >= 0 &&
+        f->durable_end_offset > m->durable_end_offset) {
+        seen.stalled_disk = 0;
+        push_stalled_disk(0, out);
+    }
     note_fetch(m, f, log, now_ns);
+    if (is_stalled(m)) /* its progress may let it join */
+        observe_stall(p, m, log, now_ns);
     note_restarted(p, m, log, now_ns);
     note_required_start(m, log);
     /* First the proposal: who joins must hold the high watermark from this moment on. */
-    maybe_expand_isr(p, m, log, out);
-    advance_high_watermark(p, log, now_ns, out);
-    maybe_settle_durable(p, log, now_ns, out);
+    maybe_expand_isr(p, m, log, now_ns, out);
+    advance(p, &seen, now_ns, out);
     assert_invariants(p, log, out);
     return ERR_NONE;
 }

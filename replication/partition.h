@@ -27,6 +27,8 @@
  *      second. Outside the ISR, nothing waits for it.
  *  R29 An acks=1 append may wait for the ISR, also below the min ISR. A follower joins the ISR only
  *      if it has every record that was acknowledged so.
+ *  R31 If synced offsets count, the leader finds a stalled follower by itself (follower_stall.h),
+ *      and drops it if the min ISR holds without it.
  *
  * Thread:    one at a time; replica_manager.c holds the replica's lock around each call.
  * Ownership: borrows the log's numbers through `log_view` of each event; owns its follower table.
@@ -71,6 +73,9 @@ struct partition_state {
      * brokers change, the same partition epoch is told again with new values. */
     int64_t live_broker_epochs[PARTITION_REPLICAS_MAX];
     bool is_stuck[PARTITION_REPLICAS_MAX]; /* the disk of replicas[i] is full or stalled (R27) */
+    /* Equal for replicas of one node in the same log directory, as far as that is known (R31). */
+    uint32_t directories[PARTITION_REPLICAS_MAX];
+    bool drops_stalled; /* R31 applies */
     int replica_count, isr_count;
     int incoming;     /* replicas that a reassignment adds: it is not under-replicated for them */
     bool reassigning; /* some come, or some go */
@@ -101,6 +106,7 @@ struct log_view {
     int32_t last_epoch;      /* of the last record, or -1 */
     bool durable_wanted;     /* flush.messages=1 */
     bool durable_counts;     /* that, or the image still says that it is so (R5) */
+    uint64_t stalled_disk;   /* of this node's last EFFECT_STALLED_DISK, or 0 */
 };
 
 enum effect_kind {
@@ -109,6 +115,7 @@ enum effect_kind {
     EFFECT_ALTER_ISR,    /* propose `isr` with these epochs; answer by partition_on_isr_result() */
     EFFECT_BEGIN_EPOCH,  /* this replica leads from now on: log_begin_leader_epoch(epoch) */
     EFFECT_FAIL_WAITERS, /* leadership gone: everyone who waits gets `err` */
+    EFFECT_STALLED_DISK, /* `disk` is a follower's directory that has stalled, or 0 if it works */
 };
 
 /* A leader's log when its epoch began. */
@@ -121,6 +128,7 @@ struct effect {
     enum effect_kind kind;
     enum err err;
     int64_t offset;
+    uint64_t disk;
     int32_t epoch, partition_epoch;
     int32_t isr[PARTITION_REPLICAS_MAX];
     int64_t isr_broker_epochs[PARTITION_REPLICAS_MAX]; /* as last fetched with; -1: not checked */
@@ -234,6 +242,10 @@ void partition_on_leader_high_watermark(struct partition *p, int64_t high_waterm
 /* Looks for followers that lag longer than `lag_max_ns` and proposes to drop them. */
 void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t lag_max_ns,
                        uint64_t now_ns, struct effects *out);
+
+/* Leader: whether a follower may soon count as stalled, so that the next tick is urgent (R31). */
+bool partition_suspects_stall(const struct partition *p, const struct log_view *log,
+                              uint64_t now_ns);
 
 /* Leader: whether partition_on_tick() does nothing until another event, at any time (R20). */
 bool partition_is_quiet(const struct partition *p, const struct log_view *log);

@@ -159,6 +159,9 @@ struct replica_manager {
     uint64_t seed;
     struct replica_follower_observer follower;
     atomic_bool is_handing_over;
+    _Atomic uint64_t stalled_disk; /* for log_view */
+    bool suspects_stall,
+        has_suspected_stall; /* in this round and the last; of the ticking thread */
     void (*on_removal)(void *ctx, const struct log_identity *id, const struct removal_view *v);
     void *removal_ctx;
     struct throttle *leader_throttle, *follower_throttle;

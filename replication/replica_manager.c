@@ -99,6 +99,7 @@ struct log_view replica_log_view(const struct replica *r)
         .durable_end_offset = log_durable_end_offset(r->log),
         .durable_wanted = r->durable_wanted,
         .durable_counts = replica_counts_durable(r),
+        .stalled_disk = atomic_load_explicit(&r->manager->stalled_disk, memory_order_relaxed),
     };
 }
 
@@ -243,6 +244,8 @@ void replica_apply(struct replica *r, const struct effects *effects)
             wake_followers(r);
         } else if (e->kind == EFFECT_ISR_REACHED) {
             wake_writers(r);
+        } else if (e->kind == EFFECT_STALLED_DISK) {
+            atomic_store(&r->manager->stalled_disk, e->disk);
         }
     }
 }

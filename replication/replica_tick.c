@@ -6,6 +6,7 @@
  * to find what their logs have changed without a report.
  */
 #include "replication/first_sequences.h"
+#include "replication/follower_stall.h"
 #include "replication/replica_internal.h"
 
 #include "storage/log/log_txn.h"
@@ -130,6 +131,8 @@ static void end_round(struct replica_manager *m)
                               memory_order_relaxed);
         m->counting[i] = 0;
     }
+    m->has_suspected_stall = m->suspects_stall;
+    m->suspects_stall = false;
     mutex_lock(&m->lock);
     m->round++;
     m->is_round_begun = false;
@@ -168,6 +171,7 @@ static void tick_one(struct replica_manager *m, struct replica *r, uint64_t lag_
     if (r->is_appending) /* R19: `view` may have records that the append has not reported yet */
         replica_fire_follower_watches(r);
     partition_on_tick(r->partition, &view, lag_max_ns, now_ns, &effects);
+    m->suspects_stall |= partition_suspects_stall(r->partition, &view, now_ns);
     (void)!replica_advance_due_start(r, now_ns); /* an offline log reports itself */
 
     bool quiet = !r->is_appending && may_be_quiet(r, &view);
@@ -182,6 +186,11 @@ static void tick_one(struct replica_manager *m, struct replica *r, uint64_t lag_
     replica_tell_node(r, &effects);
     replica_tick_removal(r);
     replica_tick_txns(r);
+}
+
+uint64_t replica_manager_tick_interval_ns(const struct replica_manager *m, uint64_t usual_ns)
+{
+    return m->has_suspected_stall ? MIN(STALL_TICK_NS, usual_ns) : usual_ns;
 }
 
 bool replica_manager_tick(struct replica_manager *m, uint64_t lag_max_ns)

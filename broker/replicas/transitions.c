@@ -149,6 +149,7 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         .first_lost_epoch = p->first_lost_epoch,
         .recovering_epoch = p->recovering_epoch > 0 ? p->recovering_epoch : -1,
         .removal_offset = p->removal_offset,
+        .drops_stalled = image_feature(i, "fluxmq.version") >= DURABLE_DEFAULT_LEVEL,
         .lacks_replicas = partition_lacks_replicas(i, p),
         .link_mode = link_mode(i, &id->topic_id),
         .purged = kept_table_floor(image_kept(i), &id->topic_id, id->partition),
@@ -161,6 +162,7 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         s->live_broker_epochs[r] = replica_may_be_in_sync(i, p, p->replicas[r])
                                        ? image_broker(i, p->replicas[r])->epoch
                                        : -1;
+        s->directories[r] = load_be32(p->directories[r].b);
         s->is_stuck[r] = replica_is_stuck(i, p, p->replicas[r]);
     }
     for (int r = 0; r < s->isr_count; r++) {

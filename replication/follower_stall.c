@@ -1,0 +1,55 @@
+#include "replication/follower_stall.h"
+
+#include "protocol/base/elapsed.h"
+#include "protocol/base/err.h"
+
+#define SLOWER_THAN_OTHERS 4
+
+void follower_stall_observe(struct follower_stall *s, int64_t end, bool is_behind, bool holds_up,
+                            uint64_t now_ns)
+{
+    DCHECK(now_ns != 0 && (is_behind || !holds_up));
+    if (end != s->end || !is_behind) {
+        s->end = end;
+        s->behind_ns = 0;
+        s->is_stalled = false;
+    }
+    if (s->behind_ns == 0 || !holds_up) {
+        s->holds_ns = 0;
+        s->was_ticked = false;
+    }
+    if (is_behind && s->behind_ns == 0)
+        s->behind_ns = now_ns;
+    if (holds_up && s->holds_ns == 0)
+        s->holds_ns = now_ns;
+}
+
+bool follower_stall_on_stalled_disk(struct follower_stall *s, uint64_t now_ns)
+{
+    if (s->holds_ns == 0 || s->is_stalled)
+        return false;
+    s->has_relapsed = s->stalled_ns != 0 && elapsed_ns(now_ns, s->stalled_ns) < STALL_RELAPSE_NS;
+    s->stalled_ns = now_ns;
+    s->is_stalled = true;
+    return true;
+}
+
+bool follower_stall_on_tick(struct follower_stall *s, uint64_t now_ns)
+{
+    uint64_t others_ns = elapsed_ns(s->holds_ns, s->behind_ns);
+    bool is_due = s->was_ticked &&
+                  elapsed_ns(now_ns, s->holds_ns) >= MAX(STALL_NS, SLOWER_THAN_OTHERS * others_ns);
+
+    s->was_ticked = s->holds_ns != 0;
+    return is_due && follower_stall_on_stalled_disk(s, now_ns);
+}
+
+bool follower_stall_is_near(const struct follower_stall *s, uint64_t now_ns)
+{
+    return s->holds_ns != 0 && elapsed_ns(now_ns, s->holds_ns) >= STALL_TICK_NS;
+}
+
+bool follower_stall_is_barred(const struct follower_stall *s, uint64_t now_ns)
+{
+    return s->has_relapsed && elapsed_ns(now_ns, s->stalled_ns) < STALL_BAR_NS;
+}
