@@ -16,12 +16,34 @@
 /* A healthy disk has an occasional sync of this length. A probe that the leader asks for begins a
  * heartbeat later anyway. */
 #define OWN_STALL_MS UINT64_C(500)
+/* While a directory of the quorum's leader has stalled for such a time, it tries its Raft log. */
+#define TRIAL_FROM_MS  200
+#define TRIAL_UNTIL_MS 2000
 
 /* ---- every node ---- */
 
 static bool is_log_waiting(const struct raft_node *n)
 {
     return n->guard != NULL && guard_disk_wait_ms(n->guard) > DIRECTORY_SLOW_MS;
+}
+
+static void on_trial_done(struct barrier_wait *w)
+{
+    CONTAINER_OF(w, struct raft_disks, trial)->is_trying = false;
+}
+
+/* The quorum's leader hands over only after an entry has waited for its disk for a second [H14].
+ * Partition leaders are about to propose ISRs without this node (R31), and their clients would wait
+ * for that second too. So a barrier lets it begin now. */
+static void try_own_log(struct raft_node *n, int32_t stall_ms)
+{
+    if (n->disks.judge == NULL || n->disks.is_trying || stall_ms < TRIAL_FROM_MS ||
+        stall_ms > TRIAL_UNTIL_MS || is_log_waiting(n) ||
+        image_feature(n->image, "fluxmq.version") < DURABLE_DEFAULT_LEVEL)
+        return;
+    n->disks.is_trying = true;
+    n->disks.trial = (struct barrier_wait){.loop = n->o.loop, .done = on_trial_done};
+    raft_node_barrier(n, &n->disks.trial);
 }
 
 void raft_disks_report(struct raft_node *n, struct arena *a, struct peer_heartbeat *m)
@@ -42,6 +64,7 @@ void raft_disks_report(struct raft_node *n, struct arena *a, struct peer_heartbe
     for (int k = 0; k < count; k++) {
         struct str path = arena_printf(a, "%s", v[k].path);
 
+        try_own_log(n, v[k].stall_ms);
         if (uuid_eq(&v[k].id, &n->o.directory_id)) {
             n->disks.metadata_stall_ms = (uint32_t)v[k].stall_ms;
             v[k].is_full = v[k].is_full || stalled_log_lacks_space(n);

@@ -22,6 +22,8 @@ struct raft_disks {
     struct proposal verdicts;
     bool is_deciding; /* `verdicts` is in use */
     uint64_t next_handover_ns;
+    struct barrier_wait trial; /* shows whether the Raft log still reaches the disk */
+    bool is_trying;            /* `trial` is in use */
 };
 
 /* Adds this node's directories to its heartbeat, from the arena. */
