@@ -23,6 +23,7 @@
 #include "tests/sim/streams/streams.h"
 #include "tests/sim/tier/tiered.h"
 #include "tests/sim/undo/undo.h"
+#include "tests/sim/acks_one.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/demotions.h"
 #include "tests/sim/checkers/healing_rules.h"
@@ -439,6 +440,15 @@ static void draw_syncs(struct plan *p)
         p->extras |= 1u << EXTRA_MIXED_SYNCS;
 }
 
+/* Healing would move the drill's replicas. */
+static void draw_acks_one(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x9b05688c2b3e6c1f) + 31;
+
+    if (draw_chance(&x, 20) && p->seed > 100 && (p->extras & 1u << EXTRA_HEALING) == 0)
+        p->extras |= 1u << EXTRA_ACKS_ONE;
+}
+
 void plan_draw(struct plan *p, uint64_t seed)
 {
     static const int64_t index_bytes[] = {8, 16, 24, 64, 400, 1 << 20};
@@ -479,6 +489,7 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_healing(p);
     draw_silences(p);
     draw_syncs(p);
+    draw_acks_one(p);
 }
 
 int32_t plan_first_partitions(const struct plan *p, int topic)
@@ -874,6 +885,8 @@ static void start_work(struct run *r, struct client *c)
         drills_run_silences(r);
     if (plan_has_outages(&r->plan, EXTRA_ROT) && r->tiered == NULL)
         rot_run(c);
+    if (plan_has_outages(&r->plan, EXTRA_ACKS_ONE) && r->tiered == NULL)
+        acks_one_run(c);
     if ((r->plan.extras & 1u << EXTRA_UNDO) != 0)
         undo_begin(c);
     if (plan_has_outages(&r->plan, EXTRA_TOMBSTONE) && r->keyed != NULL)

@@ -121,7 +121,8 @@ const char *fault_name(enum fault_kind f);
     X(HEALING, "cluster.healing=on")                                                               \
     X(SILENCES, "default timers, with lost and with late nodes")                                   \
     X(SYNCED, "the default of flush.messages") /* with any number of nodes */                      \
-    X(MIXED_SYNCS, "only some nodes that opt out of synced writes")
+    X(MIXED_SYNCS, "only some nodes that opt out of synced writes")                                \
+    X(ACKS_ONE, "acks=1 during failures, handovers and stalls")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,

@@ -101,6 +101,12 @@ def test_seeds_that_undo_deletions(plan):
     assert subprocess.call([SIMULATOR, "--seeds", "4", "--first", "1", "--plan", f"{plan},e=10000"]) == 0
 
 
+@pytest.mark.parametrize("extras", ["800000", "a00000"], ids=["unsynced", "synced"])
+def test_seeds_with_acks_one(extras):
+    plan = f"n=3,w=1,f=1,s=1,e={extras}"
+    assert subprocess.call([SIMULATOR, "--seeds", "4", "--first", "1", "--plan", plan]) == 0
+
+
 def test_seeds_with_healing():
     plan = "n=5,w=405,f=180013,s=10000,e=80000"
     assert subprocess.call([SIMULATOR, "--seeds", "6", "--first", "1", "--plan", plan]) == 0
