@@ -12,7 +12,7 @@ import pytest
 
 from tests.cluster.faults.disk_test import build_faultio
 from tests.support.harness.block_device import libc
-from tests.support.harness.cluster import UNSYNCED
+from tests.support.harness.cluster import LEADER_ACKS, UNSYNCED
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn
@@ -116,7 +116,7 @@ def test_a_marker_does_not_hold_the_quorum(disk_cluster):
 
 
 def test_a_follower_goes_on_with_its_other_directory(disk_cluster):
-    cluster = start(disk_cluster, [1, 2], **{"min.insync.replicas": 2, "num.replica.fetchers": 1})
+    cluster = start(disk_cluster, [1, 2], **{"min.insync.replicas": 2, "num.replica.fetchers": 1}, **LEADER_ACKS)
     disk = disk_of(cluster, 2, "sick")
     disk.evict()
     with cluster.nodes[1].connect() as conn:
@@ -131,7 +131,7 @@ def test_a_follower_goes_on_with_its_other_directory(disk_cluster):
 def test_a_follower_does_not_keep_fetching_what_it_cannot_append(disk_cluster):
     """The follower keeps at most 32 MiB beside a blocked append. It fetches a larger batch again, but only later."""
     cluster = start(disk_cluster, [1, 2], **{"min.insync.replicas": 2, "num.replica.fetchers": 1,
-                                             "message.max.bytes": 64 << 20})
+                                             "message.max.bytes": 64 << 20}, **LEADER_ACKS)
     cluster.create("large", replicas=[[1, 2]])
     cluster.ask(lambda conn: wire.produce(conn, "large", 0, batch(b"first")))
     leader, disk = cluster.nodes[1], disk_of(cluster, 2, "sick")

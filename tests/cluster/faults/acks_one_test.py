@@ -8,12 +8,11 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from tests.cluster.operations.outage_views_test import ask
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import LEADER_ACKS, Cluster
 from tests.support.harness.relay import Relay
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
-AS_KAFKA = {"acks.one.waits.for.isr": "false"}
 BATCH = wire.encode_batch([(None, b"x", ())])
 
 
@@ -103,7 +102,7 @@ HANDOVERS = {
 
 @pytest.mark.parametrize(
     ("event", "configs"),
-    [*((name, AS_KAFKA) for name in HANDOVERS), ("stop", {}), ("kill", {})],
+    [*((name, LEADER_ACKS) for name in HANDOVERS), ("stop", {}), ("kill", {})],
     ids=[*(f"{name}_as_kafka" for name in HANDOVERS), "stop", "kill"],
 )
 def test_a_change_of_leaders_loses_nothing(fluxmq, event, configs):
@@ -141,7 +140,7 @@ def test_the_key_decides_whether_a_write_waits(fluxmq):
     with Cluster(3, {"broker.session.timeout.ms": 600_000}, fluxmq=fluxmq) as c, ExitStack() as stack:
         c.start()
         leader, follower = [c.raft_leader(), c.raft_leader() % 3 + 1]
-        for name, configs in (("waits", {}), ("alone", AS_KAFKA)):
+        for name, configs in (("waits", {}), ("alone", LEADER_ACKS)):
             c.create(name, replicas=[[leader, follower]], configs={"min.insync.replicas": "2", **configs})
         c.wait_serving()
         c.pause(follower)
@@ -159,7 +158,7 @@ def test_a_successor_that_cannot_catch_up_leads_after_the_bound(fluxmq):
         relay.bytes_per_s = 10_000
         c.nodes[1].properties["advertised.listeners"] = f"PLAINTEXT://127.0.0.1:{relay.port}"
         c.start()
-        c.create("t", replicas=[[1, 2]], configs={"min.insync.replicas": "1", **AS_KAFKA})
+        c.create("t", replicas=[[1, 2]], configs={"min.insync.replicas": "1", **LEADER_ACKS})
         c.wait_serving()
         with c.nodes[1].connect() as conn:
             wire.produce(conn, "t", 0, wire.encode_batch([(None, bytes(900_000), ())]), acks=1)

@@ -5,7 +5,7 @@ import contextlib
 from tests.cluster.monitoring.offsets import commit
 from tests.cluster.monitoring.scrape import Scrape
 from tests.support.harness.checks import check
-from tests.support.harness.cluster import PATIENCE, Cluster
+from tests.support.harness.cluster import LEADER_ACKS, PATIENCE, Cluster
 from tests.support.harness.wait import check_soon, patiently
 from tests.support.harness.wire import groups, quotas
 from tests.support.harness.wire import kafka as wire
@@ -25,9 +25,9 @@ def seconds(node, request):
             if labels["request"] == request}
 
 
-def create(cluster, topic, replicas):
+def create(cluster, topic, replicas, configs=None):
     """Returns once node 1 serves all partitions."""
-    cluster.create(topic, replicas=replicas)
+    cluster.create(topic, replicas=replicas, configs=configs)
     asked = [(topic, [(p, wire.LATEST) for p in range(len(replicas))])]
     with cluster.nodes[1].connect() as conn:
         patiently(lambda: not any(found[0] for found in wire.list_offsets(conn, asked).values()), PATIENCE)
@@ -89,7 +89,7 @@ def test_waits_and_throttles_are_not_local_time(fluxmq):
         cluster.add(2)
         cluster.start()
         node = cluster.nodes[1]
-        create(cluster, "t", [[1, 2]])
+        create(cluster, "t", [[1, 2]], LEADER_ACKS)
         with node.connect() as conn:
             check_soon(lambda: wire.fetch(conn, [("t", [(0, 0)])], min_bytes=1, max_wait_ms=300)
                        and seconds(node, "FetchConsumer").get("wait", 0) > 0.25, "a consumer waits for records")

@@ -15,7 +15,7 @@ import pytest
 
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
-from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.cluster import LEADER_ACKS, PATIENCE, UNSYNCED
 from tests.support.harness.wait import patiently
 from tests.support.harness.sync_watch import CAN_MEASURE, watch_syncs
 
@@ -154,7 +154,8 @@ def test_truncate(disk_cluster):
         cluster.add(4)
         cluster.add(5)
         cluster.start()
-        cluster.create("t", replicas=[[1, 4, 5]], configs={"max.message.bytes": str(16 * MB)})
+        cluster.create("t", replicas=[[1, 4, 5]],
+                       configs={"max.message.bytes": str(16 * MB), **LEADER_ACKS, **UNSYNCED})
         leader, large = cluster.nodes[1], batch_of(8 * MB)
         produce(leader, 1, batch_of(MB), 1000, lambda written: written >= segment_bytes)
         (segment,) = map(Path, leader.segments())
@@ -170,6 +171,7 @@ def test_truncate(disk_cluster):
             wire.produce(conn, "t", 0, large, acks=1)  # more than node 5's socket takes
             cluster.disks[1][0].reset_counters()
             wire.elect_preferred_leaders(conn)
+        patiently(lambda: "may not have caught up" in leader.log_since_start(), what="the end of the handover")
         cluster.resume(4)
 
         def truncated():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import LEADER_ACKS, Cluster
 from tests.support.harness.relay import Relay
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
@@ -20,7 +20,7 @@ def test_fetches_of_a_lagging_follower(fluxmq, is_configured):
         relay.round_trip_s = 0.3
         leader.properties["advertised.listeners"] = f"PLAINTEXT://127.0.0.1:{relay.port}"
         cluster.start()
-        cluster.create("t", replicas=[[1, 2]])
+        cluster.create("t", replicas=[[1, 2]], configs=LEADER_ACKS)
         with leader.connect() as conn:
             for _ in range(2 * USUAL_FETCHES):
                 wire.produce(conn, "t", 0, BATCH, acks=1)
