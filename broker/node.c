@@ -322,6 +322,7 @@ static void on_tick(struct loop_timer *t)
     struct node_private *p = CONTAINER_OF(t, struct node_private, tick);
     int64_t lag_max_ms = config_number(p->node->config, NULL, "replica.lag.time.max.ms");
 
+    replica_manager_set_disk_stall(p->node->replicas, log_manager_disk_stall_ns(p->node->logs));
     if (!replica_manager_tick(p->node->replicas, ns_of_ms(lag_max_ms))) {
         loop_timer_set(t, env_now_ns(p->node->env) + REPLICA_SLICE_NS);
         return;

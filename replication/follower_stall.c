@@ -3,13 +3,19 @@
 #include "protocol/base/elapsed.h"
 #include "protocol/base/err.h"
 
-#define SLOWER_THAN_OTHERS 4
+#define SLOWER_THAN_OTHERS 8
 
 void follower_stall_observe(struct follower_stall *s, int64_t end, bool is_behind, bool holds_up,
                             uint64_t now_ns)
 {
     DCHECK(now_ns != 0 && (is_behind || !holds_up));
-    if (end != s->end || !is_behind) {
+
+    bool has_progressed = end != s->end || !is_behind;
+
+    /* After progress, it may hold up the next commit at once, which says nothing of the others. */
+    if (s->behind_ns != 0 && s->holds_ns == 0 && (has_progressed || holds_up))
+        s->others_ns = MAX(elapsed_ns(now_ns, s->behind_ns), s->others_ns / 2);
+    if (has_progressed) {
         s->end = end;
         s->behind_ns = 0;
         s->is_stalled = false;
@@ -36,9 +42,8 @@ bool follower_stall_on_stalled_disk(struct follower_stall *s, uint64_t now_ns)
 
 bool follower_stall_on_tick(struct follower_stall *s, uint64_t now_ns)
 {
-    uint64_t others_ns = elapsed_ns(s->holds_ns, s->behind_ns);
-    bool is_due = s->was_ticked &&
-                  elapsed_ns(now_ns, s->holds_ns) >= MAX(STALL_NS, SLOWER_THAN_OTHERS * others_ns);
+    bool is_due = s->was_ticked && elapsed_ns(now_ns, s->holds_ns) >=
+                                       MAX(STALL_NS, SLOWER_THAN_OTHERS * s->others_ns);
 
     s->was_ticked = s->holds_ns != 0;
     return is_due && follower_stall_on_stalled_disk(s, now_ns);

@@ -2,8 +2,9 @@
  *
  * A follower is *behind* while it lacks a record of the leader's log. It *holds up* a commit once
  * the leader and the min ISR have synced that record. Both times begin anew when it makes progress.
- * It has stalled if it has held up a commit for a second, and for four times as long as the others
- * needed. So a disk that is as slow as the others, and a stall of the leader, drop no follower.
+ * It has stalled if it has held up a commit for a second, and for eight times as long as the others
+ * have lately needed. So a disk that is as slow as the others, and a stall of the leader, drop no
+ * follower.
  *
  * A pure core, as a part of partition.h. The struct begins zeroed, and no time is 0.
  */
@@ -23,6 +24,7 @@
 struct follower_stall {
     int64_t end;                   /* its synced offset */
     uint64_t behind_ns, holds_ns;  /* since when, or 0 */
+    uint64_t others_ns;            /* how long it was lately behind without holding up a commit */
     uint64_t stalled_ns;           /* when its last stall was found, or 0 */
     bool was_ticked;               /* a tick has seen it hold up this commit */
     bool is_stalled, has_relapsed; /* the first lasts until it makes progress */

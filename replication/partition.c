@@ -671,7 +671,8 @@ static void observe_stall(const struct partition *p, struct member *m, const str
 }
 
 /* Returns true if a member of the ISR has just been found to be stalled. Each partition would take
- * a second to find that, and a producer's waits would add up. So they share what they find. */
+ * a second to find that, and a producer's waits would add up. So they share what they find. If all
+ * disks stall, a follower may just have missed the last sync, so a stalled leader finds nothing. */
 static bool find_stalls(struct partition *p, const struct log_view *log, bool is_tick,
                         uint64_t now_ns, struct effects *out)
 {
@@ -681,7 +682,8 @@ static bool find_stalls(struct partition *p, const struct log_view *log, bool is
         if (m->history == NULL)
             continue;
         observe_stall(p, m, log, now_ns);
-        if (m->history->stall.holds_ns == 0 || !is_awaited(p, m, log, now_ns) || MUTANT(903))
+        if (m->history->stall.holds_ns == 0 || !is_awaited(p, m, log, now_ns) ||
+            (log->is_disk_stalled && !MUTANT(904)) || MUTANT(903))
             continue;
         if (log->stalled_disk == disk_of(m) &&
             follower_stall_on_stalled_disk(&m->history->stall, moment(now_ns))) {

@@ -106,6 +106,7 @@ struct log_view {
     int32_t last_epoch;      /* of the last record, or -1 */
     bool durable_wanted;     /* flush.messages=1 */
     bool durable_counts;     /* that, or the image still says that it is so (R5) */
+    bool is_disk_stalled;    /* this node's own, as of the last tick */
     uint64_t stalled_disk;   /* of this node's last EFFECT_STALLED_DISK, or 0 */
 };
 

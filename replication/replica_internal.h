@@ -159,6 +159,7 @@ struct replica_manager {
     uint64_t seed;
     struct replica_follower_observer follower;
     atomic_bool is_handing_over;
+    atomic_bool is_disk_stalled;
     _Atomic uint64_t stalled_disk; /* for log_view */
     bool suspects_stall,
         has_suspected_stall; /* in this round and the last; of the ticking thread */

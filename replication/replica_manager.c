@@ -99,6 +99,7 @@ struct log_view replica_log_view(const struct replica *r)
         .durable_end_offset = log_durable_end_offset(r->log),
         .durable_wanted = r->durable_wanted,
         .durable_counts = replica_counts_durable(r),
+        .is_disk_stalled = atomic_load_explicit(&r->manager->is_disk_stalled, memory_order_relaxed),
         .stalled_disk = atomic_load_explicit(&r->manager->stalled_disk, memory_order_relaxed),
     };
 }

@@ -316,6 +316,8 @@ void replica_wait_remove(struct replica *r, struct replica_wait *w);
 /* Followers, lag, ISR, and what the metrics count: a round over the due replicas once a second,
  * in slices (R20). True: the round is over; false: call again soon. One thread. */
 bool replica_manager_tick(struct replica_manager *m, uint64_t lag_max_ns);
+/* Before a round: for how long a disk of this node has stalled (R31). */
+void replica_manager_set_disk_stall(struct replica_manager *m, uint64_t stall_ns);
 /* After a round: how soon the next one is needed, at most `usual_ns` (R31). */
 uint64_t replica_manager_tick_interval_ns(const struct replica_manager *m, uint64_t usual_ns);
 /* Each replica in the order of topic name and partition; fn borrows it. */

@@ -188,6 +188,11 @@ static void tick_one(struct replica_manager *m, struct replica *r, uint64_t lag_
     replica_tick_txns(r);
 }
 
+void replica_manager_set_disk_stall(struct replica_manager *m, uint64_t stall_ns)
+{
+    atomic_store(&m->is_disk_stalled, stall_ns >= STALL_TICK_NS);
+}
+
 uint64_t replica_manager_tick_interval_ns(const struct replica_manager *m, uint64_t usual_ns)
 {
     return m->has_suspected_stall ? MIN(STALL_TICK_NS, usual_ns) : usual_ns;

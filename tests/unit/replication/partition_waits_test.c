@@ -256,6 +256,28 @@ static void a_stalled_leader_drops_no_follower(void **state)
     expect_no_drop(f);
 }
 
+static void a_follower_stays_if_all_disks_have_stalled(void **state)
+{
+    struct fixture *f = *state;
+
+    hold_up(f);
+    f->log.is_disk_stalled = true;
+    expect_no_drop(f);
+}
+
+/* It holds up the second batch from the moment when it has synced the first. */
+static void a_follower_stays_among_slow_disks(void **state)
+{
+    struct fixture *f = *state;
+
+    set_log(f, 120, 100);
+    f->now_ns += STALL_NS / 2;
+    set_log(f, 120, 120);
+    report(f, 2, 120, 120);
+    report(f, 3, 120, 110);
+    expect_no_drop(f);
+}
+
 static void a_slow_follower_stays_while_it_makes_progress(void **state)
 {
     struct fixture *f = *state;
@@ -326,6 +348,8 @@ int main(void)
         t(the_min_isr_lifts_the_bar),
         t(a_follower_stays_if_the_min_isr_needs_it),
         t(a_stalled_leader_drops_no_follower),
+        t(a_follower_stays_if_all_disks_have_stalled),
+        t(a_follower_stays_among_slow_disks),
         t(a_slow_follower_stays_while_it_makes_progress),
         t(the_first_tick_after_a_pause_drops_no_follower),
         t(an_unsynced_topic_keeps_the_lag_time),
