@@ -30,14 +30,18 @@ void follower_stall_observe(struct follower_stall *s, int64_t end, bool is_behin
         s->holds_ns = now_ns;
 }
 
-bool follower_stall_on_stalled_disk(struct follower_stall *s, uint64_t now_ns)
+bool follower_stall_on_stalled_disk(struct follower_stall *s)
 {
     if (s->holds_ns == 0 || s->is_stalled)
         return false;
-    s->has_relapsed = s->stalled_ns != 0 && elapsed_ns(now_ns, s->stalled_ns) < STALL_RELAPSE_NS;
-    s->stalled_ns = now_ns;
     s->is_stalled = true;
     return true;
+}
+
+void follower_stall_on_drop(struct follower_stall *s, uint64_t now_ns)
+{
+    s->has_relapsed = s->dropped_ns != 0 && elapsed_ns(now_ns, s->dropped_ns) < STALL_RELAPSE_NS;
+    s->dropped_ns = now_ns;
 }
 
 bool follower_stall_on_tick(struct follower_stall *s, uint64_t now_ns)
@@ -46,7 +50,7 @@ bool follower_stall_on_tick(struct follower_stall *s, uint64_t now_ns)
                                        MAX(STALL_NS, SLOWER_THAN_OTHERS * s->others_ns);
 
     s->was_ticked = s->holds_ns != 0;
-    return is_due && follower_stall_on_stalled_disk(s, now_ns);
+    return is_due && follower_stall_on_stalled_disk(s);
 }
 
 bool follower_stall_is_near(const struct follower_stall *s, uint64_t now_ns)
@@ -56,5 +60,5 @@ bool follower_stall_is_near(const struct follower_stall *s, uint64_t now_ns)
 
 bool follower_stall_is_barred(const struct follower_stall *s, uint64_t now_ns)
 {
-    return s->has_relapsed && elapsed_ns(now_ns, s->stalled_ns) < STALL_BAR_NS;
+    return s->has_relapsed && elapsed_ns(now_ns, s->dropped_ns) < STALL_BAR_NS;
 }

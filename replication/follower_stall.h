@@ -17,7 +17,8 @@
 #define STALL_NS UINT64_C(1000000000)
 /* While a follower has held up a commit for this long, the leader ticks at this interval. */
 #define STALL_TICK_NS UINT64_C(200000000)
-/* If a follower stalls again within STALL_RELAPSE_NS, it stays out of the ISR for STALL_BAR_NS. */
+/* If a follower is dropped again within STALL_RELAPSE_NS, it stays out of the ISR for STALL_BAR_NS.
+ */
 #define STALL_RELAPSE_NS UINT64_C(30000000000)
 #define STALL_BAR_NS     UINT64_C(8000000000)
 
@@ -25,7 +26,7 @@ struct follower_stall {
     int64_t end;                   /* its synced offset */
     uint64_t behind_ns, holds_ns;  /* since when, or 0 */
     uint64_t others_ns;            /* how long it was lately behind without holding up a commit */
-    uint64_t stalled_ns;           /* when its last stall was found, or 0 */
+    uint64_t dropped_ns;           /* when a stall last cost it its place in the ISR, or 0 */
     bool was_ticked;               /* a tick has seen it hold up this commit */
     bool is_stalled, has_relapsed; /* the first lasts until it makes progress */
 };
@@ -36,7 +37,10 @@ void follower_stall_observe(struct follower_stall *s, int64_t end, bool is_behin
  * leader, the follower's report may be waiting in a socket. */
 bool follower_stall_on_tick(struct follower_stall *s, uint64_t now_ns);
 /* Its disk has stalled in another partition. Returns true if it therefore counts as stalled now. */
-bool follower_stall_on_stalled_disk(struct follower_stall *s, uint64_t now_ns);
+bool follower_stall_on_stalled_disk(struct follower_stall *s);
+/* The stall costs it its place in the ISR. One that is catching up has a busy disk, and no place.
+ */
+void follower_stall_on_drop(struct follower_stall *s, uint64_t now_ns);
 
 /* Whether the next tick should come after STALL_TICK_NS. */
 bool follower_stall_is_near(const struct follower_stall *s, uint64_t now_ns);

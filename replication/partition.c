@@ -685,12 +685,17 @@ static bool find_stalls(struct partition *p, const struct log_view *log, bool is
         if (m->history->stall.holds_ns == 0 || !is_awaited(p, m, log, now_ns) ||
             (log->is_disk_stalled && !MUTANT(904)) || MUTANT(903))
             continue;
-        if (log->stalled_disk == disk_of(m) &&
-            follower_stall_on_stalled_disk(&m->history->stall, moment(now_ns))) {
-            has_found |= m->in_isr;
-        } else if (is_tick && follower_stall_on_tick(&m->history->stall, moment(now_ns))) {
-            has_found |= m->in_isr;
+
+        bool is_new =
+            log->stalled_disk == disk_of(m) && follower_stall_on_stalled_disk(&m->history->stall);
+
+        if (!is_new && is_tick && follower_stall_on_tick(&m->history->stall, moment(now_ns))) {
+            is_new = true;
             push_stalled_disk(disk_of(m), out);
+        }
+        if (is_new && m->in_isr) {
+            follower_stall_on_drop(&m->history->stall, moment(now_ns));
+            has_found = true;
         }
     }
     return has_found;

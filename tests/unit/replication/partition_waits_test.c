@@ -227,6 +227,20 @@ static void the_min_isr_lifts_the_bar(void **state)
     assert_int_equal(proposed_count(f), 2);
 }
 
+static void a_stall_outside_the_isr_is_no_relapse(void **state)
+{
+    struct fixture *f = *state;
+
+    stall_and_drop(f);
+    set_log(f, 120, 120);
+    report(f, 2, 120, 120);
+    report(f, 3, 120, 115); /* the high watermark waits for it again */
+    tick_after(f, 1);
+    tick_after(f, STALL_NS);
+    catch_up(f);
+    assert_int_equal(proposed_count(f), 3);
+}
+
 static void expect_no_drop(struct fixture *f)
 {
     for (int i = 0; i < 3; i++) {
@@ -346,6 +360,7 @@ int main(void)
         t(a_stalled_follower_leaves_and_returns),
         t(a_follower_that_relapses_stays_out),
         t(the_min_isr_lifts_the_bar),
+        t(a_stall_outside_the_isr_is_no_relapse),
         t(a_follower_stays_if_the_min_isr_needs_it),
         t(a_stalled_leader_drops_no_follower),
         t(a_follower_stays_if_all_disks_have_stalled),
