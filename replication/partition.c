@@ -682,8 +682,8 @@ static bool find_stalls(struct partition *p, const struct log_view *log, bool is
         if (m->history == NULL)
             continue;
         observe_stall(p, m, log, now_ns);
-        if (m->history->stall.holds_ns == 0 || !is_awaited(p, m, log, now_ns) ||
-            (log->is_disk_stalled && !MUTANT(904)) || MUTANT(903))
+        if (m->history->stall.holds_ns == 0 || p->high_watermark >= log->log_end_offset ||
+            !is_awaited(p, m, log, now_ns) || (log->is_disk_stalled && !MUTANT(904)) || MUTANT(903))
             continue;
 
         bool is_new =
