@@ -3,7 +3,8 @@
 #include "protocol/base/elapsed.h"
 #include "protocol/base/err.h"
 
-#define SLOWER_THAN_OTHERS 8
+/* A roll costs about six syncs, and the others may have joined a sync that was half over. */
+#define SLOWER_THAN_OTHERS 12
 
 void follower_stall_observe(struct follower_stall *s, int64_t end, bool is_behind, bool holds_up,
                             uint64_t now_ns)

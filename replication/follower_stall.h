@@ -2,7 +2,7 @@
  *
  * A follower is *behind* while it lacks a record of the leader's log. It *holds up* a commit once
  * the leader and the min ISR have synced that record. Both times begin anew when it makes progress.
- * It has stalled if it has held up a commit for a second, and for eight times as long as the others
+ * It has stalled if it has held up a commit for a second, and for 12 times as long as the others
  * have lately needed. So a disk that is as slow as the others, and a stall of the leader, drop no
  * follower.
  *
