@@ -15,7 +15,7 @@ void follower_stall_observe(struct follower_stall *s, int64_t end, bool is_behin
 
     /* After progress, it may hold up the next commit at once, which says nothing of the others. */
     if (s->behind_ns != 0 && s->holds_ns == 0 && (has_progressed || holds_up))
-        s->others_ns = MAX(elapsed_ns(now_ns, s->behind_ns), s->others_ns / 2);
+        s->others_ns = MAX(elapsed_ns(now_ns, s->behind_ns) + 1, s->others_ns / 2);
     if (has_progressed) {
         s->end = end;
         s->behind_ns = 0;
@@ -47,8 +47,10 @@ void follower_stall_on_drop(struct follower_stall *s, uint64_t now_ns)
 
 bool follower_stall_on_tick(struct follower_stall *s, uint64_t now_ns)
 {
-    bool is_due = s->was_ticked && elapsed_ns(now_ns, s->holds_ns) >=
-                                       MAX(STALL_NS, SLOWER_THAN_OTHERS * s->others_ns);
+    /* If its first Fetch of an epoch came late, the speed of the others is not known yet. */
+    bool is_due =
+        s->was_ticked && s->others_ns != 0 &&
+        elapsed_ns(now_ns, s->holds_ns) >= MAX(STALL_NS, SLOWER_THAN_OTHERS * s->others_ns);
 
     s->was_ticked = s->holds_ns != 0;
     return is_due && follower_stall_on_stalled_disk(s);

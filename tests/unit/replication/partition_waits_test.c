@@ -292,6 +292,24 @@ static void a_follower_stays_among_slow_disks(void **state)
     expect_no_drop(f);
 }
 
+static void a_follower_stays_if_it_begins_an_epoch_behind(void **state)
+{
+    struct fixture *f = *state;
+
+    f->state.leader_epoch++;
+    commit_isr(f, 3);
+    set_log(f, 110, 110);
+
+    struct replica_fetch q = {.replica = 2, .broker_epoch = 7, .leader_epoch = 1};
+
+    for (q.fetch_offset = 110; q.replica <= 3; q.replica++) {
+        q.durable_end_offset = q.replica == 2 ? 110 : 100;
+        assert_int_equal(partition_on_replica_fetch(f->p, &q, &f->log, f->now_ns, &f->effects),
+                         ERR_NONE);
+    }
+    expect_no_drop(f);
+}
+
 static void a_slow_follower_stays_while_it_makes_progress(void **state)
 {
     struct fixture *f = *state;
@@ -365,6 +383,7 @@ int main(void)
         t(a_stalled_leader_drops_no_follower),
         t(a_follower_stays_if_all_disks_have_stalled),
         t(a_follower_stays_among_slow_disks),
+        t(a_follower_stays_if_it_begins_an_epoch_behind),
         t(a_slow_follower_stays_while_it_makes_progress),
         t(the_first_tick_after_a_pause_drops_no_follower),
         t(an_unsynced_topic_keeps_the_lag_time),
