@@ -55,7 +55,8 @@ struct peer_fetch {
     struct fetch_stalls stalls;
     bool leader_responded;    /* on the current connection */
     uint64_t asking_since_ns; /* the first connect or request since the last response, or 0 */
-    bool is_unused;           /* it has connected, and has sent no request yet */
+    int unanswered; /* Fetch requests on this connection; two while one supersedes another */
+    bool is_unused; /* it has connected, and has sent no request yet */
     struct loop_timer timer;
     uint64_t timer_ns;  /* its deadline, or UINT64_MAX if it is not set */
     struct arena arena; /* of the one request or response that is being encoded or decoded */
@@ -331,7 +332,8 @@ static enum err take_frame(void *ctx, const uint8_t *frame, size_t size)
 
     fetcher_move_count(&f->move, WORKER_LOAD_REQUEST_WORK + size);
     note_leader_responds(f, true);
-    f->asking_since_ns = 0;
+    f->unanswered = MAX(f->unanswered - 1, 0);
+    f->asking_since_ns = f->unanswered > 0 ? now_ns(f) : 0;
     if (e != ERR_NONE)
         return e;
     e = codec_decode(f->api->response, f->version, frame + used, size - used, a, &in, &body);
@@ -912,6 +914,7 @@ static void drive(struct peer_fetch *f)
             f->is_unused = false;
         if ((action == FETCH_CONNECT || action == FETCH_SEND) && f->asking_since_ns == 0)
             f->asking_since_ns = at_ns;
+        f->unanswered = action == FETCH_CONNECT ? 0 : f->unanswered + (action == FETCH_SEND);
         if (action == FETCH_CONNECT)
             peer_link_dial(&f->link, f->options.leader, f->host, f->port);
         else if (action == FETCH_SEND)
