@@ -321,7 +321,8 @@ static void retain(void *now_unix_ms, struct log *l)
 
 static uint64_t units_written_back(const struct log_dir *d)
 {
-    return atomic_load(&d->write_back.written_bytes) / d->write_back.unit_bytes;
+    return (atomic_load(&d->write_back.written_bytes) + atomic_load(&d->write_back.synced_bytes)) /
+           d->write_back.unit_bytes;
 }
 
 static bool checkpoint_is_due(const struct dir_clock *c, uint64_t now)

@@ -49,8 +49,10 @@ static void add_records(struct log *l, struct sync_set *set, struct segment *s) 
 
     bool is_small = log_write_back_is_small(l, s);
 
-    if (is_small)
+    if (is_small) {
+        atomic_fetch_add(&l->dir->write_back.synced_bytes, s->unwritten_bytes);
         s->unwritten_bytes = 0;
+    }
     set->files[set->count++] = (struct sync_file){
         .file = file_ref(s->file),
         .size = s->size_bytes,

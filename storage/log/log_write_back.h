@@ -82,6 +82,7 @@ struct dir_write_back {
 
     /* These are read without the lock. */
     _Atomic uint64_t written_bytes; /* ever */
+    _Atomic uint64_t synced_bytes;  /* what syncs have written without a write-back */
     _Atomic uint64_t budget_bytes, step_bytes_max;
     atomic_int piece_halvings, stride_halvings;
     atomic_bool is_full[WRITE_BACK_QUEUES]; /* the backlog is above the ceiling */

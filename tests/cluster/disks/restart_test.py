@@ -67,7 +67,8 @@ def snapshot_offsets(folder):
                 yield int(path.stem)
 
 
-def test_a_restart_does_not_read_the_whole_segment(disk_cluster):
+@pytest.mark.parametrize("syncs", [{}, UNSYNCED], ids=["synced", "unsynced"])
+def test_a_restart_does_not_read_the_whole_segment(disk_cluster, syncs):
     """The producer's only batch is the first of the segment, so only a snapshot can tell of it.
 
     Recovery starts no later than the time index ends. fill() repeats one batch, so the node sets the timestamps.
@@ -84,7 +85,7 @@ def test_a_restart_does_not_read_the_whole_segment(disk_cluster):
         recovery_point = int(checkpoint.read_text().split()[-1]) if checkpoint.exists() else 0
         return min(max(offsets, default=0), recovery_point) > fetch(cluster.nodes[1]).high_watermark - 120
 
-    configs = UNSYNCED | {"flush.ms": "1000", "message.timestamp.type": "LogAppendTime"}
+    configs = syncs | {"flush.ms": "1000", "message.timestamp.type": "LogAppendTime"}
     cluster, disk = filled_node(disk_cluster, 0, configs)
     data = disk.path / "data"
     assert produce_first() == 0
