@@ -21,8 +21,8 @@
 #define JOURNAL_ENTRY_HEADER_BYTES ((size_t)46) /* the topic's name follows */
 /* After its first block, the file consists of extents, whose size is a power of two up to this. No
  * frame lies in two of them. */
-#define JOURNAL_EXTENT_BYTES_MAX ((size_t)1 << 20)
-#define JOURNAL_BYTES_MAX        ((uint64_t)1 << 30)
+#define JOURNAL_EXTENT_BYTES_MAX  ((size_t)1 << 20)
+#define JOURNAL_EXTENTS_BYTES_MAX ((uint64_t)1 << 30)
 
 /* The first block holds a frame without entries. Its sequence is 0, and its tail is the size that
  * the file has at least. */

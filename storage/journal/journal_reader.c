@@ -70,7 +70,7 @@ static void add_frame(struct journal_reader *r, struct scan *s, const struct jou
 static enum err scan_frames(struct journal_reader *r, struct scan *s, uint8_t *buffer,
                             struct errmsg *why)
 {
-    uint64_t end = MIN(file_size(r->file), FILE_BLOCK_BYTES + JOURNAL_BYTES_MAX);
+    uint64_t end = MIN(file_size(r->file), FILE_BLOCK_BYTES + JOURNAL_EXTENTS_BYTES_MAX);
 
     for (uint64_t from = FILE_BLOCK_BYTES; from < end; from += JOURNAL_EXTENT_BYTES_MAX) {
         struct journal_frame f;

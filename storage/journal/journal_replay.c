@@ -143,7 +143,7 @@ enum err journal_load_saved(struct env *env, const char *path, struct journal_ru
     *out = (struct journal_runs){.bytes = NULL};
     text_add(&file, "%s/" FILE_SAVED_RUNS, path);
 
-    enum err e = file_slurp(env, file.ptr, JOURNAL_BYTES_MAX, &out->bytes, &out->size, why);
+    enum err e = file_slurp(env, file.ptr, JOURNAL_EXTENTS_BYTES_MAX, &out->bytes, &out->size, why);
 
     if (e == ERR_NONE &&
         (!journal_frame_decode(out->bytes, out->size, 0, &frame) || frame.size != out->size)) {

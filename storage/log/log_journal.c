@@ -227,7 +227,7 @@ static int extents_spared(const struct log_dir *d)
 
     if (atomic_load(&d->below_reserve) || atomic_load(&d->quota.is_used_up))
         return 0;
-    return (int)(MIN(bytes, JOURNAL_BYTES_MAX) / j->ring.extent_bytes);
+    return (int)(MIN(bytes, JOURNAL_EXTENTS_BYTES_MAX) / j->ring.extent_bytes);
 }
 
 static uint8_t *new_blocks(size_t size)
