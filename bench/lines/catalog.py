@@ -2,7 +2,7 @@
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
 from bench.lines import flush, links, operator, ordinary, rewinds, schemas, security, share, tier, transactions
-from bench.lines import bulk, healing, lab, large
+from bench.lines import bulk, durable, healing, lab, large
 
 SETS = {
     "production": ordinary.PRODUCTION_LINES,
@@ -12,6 +12,7 @@ SETS = {
     "single": clients.SINGLE,
     "cluster": clients.CLUSTER,
     "syncs": flush.LINES,
+    "durable": durable.LINES,
     "commands": commands.LINES,
     "failover": failover.LINES,
     "groups": groups.LINES,
@@ -71,4 +72,5 @@ NAMES |= {"headline": [name for name in LINES if name in HEADLINE], "shapes": SH
 NAMES |= {"documented": [name for name in LINES if name in DOCUMENTED]}
 NEED_JAVA = ["java", "java-lz4", "minute", "minute-lz4", "single-java", "quotas"]
 NEED_JAVA += ["production-java", "ordinary-java", "ordinary-java-highest", "share-cpu", "share-failover"]
+NEED_JAVA += ["durable-java"]
 NEED_BASELINE = ["security-plaintext", "schemas-memory", "transactions-plain"]

@@ -34,6 +34,7 @@ FIGURES = {
     "device_kb": "KB to the device per record",
     "device_per_byte": "bytes to the device per byte",
     "device_ios": "I/Os per record",
+    "ios": "I/Os of one disk in a second",
     "device_mb_per_s": "MB/s to the device",
     "from_disk": "% read from the disk",
     "reader_mb_per_s": "cold reader's MB/s",

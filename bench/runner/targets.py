@@ -18,12 +18,13 @@ class Target:
     bound: float
     is_minimum: bool = False
     or_client_bound: bool = False
+    is_difference: bool = False  # The bound is for what the figure adds to that of `reference`.
     variant: str = ""  # The target holds for the variants whose names begin with this.
     tie: "tuple[float, Target] | None" = None  # If the ratio is this close to 1, that other target decides.
 
     def text(self) -> str:
         bound = f"{FIGURES[self.figure]} at {'least' if self.is_minimum else 'most'} {self.bound:,.10g}"
-        bound += f" × {self.reference}" if self.reference else ""
+        bound += f" {'above' if self.is_difference else '×'} {self.reference}" if self.reference else ""
         bound += f" (in a tie, {self.tie[1].text()})" if self.tie else ""
         return bound + (", or client-bound" if self.or_client_bound else "")
 
@@ -32,6 +33,8 @@ class Target:
         if ours is None or self.reference is None:
             return ours
         theirs = summary(cases, self.reference, self.figure)
+        if self.is_difference:
+            return None if theirs is None else ours - theirs
         if theirs == 0 and self.figure == "highest_rate":  # The other server kept the bound at no rate.
             return math.inf if ours else 0
         return ours / theirs if theirs else None
@@ -41,7 +44,8 @@ class Target:
         ours = values(cases, FLUXMQ, self.figure)
         if self.reference is None:
             return ours
-        return [a / b for a, b in zip(ours, values(cases, self.reference, self.figure), strict=False) if b]
+        pairs = zip(ours, values(cases, self.reference, self.figure), strict=False)
+        return [a - b if self.is_difference else a / b for a, b in pairs if b]
 
     def verdict(self, cases: Cases) -> str:
         measured = self.measured(cases)

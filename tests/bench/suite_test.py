@@ -389,6 +389,8 @@ def test_verdicts():
         (Target("rate", KAFKA, 1.2, is_minimum=True), 200, MET),
         (Target("rate", KAFKA, 1.1), 200, MISSED),
         (Target("rate", None, 121), 200, MET),
+        (Target("rate", KAFKA, 20, is_difference=True), 200, MET),
+        (Target("rate", KAFKA, 19, is_difference=True), 200, MISSED),
         (Target("rate", "an absent case", 1), 200, UNKNOWN),
         (Target("rate", KAFKA, 1, tie=(0.25, Target("rate", FLOOR, 1))), 200, MET),
         (Target("rate", KAFKA, 1, tie=(0.1, Target("rate", FLOOR, 1))), 200, MISSED),
