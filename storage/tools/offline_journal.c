@@ -7,9 +7,11 @@
 #include "storage/journal/journal_replay.h"
 #include "storage/tools/verify_internal.h"
 
+/* A path that is too long becomes empty, so that it names no other file. */
 static const char *path_in(const char *dir, const char *name, char out[VERIFY_PATH_MAX])
 {
-    (void)snprintf(out, VERIFY_PATH_MAX, "%s/%s", dir, name);
+    if (snprintf(out, VERIFY_PATH_MAX, "%s/%s", dir, name) >= VERIFY_PATH_MAX)
+        out[0] = '\0';
     return out;
 }
 
