@@ -33,7 +33,8 @@ LINES = {
 LINES |= {f"{name}-unsynced": Line(line.arguments + UNSYNCED, line.loses or name == "power")
           for name, line in LINES.items()}
 LINES |= {
-    "acks-1": Line("--faults isolate:leader --acks 1 --fault-count 8", loses=True),
+    "acks-1": Line("--faults isolate:leader --acks 1 --fault-count 8 --set acks.one.waits.for.isr=false",
+                   loses=True),
     "acks-0": Line("--faults isolate:leader --acks 0 --fault-count 8", loses=True),
     "offsets": Line("--faults power-loss:all --workload groups"),
     "metadata": Line("--faults power-loss:all --workload admin"),
