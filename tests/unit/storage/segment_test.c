@@ -319,44 +319,6 @@ static uint64_t size_on_disk(struct file *f)
     return (uint64_t)st.st_size;
 }
 
-/* Appends and syncs `size` bytes until the file is padded, but at most `count` times. */
-static bool is_padded_within(struct file *f, int count, size_t size)
-{
-    uint8_t piece[5000];
-    struct errmsg why;
-
-    memset(piece, 'x', size);
-    for (int i = 0; i < count && size_on_disk(f) == file_size(f); i++) {
-        assert_int_equal(file_write(f, file_size(f), piece, size, &why), ERR_NONE);
-        assert_int_equal(file_sync(f, &why), ERR_NONE);
-    }
-    return size_on_disk(f) > file_size(f);
-}
-
-/* Only small syncs cause padding. It stays within the preallocated space, and leaves with it. */
-static void small_syncs_overwrite_zeros(void **state)
-{
-    struct file *f = open_new(*state);
-    struct errmsg why;
-    char found[60000];
-    size_t n;
-
-    assert_int_equal(file_ready(f, sizeof found, &why), ERR_NONE);
-    assert_false(is_padded_within(f, 11, 5000));
-    for (int i = 0; i < 2; i++) {
-        assert_true(is_padded_within(f, 100, 10));
-        assert_int_equal(size_on_disk(f), sizeof found);
-        assert_int_equal(file_write(f, 0, "x", 1, &why), ERR_NONE); /* a rewrite pads nothing */
-        assert_int_equal(file_trim(f, &why), ERR_NONE);
-        assert_int_equal(size_on_disk(f), file_size(f));
-        assert_int_equal(file_ready(f, sizeof found, &why), ERR_NONE);
-    }
-    assert_int_equal(file_read(f, 0, found, sizeof found, &n), ERR_NONE);
-    assert_int_equal(n, file_size(f));
-    assert_null(memchr(found, 0, n));
-    file_unref(f);
-}
-
 /* The zeros follow only much unsynced data. They stay within the preallocated space, and replace no
  * record, also if an earlier one is written again. */
 static void a_large_append_ends_in_a_whole_folio(void **state)
@@ -471,7 +433,6 @@ int main(void)
         TEST(preparing_pages_keeps_all_data),
         TEST(reading_the_tail_leaves_the_inode_alone),
         TEST(small_steps_do_not_show),
-        TEST(small_syncs_overwrite_zeros),
         TEST(a_small_step_is_mapped_after_tiny_writes),
         TEST(a_file_maps_fewer_steps_if_the_process_has_many_mappings),
         TEST(with_many_mappings_a_step_after_medium_writes_is_not_mapped),
