@@ -48,8 +48,8 @@ static bool dynamic_value(const struct image *i, enum config_resource type, stru
 /* The default of a broker key at the image's feature level, or NULL if it is the table's. */
 static const char *former_default(const struct image *i, const struct config_key *k)
 {
-    return i != NULL && image_feature(i, "fluxmq.version") < DURABLE_DEFAULT_LEVEL &&
-                   strcmp(k->name, FLUSH_DEFAULT_KEY) == 0
+    return i != NULL && strcmp(k->name, FLUSH_DEFAULT_KEY) == 0 &&
+                   image_feature(i, "fluxmq.version") < DURABLE_DEFAULT_LEVEL
                ? "9223372036854775807"
                : NULL;
 }
@@ -67,9 +67,12 @@ struct str config_value(const struct config *c, const struct image *i, const cha
         if (dynamic_value(i, CONFIG_BROKER, STR_EMPTY, k, &v))
             return v;
     }
-    if (former_default(i, k) != NULL && !config_is_set(c, name))
+
+    const struct config_static_value *fixed = config_static_of(c, k);
+
+    if (fixed->origin == ORIGIN_DEFAULT && former_default(i, k) != NULL)
         return str_from(former_default(i, k));
-    return config_canonical_value(k, config_static_text(c, name));
+    return config_canonical_value(k, str_from(fixed->text));
 }
 
 int64_t config_number(const struct config *c, const struct image *i, const char *name)

@@ -173,6 +173,9 @@ struct config_store {
 const char *config_keep(struct config_store *s, struct str text);
 void config_warn(struct config_store *s, enum log_level level, const char *fmt, ...) PRINTF(3, 4);
 const struct config_static_value *config_static(const struct config *c, const char *name);
+/* The same for a key of config_broker_keys, without a second search. */
+const struct config_static_value *config_static_of(const struct config *c,
+                                                   const struct config_key *k);
 /* The static or default value, never trimmed again; the null string when null. */
 struct str config_static_text(const struct config *c, const char *name);
 int64_t config_static_number(const struct config *c, const char *name);

@@ -30,12 +30,16 @@ void config_warn(struct config_store *s, enum log_level level, const char *fmt, 
     s->warnings_end = &w->next;
 }
 
+const struct config_static_value *config_static_of(const struct config *c,
+                                                   const struct config_key *k)
+{
+    CHECK(k != NULL);
+    return &c->store->values[k - config_broker_keys];
+}
+
 const struct config_static_value *config_static(const struct config *c, const char *name)
 {
-    int i = config_key_index(str_from(name));
-
-    CHECK(i >= 0);
-    return &c->store->values[i];
+    return config_static_of(c, config_key_find(str_from(name)));
 }
 
 struct str config_static_text(const struct config *c, const char *name)
