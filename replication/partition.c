@@ -74,6 +74,7 @@ struct partition {
     int effective_min_isr;
     bool recovering, awaits_report, durable, lacks_replicas;
     bool reassigning, drops_stalled;
+    bool counted_durable; /* when find_stalls() last ran */
     struct member *members; /* all replicas, this node among them, in the image's order */
     int member_count;
     int isr_count, incoming;
@@ -676,9 +677,14 @@ static void observe_stall(const struct partition *p, struct member *m, const str
 static bool find_stalls(struct partition *p, const struct log_view *log, bool is_tick,
                         uint64_t now_ns, struct effects *out)
 {
+    /* A topic that does not sync has no stalls. One last pass clears those from before. */
+    if (!p->drops_stalled || (!log->durable_counts && !p->counted_durable))
+        return false;
+
     bool has_found = false;
 
-    for (struct member *m = p->members; p->drops_stalled && m < p->members + p->member_count; m++) {
+    p->counted_durable = log->durable_counts;
+    for (struct member *m = p->members; m < p->members + p->member_count; m++) {
         if (m->history == NULL)
             continue;
         observe_stall(p, m, log, now_ns);
