@@ -74,7 +74,7 @@ struct partition {
     int effective_min_isr;
     bool recovering, awaits_report, durable, lacks_replicas;
     bool reassigning, drops_stalled;
-    bool counted_durable; /* when find_stalls() last ran */
+    bool counted_durable;   /* when find_stalls() last ran */
     struct member *members; /* all replicas, this node among them, in the image's order */
     int member_count;
     int isr_count, incoming;
