@@ -91,8 +91,9 @@ def prepare(cluster, kind, directory):
 
 
 def is_listed_as_gone(binary, node):
+    """Cluster.create() names no library. It has a row too if it asked for the topic before a node knew it."""
     rows = Tool(binary, node.bootstrap).json("client", "list", "--topic", "t0")["clients"]
-    return [row["connections"] for row in rows] == [0]
+    return [row["connections"] for row in rows if row["library"]] == [0]
 
 
 def move(binary, kind, directory, environment=None):
