@@ -620,19 +620,24 @@ static void give_up_witness(struct log *l)
 }
 
 /* JN3. A failure must not stop a deletion, which may be what frees the disk. The journal is closing
- * then, and until it is gone, JN6 protects a new log of this partition. */
-static void leave_journal_for_good(struct log *l)
+ * then, and until it is gone, JN6 protects a new log of this partition. But the journal of an
+ * offline directory stays until the next start. If that has runs of the log, this returns false. */
+static bool leave_journal_for_good(struct log *l)
 {
     struct errmsg why = {""};
 
-    if (log_commit_leave(l, &why) != ERR_NONE && log_dir_failure(l->dir) == NULL)
-        log_warn(l->logger, "storage", "%s keeps its records in the journal for now: %s",
-                 log_folder(l).text, why.text);
+    if (log_commit_leave(l, &why) == ERR_NONE)
+        return true;
+    if (log_dir_failure(l->dir) != NULL)
+        return false;
+    log_warn(l->logger, "storage", "%s keeps its records in the journal for now: %s",
+             log_folder(l).text, why.text);
+    return true;
 }
 
 static void take_out_of_table(struct log_manager *m, struct log *l)
 {
-    leave_journal_for_good(l);
+    (void)leave_journal_for_good(l);
     mutex_lock(&m->lock);
     if (!atomic_load(&l->dir->is_late)) /* LD1 */
         log_manager_unlist(m, l);
@@ -828,8 +833,8 @@ static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
                        int64_t high_watermark)
 {
     char folder[288];
+    bool has_left = leave_journal_for_good(l);
 
-    leave_journal_for_good(l);
     mutex_lock(&m->lock);
     bool there = find_locked(m, &l->id.topic_id, l->id.partition) == l;
 
@@ -844,6 +849,12 @@ static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
     int64_t delay_ms = close_log(l);
     struct salvage_note note = {.is_unstored = false};
 
+    /* The next start must find the folder under its name, to replay its runs (JN1). After that, it
+     * treats the log like one that was removed while the node was down. */
+    if (!has_left) {
+        let_go(l);
+        return;
+    }
     log_name(l, folder);
     log_lock_files(l); /* nobody makes files in it any more */
     log_wait_for_openers(l);

@@ -484,6 +484,18 @@ static void an_offline_log_takes_its_runs_with_it(void **state)
     }
 }
 
+static void a_log_that_is_deleted_in_an_offline_directory_keeps_its_runs(void **state)
+{
+    struct fixture *x = *state;
+
+    commit(x, 1, 10);
+    dir_of(x)->calls->set_offline(dir_of(x), "the disk has failed");
+    log_manager_keep_deleted(x->f.manager, x->logs[1], 2);
+    power_cycle(x);
+    assert_records(x, 1, 2);
+    assert_false(exists(x, FILE_JOURNAL_DAMAGED));
+}
+
 static void a_partition_without_its_id_keeps_its_runs(void **state)
 {
     struct fixture *x = *state;
@@ -741,6 +753,7 @@ int main(void)
         TEST(a_replay_revives_nothing_that_was_truncated),
         TEST(a_partition_that_returns_gets_none_of_its_old_runs),
         TEST(an_offline_log_takes_its_runs_with_it),
+        TEST(a_log_that_is_deleted_in_an_offline_directory_keeps_its_runs),
         TEST(a_partition_without_its_id_keeps_its_runs),
         TEST(a_torn_frame_is_no_damage),
         TEST(a_missing_frame_ends_the_vouching),
