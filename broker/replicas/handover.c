@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/grow.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/demotion.h"
 #include "raft-meta/fsm/feature_levels.h"
@@ -49,10 +50,7 @@ static void add(struct handovers *h, struct handover one)
 {
     if (one.replica == NULL)
         return;
-    if (h->count == h->capacity) {
-        h->capacity = MAX(2 * h->capacity, (size_t)16);
-        h->v = xrealloc(h->v, h->capacity * sizeof *h->v);
-    }
+    h->v = grow_by_one(h->v, h->count, sizeof *h->v);
     h->v[h->count++] = one;
 }
 

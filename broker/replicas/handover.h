@@ -34,7 +34,7 @@ bool handover_is_needed(const struct leader_change *c, const struct topic_settin
 /* This node's open handovers of one delta. It begins zeroed. */
 struct handovers {
     struct handover *v;
-    size_t count, capacity;
+    size_t count;
 };
 
 /* Adds the partitions of the topic that this node gives up or takes over in that way. */
