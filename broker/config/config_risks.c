@@ -39,8 +39,8 @@ const char *config_risks_next(const struct config *c, const struct image *i, siz
          "the key when all nodes have the new secret"},
         {!c->controller_only && config_flush_node_opts_out(c, i),
          "has its own log.flush.interval.messages above 1, so a power failure can lose "
-         "acknowledged "
-         "records of the partitions that it leads, unless their topic has flush.messages=1"},
+         "acknowledged records of the partitions that it leads, unless their topic has "
+         "flush.messages=1"},
         {lacks_its_vote(c, i),
          "is named in its controller.quorum.voters, but does not vote; run `fluxmq quorum "
          "add-voter`, or correct the setting"},

@@ -222,7 +222,7 @@
 /* A partition remembers the last election that may have lost synced records (R28). */
 #define LOSSY_EPOCH_LEVEL 21
 
-/* A log directory commits small appends through its journal (storage/journal/journal.h). */
+/* A log directory commits small appends through its journal (storage/log/log_journal.h). */
 #define JOURNAL_LEVEL 22
 /* The default of flush.messages is 1. */
 #define DURABLE_DEFAULT_LEVEL 22
