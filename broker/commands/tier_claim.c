@@ -241,7 +241,7 @@ static void say_partition(struct cli *cli, const struct peer_tier_result_peer_ti
     if (p->unchecked_count > 0)
         cli_say(cli,
                 "  The offsets %" PRId64 " to %" PRId64 " cannot be checked, because the bucket no "
-                "longer has this cluster's last upload. If the other cluster has written its own "
+                "longer has this cluster's last upload. If another cluster has written its own "
                 "records there, this cluster's are gone, and no group is moved back to them.",
                 p->unchecked_offset, p->unchecked_offset + p->unchecked_count - 1);
     if (p->lost_count > 0)

@@ -108,3 +108,35 @@ enum s3_status tier_compare(struct tier_bucket *b, const struct tier_manifest *m
                      replica_tier_needs(r, &facts).mismatch == TIER_MISMATCH_NONE;
     return status != S3_OK ? status : w.status;
 }
+
+/* Two histories are equal below their fork and differ above it, so a bisection finds the fork
+ * without downloading the whole log. An offset in a gap of the manifest counts as different. */
+enum s3_status tier_compare_below(struct tier_bucket *b, const struct tier_manifest *m,
+                                  struct replica *r, int64_t from, struct tier_comparison *c,
+                                  struct s3_failure *f)
+{
+    int64_t low = c->has_equal_batch ? c->differs_offset : from;
+
+    low = MAX(low, MAX(c->log_start_offset, m->start_offset));
+    while (low < c->differs_offset) {
+        const int64_t middle = low + (c->differs_offset - low) / 2;
+        struct walk w = {.bucket = b,
+                         .place = &m->place,
+                         .log = replica_log(r),
+                         .from = middle,
+                         .to = middle + 1,
+                         .differs_offset = -1,
+                         .failure = f};
+        enum s3_status status = tier_bucket_walk(b, m, middle, compare_object, &w, f);
+
+        if (status != S3_OK || w.status != S3_OK)
+            return status != S3_OK ? status : w.status;
+        if (w.has_equal_batch) {
+            c->has_equal_batch = true;
+            low = middle + 1;
+        } else {
+            c->differs_offset = middle;
+        }
+    }
+    return S3_OK;
+}

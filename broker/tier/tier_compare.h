@@ -28,5 +28,10 @@ MUST_USE enum s3_status tier_compare(struct tier_bucket *b, const struct tier_ma
                                      const struct partition_image *p, struct replica *r,
                                      int64_t from, struct tier_comparison *out,
                                      struct s3_failure *f);
+/* If the first batch that tier_compare() has compared differs, the fork may be lower. This lowers
+ * `differs_offset` to the first offset from `from` on at which the log differs. */
+MUST_USE enum s3_status tier_compare_below(struct tier_bucket *b, const struct tier_manifest *m,
+                                           struct replica *r, int64_t from,
+                                           struct tier_comparison *c, struct s3_failure *f);
 
 #endif

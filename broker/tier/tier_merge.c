@@ -427,9 +427,18 @@ bool tier_merge_plan(struct tier_merge *m)
     if (m->outcome == TIER_TAKES_BUCKET && !MUTANT(730))
         note_foreign_gap(m);
     find_losers(m);
-    if (m->outcome == TIER_TAKES_BUCKET)
+    if (m->outcome == TIER_TAKES_BUCKET || m->outcome == TIER_REWINDS)
         m->unknown_offset = first_unknown_offset(m);
     return !has_failed(m);
+}
+
+void tier_merge_review_rewind(struct tier_merge *m, bool log_differs)
+{
+    if (m->outcome != TIER_REWINDS || (!log_differs && m->manifest.end_offset <= m->own.end_offset))
+        return;
+    CHECK(m->must_store); /* TS7: the head's generation is below the image's */
+    m->outcome = TIER_TAKES_BUCKET;
+    note_foreign_gap(m);
 }
 
 void tier_merge_end_epoch(struct tier_merge *m, int32_t leader_epoch)

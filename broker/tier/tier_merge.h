@@ -56,6 +56,10 @@ struct tier_merge {
 MUST_USE bool tier_merge_plan(struct tier_merge *m);
 /* Stores the manifest with a generation above both histories (TS7), and without a head. */
 MUST_USE bool tier_merge_store(struct tier_merge *m, struct env *env);
+/* Generations count uploads, so another cluster's head can have a lower one than the image, and the
+ * plan then takes it for an older head of this cluster. This corrects the outcome if that head ends
+ * above the image's manifest, or if the leader's log has other records. */
+void tier_merge_review_rewind(struct tier_merge *m, bool log_differs);
 /* TS5: ends the manifest with a leader epoch that has no records, and that no log has. Every
  * replica then finds that its log differs, also one that returns later. */
 void tier_merge_end_epoch(struct tier_merge *m, int32_t leader_epoch);

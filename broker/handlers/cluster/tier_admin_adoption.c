@@ -138,11 +138,14 @@ static bool plan(struct work *w)
     if (!tier_merge_plan(m))
         return false;
     if (m->outcome != TIER_UNCHANGED && w->leads &&
-        tier_compare(m->bucket, &m->manifest, w->partition, w->replica, m->fork_offset,
-                     &w->out->log, &f) != S3_OK) {
+        (tier_compare(m->bucket, &m->manifest, w->partition, w->replica, m->fork_offset,
+                      &w->out->log, &f) != S3_OK ||
+         tier_compare_below(m->bucket, &m->manifest, w->replica, m->unknown_offset, &w->out->log,
+                            &f) != S3_OK)) {
         m->failure = f;
         return false;
     }
+    tier_merge_review_rewind(m, w->out->log.differs_offset >= 0);
     w->out->fork = tier_fork_find(w->partition, m, w->leads ? &w->out->log : NULL);
     forget_losers_in_log(w);
     if (m->outcome != TIER_UNCHANGED && w->replica != NULL && (!w->leads || keeps_log(w)))

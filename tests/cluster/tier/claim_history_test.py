@@ -10,7 +10,7 @@ from tests.cluster.operations.backup_test import back_up, put_back
 from tests.cluster.tier.commands import await_finding, await_uploads, inherit, out, refuses, result, status
 from tests.cluster.tier.faulty_store import FaultyStore
 from tests.cluster.tier.reading import epoch_end
-from tests.cluster.tier.tiered_cluster import TieredCluster, filled_batch
+from tests.cluster.tier.tiered_cluster import BATCHES_IN_A_MIB, RECORDS_IN_A_BATCH, TieredCluster, filled_batch
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -152,6 +152,49 @@ def test_a_claim_names_the_offsets_that_it_cannot_check(tiered: TieredCluster, b
     assert "cannot be checked, because the bucket no longer has" in out(c, "tier", "claim", "--dry-run")
     claim = result(c, "tier", "claim", "--yes")
     assert claim["unchecked_count"] == claim["adopted"][0]["unchecked_count"] > shared_end
+
+
+def newest_head(objects: dict[str, object]) -> str:
+    """A head's key has its generation with all bits inverted, so the newest sorts first."""
+    return min(key for key in objects if "/heads/" in key)
+
+
+@pytest.mark.parametrize(("their_batches", "is_on_disk", "outcome"), [
+    pytest.param(16, False, "takes-bucket", id="ends higher"),
+    pytest.param(2, True, "takes-bucket", id="differs from the log"),
+    pytest.param(2, False, "uploads-again", id="ends below the log")])
+def test_another_history_with_fewer_uploads_is_not_taken_for_its_own(
+        tiered: TieredCluster, bucket: FaultyStore, tmp_path: Path, their_batches: int, is_on_disk: bool,
+        outcome: str) -> None:
+    """The bucket's newest head has a lower generation than the image, as in a bucket that only lags."""
+    c = tiered
+    c.create_tiered("t", configs=KEEPS_ALL if is_on_disk else {"segment.ms": 1})
+    shared_end = upload_all(c, "t", 0.1)
+    back_up(c, tmp_path)
+    shared = dict(bucket.objects)
+    bucket.deny("PUT")
+    c.start()
+    their_end = c.fill("t", their_batches / BATCHES_IN_A_MIB)
+    bucket.heal()
+    await_uploads(c, "t", above=their_end - 1)
+    restore_copy(c, tmp_path)
+    theirs, bucket.objects = bucket.objects, shared
+    c.start()
+    for _ in range(8):
+        end = upload_all(c, "t", 1 / BATCHES_IN_A_MIB)
+    local_start = 0 if is_on_disk else c.wait_offloaded("t", above=end - RECORDS_IN_A_BATCH - 1)
+    out(c, "group", "reset", "reader", "--topic", "t", "--to-offset", str(end), "--yes")
+    c.stop(1)
+    assert newest_head(bucket.objects) < newest_head(theirs)
+    bucket.objects = theirs
+    c.start()
+
+    claim = result(c, "tier", "claim", "--yes", *(["--accept-loss"] if outcome == "uploads-again" else []))
+    assert (claim["adopted"][0]["outcome"], claim["pauses_cleanup"]) == (outcome, outcome == "takes-bucket")
+    assert claim["unchecked_count"] == min(local_start, their_end)
+    if is_on_disk:
+        first = result(c, "consume", "t", "--group", "reader", "--max-messages", "1")
+        assert first["offset"] == shared_end, "the group has not read the bucket's records"
 
 
 @pytest.mark.parametrize("is_swept", [False, True])
