@@ -436,7 +436,10 @@ void tier_merge_review_rewind(struct tier_merge *m, bool log_differs)
 {
     if (m->outcome != TIER_REWINDS || (!log_differs && m->manifest.end_offset <= m->own.end_offset))
         return;
-    CHECK(m->must_store); /* TS7: the head's generation is below the image's */
+    /* A later head is an upload of this cluster that has overtaken the plan. */
+    if (m->manifest.name.generation > m->own.generation)
+        return;
+    CHECK(m->must_store); /* TS7: the head's generation is not above the image's */
     m->outcome = TIER_TAKES_BUCKET;
     note_foreign_gap(m);
 }

@@ -10,6 +10,7 @@ from tests.cluster.operations.backup_test import back_up, put_back
 from tests.cluster.tier.commands import await_finding, await_uploads, inherit, out, refuses, result, status
 from tests.cluster.tier.faulty_store import FaultyStore
 from tests.cluster.tier.reading import epoch_end
+from tests.cluster.tier.scripted_server import Reply, Request
 from tests.cluster.tier.tiered_cluster import BATCHES_IN_A_MIB, RECORDS_IN_A_BATCH, TieredCluster, filled_batch
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
@@ -195,6 +196,32 @@ def test_another_history_with_fewer_uploads_is_not_taken_for_its_own(
     if is_on_disk:
         first = result(c, "consume", "t", "--group", "reader", "--max-messages", "1")
         assert first["offset"] == shared_end, "the group has not read the bucket's records"
+
+
+def test_own_uploads_that_overtake_a_plan_are_not_foreign(tiered: TieredCluster, bucket: FaultyStore) -> None:
+    """Whenever a plan reads the image's manifest, the cluster uploads again, and a sweep deletes that manifest."""
+    c = tiered
+    c.create_tiered("t", configs=KEEPS_ALL)
+    upload_all(c, "t", 0.1)
+    swept: list[str] = []
+
+    def overtake(request: Request) -> Reply:
+        bucket.heal()
+        replaced = max(bucket.keys(r"\.manifest$"))
+        upload_all(c, "t", 0.1)
+        del bucket.objects[replaced]
+        swept.append(replaced)
+        bucket.inject(await_next_plan, "GET", r"\.data$")  # This plan ends with the newest head's last object.
+        return bucket.answer(request)
+
+    def await_next_plan(request: Request) -> Reply:
+        bucket.inject(overtake, "GET", r"\.manifest$")
+        return bucket.answer(request)
+
+    bucket.inject(overtake, "GET", r"\.manifest$")
+    plan = result(c, "tier", "claim", "--dry-run")
+    assert swept
+    assert (plan["adopted"], plan["pauses_cleanup"]) == ([], False)
 
 
 @pytest.mark.parametrize("is_swept", [False, True])
