@@ -242,7 +242,6 @@ if(FLUXMQ_TESTS AND (found_cmocka_FOUND OR NOT CMAKE_BUILD_TYPE STREQUAL Release
             add_test(NAME ${test} COMMAND ${name} quick WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
             add_test(NAME ${test}.patient COMMAND ${name} patient WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
             list(APPEND test ${test}.patient)
-            set_tests_properties(${test} PROPERTIES RESOURCE_LOCK quorum_ports)
         else()
             add_test(NAME ${test} COMMAND ${name} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
         endif()

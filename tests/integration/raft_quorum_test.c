@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -63,6 +64,7 @@ struct cluster {
     int32_t replication_factor;
     bool unclean;
     int ports[MEMBERS];
+    int port_claims[MEMBERS];
     struct member members[MEMBERS];
     pthread_mutex_t lock;
     pthread_cond_t moved;
@@ -391,22 +393,26 @@ static void register_node(struct member *m)
 
 /* ---- the cluster ---- */
 
-/* Below the ephemeral ports, and with nobody there now. */
-static int free_port(struct env *env, int i)
+/* A test that runs beside this one may have chosen a port on which its node does not listen yet.
+ * So each test holds an abstract socket named after the port, as free_ports() in
+ * tests/support/harness/broker.py does. Returns that socket, or -1 if the port is taken. */
+static int claim_port(int port)
 {
-    struct sockaddr_in a = {.sin_family = AF_INET};
-    int rv, port;
+    struct sockaddr_un name = {.sun_family = AF_UNIX};
+    struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
+    int length = snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "fluxmq-test-port-%d", port);
+    socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)length);
+    int claim = socket(AF_UNIX, SOCK_STREAM, 0), probe = socket(AF_INET, SOCK_STREAM, 0);
 
+    assert_true(claim >= 0 && probe >= 0);
     a.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    do {
-        int fd = socket(AF_INET, SOCK_STREAM, 0);
-
-        port = 20000 + (int)(env_random_u64(env) % 2400) * MEMBERS + i;
-        a.sin_port = htons((uint16_t)port);
-        rv = bind(fd, (struct sockaddr *)&a, sizeof a);
-        close(fd);
-    } while (rv != 0);
-    return port;
+    if (bind(claim, (struct sockaddr *)&name, size) != 0 ||
+        bind(probe, (struct sockaddr *)&a, sizeof a) != 0) {
+        close(claim);
+        claim = -1;
+    }
+    close(probe);
+    return claim;
 }
 
 static int setup(void **state)
@@ -428,7 +434,10 @@ static int setup(void **state)
         m->id = i + 1;
         m->directory = 1;
         m->knows = c->level;
-        c->ports[i] = free_port(c->env, i);
+        do { /* below the ephemeral ports */
+            c->ports[i] = 20000 + (int)(env_random_u64(c->env) % 12000);
+            c->port_claims[i] = claim_port(c->ports[i]);
+        } while (c->port_claims[i] < 0);
         (void)snprintf(m->dir, sizeof m->dir, "%s/%d", c->dir, m->id);
         if (disk_mkdir(c->env, m->dir, &why) != ERR_NONE)
             return -1;
@@ -446,6 +455,8 @@ static int teardown(void **state)
         if (c->members[i].loop != NULL)
             member_stop(&c->members[i], true);
     }
+    for (int i = 0; i < MEMBERS; i++)
+        close(c->port_claims[i]);
     (void)!disk_remove_tree(c->env, c->dir, &why);
     env_uv_free(c->env);
     pthread_mutex_destroy(&c->lock);
