@@ -6,7 +6,7 @@ asserts that no call was misaligned.
 
 from tests.cluster.platforms.preloaded import Preloaded
 from tests.cluster.platforms.written import Written, evict
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import UNSYNCED, Cluster
 from tests.support.harness.wait import patiently
 
 CALLS = {"mmap within a file", "munmap", "madvise", "MADV_DONTNEED", "msync", "mincore"}
@@ -35,12 +35,15 @@ def test_pages_of_64_kib(fluxmq, tmp_path):
     with Cluster(fluxmq=fluxmq, environment=pages.environment) as c:
         c.nodes[3].environment = {}
         c.start()
-        c.create("t", replicas=[[1, 2, 3]], configs={"segment.bytes": 8 << 20})
-        log = Written("t")
-        log.write(c.nodes[1], batches=200, value_bytes=1_000)
-        log.write(c.nodes[1], batches=500, value_bytes=20_000)
-        evict(c.nodes[1])
-        log.await_on(*c.nodes.values())
+        # A node maps a segment only if megabytes arrive between two syncs, which is certain only for `unsynced`.
+        c.create("unsynced", replicas=[[1, 2, 3]], configs={"segment.bytes": 8 << 20} | UNSYNCED)
+        c.create("synced", replicas=[[1, 2, 3]], configs={"segment.bytes": 8 << 20})
+        logs = [Written("unsynced"), Written("synced")]
+        for log in logs:
+            log.write(c.nodes[1], batches=200, value_bytes=1_000)
+            log.write(c.nodes[1], batches=500, value_bytes=20_000)
+            evict(c.nodes[1])
+            log.await_on(*c.nodes.values())
         cut = truncate_node_1(c)
 
         for i in c.nodes:
@@ -48,8 +51,9 @@ def test_pages_of_64_kib(fluxmq, tmp_path):
         c.nodes[1].environment, c.nodes[3].environment = {}, pages.environment
         c.start()
         c.wait_in_sync()
-        log.write(c.nodes[c.leader("t")], batches=100, value_bytes=1_000)
-        log.await_on(*c.nodes.values())
+        for log in logs:
+            log.write(c.nodes[c.leader(log.topic)], batches=100, value_bytes=1_000)
+            log.await_on(*c.nodes.values())
         cut.await_on(c.nodes[1], c.nodes[2])
         assert [c.stop(i) for i in c.nodes] == [0, 0, 0]
     assert not {event for event in pages.notes() if event.startswith("misaligned")}
