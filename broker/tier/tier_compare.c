@@ -75,6 +75,24 @@ static bool compare_object(void *walk, const struct tier_entry *object)
     return goes_on(w);
 }
 
+/* Compares the offsets [from, to), up to the first batch that differs. */
+static struct walk compare_range(struct tier_bucket *b, const struct tier_manifest *m,
+                                 struct log *log, int64_t from, int64_t to, struct s3_failure *f)
+{
+    struct walk w = {.bucket = b,
+                     .place = &m->place,
+                     .log = log,
+                     .from = from,
+                     .to = to,
+                     .differs_offset = -1,
+                     .failure = f};
+    enum s3_status status = from < to ? tier_bucket_walk(b, m, from, compare_object, &w, f) : S3_OK;
+
+    if (status != S3_OK)
+        w.status = status;
+    return w;
+}
+
 bool tier_compare_trusts_epochs(const struct partition_image *p, const struct tier_manifest *m)
 {
     return p->recovering_epoch - RECOVERY_EPOCH_JUMP / 2 > m->end_epoch;
@@ -90,23 +108,21 @@ enum s3_status tier_compare(struct tier_bucket *b, const struct tier_manifest *m
                                      .start_offset = m->start_offset,
                                      .end_offset = m->end_offset,
                                      .end_epoch = m->end_epoch};
-    struct walk w = {
-        .bucket = b, .place = &m->place, .log = replica_log(r), .differs_offset = -1, .failure = f};
+    struct log *log = replica_log(r);
 
-    *out = (struct tier_comparison){.log_start_offset = log_start_offset(w.log)};
-    out->log_end_offset = log_end_offset(w.log);
-    w.to = MIN(out->log_end_offset, m->end_offset);
-    w.from = tier_compare_trusts_epochs(p, m) ? w.to - 1 : MIN(from, w.to - 1);
-    w.from = MAX(w.from, MAX(out->log_start_offset, m->start_offset));
+    *out = (struct tier_comparison){.log_start_offset = log_start_offset(log)};
+    out->log_end_offset = log_end_offset(log);
 
-    enum s3_status status =
-        w.from < w.to ? tier_bucket_walk(b, m, w.from, compare_object, &w, f) : S3_OK;
+    const int64_t start = MAX(out->log_start_offset, m->start_offset);
+    const int64_t to = MIN(out->log_end_offset, m->end_offset);
+    const int64_t first = tier_compare_trusts_epochs(p, m) ? to - 1 : MIN(from, to - 1);
+    const struct walk w = compare_range(b, m, log, MAX(first, start), to, f);
 
     out->differs_offset = w.differs_offset;
     out->has_equal_batch = w.has_equal_batch;
-    out->continues = w.differs_offset < 0 && w.to == m->end_offset &&
+    out->continues = w.differs_offset < 0 && to == m->end_offset &&
                      replica_tier_needs(r, &facts).mismatch == TIER_MISMATCH_NONE;
-    return status != S3_OK ? status : w.status;
+    return w.status;
 }
 
 /* Two histories are equal below their fork and differ above it, so a bisection finds the fork
@@ -120,17 +136,10 @@ enum s3_status tier_compare_below(struct tier_bucket *b, const struct tier_manif
     low = MAX(low, MAX(c->log_start_offset, m->start_offset));
     while (low < c->differs_offset) {
         const int64_t middle = low + (c->differs_offset - low) / 2;
-        struct walk w = {.bucket = b,
-                         .place = &m->place,
-                         .log = replica_log(r),
-                         .from = middle,
-                         .to = middle + 1,
-                         .differs_offset = -1,
-                         .failure = f};
-        enum s3_status status = tier_bucket_walk(b, m, middle, compare_object, &w, f);
+        const struct walk w = compare_range(b, m, replica_log(r), middle, middle + 1, f);
 
-        if (status != S3_OK || w.status != S3_OK)
-            return status != S3_OK ? status : w.status;
+        if (w.status != S3_OK)
+            return w.status;
         if (w.has_equal_batch) {
             c->has_equal_batch = true;
             low = middle + 1;
