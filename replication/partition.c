@@ -261,12 +261,17 @@ static void assert_leader(const struct partition *p, const struct log_view *log)
 }
 
 /* R3: each replica that may be in the ISR has the records that the leader has just committed. */
-static void assert_commit(const struct partition *p)
+static void assert_commit(const struct partition *p, const struct log_view *log)
 {
+    int64_t synced = MIN(p->high_watermark, log->transaction_end_offset); /* R32 */
+
+    DCHECK(log->durable_end_offset >= synced || MUTANT(905));
     for (int i = 0; i < p->member_count; i++) {
         const struct member *m = &p->members[i];
 
         DCHECK(m->id == p->node_id || !in_maximal_isr(m) || m->log_end_offset >= p->high_watermark);
+        DCHECK(m->id == p->node_id || !in_maximal_isr(m) || synced == 0 ||
+               m->durable_end_offset >= synced || MUTANT(905) || MUTANT(64));
     }
     DCHECK(!partition_under_min_isr(p) || p->high_watermark <= p->epoch_start_offset || MUTANT(26));
 }
@@ -302,7 +307,7 @@ static void assert_invariants(const struct partition *p, const struct log_view *
         DCHECK(e->kind != EFFECT_ALTER_ISR || (leads && p->in_flight)); /* R7 */
         DCHECK(e->kind != EFFECT_HW_ADVANCED || e->offset == p->high_watermark);
         if (e->kind == EFFECT_HW_ADVANCED && leads && e->offset > log->log_start_offset)
-            assert_commit(p);
+            assert_commit(p, log);
         if (e->kind == EFFECT_ISR_REACHED || e->kind == EFFECT_ALTER_ISR)
             assert_reached(p, e->kind);
     }
@@ -339,19 +344,28 @@ static void push_high_watermark(struct partition *p, int64_t high_watermark, str
 
 /* ---- the high watermark ---- */
 
-/* What counts of this node's own log (R5). */
+/* Whether only the synced part of a replica's log counts (R5, R32). */
+static bool awaits_sync(const struct log_view *log, int64_t durable_end_offset)
+{
+    return log->durable_counts ||
+           (MAX(durable_end_offset, (int64_t)0) < log->transaction_end_offset && !MUTANT(905));
+}
+
+/* What counts of this node's own log. */
 static int64_t own_end(const struct log_view *log)
 {
-    return log->durable_counts ? log->durable_end_offset : log->log_end_offset;
+    return awaits_sync(log, log->durable_end_offset) ? log->durable_end_offset
+                                                     : log->log_end_offset;
 }
 
 /* What counts of a follower's log: nothing before it has fetched in this leader and broker epoch
  * (R4). */
-static int64_t counted_end(const struct member *m, bool durable_counts)
+static int64_t counted_end(const struct member *m, const struct log_view *log)
 {
     if (m->fetched_epoch < 0 || m->fetched_epoch != m->registered_epoch)
         return -1;
-    return durable_counts && !MUTANT(64) ? m->durable_end_offset : m->log_end_offset;
+    return awaits_sync(log, m->durable_end_offset) && !MUTANT(64) ? m->durable_end_offset
+                                                                  : m->log_end_offset;
 }
 
 /* May be proposed for the ISR: alive, and what we know of it is of its present life (KIP-903). */
@@ -365,7 +379,7 @@ static bool is_eligible(const struct member *m)
 static bool is_caught_up(const struct partition *p, const struct member *m,
                          const struct log_view *log, uint64_t now_ns)
 {
-    if (counted_end(m, log->durable_counts) >= log->log_end_offset)
+    if (counted_end(m, log) >= log->log_end_offset)
         return true;
     return m->caught_up_ns != NEVER && moment(now_ns) <= m->caught_up_ns + p->lag_max_ns;
 }
@@ -425,7 +439,7 @@ static int64_t lowest_end(const struct partition *p, const struct log_view *log,
         const struct member *m = &p->members[i];
 
         if (m->id != p->node_id && is_awaited(p, m, log, now_ns))
-            lowest = MIN(lowest, counted_end(m, log->durable_counts));
+            lowest = MIN(lowest, counted_end(m, log));
     }
     return lowest;
 }
@@ -437,7 +451,7 @@ static int64_t lowest_end_of_all(const struct partition *p, const struct log_vie
 
     for (int i = 0; i < p->member_count; i++)
         if (p->members[i].id != p->node_id)
-            lowest = MIN(lowest, counted_end(&p->members[i], log->durable_counts));
+            lowest = MIN(lowest, counted_end(&p->members[i], log));
     return lowest;
 }
 
@@ -557,7 +571,7 @@ static int count_holders(const struct partition *p, const struct log_view *log, 
     int count = 0;
 
     for (const struct member *m = p->members; m < p->members + p->member_count; m++) {
-        int64_t end = m->id == p->node_id ? own_end(log) : counted_end(m, log->durable_counts);
+        int64_t end = m->id == p->node_id ? own_end(log) : counted_end(m, log);
 
         count += (m->in_isr || !only_isr) && end > offset;
     }
@@ -568,7 +582,7 @@ static int count_holders(const struct partition *p, const struct log_view *log, 
 static bool holds_up_commit(const struct partition *p, const struct member *m,
                             const struct log_view *log)
 {
-    int64_t end = MAX(counted_end(m, log->durable_counts), p->high_watermark);
+    int64_t end = MAX(counted_end(m, log), p->high_watermark);
 
     return count_holders(p, log, end, true) >= p->effective_min_isr;
 }
@@ -586,7 +600,7 @@ static bool is_stuck_behind(const struct partition *p, const struct member *m,
 static bool is_stuck_outside(const struct partition *p, const struct member *m,
                              const struct log_view *log)
 {
-    int64_t end = counted_end(m, log->durable_counts);
+    int64_t end = counted_end(m, log);
 
     return m->is_stuck && end < log->log_end_offset && !MUTANT(603) &&
            (end <= p->high_watermark || holds_up_commit(p, m, log) ||
@@ -601,7 +615,7 @@ static bool is_stuck_outside(const struct partition *p, const struct member *m,
 static void maybe_expand_isr(struct partition *p, struct member *joins, const struct log_view *log,
                              uint64_t now_ns, struct effects *out)
 {
-    int64_t end = counted_end(joins, log->durable_counts);
+    int64_t end = counted_end(joins, log);
 
     if (p->in_flight || p->recovering || joins->in_isr || !is_eligible(joins) ||
         end < (MUTANT(901) ? p->high_watermark : partition_in_sync_end(p)) ||
@@ -662,7 +676,7 @@ static void push_stalled_disk(uint64_t disk, struct effects *out)
 static void observe_stall(const struct partition *p, struct member *m, const struct log_view *log,
                           uint64_t now_ns)
 {
-    int64_t end = counted_end(m, true);
+    int64_t end = counted_end(m, log);
     bool is_behind = log->durable_counts && end >= 0 && end < log->log_end_offset;
     bool holds_up =
         is_behind && (MUTANT(904) || (end < log->durable_end_offset &&
@@ -783,8 +797,7 @@ bool partition_is_quiet(const struct partition *p, const struct log_view *log)
     for (int i = 0; i < p->member_count; i++) {
         const struct member *m = &p->members[i];
 
-        if (m->in_isr && m->id != p->node_id &&
-            counted_end(m, log->durable_counts) < log->log_end_offset)
+        if (m->in_isr && m->id != p->node_id && counted_end(m, log) < log->log_end_offset)
             return false;
     }
     return true;
@@ -1248,7 +1261,8 @@ static void note_fetch(struct member *m, const struct replica_fetch *f, const st
 {
     note_offsets(m, f);
 
-    int64_t end = log->durable_counts ? m->durable_end_offset : m->log_end_offset;
+    int64_t end =
+        awaits_sync(log, m->durable_end_offset) ? m->durable_end_offset : m->log_end_offset;
 
     if (end >= log->log_end_offset)
         m->caught_up_ns = moment(now_ns);
@@ -1321,7 +1335,7 @@ bool partition_is_follower_idle(const struct partition *p, const struct replica_
     const struct member *m = find_member(p, f->replica);
 
     if (partition_check_leader(p, f->leader_epoch) != ERR_NONE || m == NULL || !m->in_isr ||
-        counted_end(m, log->durable_counts) != log->log_end_offset)
+        counted_end(m, log) != log->log_end_offset)
         return false;
 
     struct member again = *m;

@@ -29,6 +29,8 @@
  *      if it has every record that was acknowledged so.
  *  R31 If synced offsets count, the leader finds a stalled follower by itself (follower_stall.h),
  *      and drops it if the min ISR holds without it.
+ *  R32 Where R5 does not apply, a replica's durable end still takes the place of its log end offset
+ *      until it covers the leader's last batch of a transaction.
  *
  * Thread:    one at a time; replica_manager.c holds the replica's lock around each call.
  * Ownership: borrows the log's numbers through `log_view` of each event; owns its follower table.
@@ -100,6 +102,7 @@ struct partition_state {
 /* The log's numbers at the moment of the event. */
 struct log_view {
     int64_t log_start_offset, log_end_offset, durable_end_offset;
+    int64_t transaction_end_offset; /* R32; 0 if the rule does not apply */
     /* These three are set only for a state with R26. */
     int64_t base_end_offset; /* where the epochs before the state's first lost epoch end */
     int32_t base_last_epoch; /* of the record before that offset, or -1 */

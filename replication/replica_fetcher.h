@@ -110,7 +110,7 @@ struct fetch_log_view {
      * that it is no epoch of its log. -1: none. */
     int32_t last_epoch;
     int64_t durable_end_offset;
-    bool durable_counts; /* flush.messages=1: the leader is told durable_end_offset [H12] */
+    bool durable_counts; /* R5, R32: the leader is told durable_end_offset [H12] */
     /* log_wants_producers(): nothing is taken before the leader has told who had written (F10). */
     bool wants_producers;
     bool lacks_producers; /* log_lacks_producers(): it asks for them too, but keeps its records */

@@ -45,7 +45,7 @@ bool replica_fetch_view(struct replica *r, struct fetch_log_view *out)
         .durable_end_offset = log_durable_end_offset(r->log),
         .lacks_producers = log_lacks_producers(r->log),
         .has_lost_start = log_has_lost_start(r->log) && !r->is_electable,
-        .durable_counts = replica_counts_durable(r),
+        .durable_counts = replica_counts_durable(r) || r->syncs_transactions,
         .has_consumers = r->consumer_credit > 0,
         .lacks_spare = partition_lacks_spare(r->partition),
         .cleaned_offset = log_cleaned_offset(r->log),
@@ -234,7 +234,7 @@ static void end_cut(struct replica *r, bool has_restarted, bool unsaved)
     r->pending = NULL;
     if (pending != NULL)
         replica_take_state(r, pending, &later);
-    bool sync = replica_counts_durable(r);
+    bool sync = replica_counts_durable(r) || r->syncs_transactions;
 
     mutex_unlock(&r->lock);
     if (sync) /* nothing may come in that would ask for one: the leader waits to hear of it */

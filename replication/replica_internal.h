@@ -86,6 +86,7 @@ struct replica {
     struct unlocked_facts ticked GUARDED_BY(lock); /* as of the last tick */
     _Atomic uint64_t moves;                        /* counted with the lock held */
     bool durable_wanted GUARDED_BY(lock);          /* flush.messages=1 */
+    bool syncs_transactions GUARDED_BY(lock);      /* R32 */
     bool durable_promised GUARDED_BY(lock);        /* the image says that it has been so (R5) */
     bool compacted_only GUARDED_BY(lock);          /* cleanup.policy=compact */
     bool compacted GUARDED_BY(lock);               /* cleanup.policy contains compact */

@@ -91,12 +91,20 @@ bool replica_counts_durable(const struct replica *r)
     return r->durable_wanted || r->durable_promised;
 }
 
+static int64_t transaction_end(const struct replica *r) REQUIRES(r->lock)
+{
+    return r->syncs_transactions ? log_transaction_end_offset(r->log) : 0;
+}
+
 struct log_view replica_log_view(const struct replica *r)
 {
+    int64_t end = log_end_offset(r->log); /* first, because an append may be under way (R32) */
+
     return (struct log_view){
         .log_start_offset = log_start_offset(r->log),
-        .log_end_offset = log_end_offset(r->log),
+        .log_end_offset = end,
         .durable_end_offset = log_durable_end_offset(r->log),
+        .transaction_end_offset = transaction_end(r),
         .durable_wanted = r->durable_wanted,
         .durable_counts = replica_counts_durable(r),
         .is_disk_stalled = atomic_load_explicit(&r->manager->is_disk_stalled, memory_order_relaxed),
@@ -673,6 +681,11 @@ void replica_configure(struct replica *r, const struct log_config *config)
     r->delete_retention_ms = config->delete_retention_ms;
     r->durable_wanted = durable;
 
+    /* After a crash, the log does not know which of its unsynced batches a leader awaits (R32). */
+    bool must_sync = durable || (config->syncs_transactions && !r->syncs_transactions);
+
+    r->syncs_transactions = config->syncs_transactions;
+
     struct log_view view = replica_log_view(r);
 
     follows = partition_role(r->partition) == PARTITION_FOLLOWER;
@@ -681,7 +694,7 @@ void replica_configure(struct replica *r, const struct log_config *config)
     wake_reached(r); /* who waits for a sync that is not asked for any more looks again */
     mutex_unlock(&r->lock);
     replica_tell_node(r, &effects);
-    if (durable)
+    if (must_sync)
         log_request_sync(r->log); /* what was written before the change counts once it is synced */
     /* Where all is synced already, no end of a sync would have the leader told. */
     if (follows && observer->on_log != NULL)
@@ -848,7 +861,8 @@ static void leave_appends(struct replica *r, bool wants_sync, const struct effec
     r->is_appending = false;
     if (takes_state)
         take_pending_state(r, &of_state);
-    wants_sync = wants_sync && replica_counts_durable(r);
+    wants_sync = wants_sync &&
+                 (replica_counts_durable(r) || log_durable_end_offset(r->log) < transaction_end(r));
     mutex_unlock(&r->lock);
     mutex_unlock(&r->appending);
     replica_tell_node(r, effects);

@@ -274,6 +274,8 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
                 .producer_id_expiration_ms = config_number(c, i, "producer.id.expiration.ms"),
                 .cleanup_delete = config_list_has(policy, "delete"),
                 .cleanup_compact = config_list_has(policy, "compact"),
+                .syncs_transactions =
+                    i != NULL && image_feature(i, "fluxmq.version") >= DURABLE_DEFAULT_LEVEL,
                 .min_cleanable_dirty_ratio =
                     parse_checked_double(read_text(&r, "min.cleanable.dirty.ratio")),
                 .delete_retention_ms = read_number(&r, "delete.retention.ms"),

@@ -224,7 +224,7 @@
 
 /* A log directory commits small appends through its journal (storage/log/log_journal.h). */
 #define JOURNAL_LEVEL 22
-/* The default of flush.messages is 1. */
+/* The default of flush.messages is 1, and transactions are synced with any value (R32). */
 #define DURABLE_DEFAULT_LEVEL 22
 /* A Produce with acks=1 waits for the ISR. */
 #define ACKS_ONE_LEVEL 22

@@ -269,6 +269,7 @@ static void take_producers(struct byte_reader *p, struct log *l)
 
     producer_state_loaded(log_own_producers(l), env_now_ns(l->env), unix_ms,
                           l->config->producer_id_expiration_ms);
+    l->transaction_end = producer_state_open_end(l->producers);
 }
 
 /* The CRC does not prove that the offsets fit together (S1). */

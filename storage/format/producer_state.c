@@ -487,6 +487,15 @@ int64_t producer_state_first_open(const struct producer_state *s)
     return s->open_first != NULL ? s->open_first->txn_first_offset : INT64_MAX;
 }
 
+int64_t producer_state_open_end(const struct producer_state *s)
+{
+    int64_t end = 0;
+
+    for (const struct producer *p = s->open_first; p != NULL; p = p->open_after)
+        end = MAX(end, p->last_data_offset + 1);
+    return end;
+}
+
 int64_t producer_state_first_unstable(const struct producer_state *s, int64_t high_watermark)
 {
     int64_t first = producer_state_first_open(s);

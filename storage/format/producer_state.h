@@ -163,6 +163,8 @@ int64_t producer_state_first_open(const struct producer_state *s);
 /* The same, counting a transaction as open while its marker is not below `high_watermark`: a
  * marker that can still be lost decides nothing (P7). */
 int64_t producer_state_first_unstable(const struct producer_state *s, int64_t high_watermark);
+/* The end of the last batch of all open transactions; 0 when none is open. */
+int64_t producer_state_open_end(const struct producer_state *s);
 /* The markers below `high_watermark` are replicated, so they need not be remembered. */
 void producer_state_forget_markers(struct producer_state *s, int64_t high_watermark);
 

@@ -560,6 +560,9 @@ static void publish(struct log *l, struct segment *s, const struct record_batch 
     hint_appended(l, b->base_offset, s->base_offset, s->size_bytes - (uint64_t)b->size_bytes);
     l->rate_bytes += (uint64_t)b->size_bytes;
     log_mark_dirty(l);
+    /* First, so that whoever sees the new end also sees that the batch must be synced (R32). */
+    if (record_batch_is_transactional(b))
+        atomic_store(&l->transaction_end, record_batch_last_offset(b) + 1);
     atomic_store_explicit(&l->end_offset, record_batch_last_offset(b) + 1, memory_order_release);
     log_touch(l);
     look_ahead(l, s);
@@ -594,7 +597,7 @@ static enum err write_batch(struct log *l, const struct record_batch *b, const u
             s->arrival_ms = origin == APPEND_REPLICA && b->max_timestamp > 0
                                 ? MIN(now_unix_ms, b->max_timestamp)
                                 : now_unix_ms;
-        log_commit_on_append(l, s, position, bytes, (size_t)b->size_bytes);
+        log_commit_on_append(l, s, position, b, bytes);
         segment_on_written(s, b, l->config->index_interval_bytes, now_unix_ms);
         log_write_back_appended(l, (uint64_t)b->size_bytes, origin == APPEND_REPLICA);
         publish(l, s, b);
@@ -741,6 +744,11 @@ int64_t log_durable_end_offset(const struct log *l)
     int64_t synced = atomic_load_explicit(&l->recovery_point, memory_order_acquire);
 
     return MAX(committed, synced);
+}
+
+int64_t log_transaction_end_offset(const struct log *l)
+{
+    return atomic_load(&l->transaction_end);
 }
 
 int64_t log_checkpointed_high_watermark(const struct log *l)

@@ -45,6 +45,7 @@ struct log_config {
     int64_t file_delete_delay_ms;
     int64_t producer_id_expiration_ms;
     bool cleanup_delete, cleanup_compact; /* retention applies only with cleanup_delete [H26] */
+    bool syncs_transactions;              /* their batches are awaited as with flush_messages 1 */
     bool is_tiered;                       /* log_tier.h explains it, and the fields `tier_*` */
     int32_t tier_recovering_epoch;
     double min_cleanable_dirty_ratio;
@@ -115,6 +116,9 @@ int64_t log_start_offset(const struct log *l);
 int64_t log_end_offset(const struct log *l);
 /* Everything below it survives a power failure, in the segments or in the directory's journal. */
 int64_t log_durable_end_offset(const struct log *l);
+/* The end of the last batch or marker of a transaction, or 0. After a start or a truncation, the
+ * log knows that only of the open transactions. */
+int64_t log_transaction_end_offset(const struct log *l);
 /* Up to where read_committed may read (exclusive): the high watermark, or the first offset of the
  * earliest transaction that is open or whose marker is not below the high watermark (P7). It is
  * not below the log start offset, unless the high watermark is. */

@@ -169,10 +169,13 @@ static bool has_unsynced_names(const struct log *l) REQUIRES(l->lock)
 }
 
 void log_commit_on_append(struct log *l, const struct segment *s, uint64_t position,
-                          const uint8_t *bytes, size_t size) REQUIRES(l->lock)
+                          const struct record_batch *b, const uint8_t *bytes) REQUIRES(l->lock)
 {
     struct dir_journal *j = &l->dir->journal;
-    bool wants_journal = l->config->flush_messages == 1 && size < j->run_bytes_max;
+    size_t size = (size_t)b->size_bytes;
+    bool is_awaited = l->config->flush_messages == 1 ||
+                      (l->config->syncs_transactions && record_batch_is_transactional(b));
+    bool wants_journal = is_awaited && size < j->run_bytes_max;
 
     if (!wants_journal || !is_open(j)) {
         if (wants_journal)

@@ -170,6 +170,7 @@ struct log {
 
     _Atomic int64_t start_offset, end_offset, recovery_point;
     _Atomic int64_t committed_offset; /* the journal has made the log durable up to here */
+    _Atomic int64_t transaction_end;  /* log_transaction_end_offset() */
     _Atomic int64_t tier_start_soon;  /* from log_upload_set_start_soon() */
     _Atomic(const char *) offline;    /* NULL: whole */
 

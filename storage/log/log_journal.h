@@ -30,6 +30,7 @@
 
 struct log;
 struct log_dir;
+struct record_batch;
 struct segment;
 
 enum journal_state {
@@ -75,7 +76,7 @@ struct dir_journal {
 
 /* A batch is in the active segment `s` at `position`, and about to become visible. Under `lock`. */
 void log_commit_on_append(struct log *l, const struct segment *s, uint64_t position,
-                          const uint8_t *bytes, size_t size);
+                          const struct record_batch *b, const uint8_t *bytes);
 /* Returns true if the journal will make the log's present end durable. Otherwise the log must be
  * synced in place. Any thread, without a lock of the log. */
 MUST_USE bool log_commit_try(struct log *l);

@@ -554,6 +554,8 @@ static void set_end(struct log *l, int64_t offset) REQUIRES(l->lock)
     atomic_store_explicit(&l->end_offset, offset, memory_order_release);
     if (l->recovery_point > offset)
         atomic_store_explicit(&l->recovery_point, offset, memory_order_release);
+    if (l->transaction_end > offset)
+        l->transaction_end = 0; /* until the producers are loaded again */
     leader_epochs_truncate_end(&l->epochs, offset);
     l->start_is_provisional = false;
     log_write_back_recount(l);

@@ -244,6 +244,7 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
         old = state; /* it is empty */
     }
     l->rebuilt_offset = end;
+    l->transaction_end = MAX((int64_t)l->transaction_end, producer_state_open_end(l->producers));
     log_unlock(l);
     producer_state_deinit(&old);
     return e == ERR_NONE ? forget_snapshots(l, why) : e;

@@ -8,7 +8,7 @@ from tests.cluster.operations.tool import Tool
 from tests.cluster.transactions.asking import ask, start
 from tests.runner.options import Option
 from tests.support.harness.block_device import CLOUD
-from tests.support.harness.cluster import UNSYNCED_NODE
+from tests.support.harness.cluster import UNSYNCED, UNSYNCED_NODE
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups, txn
 from tests.support.harness.wire import kafka as wire
@@ -71,10 +71,11 @@ def process(cluster, inputs, transactions):
 
 
 @pytest.mark.parametrize("transactions", [1, 10])
-def test_committed_offsets_have_their_output(disk_cluster, options, transactions):
+@pytest.mark.parametrize("configs", [None, UNSYNCED], ids=["default", "unsynced"])
+def test_committed_offsets_have_their_output(disk_cluster, options, transactions, configs):
     cluster = started(disk_cluster, 3, options)
     cluster.create("orders")
-    cluster.create("t")
+    cluster.create("t", configs=configs)
     cluster.wait_serving()
     orders = [b"order %d" % n for n in range(40)]
     with cluster.nodes[cluster.leader("orders")].connect() as conn:
@@ -95,7 +96,8 @@ def test_committed_offsets_have_their_output(disk_cluster, options, transactions
             raise wire.KafkaError(error)
         return offsets[INPUT][1]
     assert cluster.ask(committed) == len(orders)
-    assert not any("may have lost the end of its log" in node.log_since_start() for node in cluster.nodes.values())
+    if configs is None:
+        assert not any("may have lost the end of its log" in node.log_since_start() for node in cluster.nodes.values())
 
 
 @pytest.mark.slow

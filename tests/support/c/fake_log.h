@@ -21,7 +21,7 @@
 struct log {
     struct log_identity id;
     int refs;
-    int64_t start, end, durable_end, unstable;
+    int64_t start, end, durable_end, transaction_end, unstable;
     int32_t begun_epoch, latest_epoch;
     int64_t epoch_end;       /* of any epoch that is asked for */
     int64_t segment_records; /* 0: the log has one segment */
@@ -214,6 +214,11 @@ int64_t log_checkpointed_high_watermark(const struct log *l)
 {
     (void)l;
     return -1;
+}
+
+int64_t log_transaction_end_offset(const struct log *l)
+{
+    return l->transaction_end;
 }
 
 int64_t log_durable_end_offset(const struct log *l)

@@ -318,6 +318,24 @@ static void hw_uses_durable_ends_when_they_count(void **state)
     assert_int_equal(find_effect(f, EFFECT_HW_ADVANCED)->offset, 100);
 }
 
+/* R32. Records after the transaction's last batch need no sync. */
+static void a_transaction_is_committed_once_the_isr_has_synced_it(void **state)
+{
+    struct fixture *f = *state;
+
+    f->log.transaction_end_offset = 90;
+    f->log.durable_end_offset = 80;
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 100, .durable_end_offset = 70),
+                     ERR_NONE);
+    assert_int_equal(high_watermark(f), 70);
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 100, .durable_end_offset = 90),
+                     ERR_NONE);
+    assert_int_equal(high_watermark(f), 80);
+    f->log.durable_end_offset = 90;
+    partition_on_log(f->p, &f->log, f->now_ns, &f->effects);
+    assert_int_equal(high_watermark(f), 100);
+}
+
 /* A follower cannot have more on its disk than it has at all. */
 static void durable_end_is_never_beyond_the_fetch_offset(void **state)
 {
@@ -1208,6 +1226,7 @@ int main(void)
         t(hw_reaches_the_epoch_start_if_the_other_replicas_are_lost),
         t(hw_of_a_single_replica_is_its_end),
         t(hw_uses_durable_ends_when_they_count),
+        t(a_transaction_is_committed_once_the_isr_has_synced_it),
         t(durable_end_is_never_beyond_the_fetch_offset),
         t(a_restarted_follower_counts_as_nothing_until_it_fetches),
         t(a_fetch_of_an_older_incarnation_is_refused),

@@ -283,6 +283,27 @@ static void durable_topics_wait_for_the_disk(void **state)
     assert_true(acknowledged(f, 1, 120, &e) && acknowledged(f, -1, 120, &e));
 }
 
+/* R32 */
+static void an_unsynced_topic_syncs_only_for_transactions(void **state)
+{
+    struct fixture *f = *state;
+    const struct log_config config = {.flush_messages = INT64_MAX, .syncs_transactions = true};
+    enum err e = ERR_NONE;
+
+    replica_configure(f->r, &config);
+    replica_configure(f->r, &config);
+    assert_true(append(f, -1).done);
+    assert_int_equal(f->log.syncs, 1); /* for what a crash has left */
+
+    f->log.transaction_end = 120;
+    assert_false(append(f, -1).done);
+    assert_int_equal(f->log.syncs, 2);
+    made_durable(f);
+    assert_true(acknowledged(f, -1, 120, &e));
+    assert_true(append(f, -1).done);
+    assert_int_equal(f->log.syncs, 2);
+}
+
 /* Turning it off counts when the image does not say any more that what was acknowledged is durable
  * [H12, H3]: its members would keep their places with less than that. */
 static void durability_ends_when_the_image_promises_it_no_more(void **state)
@@ -1189,6 +1210,7 @@ int main(void)
         t(acks_all_waits_for_the_isr),
         t(a_duplicate_waits_like_the_first),
         t(durable_topics_wait_for_the_disk),
+        t(an_unsynced_topic_syncs_only_for_transactions),
         t(durability_ends_when_the_image_promises_it_no_more),
         t(a_shrunken_isr_is_told_after_the_append),
         t(a_new_epoch_of_the_same_leader_acknowledges),
