@@ -5,7 +5,7 @@
 
 #include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
-#include "replication/follower_stall.h"
+#include "replication/partition_internal.h"
 
 /* Until partition_on_tick() has brought the configured one. */
 #define LAG_MAX_NS_DEFAULT (30ull * 1000000000u)
@@ -15,82 +15,6 @@
 
 /* A follower on a full or stalled disk has this long instead of the lag time (R27). */
 #define STUCK_LAG_NS UINT64_C(1000000000)
-
-/* A moment that has not been; the clock may start at it, so moments are kept one later. */
-#define NEVER 0
-
-static uint64_t moment(uint64_t now_ns)
-{
-    return now_ns + 1;
-}
-
-/* What only a leader needs, and only of its followers. */
-struct history {
-    /* The leader's end at some earlier fetch, and when that was: once the follower has reached it,
-     * it was caught up then, although the log has grown since. */
-    int64_t mark_end;
-    uint64_t mark_ns; /* NEVER, or when */
-    /* The leader's end at its last fetch, and when that was: who has got there with the next one
-     * lacks little. near_ns: when that was so last. */
-    int64_t found_end;
-    uint64_t found_ns, near_ns;
-    /* The leader's cleaned offset was `cleaned_mark` at cleaned_mark_ns,
-     * and the mark moves on when the follower has reached it. */
-    int64_t cleaned_mark;
-    uint64_t cleaned_mark_ns;
-    /* When it fetched below the log start offset, or NEVER if it has restarted its log since.
-     * DeleteRecords does not pass it before spared_until_ns (R21). */
-    uint64_t overtaken_ns, spared_until_ns;
-    struct follower_stall stall; /* its times are moments (R31) */
-};
-
-/* One replica as the image names it, and what the leader knows of it. */
-struct member {
-    int32_t id;
-    /* Told by the image. */
-    bool live;       /* unfenced and not shutting down */
-    bool is_stuck;   /* its disk is full or stalled (R27) */
-    bool in_isr;     /* committed in partition_epoch */
-    bool proposed;   /* in the proposal in flight (R7) */
-    bool unresolved; /* in one of this partition epoch whose outcome is unknown (R7) */
-    uint32_t directory;
-    int64_t registered_epoch; /* -1: unknown */
-    /* Told by its fetches in this leader epoch; -1: none yet (R4). */
-    int64_t log_end_offset, durable_end_offset, log_start_offset;
-    int64_t fetched_epoch;  /* the broker epoch that it fetched with */
-    int64_t cleaned_offset; /* as of its last fetch */
-    uint64_t caught_up_ns;  /* NEVER, or when */
-    /* No DeleteRecords has been acknowledged beyond this offset (R12). It is -1 until the follower
-     * has fetched as a live broker. */
-    int64_t required_start_offset;
-    struct history *history; /* NULL is the same as one in which every moment is NEVER */
-};
-
-struct partition {
-    int32_t node_id;
-    enum partition_role role;
-    int32_t leader, leader_epoch, partition_epoch;
-    int32_t leads_since_epoch; /* leader: the first of its present reign */
-    int effective_min_isr;
-    bool recovering, awaits_report, durable, lacks_replicas;
-    bool reassigning, drops_stalled;
-    bool counted_durable;   /* when find_stalls() last ran */
-    struct member *members; /* all replicas, this node among them, in the image's order */
-    int member_count;
-    int isr_count, incoming;
-    bool in_flight; /* a proposal is */
-    int64_t high_watermark;
-    /* Leader (R29): where the last acks=1 append ends that waits for the ISR, and how far the ISR
-     * has come towards that. */
-    int64_t awaited_end, reached_end;
-    int64_t removal_offset;
-    int64_t epoch_start_offset;  /* leader: where its epoch began */
-    int64_t wanted_start_offset; /* leader: what DeleteRecords still waits for, or 0 (R21) */
-    int64_t opened_end_offset;   /* the log end offset at the first state, less truncations (R23) */
-    struct log_report *report;   /* NULL unless this leader owes it (R26) */
-    uint64_t leads_since_ns;
-    uint64_t lag_max_ns;
-};
 
 struct partition *partition_new(int32_t node_id, int64_t high_watermark_checkpoint)
 {
@@ -318,17 +242,6 @@ static void assert_invariants(const struct partition *p, const struct log_view *
 
 /* ---- effects ---- */
 
-static struct effect *effects_push(struct effects *out, enum effect_kind kind)
-{
-    CHECK(out->count < EFFECTS_MAX);
-
-    struct effect *e = &out->list[out->count++];
-
-    e->kind = kind;
-    e->err = ERR_NONE;
-    return e;
-}
-
 static void push_high_watermark(struct partition *p, int64_t high_watermark, struct effects *out)
 {
     p->high_watermark = high_watermark;
@@ -343,30 +256,6 @@ static void push_high_watermark(struct partition *p, int64_t high_watermark, str
 }
 
 /* ---- the high watermark ---- */
-
-/* Whether only the synced part of a replica's log counts (R5, R32). */
-static bool awaits_sync(const struct log_view *log, int64_t durable_end_offset)
-{
-    return log->durable_counts ||
-           (MAX(durable_end_offset, (int64_t)0) < log->transaction_end_offset && !MUTANT(905));
-}
-
-/* What counts of this node's own log. */
-static int64_t own_end(const struct log_view *log)
-{
-    return awaits_sync(log, log->durable_end_offset) ? log->durable_end_offset
-                                                     : log->log_end_offset;
-}
-
-/* What counts of a follower's log: nothing before it has fetched in this leader and broker epoch
- * (R4). */
-static int64_t counted_end(const struct member *m, const struct log_view *log)
-{
-    if (m->fetched_epoch < 0 || m->fetched_epoch != m->registered_epoch)
-        return -1;
-    return awaits_sync(log, m->durable_end_offset) && !MUTANT(64) ? m->durable_end_offset
-                                                                  : m->log_end_offset;
-}
 
 /* May be proposed for the ISR: alive, and what we know of it is of its present life (KIP-903). */
 static bool is_eligible(const struct member *m)
@@ -392,11 +281,6 @@ static bool is_near(const struct partition *p, const struct member *m, const str
 {
     return m->history != NULL && m->history->near_ns != NEVER &&
            moment(now_ns) <= m->history->near_ns + p->lag_max_ns && is_caught_up(p, m, log, now_ns);
-}
-
-static bool is_stalled(const struct member *m)
-{
-    return m->history != NULL && m->history->stall.is_stalled;
 }
 
 /* R31: a follower that has stalled repeatedly returns early only if the min ISR needs it. */
@@ -564,20 +448,6 @@ static bool has_deleted_enough(const struct member *m, const struct log_view *lo
            (m->required_start_offset >= 0 && m->log_start_offset >= m->required_start_offset);
 }
 
-/* How many replicas, or members of the ISR, have the record at `offset`. */
-static int count_holders(const struct partition *p, const struct log_view *log, int64_t offset,
-                         bool only_isr)
-{
-    int count = 0;
-
-    for (const struct member *m = p->members; m < p->members + p->member_count; m++) {
-        int64_t end = m->id == p->node_id ? own_end(log) : counted_end(m, log);
-
-        count += (m->in_isr || !only_isr) && end > offset;
-    }
-    return count;
-}
-
 /* Whether the ISR could commit a record without this follower, and cannot with it. */
 static bool holds_up_commit(const struct partition *p, const struct member *m,
                             const struct log_view *log)
@@ -655,85 +525,6 @@ void partition_on_isr_result(struct partition *p, int32_t partition_epoch, bool 
     assert_invariants(p, log, out);
 }
 
-/* ---- stalled followers (R31) ---- */
-
-static uint64_t disk_of(const struct member *m)
-{
-    return ((uint64_t)m->id + 1) << 32 | m->directory;
-}
-
-/* One event may find a stall and the end of another one. The last of them counts. */
-static void push_stalled_disk(uint64_t disk, struct effects *out)
-{
-    struct effect *e = out->list;
-
-    while (e < out->list + out->count && e->kind != EFFECT_STALLED_DISK)
-        e++;
-    (e < out->list + out->count ? e : effects_push(out, EFFECT_STALLED_DISK))->disk = disk;
-}
-
-/* A follower that has not fetched in this epoch may be busy with a large change of leaders. */
-static void observe_stall(const struct partition *p, struct member *m, const struct log_view *log,
-                          uint64_t now_ns)
-{
-    int64_t end = counted_end(m, log);
-    bool is_behind = log->durable_counts && end >= 0 && end < log->log_end_offset;
-    bool holds_up =
-        is_behind && (MUTANT(904) || (end < log->durable_end_offset &&
-                                      count_holders(p, log, end, true) >= p->effective_min_isr));
-
-    follower_stall_observe(&m->history->stall, end, is_behind, holds_up, moment(now_ns));
-}
-
-/* Returns true if a member of the ISR has just been found to be stalled. Each partition would take
- * a second to find that, and a producer's waits would add up. So they share what they find. If all
- * disks stall, a follower may just have missed the last sync, so a stalled leader finds nothing. */
-static bool find_stalls(struct partition *p, const struct log_view *log, bool is_tick,
-                        uint64_t now_ns, struct effects *out)
-{
-    /* A topic that does not sync has no stalls. One last pass clears those from before. */
-    if (!p->drops_stalled || (!log->durable_counts && !p->counted_durable))
-        return false;
-
-    bool has_found = false;
-
-    p->counted_durable = log->durable_counts;
-    for (struct member *m = p->members; m < p->members + p->member_count; m++) {
-        if (m->history == NULL)
-            continue;
-        observe_stall(p, m, log, now_ns);
-        if (m->history->stall.holds_ns == 0 || p->high_watermark >= log->log_end_offset ||
-            !is_awaited(p, m, log, now_ns) || (log->is_disk_stalled && !MUTANT(904)) || MUTANT(903))
-            continue;
-
-        bool is_new =
-            log->stalled_disk == disk_of(m) && follower_stall_on_stalled_disk(&m->history->stall);
-
-        if (!is_new && is_tick && follower_stall_on_tick(&m->history->stall, moment(now_ns))) {
-            is_new = true;
-            push_stalled_disk(disk_of(m), out);
-        }
-        if (is_new && m->in_isr) {
-            follower_stall_on_drop(&m->history->stall, moment(now_ns));
-            has_found = true;
-        }
-    }
-    return has_found;
-}
-
-bool partition_suspects_stall(const struct partition *p, const struct log_view *log,
-                              uint64_t now_ns)
-{
-    for (int i = 0; p->role == PARTITION_LEADER && i < p->member_count; i++) {
-        const struct member *m = &p->members[i];
-
-        if (m->history != NULL && follower_stall_is_near(&m->history->stall, moment(now_ns)) &&
-            is_awaited(p, m, log, now_ns))
-            return true;
-    }
-    return false;
-}
-
 /* ---- the review of the ISR ---- */
 
 static void review_isr(struct partition *p, const struct log_view *log, uint64_t now_ns,
@@ -764,7 +555,7 @@ static void review_isr(struct partition *p, const struct log_view *log, uint64_t
 static void advance(struct partition *p, const struct log_view *log, uint64_t now_ns,
                     struct effects *out)
 {
-    bool has_found_stall = find_stalls(p, log, false, now_ns, out);
+    bool has_found_stall = partition_stalls_find(p, log, false, now_ns, out);
 
     advance_high_watermark(p, log, now_ns, out);
     if (has_found_stall && !p->in_flight)
@@ -779,7 +570,7 @@ void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t
     out->count = 0;
     p->lag_max_ns = lag_max_ns;
     if (p->role == PARTITION_LEADER) {
-        (void)find_stalls(p, log, true, now_ns, out);
+        (void)partition_stalls_find(p, log, true, now_ns, out);
         /* A follower outside the ISR may have stopped being caught up: it holds nothing back then.
          */
         advance_high_watermark(p, log, now_ns, out);
@@ -1312,14 +1103,10 @@ enum err partition_on_replica_fetch(struct partition *p, const struct replica_fe
 
     struct log_view seen = *log;
 
-    if (log->stalled_disk == disk_of(m) && m->durable_end_offset >= 0 &&
-        f->durable_end_offset > m->durable_end_offset) {
-        seen.stalled_disk = 0;
-        push_stalled_disk(0, out);
-    }
+    partition_stalls_on_fetch(m, f, &seen, out);
     note_fetch(m, f, log, now_ns);
     if (is_stalled(m)) /* its progress may let it join */
-        observe_stall(p, m, log, now_ns);
+        partition_stalls_observe(p, m, log, now_ns);
     note_restarted(p, m, log, now_ns);
     note_required_start(m, log);
     /* First the proposal: who joins must hold the high watermark from this moment on. */
