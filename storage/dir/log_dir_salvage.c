@@ -68,7 +68,9 @@ static struct salvage_manifest manifest_of_replica(struct log *l, enum salvage_c
     }
     m.high_watermark = MAX(l->checkpointed_high_watermark, INT64_C(0));
     mutex_lock(&l->dir->lock);
-    m.is_doubtful = l->dir->doubt.text[0] != '\0' && !atomic_load(&l->was_in_sync);
+    /* KP7: an empty replica may have taken the place of one that was lost with its disk. */
+    m.is_doubtful =
+        (l->dir->doubt.text[0] != '\0' || m.end_offset == 0) && !atomic_load(&l->was_in_sync);
     mutex_unlock(&l->dir->lock);
     return m;
 }

@@ -13,6 +13,7 @@
 
 #include "storage/dir/log_dir_kept.h"
 #include "storage/dir/log_dir_salvage.h"
+#include "storage/dir/log_manager.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/log_keep.h"
 #include "storage/log/log_salvage.h"
@@ -554,6 +555,22 @@ static void a_crash_after_a_refused_manifest_leaves_a_doubtful_entry(void **stat
     assert_true(only_kept_entry(f).manifest.is_doubtful);
 }
 
+/* KP7: a node with a new disk has created the replica again, and the topic is deleted before the
+ * controller has registered that node. */
+static void an_empty_replica_is_doubtful_until_it_has_led(void **state)
+{
+    struct log_fixture *f = *state;
+    struct errmsg why;
+
+    log_manager_delete(f->manager, f->log);
+    log_unref(f->log);
+    assert_int_equal(log_manager_create(f->manager, &f->id, &f->config, &f->log, &why), ERR_NONE);
+    crash_and_open(f); /* the directory is no longer new, and has kept its page cache */
+    assert_true(log_note_kept(f->log, 0).manifest.is_doubtful);
+    log_note_last_leader(f->log);
+    assert_false(log_note_kept(f->log, 0).manifest.is_doubtful);
+}
+
 /* Records below 1 are deleted. The deletion of those below 2 has begun, and is not stored. */
 static void begin_a_second_deletion(struct log_fixture *f)
 {
@@ -835,6 +852,7 @@ int main(void)
         TEST(a_superseded_stray_stays_an_entry),
         TEST(a_kept_topic_has_its_start_although_its_manifest_was_refused),
         TEST(a_crash_after_a_refused_manifest_leaves_a_doubtful_entry),
+        TEST(an_empty_replica_is_doubtful_until_it_has_led),
         TEST(a_kept_topic_has_a_start_that_was_not_stored_yet),
         TEST(a_kept_topic_that_was_offline_has_its_stored_start),
         TEST(a_restored_log_keeps_its_start_in_a_crash),
