@@ -838,7 +838,9 @@ static void start_clients(struct run *r, uint32_t kinds)
 
 bool run_was_quiet(const struct run *r, uint64_t since_ns)
 {
-    return r->disturbed_ns != UINT64_MAX && since_ns > r->disturbed_ns + CALM_NS;
+    /* For one connection, a cut lasts until the bytes that it has held arrive. */
+    return r->disturbed_ns != UINT64_MAX && since_ns > r->disturbed_ns + CALM_NS &&
+           since_ns > net_resent_ns(sim_net(r->sim));
 }
 
 bool run_has(const struct run *r, enum extra e)
