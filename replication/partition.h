@@ -119,7 +119,7 @@ enum effect_kind {
     EFFECT_ALTER_ISR,    /* propose `isr` with these epochs; answer by partition_on_isr_result() */
     EFFECT_BEGIN_EPOCH,  /* this replica leads from now on: log_begin_leader_epoch(epoch) */
     EFFECT_FAIL_WAITERS, /* leadership gone: everyone who waits gets `err` */
-    EFFECT_STALLED_DISK, /* `disk` is a follower's directory that has stalled, or 0 if it works */
+    EFFECT_STALLED_DISK, /* `disk` says which follower's disk stalled when; 0: it works again */
 };
 
 /* A leader's log when its epoch began. */

@@ -1,9 +1,35 @@
 /* replication/partition_stalls.c -- how a leader finds its stalled followers (R31). */
 #include "replication/partition_internal.h"
 
-static uint64_t disk_of(const struct member *m)
+/* The controller needs about this long to confirm a stall that a leader has found. */
+#define FINDING_VALID_S 3
+
+static uint32_t disk_of(const struct member *m)
 {
-    return ((uint64_t)m->id + 1) << 32 | m->directory;
+    return m->directory ^ (uint32_t)m->id;
+}
+
+static uint64_t second_of(uint64_t now_ns)
+{
+    return now_ns / UINT64_C(1000000000) + 1;
+}
+
+/* The disk and the time are one word that is never 0, so the partitions share it without a lock. */
+static uint64_t finding_of(const struct member *m, uint64_t now_ns)
+{
+    return second_of(now_ns) << 32 | disk_of(m);
+}
+
+static bool names_disk(uint64_t finding, const struct member *m)
+{
+    return finding != 0 && (uint32_t)finding == disk_of(m);
+}
+
+/* A finding expires, because this node may lead no partition that sees the end of the stall. */
+static bool is_known_stall(uint64_t finding, const struct member *m, uint64_t now_ns)
+{
+    return names_disk(finding, m) &&
+           (m->is_stuck || second_of(now_ns) <= (finding >> 32) + FINDING_VALID_S);
 }
 
 /* One event may find a stall and the end of another one. The last of them counts. */
@@ -32,7 +58,7 @@ void partition_stalls_observe(const struct partition *p, struct member *m,
 void partition_stalls_on_fetch(const struct member *m, const struct replica_fetch *f,
                                struct log_view *log, struct effects *out)
 {
-    if (log->stalled_disk == disk_of(m) && m->durable_end_offset >= 0 &&
+    if (names_disk(log->stalled_disk, m) && m->durable_end_offset >= 0 &&
         f->durable_end_offset > m->durable_end_offset) {
         log->stalled_disk = 0;
         push_stalled_disk(0, out);
@@ -61,12 +87,12 @@ bool partition_stalls_find(struct partition *p, const struct log_view *log, bool
             MUTANT(903))
             continue;
 
-        bool is_new =
-            log->stalled_disk == disk_of(m) && follower_stall_on_stalled_disk(&m->history->stall);
+        bool is_new = is_known_stall(log->stalled_disk, m, now_ns) &&
+                      follower_stall_on_stalled_disk(&m->history->stall);
 
         if (!is_new && is_tick && follower_stall_on_tick(&m->history->stall, moment(now_ns))) {
             is_new = true;
-            push_stalled_disk(disk_of(m), out);
+            push_stalled_disk(finding_of(m, now_ns), out);
         }
         if (is_new && m->in_isr) {
             follower_stall_on_drop(&m->history->stall, moment(now_ns));

@@ -368,6 +368,27 @@ static void a_known_stall_drops_the_follower_at_once(void **state)
     (void)teardown((void **)&other);
 }
 
+/* The partition that has found a stall may lose its leadership, and so never see the stall end. */
+static void a_known_stall_expires_unless_the_controller_confirms_it(void **state)
+{
+    struct fixture *f = *state, *other = NULL;
+
+    hold_up(f);
+    tick_after(f, 1);
+    tick_after(f, STALL_NS);
+    (void)setup((void **)&other);
+    other->log.stalled_disk = effect(f, EFFECT_STALLED_DISK)->disk;
+    other->now_ns = f->now_ns + 4 * STALL_NS;
+    hold_up(other);
+    assert_int_equal(proposed_count(other), 0);
+    catch_up(other);
+    other->state.is_stuck[2] = true;
+    commit_isr(other, 3);
+    hold_up(other);
+    assert_int_equal(proposed_count(other), 2);
+    (void)teardown((void **)&other);
+}
+
 int main(void)
 {
 #define t(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -388,6 +409,7 @@ int main(void)
         t(the_first_tick_after_a_pause_drops_no_follower),
         t(an_unsynced_topic_keeps_the_lag_time),
         t(a_known_stall_drops_the_follower_at_once),
+        t(a_known_stall_expires_unless_the_controller_confirms_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
