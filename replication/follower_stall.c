@@ -6,6 +6,20 @@
 /* A roll costs about six syncs, and the others may have joined a sync that was half over. */
 #define SLOWER_THAN_OTHERS 12
 
+void follower_stall_time_leader(struct leader_syncs *s, int64_t synced_end, int64_t end,
+                                uint64_t now_ns)
+{
+    DCHECK(now_ns != 0);
+    if (s->since_ns != 0 && synced_end >= s->end) {
+        s->lately_ns = MAX(elapsed_ns(now_ns, s->since_ns), s->lately_ns / 2);
+        s->since_ns = 0;
+    }
+    if (s->since_ns == 0 && synced_end < end) {
+        s->end = end;
+        s->since_ns = now_ns;
+    }
+}
+
 void follower_stall_observe(struct follower_stall *s, int64_t end, bool is_behind, bool holds_up,
                             uint64_t now_ns)
 {
@@ -45,12 +59,13 @@ void follower_stall_on_drop(struct follower_stall *s, uint64_t now_ns)
     s->dropped_ns = now_ns;
 }
 
-bool follower_stall_on_tick(struct follower_stall *s, uint64_t now_ns)
+bool follower_stall_on_tick(struct follower_stall *s, const struct leader_syncs *leader,
+                            uint64_t now_ns)
 {
+    uint64_t others_ns = MAX(s->others_ns, leader->lately_ns);
     /* If its first Fetch of an epoch came late, the speed of the others is not known yet. */
-    bool is_due =
-        s->was_ticked && s->others_ns != 0 &&
-        elapsed_ns(now_ns, s->holds_ns) >= MAX(STALL_NS, SLOWER_THAN_OTHERS * s->others_ns);
+    bool is_due = s->was_ticked && s->others_ns != 0 &&
+                  elapsed_ns(now_ns, s->holds_ns) >= MAX(STALL_NS, SLOWER_THAN_OTHERS * others_ns);
 
     s->was_ticked = s->holds_ns != 0;
     return is_due && follower_stall_on_stalled_disk(s);

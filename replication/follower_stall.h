@@ -31,11 +31,22 @@ struct follower_stall {
     bool is_stalled, has_relapsed; /* the first lasts until it makes progress */
 };
 
+/* How long the leader's own records wait for their sync. A follower that makes progress during a
+ * sync of the others has waited only for the rest of it, so `others_ns` alone can be too low. */
+struct leader_syncs {
+    int64_t end;        /* the offset whose sync is being timed */
+    uint64_t since_ns;  /* since when, or 0 */
+    uint64_t lately_ns; /* 0: not known */
+};
+
+void follower_stall_time_leader(struct leader_syncs *s, int64_t synced_end, int64_t end,
+                                uint64_t now_ns);
 void follower_stall_observe(struct follower_stall *s, int64_t end, bool is_behind, bool holds_up,
                             uint64_t now_ns);
 /* Returns true if this tick has found a stall. That takes two ticks, because after a pause of the
  * leader, the follower's report may be waiting in a socket. */
-bool follower_stall_on_tick(struct follower_stall *s, uint64_t now_ns);
+bool follower_stall_on_tick(struct follower_stall *s, const struct leader_syncs *leader,
+                            uint64_t now_ns);
 /* Its disk has stalled in another partition. Returns true if it therefore counts as stalled now. */
 bool follower_stall_on_stalled_disk(struct follower_stall *s);
 /* The stall costs it its place in the ISR. One that is catching up has a busy disk, and no place.

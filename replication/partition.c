@@ -680,6 +680,7 @@ static void become_leader(struct partition *p, const struct log_view *log, uint6
                           struct effects *out)
 {
     p->epoch_start_offset = log->log_end_offset;
+    p->syncs = (struct leader_syncs){.end = 0};
     for (int i = 0; i < p->member_count; i++) {
         struct member *m = &p->members[i];
 

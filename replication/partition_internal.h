@@ -79,6 +79,7 @@ struct partition {
     int64_t wanted_start_offset; /* leader: what DeleteRecords still waits for, or 0 (R21) */
     int64_t opened_end_offset;   /* the log end offset at the first state, less truncations (R23) */
     struct log_report *report;   /* NULL unless this leader owes it (R26) */
+    struct leader_syncs syncs;   /* its times are moments (R31) */
     uint64_t leads_since_ns;
     uint64_t lag_max_ns;
 };

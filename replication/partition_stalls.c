@@ -78,6 +78,11 @@ bool partition_stalls_find(struct partition *p, const struct log_view *log, bool
     bool has_found = false;
 
     p->counted_durable = log->durable_counts;
+    if (log->durable_counts)
+        follower_stall_time_leader(&p->syncs, log->durable_end_offset, log->log_end_offset,
+                                   moment(now_ns));
+    else
+        p->syncs.since_ns = 0;
     for (struct member *m = p->members; m < p->members + p->member_count; m++) {
         if (m->history == NULL)
             continue;
@@ -90,7 +95,8 @@ bool partition_stalls_find(struct partition *p, const struct log_view *log, bool
         bool is_new = is_known_stall(log->stalled_disk, m, now_ns) &&
                       follower_stall_on_stalled_disk(&m->history->stall);
 
-        if (!is_new && is_tick && follower_stall_on_tick(&m->history->stall, moment(now_ns))) {
+        if (!is_new && is_tick &&
+            follower_stall_on_tick(&m->history->stall, &p->syncs, moment(now_ns))) {
             is_new = true;
             push_stalled_disk(finding_of(m, now_ns), out);
         }

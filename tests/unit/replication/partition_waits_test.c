@@ -292,6 +292,28 @@ static void a_follower_stays_among_slow_disks(void **state)
     expect_no_drop(f);
 }
 
+/* It joins just before the leader's sync ends, so it has seen only a little of that sync. */
+static void a_follower_stays_if_it_joins_during_a_slow_sync(void **state)
+{
+    struct fixture *f = *state;
+
+    f->state.live_broker_epochs[2] = -1;
+    commit_isr(f, 2);
+    set_log(f, 110, 110);
+    report(f, 2, 110, 110);
+    f->state.live_broker_epochs[2] = 7;
+    commit_isr(f, 2);
+    set_log(f, 120, 110);
+    f->now_ns += STALL_NS / 2;
+    report(f, 3, 120, 110);
+    commit_isr(f, 3);
+    report(f, 2, 120, 120);
+    set_log(f, 120, 120);
+    expect_no_drop(f);
+    tick_after(f, 3 * STALL_NS + MS);
+    assert_int_equal(proposed_count(f), 2);
+}
+
 static void a_follower_stays_if_it_begins_an_epoch_behind(void **state)
 {
     struct fixture *f = *state;
@@ -404,6 +426,7 @@ int main(void)
         t(a_stalled_leader_drops_no_follower),
         t(a_follower_stays_if_all_disks_have_stalled),
         t(a_follower_stays_among_slow_disks),
+        t(a_follower_stays_if_it_joins_during_a_slow_sync),
         t(a_follower_stays_if_it_begins_an_epoch_behind),
         t(a_slow_follower_stays_while_it_makes_progress),
         t(the_first_tick_after_a_pause_drops_no_follower),
