@@ -288,7 +288,7 @@ if(FLUXMQ_TESTS AND (found_cmocka_FOUND OR NOT CMAKE_BUILD_TYPE STREQUAL Release
     # The simulator: its core is a library of its own, with a check that needs nothing else.
     set(SIM_CORE)
     foreach(name fiber trace sim net env_sim volume disk_sim disk_speed raft_store raft_disk_sim machine
-            durable_ends small_disk name_server)
+            durable_ends journal_model replay_model journal_watch small_disk name_server)
         list(APPEND SIM_CORE tests/sim/world/${name}.c)
     endforeach()
     add_library(fluxmq_sim_core STATIC ${SIM_CORE})

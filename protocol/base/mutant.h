@@ -223,6 +223,16 @@
     X(902, "n=3,w=1,f=1,s=1,e=800000", "a planned handover does not wait for the successor")       \
     X(903, "n=3,w=1,f=1,s=1,e=800000", "a leader keeps a stalled follower")                        \
     X(904, "n=3,w=1,f=1,s=1,e=800000", "a stalled leader drops its follower")                      \
+    X(920, "n=1,w=5,f=1,s=5000,e=200000", "a checkpoint stores the durable end")                   \
+    X(921, "n=1,w=5,f=1,s=1000,e=1000000", "a pin follows the recovery point")                     \
+    X(922, "n=3,w=7,f=80000,e=200000", "a truncation precedes its release")                        \
+    X(923, "n=3,w=7,f=80000,e=200000", "a truncated log keeps its durable end")                    \
+    X(924, "n=1,w=7,f=1,s=10000,e=200000", "a run passes a running sync")                          \
+    X(925, "n=1,w=5,f=1,s=5000,e=200000", "a run enters an unsynced segment")                      \
+    X(926, "n=1,w=5,f=1,s=5000,e=200000", "the tail passes a pinned frame")                        \
+    X(927, "n=1,w=5,f=1,s=1000,e=1000000", "a client's record passes for a frame")                 \
+    X(928, "n=1,w=5,f=1,s=5000,e=200000", "a replay is not synced")                                \
+    X(929, "n=1,w=5,f=1,s=1000,e=1000000", "an offline log pins the journal")                      \
     X(620, "n=1,w=1,f=1,s=10000,e=10000", "a deleted partition is reported as empty")
 
 #ifdef FLUXMQ_MUTANTS

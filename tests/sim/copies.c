@@ -58,6 +58,7 @@ struct machine *copies_copy(const struct machine *original, int number, int othe
 
     copy_directory(volume_of(original)->root, volume_of(copy)->root);
     volume_commit(volume_of(copy));
+    volume_of(copy)->has_flipped_bit = volume_of(original)->has_flipped_bit;
     return copy;
 }
 

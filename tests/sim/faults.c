@@ -1130,16 +1130,25 @@ void faults_heal(struct faults *f)
         (void)fiber_spawn(f->run->driver, "service manager", run_service_manager, f);
 }
 
-void faults_break_second_directory(struct faults *f, int node)
+static void break_files(struct faults *f, int node, enum disk_fault kind, const char *pattern)
 {
-    struct machine *m = machine_at(f, node);
-
     f->patients[node].eio = true;
     note_loss(f, node);
     oracle_disk_broken(f->run->oracle, node);
     oracle_disk_failing(f->run->oracle, node);
-    machine_set_disk_fault(m, &(struct disk_fault_options){.kind = DISK_FAULT_WRITE_EIO,
-                                                           .pattern = machine_second_directory(m)});
+    machine_set_disk_fault(machine_at(f, node),
+                           &(struct disk_fault_options){.kind = kind, .pattern = pattern});
+}
+
+void faults_break_second_directory(struct faults *f, int node)
+{
+    break_files(f, node, DISK_FAULT_WRITE_EIO, machine_second_directory(machine_at(f, node)));
+}
+
+void faults_fail_syncs(struct faults *f, int node, const char *pattern)
+{
+    oracle_sync_failing(f->run->oracle, node);
+    break_files(f, node, DISK_FAULT_SYNC_EIO, pattern);
 }
 
 void faults_take_down_by(struct faults *f, int node, enum fault_kind kind)

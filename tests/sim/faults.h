@@ -25,6 +25,8 @@ void faults_disturb(struct faults *f, bool begins);
 void faults_disturb_clients(struct faults *f, bool begins);
 /* All writes there fail. The caller takes that back, and restarts the node. */
 void faults_break_second_directory(struct faults *f, int node);
+/* The same for the syncs of the files that match. */
+void faults_fail_syncs(struct faults *f, int node, const char *pattern);
 /* Returns 0 if no node that can be looked at knows one. */
 int faults_quorum_leader(const struct faults *f);
 /* Whether a power failure, or a full, failing or lost disk, may have taken data since then. */

@@ -147,10 +147,10 @@ static const char *const checked_of_clusters[] = {
     "H40",  "H48a", "H48b", "H48c", "H48d", "H48i", "H48j",
     "H48k", "H48m", "H48p", "P3",   "Q31",  "R2",   "R6",
 };
-static const char *const checked_later[] = {"AV1", "AV2", "AV3", "AV6", "SP1", "SP2", "GR1", "GR2",
-                                            "GR3", "KV2", "KV3", "KV5", "KV6", "KV7", "P6",  "P7",
-                                            "R15", "TX1", "TX2", "TX3", "TX4", "TX5", "TX6", "SR1",
-                                            "SR3", "SR4", "SR5", "SR6", "SR7", "SR8"};
+static const char *const checked_later[] = {
+    "AV1", "AV2", "AV3", "AV6", "SP1", "SP2", "GR1", "GR2", "GR3", "KV2", "KV3", "KV5",
+    "KV6", "KV7", "P6",  "P7",  "R15", "TX1", "TX2", "TX3", "TX4", "TX5", "TX6", "SR1",
+    "SR3", "SR4", "SR5", "SR6", "SR7", "SR8", "JN1", "JN2", "JN3", "JN4"};
 
 /* The same for the seeds with two clusters, if there are at least CHUNK of them. */
 static const char *const expected_of_links[] = {

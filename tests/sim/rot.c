@@ -152,6 +152,7 @@ static void set_byte(const struct spot *s, uint8_t byte)
 {
     inode_write(s->file, s->position, &byte, 1);
     inode_commit(s->file);
+    s->file->volume->has_flipped_bit = true;
 }
 
 static void flip_bits(const struct rot *x)

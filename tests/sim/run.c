@@ -12,6 +12,7 @@
 #include "tests/sim/copies.h"
 #include "tests/sim/drills.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/journal_drill.h"
 #include "tests/sim/links/sites.h"
 #include "tests/sim/queue/queue_audit.h"
 #include "tests/sim/queue/queue_run.h"
@@ -449,6 +450,14 @@ static void draw_acks_one(struct plan *p)
         p->extras |= 1u << EXTRA_ACKS_ONE;
 }
 
+static void draw_journal(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x1f83d9abfb41bd6b) + 38;
+
+    if (draw_chance(&x, 20) && p->seed > 100 && p->nodes == 1)
+        p->extras |= 1u << EXTRA_JOURNAL;
+}
+
 void plan_draw(struct plan *p, uint64_t seed)
 {
     static const int64_t index_bytes[] = {8, 16, 24, 64, 400, 1 << 20};
@@ -490,6 +499,7 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_silences(p);
     draw_syncs(p);
     draw_acks_one(p);
+    draw_journal(p);
 }
 
 int32_t plan_first_partitions(const struct plan *p, int topic)
@@ -889,6 +899,8 @@ static void start_work(struct run *r, struct client *c)
         rot_run(c);
     if (plan_has_outages(&r->plan, EXTRA_ACKS_ONE) && r->tiered == NULL)
         acks_one_run(c);
+    if ((r->plan.extras & 1u << EXTRA_JOURNAL) != 0 && r->node_count == 1 && r->tiered == NULL)
+        journal_drill_run(c);
     if ((r->plan.extras & 1u << EXTRA_UNDO) != 0)
         undo_begin(c);
     if (plan_has_outages(&r->plan, EXTRA_TOMBSTONE) && r->keyed != NULL)

@@ -122,7 +122,8 @@ const char *fault_name(enum fault_kind f);
     X(SILENCES, "default timers, with lost and with late nodes")                                   \
     X(SYNCED, "the default of flush.messages") /* with any number of nodes */                      \
     X(MIXED_SYNCS, "only some nodes that opt out of synced writes")                                \
-    X(ACKS_ONE, "acks=1 during failures, handovers and stalls")
+    X(ACKS_ONE, "acks=1 during failures, handovers and stalls")                                    \
+    X(JOURNAL, "a drill of the journal") /* with one node only */
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,

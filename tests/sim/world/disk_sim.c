@@ -50,6 +50,7 @@ struct disk {
     bool has_failed_read;
     bool gone; /* wiped: its write-back ends */
     struct small_disk small;
+    struct disk_observer *observer; /* or NULL */
 };
 
 struct handle {
@@ -76,6 +77,12 @@ static struct disk *disk_of(struct env *env)
 static struct handle *handle_of(const struct file *f)
 {
     return CONTAINER_OF((struct file *)(uintptr_t)f, struct handle, base);
+}
+
+static void report_change(struct disk *d, const char *path)
+{
+    if (d->observer != NULL)
+        d->observer->on_change(d->observer, path);
 }
 
 /* ---- waiting ---- */
@@ -117,6 +124,8 @@ static void wait_for_disk(struct env *env, const char *path, const char *what, u
         return;
     if (env_sim_is_worker(env))
         sim_violation(d->sim, "V3", "a worker waits for the disk: %s", what);
+    if (d->observer != NULL)
+        d->observer->on_wait(d->observer);
     ns = sim_delay_ns(d->sim, DICE_DISK, typical_ns);
     if (delays(d, DISK_FAULT_SLOW, path))
         ns += d->faults[DISK_FAULT_SLOW].ns;
@@ -647,11 +656,15 @@ static enum err sim_write(struct file *file, uint64_t offset, const void *p, siz
         return e;
     CHECK(((uintptr_t)p | offset | size) % FILE_BLOCK_BYTES == 0);
     sim_count(d->sim, "disk: durable write");
+    if (d->observer != NULL)
+        d->observer->on_durable_write(d->observer, h->path, offset, p, size);
     e = sim_sync_from(file, offset, why);
     if (e == ERR_NONE || sim_below(d->sim, DICE_DISK, 2) == 0) {
         inode_write(h->inode, offset, p, size);
         inode_commit_from(h->inode, offset);
     }
+    if (e == ERR_NONE && d->observer != NULL)
+        d->observer->on_durable(d->observer, h->path, offset);
     return e;
 }
 
@@ -769,6 +782,7 @@ static enum err sim_truncate(struct file *file, uint64_t size, struct errmsg *wh
     h->size = h->ready_end = size;
     inode_cut(h->inode, size);
     inode_give_back(h->inode, size);
+    report_change(disk_of(file->env), h->path);
     return ERR_NONE;
 }
 
@@ -858,6 +872,7 @@ static enum err sim_rename(struct env *env, const char *from, const char *to, st
     sim_trace(d->sim, "rename %s to %s", from, to);
     if (dir != new_dir || strcmp(name, new_name) != 0)
         dir_rename(dir, name, new_dir, new_name);
+    report_change(d, from);
     return ERR_NONE;
 }
 
@@ -881,6 +896,7 @@ static enum err remove_name(struct env *env, const char *path, bool is_dir, stru
     }
     sim_trace(d->sim, "remove %s", path);
     dir_remove(dir, name);
+    report_change(d, path);
     return ERR_NONE;
 }
 
@@ -1134,6 +1150,11 @@ struct disk *disk_new(struct sim *s, int machine, int64_t bytes, uint64_t sync_n
     volume_init(&d->volume, s, (uint64_t)bytes);
     schedule_write_back(d);
     return d;
+}
+
+void disk_set_observer(struct disk *d, struct disk_observer *o)
+{
+    d->observer = o;
 }
 
 struct volume *disk_volume(struct disk *d)

@@ -21,11 +21,24 @@ struct small_disk;
 
 extern const struct disk_ops disk_sim_ops;
 
+/* These calls must not change the run. */
+struct disk_observer {
+    /* A call begins to wait for the disk. */
+    void (*on_wait)(struct disk_observer *o);
+    /* The path was just truncated, renamed or removed. */
+    void (*on_change)(struct disk_observer *o, const char *path);
+    /* A write to a file with FILE_DURABLE has begun, and then it has succeeded. */
+    void (*on_durable_write)(struct disk_observer *o, const char *path, uint64_t offset,
+                             const void *p, size_t size);
+    void (*on_durable)(struct disk_observer *o, const char *path, uint64_t offset);
+};
+
 /* A sync takes up to `sync_ns_max`. */
 struct disk *disk_new(struct sim *s, int machine, int64_t bytes, uint64_t sync_ns_max);
 /* The longest wait for a file of the Raft log that has begun since the last call. */
 uint64_t disk_take_longest_raft_wait_ns(struct disk *d);
 void disk_free(struct disk *d);
+void disk_set_observer(struct disk *d, struct disk_observer *o);
 struct volume *disk_volume(struct disk *d);
 struct disk_speed *disk_speed(struct disk *d);
 /* A directory of the operator's, durable: "/data". */

@@ -3,11 +3,11 @@
 #include "protocol/base/grow.h"
 #include "storage/dir/log_manager.h"
 
-struct durable_end {
-    struct uuid topic_id, directory_id;
-    int32_t partition;
-    int64_t offset;
-};
+/* A log start offset raises the recovery point without a sync. */
+bool durable_ends_counts(const struct log *l)
+{
+    return log_durable_end_offset(l) > log_start_offset(l);
+}
 
 void durable_ends_note(struct durable_ends *e, const struct log_manager *logs)
 {
@@ -16,12 +16,15 @@ void durable_ends_note(struct durable_ends *e, const struct log_manager *logs)
          n = hmap_after(&logs->by_id, n)) {
         const struct log *l = CONTAINER_OF(n, struct log, by_id);
 
-        /* A log start offset raises the recovery point without a sync. */
-        if (log_durable_end_offset(l) <= log_start_offset(l))
+        if (!durable_ends_counts(l))
             continue;
         e->v = grow_by_one(e->v, e->count, sizeof *e->v);
-        e->v[e->count++] = (struct durable_end){l->id.topic_id, log_dir_id(l->dir), l->id.partition,
-                                                log_durable_end_offset(l)};
+        e->v[e->count] = (struct durable_end){.topic_id = l->id.topic_id,
+                                              .directory_id = log_dir_id(l->dir),
+                                              .partition = l->id.partition,
+                                              .offset = log_durable_end_offset(l),
+                                              .dir_path = l->dir->path};
+        log_name(l, e->v[e->count++].folder);
     }
 }
 

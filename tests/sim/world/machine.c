@@ -10,6 +10,7 @@
 #include "tests/sim/world/disk_sim.h"
 #include "tests/sim/world/durable_ends.h"
 #include "tests/sim/world/env_sim.h"
+#include "tests/sim/world/journal_watch.h"
 #include "tests/sim/world/net.h"
 #include "tests/sim/world/raft_disk_sim.h"
 
@@ -59,6 +60,7 @@ struct machine {
     char exit_reason[512];
     int quorum_shortages, damaged_tails, damaged_journals;
     struct durable_ends durable_ends;
+    struct journal_watch *journal_watch;
     struct fiber *stop_watcher;
 };
 
@@ -88,6 +90,7 @@ static void to_trace(void *ctx, const char *line, size_t size)
     if (i->node != NULL && memmem(line, size, logs_open, sizeof logs_open - 1) != NULL) {
         i->has_logs = true;
         durable_ends_compare(&m->durable_ends, i->node->logs);
+        journal_watch_set_logs(m->journal_watch, i->node->logs);
     }
     m->damaged_journals += memmem(line, size, damaged_journal, sizeof damaged_journal - 1) != NULL;
     m->quorum_shortages += memmem(line, size, shortage, sizeof shortage - 1) != NULL;
@@ -196,6 +199,7 @@ static void stop_cleanly(struct incarnation *i)
 {
     struct node *n = i->node;
 
+    journal_watch_set_logs(i->machine->journal_watch, NULL);
     node_stop(n);
     while (!i->stopped || i->visits > 0)
         (void)fiber_sleep_until(i->machine->sim, UINT64_MAX);
@@ -225,6 +229,7 @@ static void on_death(void *arg, bool silent)
     struct incarnation *i = arg;
 
     (void)silent;
+    journal_watch_on_crash(i->machine->journal_watch);
     i->machine->now = NULL;
     disk_on_crash(i->machine->disk);
 }
@@ -255,6 +260,7 @@ const char *machine_second_directory(const struct machine *m)
 static void make_disk(struct machine *m)
 {
     m->disk = disk_new(m->sim, m->o.number, m->o.disk_bytes, m->o.sync_ns_max);
+    m->journal_watch = journal_watch_new(m->disk, m->o.number, &m->durable_ends);
     disk_make_directory(m->disk, DATA_DIR);
     if (m->o.two_directories)
         make_second_directory(m);
@@ -593,6 +599,11 @@ const char *machine_durable_loss(const struct machine *m)
     return m->durable_ends.loss.text[0] != '\0' ? m->durable_ends.loss.text : NULL;
 }
 
+const struct journal_watch *machine_journal_watch(const struct machine *m)
+{
+    return m->journal_watch;
+}
+
 int machine_damaged_tails(const struct machine *m)
 {
     return m->damaged_tails;
@@ -609,6 +620,8 @@ void machine_wipe(struct machine *m)
     CHECK(m->now == NULL);
     sim_trace(m->sim, "%s is replaced by an empty machine", m->name);
     sim_count(m->sim, "machine: wiped");
+    journal_watch_free(m->journal_watch);
+    m->durable_ends.count = 0;
     disk_free(m->disk);
     make_disk(m);
 }

@@ -16,6 +16,7 @@
 struct ballots;
 struct disk;
 struct image;
+struct journal_watch;
 struct machine;
 
 struct machine_options {
@@ -143,6 +144,7 @@ int machine_damaged_tails(const struct machine *m);
 int machine_damaged_journals(const struct machine *m);
 /* Describes a log that a start has recovered below its durable end (JN1), or returns NULL. */
 const char *machine_durable_loss(const struct machine *m);
+const struct journal_watch *machine_journal_watch(const struct machine *m);
 /* Flips a bit in the durable image of a random file that matches, while the node is down. Writes
  * what it hit. */
 bool machine_flip_bit(struct machine *m, const char *pattern, char what[256]);

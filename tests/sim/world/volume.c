@@ -229,6 +229,7 @@ static void page_revert(struct inode *i, size_t page)
         else
             memset(page_bytes(i, page), 0, PAGE);
     }
+    i->last_batch = 0;
     p->written = p->saved != NULL;
     p->lost = false;
     page_is_durable(p);
@@ -261,6 +262,8 @@ void inode_write(struct inode *i, uint64_t offset, const void *bytes, size_t siz
 {
     const uint8_t *p = bytes;
 
+    if (offset <= i->last_batch)
+        i->last_batch = 0;
     while (size > 0) {
         size_t page = (size_t)(offset / PAGE), at = (size_t)(offset % PAGE);
         size_t n = MIN(size, PAGE - at);
@@ -311,6 +314,7 @@ void inode_cut(struct inode *i, uint64_t size)
             i->pages[page].written = i->pages[page].saved != NULL;
     }
     i->size = size;
+    i->last_batch = 0;
 }
 
 bool inode_is_cold(const struct inode *i, uint64_t offset, size_t size)
@@ -340,6 +344,26 @@ void inode_evict(struct inode *i)
             page_revert(i, p);
         i->pages[p].cold = i->pages[p].written && !i->pages[p].changed;
     }
+}
+
+uint64_t inode_durable_prefix(const struct inode *i)
+{
+    static const uint8_t zeros[PAGE];
+    uint64_t size = MIN(i->size, i->durable_size);
+
+    for (size_t p = i->changed_first; p < i->changed_end && p * PAGE < size; p++) {
+        const uint8_t *disk = i->pages[p].saved != NULL ? i->pages[p].saved : zeros;
+        size_t at = 0;
+
+        if (!i->pages[p].changed)
+            continue;
+        for (size_t step = PAGE; step > 0 && at < PAGE; step /= 2)
+            if (memcmp(disk + at, page_bytes(i, p) + at, step) == 0)
+                at += step;
+        if (at < PAGE)
+            return MIN(size, p * PAGE + at);
+    }
+    return size;
 }
 
 void inode_commit_from(struct inode *i, uint64_t offset)
@@ -450,6 +474,14 @@ struct inode *dir_find(const struct inode *dir, const char *name)
     size_t at = entry_at(dir->now, dir->now_count, name, &found);
 
     return found ? dir->now[at].inode : NULL;
+}
+
+struct inode *dir_find_durable(const struct inode *dir, const char *name)
+{
+    bool found;
+    size_t at = entry_at(dir->durable, dir->durable_count, name, &found);
+
+    return found ? dir->durable[at].inode : NULL;
 }
 
 /* Returns what the name was before. */
@@ -853,6 +885,7 @@ bool volume_flip_bit(struct volume *v, const char *pattern, char what[256])
     if (c.inode->pages[page].changed && c.inode->pages[page].saved != NULL)
         bytes = c.inode->pages[page].saved;
     bytes[offset % PAGE] ^= bit;
+    v->has_flipped_bit = true;
     c.inode->pages[page].written = true;
     c.inode->pages[page].cold = !c.inode->pages[page].changed;
     (void)snprintf(what, 256, "%.200s offset %llu", c.path, (unsigned long long)offset);

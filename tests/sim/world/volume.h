@@ -47,6 +47,7 @@ struct inode {
     uint64_t size, durable_size, allocated, evicted_at;
     uint64_t reserved_bytes; /* of a synced reserve file; they survive a power failure */
     uint64_t unsynced_bytes; /* for disk_speed.h */
+    uint64_t last_batch;     /* where replay_model.h goes on; a change below it resets it */
     int64_t modified_unix_ms;
     /* a directory: sorted by name */
     struct entry *now, *durable;
@@ -63,6 +64,7 @@ struct volume {
     struct list inodes; /* in the order in which they were made */
     uint64_t inode_number;
     struct hmap names;
+    bool has_flipped_bit; /* in a file of a partition */
 };
 
 void volume_init(struct volume *v, struct sim *s, uint64_t bytes);
@@ -76,6 +78,8 @@ struct inode *volume_walk(struct volume *v, const char *path, char name[VOLUME_N
 /* What a path names; NULL: nothing. */
 struct inode *volume_find(struct volume *v, const char *path);
 struct inode *dir_find(const struct inode *dir, const char *name);
+/* The same as the disk has it. */
+struct inode *dir_find_durable(const struct inode *dir, const char *name);
 /* Each of these is durable only after dir_commit(). */
 struct inode *dir_make(struct inode *dir, const char *name, bool is_dir);
 void dir_link(struct inode *dir, const char *name, struct inode *i);
@@ -103,6 +107,8 @@ bool inode_is_cold(const struct inode *i, uint64_t offset, size_t size);
 void inode_warm(struct inode *i, uint64_t offset, size_t size);
 void inode_evict(struct inode *i); /* all that are clean */
 
+/* How many of its first bytes every power failure keeps. */
+uint64_t inode_durable_prefix(const struct inode *i);
 /* All that was written reaches the disk. */
 void inode_commit(struct inode *i);
 /* The size does, and the pages from that of `offset` on. */
