@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import os
+import struct
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -10,18 +11,24 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.disks.blackout_clients import Pipeline, Queue
 from tests.cluster.disks.power_cut_test import lost
 from tests.runner.options import Option
-from tests.support.harness.block_device import CLOUD
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.block_device import BLOCK_BYTES, CLOUD
+from tests.support.harness.cluster import UNSYNCED_NODE, Cluster
 from tests.support.harness.wait import eventually, patiently
 from tests.support.harness.wire import kafka as wire
 
-OPTIONS = {"cuts": Option(2, "the number of power cuts")}
+OPTIONS = {"cuts": Option(2, "the number of power cuts"),
+           "opt_out": Option(False, "let the nodes opt out of synced writes; the blackouts must find losses and fail")}
 
 RECORDS = 300  # They fill more than one step of preallocation.
 PARTITIONS = 12
 WRITES = "fluxmq_log_journal_writes_total"
+FRAME_HEADER = struct.Struct(">4sIIQQ")  # up to the sequence
+FLUSH_MS = 2
+SLOW_FLUSH_MS = 15  # Before a cut, so that frames are long, and most of the time one waits for its flush.
+KEPT_SHARES = (0.5, 0.1, 0.5, 0.9)  # of the blocks that no flush has covered
 
 
 def write(conn, partition, acknowledged, value):
@@ -126,42 +133,88 @@ def test_a_purge_erases_the_journals_copy(fluxmq):
         patiently(lambda: not journal.exists(), what="the journal's removal")
 
 
-def keep_writing(cluster, partition, acknowledged, stop):
-    """Tries each node in turn. Some batches are too large for the journal."""
+class Writer:
+    """Most of its batches make a frame of several blocks, which can tear. Some are too large for the journal."""
+
+    def __init__(self, partition, acknowledged):
+        self.partition, self.acknowledged, self.steps = partition, acknowledged, 0
+
+    def work(self, conn, stop):
+        while not stop.is_set():
+            size = 70000 if self.steps % 50 == 49 else 600 * self.partition + 100
+            write(conn, self.partition, self.acknowledged, os.urandom(size))
+            self.steps += 1
+
+
+def keep_working(cluster, client, stop):
+    """Tries each node in turn."""
     for node in itertools.cycle(cluster.nodes.values()):
         with contextlib.suppress(OSError, wire.WireError, wire.KafkaError), node.connect() as conn:
-            for count in itertools.takewhile(lambda _: not stop.is_set(), itertools.count(1)):
-                write(conn, partition, acknowledged, os.urandom(70000 if count % 50 == 0 else 100 * (partition + 1)))
+            client.work(conn, stop)
         if stop.wait(0.02):
             return
 
 
-def cut_while_the_journals_are_written(cluster, acknowledged, **how):
+def set_flush_time(cluster, flush_ms):
+    for disk in cluster.all_disks():
+        disk.set(flush_ms=flush_ms)
+
+
+def cut_under_load(cluster, clients, frames, **how):
+    """The power fails when each journal has had so many writes, and each client has made steps since."""
     stop = threading.Event()
-    with ThreadPoolExecutor(len(acknowledged)) as pool:
-        writers = [pool.submit(keep_writing, cluster, p, acknowledged, stop) for p in acknowledged]
+    with ThreadPoolExecutor(len(clients)) as pool:
+        workers = [pool.submit(keep_working, cluster, client, stop) for client in clients]
         try:
-            patiently(lambda: all(node.metric(WRITES) > 20 for node in cluster.nodes.values()), what="all journals")
+            patiently(lambda: all(node.metric(WRITES) >= frames for node in cluster.nodes.values()), pause=0.1,
+                      what="all journals")
+            set_flush_time(cluster, SLOW_FLUSH_MS)
+            wanted = {client: client.steps + 3 for client in clients}
+            patiently(lambda: all(client.steps >= steps for client, steps in wanted.items()), what="all clients")
             cluster.power_cut(**how)
         finally:
             stop.set()
-    for writer in writers:
-        writer.result()
+    set_flush_time(cluster, FLUSH_MS)
+    for worker in workers:
+        worker.result()
+
+
+def has_torn_frame(node):
+    """It does not see a torn frame whose first block is lost."""
+    data = (Path(node.log_dirs[0]) / "fluxmq-journal").read_bytes()
+    headers = [(FRAME_HEADER.unpack_from(data, at), at) for at in range(0, len(data), BLOCK_BYTES)
+               if data.startswith(b"FMJ1", at)]
+    (_, crc, size, _, _), at = max(headers, key=lambda found: found[0][-1])
+    return wire.crc32c(data[at + 8:at + size]) != crc
 
 
 def run_cuts(disk_cluster, options):
-    cluster = disk_cluster(3, disk=CLOUD | {"flush_ms": 2, "write_cache": True})
+    """Returns the number of journals whose newest frame a cut has torn."""
+    cluster = disk_cluster(3, UNSYNCED_NODE if options.opt_out else {},
+                           disk=CLOUD | {"flush_ms": FLUSH_MS, "write_cache": True})
     cluster.start()
     cluster.create("t", PARTITIONS, 3, {"segment.bytes": str(1 << 20)})
     acknowledged = {p: [] for p in range(PARTITIONS)}
+    pipeline, queue, torn = Pipeline(cluster), Queue(cluster), 0
+    clients = [pipeline, queue, *(Writer(p, acknowledged) for p in acknowledged)]
     for cut in range(options.cuts):
-        cut_while_the_journals_are_written(cluster, acknowledged, kept_share=cut % 2 / 2, reboot=cut % 3 != 1)
+        frames = 600 if cut % 10 == 9 else 20  # With that many, the file grows.
+        cut_under_load(cluster, clients, 0 if options.opt_out else frames,
+                       kept_share=KEPT_SHARES[cut % len(KEPT_SHARES)], reboot=cut % 3 != 1)
+        torn += 0 if options.opt_out else sum(map(has_torn_frame, cluster.nodes.values()))
         cluster.start()
         cluster.wait_in_sync()
+        losses = pipeline.losses() + queue.losses()
+        assert not losses, f"after cut {cut}: {'; '.join(losses)}"
         for node in cluster.nodes.values():
             assert node.metric("fluxmq_last_known_elections_total") == 0
+            assert "replaying the journal" in node.log_since_start()
             assert "cannot be replayed" not in node.log_since_start()
     assert eventually(lambda: not lost(cluster, acknowledged), pause=0.2), lost(cluster, acknowledged)
+    print(f"{options.cuts} cuts dropped {sum(disk.counters().dropped_blocks for disk in cluster.all_disks())} blocks "
+          f"and tore {torn} frames, and kept {sum(map(len, acknowledged.values()))} records, {pipeline.steps} "
+          f"transactions and {len(queue.accepted)} accepted jobs")
+    return torn
 
 
 @pytest.mark.root
@@ -173,4 +226,4 @@ def test_a_blackout_loses_nothing_and_needs_no_last_known_election(disk_cluster,
 @pytest.mark.slow
 @pytest.mark.parametrize("options", [{"cuts": 50}], ids=["fifty"], indirect=True)
 def test_many_blackouts(disk_cluster, fs, options):
-    run_cuts(disk_cluster, options)
+    assert run_cuts(disk_cluster, options) > 0, "no cut has torn a frame"
