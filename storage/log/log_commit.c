@@ -311,11 +311,13 @@ static bool write_frame(struct log_dir *d, size_t size, uint64_t tail)
     memset(j->frame + size, 0, padded - size);
     if (extent != j->ring.current)
         log_journal_start_upkeep(d);
+    atomic_store(&j->write_began_ns, MAX(env_now_ns(d->env), (uint64_t)1));
 
     int slot = log_dir_io_begin(d);
     enum err e = file_write(j->file, offset, j->frame, padded, &why);
 
     log_dir_io_end(d, slot);
+    atomic_store(&j->write_began_ns, 0);
     if (e != ERR_NONE) {
         log_journal_fail(d, &why);
         return false;

@@ -46,9 +46,10 @@ struct dir_journal {
     atomic_bool is_tended, has_ticked; /* its upkeep is queued or runs; a tick asks for it */
     _Atomic uint64_t pending_bytes;    /* the copies that the logs hold */
     _Atomic uint64_t file_bytes, frame_count;
-    _Atomic uint64_t retry_ns; /* after a failure, it is not opened again before then */
-    _Atomic uint64_t tail;     /* ring.tail, for threads without `writing` */
-    size_t run_bytes_max;      /* a log with this many waiting bytes syncs in place */
+    _Atomic uint64_t write_began_ns; /* of the frame in flight, or 0 */
+    _Atomic uint64_t retry_ns;       /* after a failure, it is not opened again before then */
+    _Atomic uint64_t tail;           /* ring.tail, for threads without `writing` */
+    size_t run_bytes_max;            /* a log with this many waiting bytes syncs in place */
     int64_t idle_ms;
     struct job commit_job, upkeep_job;
     struct journal_start *start; /* only while the directory's logs are opened */
