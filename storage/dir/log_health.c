@@ -3,7 +3,10 @@
  * An operation on a busy disk can be old while the disk works through its queue. So a disk counts
  * as stalled only for as long as an operation has been waiting and no sync has completed. Other
  * operations prove nothing, because they may not need the disk or the journal. If the logs have
- * nothing to sync meanwhile, a probe syncs a file of one byte. */
+ * nothing to sync meanwhile, a probe syncs a file of one byte.
+ *
+ * But all commits of a directory wait behind its one frame in flight. So the age of that frame
+ * counts as a stall, whatever else the disk completes. */
 #include "storage/dir/log_manager.h"
 
 #include "protocol/base/elapsed.h"
@@ -32,11 +35,13 @@ static uint64_t oldest_age_ns(const struct log_dir *d, uint64_t now_ns)
 static uint64_t stall_ns(const struct log_dir *d, uint64_t now_ns)
 {
     uint64_t age_ns = oldest_age_ns(d, now_ns), progress_ns = atomic_load(&d->io_progress_ns);
+    uint64_t frame_ns = atomic_load(&d->journal.write_began_ns);
 
     /* If partitions lie on other file systems, the progress may be that of another disk. */
     if (age_ns > OPERATION_NS_MAX || atomic_load(&d->shared->spans_file_systems))
         return age_ns;
-    return MIN(age_ns, now_ns - MIN(now_ns, progress_ns));
+    return MAX(MIN(age_ns, elapsed_ns(now_ns, progress_ns)),
+               frame_ns != 0 ? elapsed_ns(now_ns, frame_ns) : 0);
 }
 
 uint64_t log_dir_stall_ns(const struct log_dir *d)

@@ -30,10 +30,11 @@ struct fixture {
     struct log_fixture f;
     struct file_ops journal_ops;
     struct segment_file segments[SEGMENTS_MAX];
-    int segment_count, syncs, frames;
+    int segment_count, syncs, frames, probes;
+    uint64_t stall_ns;
     int64_t durable_during_sync;
     bool syncs_fail, frames_fail;
-    void (*during_sync)(struct fixture *x);
+    void (*during_sync)(struct fixture *x), (*during_frame)(struct fixture *x);
     struct log *logs[LOGS]; /* the first is f.log */
 };
 
@@ -76,6 +77,8 @@ static enum err write_journal(struct file *file, uint64_t offset, const void *p,
 
     assert_int_equal(((uintptr_t)p | offset | size) % FILE_BLOCK_BYTES, 0);
     x->frames++;
+    if (x->during_frame != NULL)
+        x->during_frame(x);
     errmsg_set(why, "the journal's write failed");
     return x->frames_fail ? ERR_IO : real_write(file, offset, p, size, why);
 }
@@ -378,6 +381,27 @@ static void a_failed_write_is_not_repeated(void **state)
     assert_records(x, 0, 3);
     assert_records(x, 1, 2);
     assert_true(vouches(x));
+}
+
+static void hang_while_probes_succeed(struct fixture *x)
+{
+    for (int i = 0; i < 4; i++) {
+        test_env_advance_ms(&x->f.t, 1000);
+        x->probes += test_env_run_job(&x->f.t, JOB_PROBE);
+    }
+    x->stall_ns = log_manager_disk_stall_ns(x->f.manager);
+    x->during_frame = NULL;
+}
+
+static void a_hung_frame_is_a_stall(void **state)
+{
+    struct fixture *x = *state;
+
+    x->during_frame = hang_while_probes_succeed;
+    commit(x, 0, 10);
+    assert_int_equal(x->probes, 4);
+    assert_int_equal(x->stall_ns, 4000000000);
+    assert_int_equal(log_manager_disk_stall_ns(x->f.manager), 0);
 }
 
 /* ---- replay ---- */
@@ -746,6 +770,7 @@ int main(void)
         TEST(a_run_waits_for_the_sync_before_it),
         TEST(a_new_segment_is_synced_in_place),
         TEST(a_failed_write_is_not_repeated),
+        TEST(a_hung_frame_is_a_stall),
         TEST(a_power_failure_loses_no_durable_record),
         TEST(the_journal_stays_until_its_replay_is_synced),
         TEST(a_checkpoint_does_not_vouch_for_the_journal),
