@@ -17,8 +17,9 @@
 /* On a cloud volume, an I/O of its own costs as much as writing about 42 KB a second time. */
 #define RUNS_PER_EXTENT 16
 /* A frame may wait behind one such write. */
-#define ZEROS_BYTES_MAX  ((size_t)256 << 10)
-#define CONFIRM_AFTER_MS 500
+#define ZEROS_BYTES_MAX ((size_t)256 << 10)
+/* A client that waits for each acknowledgement leaves shorter gaps, so it meets no empty frame. */
+#define CONFIRM_AFTER_MS 50
 
 void log_journal_init(struct log_dir *d, int64_t idle_ms)
 {

@@ -583,7 +583,11 @@ static void a_quiet_journal_confirms_its_last_frame(void **state)
 {
     struct fixture *x = *state;
 
+    test_env_advance_ms(&x->f.t, 900);
     commit(x, 0, 10);
+    test_env_advance_ms(&x->f.t, 100);
+    run(x);
+    assert_int_equal(x->frames, 2);
     tick(x, 3);
     assert_int_equal(x->frames, 2);
     power_off(x);
