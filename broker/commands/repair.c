@@ -165,7 +165,7 @@ static bool replay_journal(struct survey *s, bool yes, bool *is_damaged)
         fprintf(stderr, "fluxmq repair: stopped: %s\n", why.text);
         return false;
     }
-    offline_journal_verify(s->env, s->dirs[0].path, &r);
+    offline_journal_verify(s->env, &s->dirs[0], &r);
     survey_print_findings(&r);
     *is_damaged = r.weights[FINDING_DAMAGE] > 0;
     if (*is_damaged)

@@ -126,7 +126,7 @@ static void check_journals_unless_in_use(struct survey *s)
                     "damage; stop it for a reliable result\n",
                     s->dirs[i].path);
         else
-            offline_journal_verify(s->env, s->dirs[i].path, &s->report);
+            offline_journal_verify(s->env, &s->dirs[i], &s->report);
         if (lock != NULL)
             file_unref(lock);
     }

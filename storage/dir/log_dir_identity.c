@@ -280,23 +280,24 @@ static bool is_marker_of_kafka(const uint8_t *p, size_t size)
 
 /* To be Kafka's is to be forgiven missing offsets (S7), so damage must not pass for that. Kafka
  * before 3.7 leaves an empty marker: that is believed only of a directory that was never ours. */
-static enum marker read_marker(struct log_dir *d)
+enum marker log_dir_read_marker(struct env *env, const char *dir, bool is_ours)
 {
-    char path[LOG_PATH_MAX];
+    struct text path = {.ptr = NULL};
     struct errmsg ignored;
     enum marker m = MARKER_DAMAGED;
     uint8_t *p;
     size_t size;
 
-    (void)log_dir_path(d, FILE_CLEAN_MARKER, path);
-    if (file_slurp(d->env, path, META_BYTES_MAX, &p, &size, &ignored) == ERR_NONE) {
+    text_add(&path, "%s/" FILE_CLEAN_MARKER, dir);
+    if (file_slurp(env, path.ptr, META_BYTES_MAX, &p, &size, &ignored) == ERR_NONE) {
         if (size == strlen(CLEAN_MARKER) && memcmp(p, CLEAN_MARKER, size) == 0)
             m = MARKER_OURS;
         else if (is_marker_of_kafka(p, size))
             m = MARKER_KAFKA;
         free(p);
     }
-    return m == MARKER_DAMAGED && !d->ours ? MARKER_KAFKA : m;
+    text_deinit(&path);
+    return m == MARKER_DAMAGED && !is_ours ? MARKER_KAFKA : m;
 }
 
 struct open_transactions {
@@ -432,7 +433,7 @@ enum err log_dir_open(struct log_dir *d, bool adopt, struct errmsg *why)
     d->clean = s.clean;
     d->ours = s.ours;
     d->adopted = s.kafka_data && !s.ours;
-    d->marker = s.clean ? read_marker(d) : MARKER_NONE;
+    d->marker = s.clean ? log_dir_read_marker(d->env, d->path, d->ours) : MARKER_NONE;
     if (d->adopted || d->marker == MARKER_KAFKA)
         e = refuse_open_transactions(d, why);
     if (e == ERR_NONE && m->dir_count > 1)

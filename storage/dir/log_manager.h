@@ -200,6 +200,8 @@ bool log_continues(struct log *now, struct log *then);
 
 /* ---- log_life.c: at the start, in this order ---- */
 
+/* Which program wrote the clean-shutdown marker that the directory has. [pool] */
+enum marker log_dir_read_marker(struct env *env, const char *dir, bool is_ours);
 /* What the life before left behind, before anything is changed. */
 void log_dir_read_life(struct log_dir *d);
 /* Whether the kernel lost a page of the tail of this folder. */

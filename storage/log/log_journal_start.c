@@ -5,18 +5,19 @@
 #include <stdlib.h>
 
 #include "protocol/base/mutant.h"
-#include "storage/journal/journal_replay.h"
+#include "storage/journal/journal_recovery.h"
 #include "storage/log/log_internal.h"
 
 struct journal_start {
-    struct journal_reader *reader; /* NULL if there is nothing to replay */
-    atomic_bool *has_log;          /* for each of the reader's logs */
+    struct journal_recovery recovery;
     atomic_bool has_lost;
 };
 
 /* JN5. While the node runs, the log was offline, which has ended the vouching already (L3). */
-static void report_loss(struct log_dir *d, const char *cause)
+static void report_loss(void *ctx, const char *cause)
 {
+    struct log_dir *d = ctx;
+
     log_error(d->logger, "storage",
               "%s. So the journal of log directory %s cannot be replayed whole, and acknowledged "
               "records may be missing here. The node copies them from the other replicas, and a "
@@ -31,64 +32,35 @@ static void report_loss(struct log_dir *d, const char *cause)
     mutex_unlock(&d->lock);
 }
 
+static struct journal_recovery recovery_of(struct log_dir *d)
+{
+    return (struct journal_recovery){
+        .env = d->env, .dir = d->path, .on_loss = report_loss, .ctx = d};
+}
+
 enum err log_journal_load(struct log_dir *d, struct errmsg *why)
 {
     struct journal_start *s = d->journal.start = xcalloc(1, sizeof *s);
-    enum err e = journal_reader_open(d->env, d->path, &s->reader, why);
+
+    s->recovery = recovery_of(d);
+
+    enum err e = journal_recovery_open(&s->recovery, d->marker == MARKER_KAFKA, why);
+    int count = journal_recovery_log_count(&s->recovery);
 
     if (e != ERR_NONE)
         return e == ERR_NOT_FOUND ? ERR_NONE : e;
     d->journal.state = JOURNAL_CLOSING;
-
-    int count = journal_reader_log_count(s->reader);
-
-    s->has_log = xcalloc((size_t)count + 1, sizeof *s->has_log);
-    if (journal_reader_damage(s->reader) != NULL)
-        report_loss(d, journal_reader_damage(s->reader));
-    if (count > 0 && (d->marker == MARKER_KAFKA || d->adopted)) {
-        report_loss(d, "Kafka has run on the directory since fluxmq crashed");
-        journal_reader_free(s->reader);
-        s->reader = NULL;
-    } else if (count > 0) {
+    if (count > 0)
         log_info(d->logger, "storage", "%s: replaying the journal for %d partitions", d->path,
                  count);
-    }
     return ERR_NONE;
-}
-
-static int find_runs(const struct log *l)
-{
-    const struct journal_start *s = l->dir->journal.start;
-
-    return s != NULL && s->reader != NULL
-               ? journal_reader_find(s->reader, &l->id.topic_id, l->id.partition)
-               : -1;
 }
 
 bool log_journal_has_runs(const struct log *l)
 {
-    return find_runs(l) >= 0;
-}
+    const struct journal_start *s = l->dir->journal.start;
 
-static enum err replay_runs(struct log *l, int index, const struct journal_target *t,
-                            int64_t *end_offset, struct errmsg *why)
-{
-    struct journal_start *s = l->dir->journal.start;
-    struct journal_runs runs;
-
-    atomic_store(&s->has_log[index], true);
-    mutex_lock(&l->lock);
-    log_commit_pin(l, l->dir->journal.tail);
-    if (MUTANT(928))
-        log_commit_unpin(l);
-    log_unlock(l);
-
-    enum err e = journal_reader_collect(s->reader, index, &runs, why);
-
-    if (e == ERR_NONE)
-        e = journal_replay(t, &runs, end_offset, why);
-    free(runs.bytes);
-    return e;
+    return s != NULL && journal_recovery_has_runs(&s->recovery, &l->id.topic_id, l->id.partition);
 }
 
 enum err log_journal_replay(struct log *l, const struct folder *f, int64_t synced_offset,
@@ -100,57 +72,35 @@ enum err log_journal_replay(struct log *l, const struct folder *f, int64_t synce
                                      .folder = f,
                                      .topic_id = l->id.topic_id,
                                      .synced_offset = synced_offset};
-    int index = find_runs(l);
-    enum err e = ERR_NONE;
+    struct journal_start *s = l->dir->journal.start;
+    struct journal_recovery only_saved = recovery_of(l->dir);
 
-    *end_offset = 0;
-    if (f->runs)
-        e = journal_replay_saved(&t, end_offset, why);
-    if (e == ERR_NONE && index >= 0)
-        e = replay_runs(l, index, &t, end_offset, why);
-    if (e != ERR_CORRUPT)
-        return e;
-    report_loss(l->dir, why->text);
-    why->text[0] = '\0';
-    return ERR_NONE;
+    if (log_journal_has_runs(l)) {
+        mutex_lock(&l->lock);
+        log_commit_pin(l, l->dir->journal.tail);
+        if (MUTANT(928))
+            log_commit_unpin(l);
+        log_unlock(l);
+    }
+    return journal_recovery_replay(s != NULL ? &s->recovery : &only_saved, &t, l->id.partition,
+                                   end_offset, why);
 }
 
 void log_journal_check_end(struct log *l, int64_t end_offset)
 {
-    struct errmsg why;
+    const struct journal_start *s = l->dir->journal.start;
 
-    if (l->dir->journal.start == NULL || log_end_offset(l) >= end_offset)
-        return;
-    errmsg_set(&why, "%s ends at offset %lld, but was durable up to offset %lld",
-               log_folder(l).text, (long long)log_end_offset(l), (long long)end_offset);
-    report_loss(l->dir, why.text);
-}
-
-/* The partition's directory could not be read, so a later start replays the runs from there. */
-static void save_unreplayed(struct log_dir *d, int index)
-{
-    struct journal_runs runs;
-    struct errmsg why = {""};
-    enum err e = journal_reader_collect(d->journal.start->reader, index, &runs, &why);
-
-    if (e == ERR_NONE)
-        e = journal_save(d->env, d->path, &runs, &why);
-    free(runs.bytes);
-    if (e == ERR_NOT_FOUND)
-        report_loss(d, why.text);
-    else if (e != ERR_NONE)
-        d->calls->set_offline(d, why.text);
+    if (s != NULL)
+        journal_recovery_check_end(&s->recovery, log_folder(l).text, log_end_offset(l), end_offset);
 }
 
 void log_journal_end_replay(struct log_dir *d)
 {
-    struct journal_start *s = d->journal.start;
-    int count = s->reader != NULL ? journal_reader_log_count(s->reader) : 0;
+    struct errmsg why = {""};
 
-    for (int i = 0; i < count && log_dir_failure(d) == NULL; i++) {
-        if (!atomic_load(&s->has_log[i]))
-            save_unreplayed(d, i);
-    }
+    if (log_dir_failure(d) == NULL &&
+        journal_recovery_save_rest(&d->journal.start->recovery, &why) != ERR_NONE)
+        d->calls->set_offline(d, why.text);
 }
 
 void log_journal_end_start(struct log_dir *d)
@@ -162,11 +112,10 @@ void log_journal_end_start(struct log_dir *d)
     d->journal.is_damaged = atomic_load(&s->has_lost);
     mutex_unlock(&d->journal.files);
     d->journal.start = NULL;
-    journal_reader_free(s->reader);
+    journal_recovery_deinit(&s->recovery);
     /* After a failure, the ticks try again. But a log that ends before its runs would get other
      * records in their place meanwhile (JN3). */
     if (log_journal_close(d, &why) != ERR_NONE && atomic_load(&s->has_lost))
         d->calls->set_offline(d, why.text);
-    free(s->has_log);
     free(s);
 }

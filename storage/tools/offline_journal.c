@@ -3,8 +3,9 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "storage/dir/log_manager.h"
 #include "storage/format/storage_life.h"
-#include "storage/journal/journal_replay.h"
+#include "storage/journal/journal_recovery.h"
 #include "storage/tools/verify_internal.h"
 
 /* A path that is too long becomes empty, so that it names no other file. */
@@ -15,56 +16,74 @@ static const char *path_in(const char *dir, const char *name, char out[VERIFY_PA
     return out;
 }
 
-void offline_journal_verify(struct env *env, const char *dir, struct verify_report *r)
+static enum err open_recovery(struct journal_recovery *r, const struct log_dir_facts *d,
+                              struct errmsg *why)
 {
-    char path[VERIFY_PATH_MAX];
-    struct journal_reader *reader;
-    struct errmsg why = {""};
-    enum err e = journal_reader_open(env, dir, &reader, &why);
+    return journal_recovery_open(
+        r, d->clean && log_dir_read_marker(r->env, d->path, d->ours) == MARKER_KAFKA, why);
+}
 
-    (void)path_in(dir, FILE_JOURNAL, path);
-    if (e != ERR_NONE) {
-        if (e != ERR_NOT_FOUND)
-            verify_report_add(r, FINDING_IO, FINDING_DAMAGE, path, 0, -1, -1, "%s", why.text);
-        return;
-    }
-    if (journal_reader_damage(reader) != NULL)
-        verify_report_add(r, FINDING_JOURNAL, FINDING_DAMAGE, path, 0, -1, -1,
-                          "%s, so acknowledged records may be missing in this directory",
-                          journal_reader_damage(reader));
-    if (journal_reader_log_count(reader) > 0)
+/* ---- verifying ---- */
+
+struct verifying {
+    struct verify_report *report;
+    char path[VERIFY_PATH_MAX];
+};
+
+static void report_loss(void *ctx, const char *cause)
+{
+    struct verifying *x = ctx;
+
+    verify_report_add(x->report, FINDING_JOURNAL, FINDING_DAMAGE, x->path, 0, -1, -1,
+                      "%s, so acknowledged records may be missing in this directory", cause);
+}
+
+void offline_journal_verify(struct env *env, const struct log_dir_facts *d, struct verify_report *r)
+{
+    struct verifying x = {.report = r};
+    struct journal_recovery recovery = {
+        .env = env, .dir = d->path, .on_loss = report_loss, .ctx = &x};
+    const char *path = path_in(d->path, FILE_JOURNAL, x.path);
+    struct errmsg why = {""};
+    enum err e = open_recovery(&recovery, d, &why);
+
+    if (e != ERR_NONE && e != ERR_NOT_FOUND)
+        verify_report_add(r, FINDING_IO, FINDING_DAMAGE, path, 0, -1, -1, "%s", why.text);
+    if (journal_recovery_log_count(&recovery) > 0)
         verify_report_add(r, FINDING_JOURNAL, FINDING_CRASH, path, 0, -1, -1,
                           "it holds records of %d partitions that their segments may lack; the "
                           "next start or `fluxmq repair --yes` writes them there",
-                          journal_reader_log_count(reader));
-    journal_reader_free(reader);
+                          journal_recovery_log_count(&recovery));
+    journal_recovery_deinit(&recovery);
 }
 
 /* ---- replaying ---- */
 
 struct replaying {
-    struct env *env;
-    const char *dir;
+    struct journal_recovery recovery;
+    const struct log_dir_facts *dir;
     FILE *out;
     bool has_lost;
-    struct errmsg *why;
+    enum err error; /* of ending the vouching */
+    struct errmsg why;
 };
 
 /* The node must not count on this directory after its next start (JN5). */
-static enum err note_loss(struct replaying *x, const char *cause)
+static void note_loss(void *ctx, const char *cause)
 {
     static const char *const names[] = {FILE_DISK_LIFE, FILE_STORAGE_LIFE};
+    struct replaying *x = ctx;
     char path[VERIFY_PATH_MAX];
 
-    fprintf(x->out, "%s: acknowledged records may be missing: %s\n", x->dir, cause);
+    fprintf(x->out, "%s: acknowledged records may be missing: %s\n", x->dir->path, cause);
     x->has_lost = true;
-    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
-        enum err e = disk_unlink(x->env, path_in(x->dir, names[i], path), x->why);
+    for (size_t i = 0; x->error == ERR_NONE && i < ARRAY_COUNT(names); i++) {
+        enum err e = disk_unlink(x->recovery.env, path_in(x->dir->path, names[i], path), &x->why);
 
-        if (e != ERR_NONE && e != ERR_NOT_FOUND)
-            return e;
+        x->error = e == ERR_NOT_FOUND ? ERR_NONE : e;
     }
-    return dir_sync(x->env, x->dir, x->why);
+    if (x->error == ERR_NONE)
+        x->error = dir_sync(x->recovery.env, x->dir->path, &x->why);
 }
 
 static bool read_topic_id(struct env *env, const char *folder, struct uuid *out)
@@ -84,80 +103,68 @@ static bool read_topic_id(struct env *env, const char *folder, struct uuid *out)
     return is_valid;
 }
 
-/* Without `runs`, it replays the directory's saved runs. If the directory does not say that it is
- * the right one, the runs are saved there until it does. */
-static enum err replay_folder(struct replaying *x, const char *name,
-                              const struct journal_runs *runs, const struct uuid *topic_id)
+/* The plan of the repair reports what the walk finds. */
+static int64_t find_end(const struct replaying *x, const char *path, const char *topic,
+                        int32_t partition)
 {
-    char path[VERIFY_PATH_MAX];
-    struct folder folder;
-    struct journal_target t = {
-        .env = x->env, .path = path_in(x->dir, name, path), .folder = &folder, .syncs = true};
-    int64_t end_offset = 0;
-    enum err e = folder_read(x->env, path, &folder, x->why);
+    struct verify_report ignored = {.v = NULL};
+    struct partition_summary summary;
+    struct partition_facts facts;
 
-    if (runs == NULL && (e != ERR_NONE || !folder.runs)) {
-        e = ERR_NONE;
-    } else if (e == ERR_NONE) {
-        bool has_id = read_topic_id(x->env, path, &t.topic_id);
-
-        if (runs == NULL)
-            e = has_id ? journal_replay_saved(&t, &end_offset, x->why) : ERR_NONE;
-        else if (has_id && uuid_eq(&t.topic_id, topic_id))
-            e = journal_replay(&t, runs, &end_offset, x->why);
-        else
-            e = journal_save(x->env, x->dir, runs, x->why);
-    }
-    folder_deinit(&folder);
-    return e == ERR_CORRUPT || e == ERR_NOT_FOUND ? note_loss(x, x->why->text) : e;
+    log_dir_facts_of(x->dir, topic, partition, &facts);
+    verify_partition(x->recovery.env, path, &facts, &(struct verify_options){.deep = false},
+                     &ignored, &summary);
+    verify_report_deinit(&ignored);
+    return summary.end_offset;
 }
 
-static enum err replay_logs(struct replaying *x, const struct journal_reader *reader)
+static enum err replay_folder(struct replaying *x, const char *name, struct errmsg *why)
 {
+    char path[VERIFY_PATH_MAX], topic[LOG_TOPIC_SIZE];
+    struct folder folder;
+    struct journal_target t = {.env = x->recovery.env,
+                               .path = path_in(x->dir->path, name, path),
+                               .folder = &folder,
+                               .syncs = true};
+    int64_t durable_end = 0;
+    int32_t partition;
     enum err e = ERR_NONE;
 
-    for (int i = 0; e == ERR_NONE && i < journal_reader_log_count(reader); i++) {
-        struct journal_runs runs;
-        struct journal_entry first;
-        char name[UINT8_MAX + 16];
-        size_t at = 0;
-
-        e = journal_reader_collect(reader, i, &runs, x->why);
-        if (e == ERR_NONE && journal_runs_next(&runs, &at, &first)) {
-            (void)snprintf(name, sizeof name, "%.*s-%d", STR_ARG(first.topic), first.partition);
-            e = replay_folder(x, name, &runs, &first.topic_id);
-        }
-        free(runs.bytes);
-    }
+    CHECK(partition_folder_parse(name, topic, &partition));
+    if (folder_read(t.env, path, &folder, why) == ERR_NONE &&
+        read_topic_id(t.env, path, &t.topic_id))
+        e = journal_recovery_replay(&x->recovery, &t, partition, &durable_end, why);
+    folder_deinit(&folder);
+    if (e == ERR_NONE && durable_end > 0)
+        journal_recovery_check_end(&x->recovery, path, find_end(x, path, topic, partition),
+                                   durable_end);
     return e;
 }
 
 enum err offline_journal_replay(struct env *env, const struct log_dir_facts *d, FILE *out,
                                 struct errmsg *why)
 {
-    struct replaying x = {.env = env, .dir = d->path, .out = out, .why = why};
-    struct journal_reader *reader = NULL;
-    enum err e = ERR_NONE;
+    struct replaying x = {.recovery = {.env = env, .dir = d->path, .on_loss = note_loss, .ctx = &x},
+                          .dir = d,
+                          .out = out};
+    enum err e = open_recovery(&x.recovery, d, why);
+    bool has_journal = e == ERR_NONE;
 
+    e = e == ERR_NOT_FOUND ? ERR_NONE : e;
     for (size_t i = 0; e == ERR_NONE && i < d->folder_count; i++)
-        e = replay_folder(&x, d->folders[i], NULL, NULL);
+        e = replay_folder(&x, d->folders[i], why);
     if (e == ERR_NONE)
-        e = journal_reader_open(env, d->path, &reader, why);
-    if (e == ERR_NONE && journal_reader_damage(reader) != NULL)
-        e = note_loss(&x, journal_reader_damage(reader));
-    if (e == ERR_NONE && journal_reader_log_count(reader) > 0) {
-        /* Only Kafka leaves a marker without a clean state. */
-        e = d->clean && !d->has_clean_state
-                ? note_loss(&x, "Kafka has run on the directory since fluxmq crashed")
-                : replay_logs(&x, reader);
+        e = journal_recovery_save_rest(&x.recovery, why);
+    if (x.error != ERR_NONE) {
+        e = x.error;
+        *why = x.why;
     }
-    if (e == ERR_NONE)
+    if (e == ERR_NONE && has_journal)
         e = journal_remove(env, d->path, x.has_lost, why);
-    if (e == ERR_NONE)
+    if (e == ERR_NONE && has_journal)
         fprintf(out, "%s: the journal was replayed for %d partitions\n", d->path,
-                journal_reader_log_count(reader));
-    e = e == ERR_NOT_FOUND && reader == NULL ? ERR_NONE : e;
-    journal_reader_free(reader);
+                journal_recovery_log_count(&x.recovery));
+    journal_recovery_deinit(&x.recovery);
     return e;
 }
 

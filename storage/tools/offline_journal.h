@@ -11,7 +11,8 @@
 #include "storage/tools/verify.h"
 
 /* Reports a damaged journal, and the runs that wait for a replay. */
-void offline_journal_verify(struct env *env, const char *dir, struct verify_report *r);
+void offline_journal_verify(struct env *env, const struct log_dir_facts *d,
+                            struct verify_report *r);
 /* Does what a start would: it writes the journal's runs and all saved runs into their segments,
  * syncs those, and removes the journal. If records are missing, it says so on `out`, keeps the
  * journal as FILE_JOURNAL_DAMAGED, and ends the directory's vouching. */

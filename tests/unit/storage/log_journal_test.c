@@ -10,10 +10,12 @@
 
 #include <cmocka.h>
 
+#include "storage/dir/clean_state.h"
 #include "storage/dir/log_dir_kept.h"
 #include "storage/dir/log_manager.h"
 #include "storage/journal/journal_reader.h"
 #include "storage/os/disk_posix.h"
+#include "storage/tools/offline_journal.h"
 #include "tests/support/c/log_fixture.h"
 
 #define LOGS         5
@@ -667,6 +669,75 @@ static void a_replay_repairs_its_own_bytes(void **state)
     assert_true(vouches(x));
 }
 
+/* ---- the tools ---- */
+
+/* Replays the journal as `fluxmq repair --yes` does. Returns whether that has found a loss. */
+static bool repair_finds_loss(struct fixture *x)
+{
+    struct verify_report ignored = {.v = NULL};
+    struct log_dir_facts facts;
+    struct errmsg why;
+    FILE *out = tmpfile();
+
+    log_dir_facts_read(&facts, &x->f.t.env, x->f.dir, &ignored);
+    assert_int_equal(offline_journal_replay(&x->f.t.env, &facts, out, &why), ERR_NONE);
+    log_dir_facts_deinit(&facts);
+    verify_report_deinit(&ignored);
+    assert_int_equal(fclose(out), 0);
+    assert_int_equal(exists(x, FILE_JOURNAL_DAMAGED), !exists(x, FILE_DISK_LIFE));
+    return exists(x, FILE_JOURNAL_DAMAGED);
+}
+
+static void put_file(struct fixture *x, const char *name, const void *p, size_t size)
+{
+    char path[1024];
+    struct errmsg why;
+
+    assert_int_equal(file_replace(&x->f.t.env, path_of(x, path, name), p, size, &why), ERR_NONE);
+}
+
+static void a_repair_checks_that_a_log_reaches_its_last_run(void **state)
+{
+    struct fixture *x = *state;
+
+    commit(x, 0, 10);
+    power_off(x);
+    log_fixture_flip(&x->f, "00000000000000000000.log", x->segments[0].synced_size - 5);
+    assert_true(repair_finds_loss(x));
+    start(x);
+}
+
+/* Release 0.5.0 can leave such a marker. */
+static void a_repair_replays_beside_a_marker_of_fluxmq(void **state)
+{
+    struct fixture *x = *state;
+
+    commit(x, 0, 10);
+    power_off(x);
+    put_file(x, FILE_CLEAN_MARKER, CLEAN_MARKER, strlen(CLEAN_MARKER));
+    assert_false(repair_finds_loss(x));
+    start(x);
+    assert_records(x, 0, 2);
+}
+
+static void a_repair_replays_nothing_after_kafka(void **state)
+{
+    static const char marker[] = CLEAN_MARKER_FRONT "7}";
+    struct fixture *x = *state;
+    struct clean_writer w;
+
+    commit(x, 0, 10);
+    power_off(x);
+    clean_writer_init(&w);
+    clean_writer_finish(&w);
+    put_file(x, FILE_CLEAN_STATE, w.ptr, w.size); /* Kafka leaves an old one as it is */
+    clean_writer_deinit(&w);
+    put_file(x, FILE_CLEAN_MARKER, marker, strlen(marker));
+    assert_true(repair_finds_loss(x));
+    start(x);
+    assert_records(x, 0, 1);
+}
+
 /* ---- space ---- */
 
 static void the_journal_is_used_again_and_stays_small(void **state)
@@ -792,6 +863,9 @@ int main(void)
         TEST(a_frame_of_another_generation_is_ignored),
         TEST(a_replay_overwrites_no_other_batch),
         TEST(a_replay_repairs_its_own_bytes),
+        TEST(a_repair_checks_that_a_log_reaches_its_last_run),
+        TEST(a_repair_replays_beside_a_marker_of_fluxmq),
+        TEST(a_repair_replays_nothing_after_kafka),
         TEST(the_journal_is_used_again_and_stays_small),
         TEST(a_full_journal_stops_no_append_and_no_truncation),
         TEST(an_idle_journal_is_not_written_and_then_removed),
