@@ -620,9 +620,9 @@ static void give_up_witness(struct log *l)
 }
 
 /* JN3. A failure must not stop a deletion, which may be what frees the disk. The journal is closing
- * then, and until it is gone, JN6 protects a new log of this partition. But the journal of an
- * offline directory stays until the next start. If that has runs of the log, this returns false. */
-static bool leave_journal_for_good(struct log *l)
+ * then, so a file releases the runs. But the journal of an offline directory stays as it is until
+ * the next start. If that has runs of the log, this returns false. */
+static bool leave_journal_for_good(struct log *l, bool needs_records)
 {
     struct errmsg why = {""};
 
@@ -630,6 +630,8 @@ static bool leave_journal_for_good(struct log *l)
         return true;
     if (log_dir_failure(l->dir) != NULL)
         return false;
+    if (log_journal_release_by_file(l, needs_records, &why) == ERR_NONE)
+        return true;
     log_warn(l->logger, "storage", "%s keeps its records in the journal for now: %s",
              log_folder(l).text, why.text);
     return true;
@@ -637,7 +639,7 @@ static bool leave_journal_for_good(struct log *l)
 
 static void take_out_of_table(struct log_manager *m, struct log *l)
 {
-    (void)leave_journal_for_good(l);
+    (void)leave_journal_for_good(l, true);
     mutex_lock(&m->lock);
     if (!atomic_load(&l->dir->is_late)) /* LD1 */
         log_manager_unlist(m, l);
@@ -833,7 +835,7 @@ static void remove_log(struct log_manager *m, struct log *l, enum log_fate fate,
                        int64_t high_watermark)
 {
     char folder[288];
-    bool has_left = leave_journal_for_good(l);
+    bool has_left = leave_journal_for_good(l, fate != FATE_DELETED && fate != FATE_DELETED_NOW);
 
     mutex_lock(&m->lock);
     bool there = find_locked(m, &l->id.topic_id, l->id.partition) == l;

@@ -1,5 +1,6 @@
 #include "storage/journal/journal_format.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "protocol/records/crc32c.h"
@@ -102,4 +103,18 @@ bool journal_frame_decode(const uint8_t *p, size_t size, uint64_t generation,
             return false;
     }
     return true;
+}
+
+void journal_release_name(const struct uuid *topic_id, int32_t partition,
+                          char out[JOURNAL_RELEASE_NAME_SIZE])
+{
+    char id[UUID_TEXT_SIZE];
+
+    uuid_format(topic_id, id);
+    (void)snprintf(out, JOURNAL_RELEASE_NAME_SIZE, FILE_JOURNAL_RELEASE "%s.%d", id, partition);
+}
+
+bool journal_is_release_name(const char *name)
+{
+    return strncmp(name, FILE_JOURNAL_RELEASE, strlen(FILE_JOURNAL_RELEASE)) == 0;
 }

@@ -16,6 +16,8 @@
 #define FILE_JOURNAL         "fluxmq-journal"
 #define FILE_JOURNAL_MARKER  "storage-journaled"
 #define FILE_JOURNAL_DAMAGED "fluxmq-journal.damaged"
+/* If the journal takes no more frames, an empty file with this prefix is the release of one log. */
+#define FILE_JOURNAL_RELEASE "fluxmq-journal.released."
 
 #define JOURNAL_FRAME_HEADER_BYTES ((size_t)36)
 #define JOURNAL_ENTRY_HEADER_BYTES ((size_t)46) /* the topic's name follows */
@@ -52,6 +54,11 @@ static inline size_t journal_entry_size(const struct journal_entry *e)
 {
     return JOURNAL_ENTRY_HEADER_BYTES + (size_t)e->topic.len + e->size;
 }
+
+#define JOURNAL_RELEASE_NAME_SIZE 64
+void journal_release_name(const struct uuid *topic_id, int32_t partition,
+                          char out[JOURNAL_RELEASE_NAME_SIZE]);
+bool journal_is_release_name(const char *name);
 
 /* Writes journal_entry_size() bytes. If `batches` is NULL, it leaves their place as it is. */
 void journal_entry_encode(const struct journal_entry *e, uint8_t *out);

@@ -119,13 +119,46 @@ static int compare_places(const void *x, const void *y)
     return order != 0 ? order : (a->offset > b->offset) - (a->offset < b->offset);
 }
 
+static enum err find_file(struct env *env, const char *dir, const char *name, struct errmsg *why)
+{
+    struct text path = {.ptr = NULL};
+    struct file *f;
+
+    text_add(&path, "%s/%s", dir, name);
+
+    enum err e = file_open(env, path.ptr, FILE_READ_ONLY, &f, why);
+
+    if (e == ERR_NONE)
+        file_unref(f);
+    text_deinit(&path);
+    return e;
+}
+
+/* A release file is newer than all frames, so it turns its log's last entry into a release. */
+static enum err apply_release_files(struct journal_reader *r, const char *dir, struct errmsg *why)
+{
+    for (size_t i = 0; i < r->place_count; i++) {
+        struct place *p = &r->places[i];
+        char name[JOURNAL_RELEASE_NAME_SIZE];
+
+        if (i + 1 < r->place_count && compare_logs(p, p + 1) == 0)
+            continue;
+        journal_release_name(&p->topic_id, p->partition, name);
+
+        enum err e = find_file(r->file->env, dir, name, why);
+
+        if (e != ERR_NONE && e != ERR_NOT_FOUND)
+            return e;
+        p->is_release = p->is_release || e == ERR_NONE;
+    }
+    return ERR_NONE;
+}
+
 /* Drops the runs that lie below the tail or before a release, and groups the others by log. */
 static void keep_needed(struct journal_reader *r, uint64_t tail)
 {
     size_t count = 0;
 
-    if (r->place_count > 0)
-        qsort(r->places, r->place_count, sizeof *r->places, compare_places);
     for (size_t i = 0; i < r->place_count; i++) {
         const struct place *p = &r->places[i];
 
@@ -144,7 +177,8 @@ static void keep_needed(struct journal_reader *r, uint64_t tail)
 }
 
 /* The marker is created after the first block is durable, and before any other frame is written. */
-static enum err read_file(struct journal_reader *r, bool has_marker, struct errmsg *why)
+static enum err read_file(struct journal_reader *r, const char *dir, bool has_marker,
+                          struct errmsg *why)
 {
     uint8_t *buffer = xmalloc(JOURNAL_EXTENT_BYTES_MAX);
     struct scan s = {.count = 0};
@@ -163,31 +197,20 @@ static enum err read_file(struct journal_reader *r, bool has_marker, struct errm
         errmsg_set(&r->damage, "%s has no valid first block", r->path.ptr);
     }
     check_gaps(r, &s);
+    if (r->place_count > 0)
+        qsort(r->places, r->place_count, sizeof *r->places, compare_places);
+    if (e == ERR_NONE)
+        e = apply_release_files(r, dir, why);
     keep_needed(r, s.newest.tail);
     free(s.sequences);
     free(buffer);
     return e;
 }
 
-static enum err find_marker(struct env *env, const char *dir, struct errmsg *why)
-{
-    struct text path = {.ptr = NULL};
-    struct file *f;
-
-    text_add(&path, "%s/" FILE_JOURNAL_MARKER, dir);
-
-    enum err e = file_open(env, path.ptr, FILE_READ_ONLY, &f, why);
-
-    if (e == ERR_NONE)
-        file_unref(f);
-    text_deinit(&path);
-    return e;
-}
-
 enum err journal_reader_open(struct env *env, const char *dir, struct journal_reader **out,
                              struct errmsg *why)
 {
-    enum err marker = find_marker(env, dir, why);
+    enum err marker = find_file(env, dir, FILE_JOURNAL_MARKER, why);
 
     if (marker != ERR_NONE && marker != ERR_NOT_FOUND)
         return marker;
@@ -199,7 +222,7 @@ enum err journal_reader_open(struct env *env, const char *dir, struct journal_re
     enum err e = file_open(env, r->path.ptr, FILE_READ_ONLY, &r->file, why);
 
     if (e == ERR_NONE) {
-        e = read_file(r, marker == ERR_NONE, why);
+        e = read_file(r, dir, marker == ERR_NONE, why);
     } else if (e == ERR_NOT_FOUND && marker == ERR_NONE) {
         errmsg_set(&r->damage, "%s was removed", r->path.ptr);
         e = ERR_NONE;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/descriptors.h"
+#include "protocol/base/dir_scan.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/segment.h"
 
@@ -209,12 +210,44 @@ static enum err remove_file(struct env *env, const char *dir, const char *name,
     return e;
 }
 
+struct removal {
+    struct env *env;
+    const char *dir;
+    enum err error;
+    struct errmsg *why;
+};
+
+static enum dir_interest only_releases(const char *name)
+{
+    return journal_is_release_name(name) ? DIR_NAME : DIR_SKIP;
+}
+
+static void remove_release(void *ctx, const struct dir_entry *e)
+{
+    struct removal *x = ctx;
+
+    if (x->error == ERR_NONE && journal_is_release_name(e->name))
+        x->error = remove_file(x->env, x->dir, e->name, NULL, x->why);
+}
+
+enum err journal_remove_releases(struct env *env, const char *dir, struct errmsg *why)
+{
+    struct removal x = {.env = env, .dir = dir, .why = why};
+    struct dir_scan scan = {.on_entry = remove_release, .ctx = &x, .interest = only_releases};
+    enum err e = dir_scan(env, dir, &scan, why);
+
+    return e != ERR_NONE ? e : x.error;
+}
+
 /* The marker goes first, because a marker without a journal means a loss. */
 enum err journal_remove(struct env *env, const char *dir, bool is_damaged, struct errmsg *why)
 {
+    struct errmsg ignored; /* the next journal's creation tries again */
     enum err e = remove_file(env, dir, FILE_JOURNAL_MARKER, NULL, why);
 
-    return e == ERR_NONE
-               ? remove_file(env, dir, FILE_JOURNAL, is_damaged ? FILE_JOURNAL_DAMAGED : NULL, why)
-               : e;
+    if (e == ERR_NONE)
+        e = remove_file(env, dir, FILE_JOURNAL, is_damaged ? FILE_JOURNAL_DAMAGED : NULL, why);
+    if (e == ERR_NONE)
+        (void)!journal_remove_releases(env, dir, &ignored);
+    return e;
 }

@@ -41,5 +41,7 @@ MUST_USE enum err journal_replay_saved(const struct journal_target *t, int64_t *
 /* Durably removes the journal of the log directory `dir`, or renames it if it `is_damaged`. */
 MUST_USE enum err journal_remove(struct env *env, const char *dir, bool is_damaged,
                                  struct errmsg *why);
+/* Durably removes the release files. One that is left would void the runs of the next journal. */
+MUST_USE enum err journal_remove_releases(struct env *env, const char *dir, struct errmsg *why);
 
 #endif

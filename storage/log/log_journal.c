@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/descriptors.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "storage/journal/journal_replay.h"
@@ -82,6 +83,22 @@ void log_journal_fail(struct log_dir *d, const struct errmsg *why)
              why->text);
     d->journal.state = JOURNAL_CLOSING;
     atomic_store(&d->journal.retry_ns, after_ms(env_now_ns(d->env), d->journal.idle_ms / 10));
+}
+
+static enum err create_file(struct log_dir *d, const char *name, unsigned flags, struct file **out,
+                            struct errmsg *why)
+{
+    char path[LOG_PATH_MAX];
+    int slot = log_dir_io_begin(d);
+
+    (void)log_dir_path(d, name, path);
+
+    enum err e = file_open(d->env, path, FILE_CREATE | FILE_TRUNCATE | flags, out, why);
+
+    if (e == ERR_NONE)
+        e = dir_sync(d->env, d->path, why);
+    log_dir_io_end(d, slot);
+    return e;
 }
 
 /* ---- closing ---- */
@@ -206,6 +223,32 @@ enum err log_journal_close(struct log_dir *d, struct errmsg *why)
     return e;
 }
 
+enum err log_journal_release_by_file(struct log *l, bool needs_records, struct errmsg *why)
+{
+    struct log_dir *d = l->dir;
+    char name[JOURNAL_RELEASE_NAME_SIZE];
+    struct file *f = NULL;
+    enum err e = ERR_NONE;
+
+    if (needs_records && is_pinned(l)) {
+        errmsg_set(why, "it could not be synced");
+        return ERR_AGAIN;
+    }
+    journal_release_name(&l->id.topic_id, l->id.partition, name);
+    mutex_lock(&d->journal.files);
+    /* In another state, the file with the runs has been removed meanwhile. */
+    if (d->journal.state == JOURNAL_CLOSING) {
+        do {
+            e = create_file(d, name, 0, &f, why);
+            if (f != NULL)
+                file_unref(f);
+            f = NULL;
+        } while (descriptors_awaited(d->env, e));
+    }
+    mutex_unlock(&d->journal.files);
+    return e;
+}
+
 void log_journal_give_way(struct log_dir *d)
 {
     struct errmsg ignored;
@@ -279,22 +322,6 @@ static enum err extend_file(struct log_dir *d, struct file *f, int count, struct
     return e;
 }
 
-static enum err create_file(struct log_dir *d, const char *name, unsigned flags, struct file **out,
-                            struct errmsg *why)
-{
-    char path[LOG_PATH_MAX];
-    int slot = log_dir_io_begin(d);
-
-    (void)log_dir_path(d, name, path);
-
-    enum err e = file_open(d->env, path, FILE_CREATE | FILE_TRUNCATE | flags, out, why);
-
-    if (e == ERR_NONE)
-        e = dir_sync(d->env, d->path, why);
-    log_dir_io_end(d, slot);
-    return e;
-}
-
 static void open_file(struct log_dir *d) REQUIRES(d->journal.files)
 {
     struct dir_journal *j = &d->journal;
@@ -303,8 +330,12 @@ static void open_file(struct log_dir *d) REQUIRES(d->journal.files)
 
     j->generation = env_random_u64(d->env) | 1;
 
-    enum err e = create_file(d, FILE_JOURNAL, FILE_DURABLE | FILE_HELD, &f, &why);
+    int slot = log_dir_io_begin(d);
+    enum err e = journal_remove_releases(d->env, d->path, &why);
 
+    log_dir_io_end(d, slot);
+    if (e == ERR_NONE)
+        e = create_file(d, FILE_JOURNAL, FILE_DURABLE | FILE_HELD, &f, &why);
     if (e == ERR_NONE)
         e = extend_file(d, f, EXTENTS_MIN, &why);
     if (e == ERR_NONE)

@@ -110,6 +110,10 @@ void log_journal_tick(struct log_dir *d);
 MUST_USE enum err log_journal_close(struct log_dir *d, struct errmsg *why);
 /* The same for all directories on the file system of `d`, which is full (SP3). */
 void log_journal_give_way(struct log_dir *d);
+/* After log_commit_leave() has failed for a log that goes out of use, this voids its runs without a
+ * frame. With `needs_records`, it fails unless the log's segments have them. [pool] */
+MUST_USE enum err log_journal_release_by_file(struct log *l, bool needs_records,
+                                              struct errmsg *why);
 /* From now on, no frame is written and no observer is called by the journal. [pool] */
 void log_journal_stop(struct log_dir *d);
 

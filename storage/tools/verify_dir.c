@@ -369,7 +369,7 @@ static const char *stray_reason(const struct dir_entry *e)
         return "a partition that was moving to this directory";
     if (strcmp(e->name, FILE_JOURNAL_DAMAGED) == 0)
         return "a journal that could not be replayed whole, which the node does not read again";
-    if (strcmp(e->name, "lost+found") == 0)
+    if (strcmp(e->name, "lost+found") == 0 || journal_is_release_name(e->name))
         return NULL;
     if (e->is_dir)
         return "not a partition directory";

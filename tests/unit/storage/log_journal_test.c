@@ -522,6 +522,61 @@ static void a_log_that_is_deleted_in_an_offline_directory_keeps_its_runs(void **
     assert_false(exists(x, FILE_JOURNAL_DAMAGED));
 }
 
+static enum err unlink_unless_marker(struct env *env, const char *path, struct errmsg *why)
+{
+    errmsg_set(why, "%s: no space is left", path);
+    return strstr(path, FILE_JOURNAL_MARKER) != NULL ? ERR_NO_SPACE
+                                                     : disk_posix_ops.unlink(env, path, why);
+}
+
+/* The journal takes no more frames, and its file cannot be removed. */
+static void purge_beside_a_stuck_journal(struct fixture *x)
+{
+    commit(x, 0, 10);
+    commit(x, 1, 10);
+    x->frames_fail = true;
+    x->f.t.disk.unlink = unlink_unless_marker;
+    log_manager_purge(x->f.manager, x->logs[1]);
+    run(x);
+    x->f.t.disk.unlink = disk_posix_ops.unlink;
+    assert_null(log_dir_failure(dir_of(x)));
+    assert_true(exists(x, FILE_JOURNAL));
+    assert_false(exists(x, "orders-1"));
+}
+
+static void a_deletion_that_cannot_close_the_journal_is_no_loss(void **state)
+{
+    struct fixture *x = *state;
+    char name[JOURNAL_RELEASE_NAME_SIZE];
+
+    purge_beside_a_stuck_journal(x);
+    power_cycle(x);
+    assert_false(exists(x, FILE_JOURNAL_DAMAGED));
+    assert_true(vouches(x));
+    assert_records(x, 0, 2);
+    journal_release_name(&x->f.id.topic_id, 1, name);
+    assert_false(exists(x, name));
+}
+
+/* As if the node had crashed just after it had removed the journal. */
+static void an_old_release_file_voids_no_new_run(void **state)
+{
+    struct fixture *x = *state;
+    char name[JOURNAL_RELEASE_NAME_SIZE], path[1024];
+    struct errmsg why;
+
+    assert_int_equal(log_journal_close(dir_of(x), &why), ERR_NONE);
+    journal_release_name(&x->f.id.topic_id, 0, name);
+    assert_int_equal(file_replace(&x->f.t.env, path_of(x, path, name), "", 0, &why), ERR_NONE);
+    commit(x, 0, 10);
+    tick(x, 1);
+    x->syncs = 0;
+    commit(x, 0, 10);
+    assert_int_equal(x->syncs, 0);
+    power_cycle(x);
+    assert_records(x, 0, 3);
+}
+
 static void a_partition_without_its_id_keeps_its_runs(void **state)
 {
     struct fixture *x = *state;
@@ -854,6 +909,8 @@ int main(void)
         TEST(a_partition_that_returns_gets_none_of_its_old_runs),
         TEST(an_offline_log_takes_its_runs_with_it),
         TEST(a_log_that_is_deleted_in_an_offline_directory_keeps_its_runs),
+        TEST(a_deletion_that_cannot_close_the_journal_is_no_loss),
+        TEST(an_old_release_file_voids_no_new_run),
         TEST(a_partition_without_its_id_keeps_its_runs),
         TEST(a_torn_frame_is_no_damage),
         TEST(a_missing_frame_ends_the_vouching),
