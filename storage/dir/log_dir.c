@@ -195,6 +195,7 @@ static const struct log_dir_calls calls = {
     .request_sync = log_dir_request_sync,
     .lower_checkpoints = log_dir_lower_checkpoints,
     .end_life = log_dir_end_life,
+    .note_journal = log_dir_note_journal,
     .set_offline = log_dir_set_offline,
     .stall_ns = log_dir_stall_ns,
     .reserve_bytes = reserve_bytes,

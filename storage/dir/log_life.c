@@ -200,7 +200,10 @@ void log_dir_miss_folder(struct log_dir *d, const char *name)
 
 static enum err write_life(struct log_dir *d, const char *name, bool synced, struct errmsg *why)
 {
-    struct storage_life l = {.directory = d->identity, .whole = d->whole, .synced = d->synced};
+    struct storage_life l = {.directory = d->identity,
+                             .whole = d->whole,
+                             .synced = d->synced,
+                             .is_journaled = synced && d->journal.is_in_disk_life};
     enum err e = storage_life_write(d->env, d->path, name, &l, synced, why);
 
     if (e == ERR_NO_SPACE)
@@ -448,6 +451,19 @@ void log_dir_end_life(struct log_dir *d)
     mutex_unlock(&d->checkpoint_lock);
     if (d->manager->dir_count > 1) /* a checkpoint shows soon whether the whole disk has failed */
         log_dir_start_moved(d);
+}
+
+enum err log_dir_note_journal(struct log_dir *d, struct errmsg *why)
+{
+    mutex_lock(&d->checkpoint_lock);
+    d->journal.is_in_disk_life = true;
+
+    int slot = log_dir_io_begin(d);
+    enum err e = d->life_ended ? ERR_NONE : write_life(d, FILE_DISK_LIFE, true, why);
+
+    log_dir_io_end(d, slot);
+    mutex_unlock(&d->checkpoint_lock);
+    return e;
 }
 
 void log_dir_forget_earlier_lives(struct log_dir *d)

@@ -214,6 +214,9 @@ void log_dir_miss_folder(struct log_dir *d, const char *name);
 void log_dir_begin_life(struct log_dir *d, struct log **logs, size_t count);
 /* An error was met: storage-life and disk-life go, before anybody hears of it. [pool] */
 void log_dir_end_life(struct log_dir *d);
+/* Makes disk-life say that the directory has a journal. Its synced list then counts only together
+ * with that journal (JN5). [pool] */
+MUST_USE enum err log_dir_note_journal(struct log_dir *d, struct errmsg *why);
 /* From now on the directory answers only for this incarnation: either the cluster has registered
  * it, or records of earlier ones turned out to be missing. */
 void log_dir_forget_earlier_lives(struct log_dir *d);

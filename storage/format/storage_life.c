@@ -7,6 +7,7 @@
 
 #define LIFE_BYTES_MAX ((size_t)4 << 10)
 #define PATH_BYTES_MAX 4096
+#define JOURNALED_LINE "journaled\n"
 
 void lives_add(struct lives *l, const struct uuid *id)
 {
@@ -51,7 +52,7 @@ void storage_life_format(const struct storage_life *l, struct text *t)
     format_place(t, "file", &l->file);
     format_lives(t, "whole", &l->whole);
     format_lives(t, "synced", &l->synced);
-    text_add(t, "end\n");
+    text_add(t, "end\n%s", l->is_journaled ? JOURNALED_LINE : "");
 }
 
 static bool take(struct str *s, const char *prefix)
@@ -119,6 +120,7 @@ enum err storage_life_parse(const uint8_t *p, size_t size, struct storage_life *
     *out = (struct storage_life){.whole = {.count = 0}};
     while (lines < (int)ARRAY_COUNT(line) && text_line(&rest, &line[lines]))
         lines++;
+    out->is_journaled = take(&rest, JOURNALED_LINE);
     if (lines == (int)ARRAY_COUNT(line) && rest.len == 0 && str_eq_lit(line[0], "version=1") &&
         take(&line[1], "boot=") && uuid_parse(line[1], &out->directory.boot) &&
         take_file_system(line[2], &out->directory) &&
@@ -205,6 +207,31 @@ enum err storage_life_write(struct env *env, const char *dir, const char *name,
     if (e == ERR_NONE)
         e = disk_rename(env, fresh, path, why);
     return e == ERR_NONE && synced ? dir_sync(env, dir, why) : e;
+}
+
+enum err storage_life_end_journaled(struct env *env, const char *dir, struct errmsg *why)
+{
+    char path[PATH_BYTES_MAX], last[sizeof JOURNALED_LINE - 1];
+    size_t size = 0;
+    struct file *f;
+
+    path_in(dir, FILE_DISK_LIFE, "", path);
+
+    enum err e = file_open(env, path, 0, &f, why);
+
+    if (e != ERR_NONE)
+        return e == ERR_NOT_FOUND ? ERR_NONE : e;
+
+    uint64_t at = file_size(f) - MIN(file_size(f), (uint64_t)sizeof last);
+
+    errmsg_set(why, "%s cannot be read", path);
+    e = file_read(f, at, last, sizeof last, &size);
+    if (e == ERR_NONE && size == sizeof last && memcmp(last, JOURNALED_LINE, size) == 0)
+        e = file_truncate(f, at, why);
+    if (e == ERR_NONE) /* an earlier call may have truncated it, and then failed */
+        e = file_sync(f, why);
+    file_unref(f);
+    return e;
 }
 
 /* ---- comparing ---- */

@@ -19,6 +19,7 @@
  *   whole=ID ID                          all that these published is here
  *   synced=ID ID ID                      all that these had synced is here
  *   end
+ *   journaled                            only in disk-life, while the directory has a journal
  *
  * Thread: any; nothing here keeps state.
  */
@@ -42,6 +43,7 @@ void lives_add(struct lives *l, const struct uuid *id);
 struct storage_life {
     struct disk_identity directory, file;
     struct lives whole, synced;
+    bool is_journaled;
 };
 void storage_life_format(const struct storage_life *l, struct text *t);
 MUST_USE enum err storage_life_parse(const uint8_t *p, size_t size, struct storage_life *out,
@@ -55,6 +57,9 @@ MUST_USE enum err storage_life_read(struct env *env, const char *dir, const char
 /* Puts it in the place of the old one, with the identity of the new file. [pool] */
 MUST_USE enum err storage_life_write(struct env *env, const char *dir, const char *name,
                                      struct storage_life *l, bool synced, struct errmsg *why);
+
+/* Durably removes the line "journaled" from disk-life. It needs no free space. [pool] */
+MUST_USE enum err storage_life_end_journaled(struct env *env, const char *dir, struct errmsg *why);
 
 /* Whether directory and file are those of then. */
 bool storage_life_is_same_disk(const struct storage_life *l, const struct disk_identity *directory,

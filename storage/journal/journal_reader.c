@@ -5,7 +5,7 @@
 
 #include "protocol/base/grow.h"
 #include "protocol/base/mutant.h"
-#include "storage/format/checkpoint.h"
+#include "storage/format/storage_life.h"
 
 /* Where an entry lies. The journal is too large to keep the entries themselves in memory. */
 struct place {
@@ -207,6 +207,17 @@ static enum err read_file(struct journal_reader *r, const char *dir, bool has_ma
     return e;
 }
 
+/* If disk-life cannot be read, the directory vouches for nothing anyway. */
+static bool is_journaled(struct env *env, const char *dir)
+{
+    struct storage_life life;
+    struct disk_identity file;
+    struct errmsg ignored;
+
+    return storage_life_read(env, dir, FILE_DISK_LIFE, &life, &file, &ignored) == ERR_NONE &&
+           life.is_journaled;
+}
+
 enum err journal_reader_open(struct env *env, const char *dir, struct journal_reader **out,
                              struct errmsg *why)
 {
@@ -214,6 +225,8 @@ enum err journal_reader_open(struct env *env, const char *dir, struct journal_re
 
     if (marker != ERR_NONE && marker != ERR_NOT_FOUND)
         return marker;
+    if (marker == ERR_NOT_FOUND && is_journaled(env, dir))
+        marker = ERR_NONE;
 
     struct journal_reader *r = xcalloc(1, sizeof *r);
 

@@ -6,6 +6,7 @@
 #include "protocol/base/dir_scan.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/segment.h"
+#include "storage/format/storage_life.h"
 
 #define AT_BATCH_CRC 17
 
@@ -239,12 +240,14 @@ enum err journal_remove_releases(struct env *env, const char *dir, struct errmsg
     return e != ERR_NONE ? e : x.error;
 }
 
-/* The marker goes first, because a marker without a journal means a loss. */
+/* The marker and the line in disk-life go first, because either means a loss without a journal. */
 enum err journal_remove(struct env *env, const char *dir, bool is_damaged, struct errmsg *why)
 {
     struct errmsg ignored; /* the next journal's creation tries again */
-    enum err e = remove_file(env, dir, FILE_JOURNAL_MARKER, NULL, why);
+    enum err e = storage_life_end_journaled(env, dir, why);
 
+    if (e == ERR_NONE)
+        e = remove_file(env, dir, FILE_JOURNAL_MARKER, NULL, why);
     if (e == ERR_NONE)
         e = remove_file(env, dir, FILE_JOURNAL, is_damaged ? FILE_JOURNAL_DAMAGED : NULL, why);
     if (e == ERR_NONE)

@@ -199,6 +199,10 @@ static enum err close_file(struct log_dir *d, struct errmsg *why) REQUIRES(d->jo
     enum err e = remove_pins(d, why);
 
     if (e == ERR_NONE) {
+        mutex_lock(&d->checkpoint_lock);
+        j->is_in_disk_life = false;
+        mutex_unlock(&d->checkpoint_lock);
+
         int slot = log_dir_io_begin(d);
 
         e = journal_remove(d->env, d->path, j->is_damaged, why);
@@ -342,6 +346,8 @@ static void open_file(struct log_dir *d) REQUIRES(d->journal.files)
         e = create_file(d, FILE_JOURNAL_MARKER, 0, &marker, &why);
     if (marker != NULL)
         file_unref(marker);
+    if (e == ERR_NONE)
+        e = d->calls->note_journal(d, &why);
     log_journal_lock_writing(j);
     j->file = f;
     j->frame = new_blocks(j->ring.extent_bytes);

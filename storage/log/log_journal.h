@@ -53,6 +53,7 @@ struct dir_journal {
     int64_t idle_ms;
     struct job commit_job, upkeep_job;
     struct journal_start *start; /* only while the directory's logs are opened */
+    bool is_in_disk_life; /* under log_dir.checkpoint_lock: that file must name the journal */
 
     struct mutex files; /* for creating, extending and removing the file; held across disk waits */
     bool is_damaged;    /* under it: the file is kept instead of removed */

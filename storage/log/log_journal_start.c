@@ -50,6 +50,7 @@ enum err log_journal_load(struct log_dir *d, struct errmsg *why)
     if (e != ERR_NONE)
         return e == ERR_NOT_FOUND ? ERR_NONE : e;
     d->journal.state = JOURNAL_CLOSING;
+    d->journal.is_in_disk_life = true;
     if (count > 0)
         log_info(d->logger, "storage", "%s: replaying the journal for %d partitions", d->path,
                  count);

@@ -663,6 +663,26 @@ static void a_removed_journal_ends_the_vouching(void **state)
     assert_loss_is_reported(x, 1);
 }
 
+static void removing_the_marker_too_hides_no_loss(void **state)
+{
+    struct fixture *x = *state;
+    char path[1024];
+
+    commit(x, 0, 10);
+    log_manager_on_registered(x->f.manager); /* it rewrites disk-life */
+    run(x);
+    commit(x, 0, 10);
+
+    int64_t synced_offset = x->logs[0]->recovery_point;
+
+    power_off(x);
+    assert_int_equal(unlink(path_of(x, path, FILE_JOURNAL)), 0);
+    assert_int_equal(unlink(path_of(x, path, FILE_JOURNAL_MARKER)), 0);
+    assert_loss_is_reported(x, synced_offset);
+    power_cycle(x);
+    assert_true(vouches(x));
+}
+
 static void a_shortened_journal_ends_the_vouching(void **state)
 {
     struct fixture *x = *state;
@@ -916,6 +936,7 @@ int main(void)
         TEST(a_missing_frame_ends_the_vouching),
         TEST(a_quiet_journal_confirms_its_last_frame),
         TEST(a_removed_journal_ends_the_vouching),
+        TEST(removing_the_marker_too_hides_no_loss),
         TEST(a_shortened_journal_ends_the_vouching),
         TEST(a_frame_of_another_generation_is_ignored),
         TEST(a_replay_overwrites_no_other_batch),
