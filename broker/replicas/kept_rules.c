@@ -1,6 +1,7 @@
 #include "broker/replicas/kept_rules.h"
 
 #include "broker/context/node_context.h"
+#include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/link_table.h"
@@ -144,6 +145,20 @@ void kept_rules_begin_log(const struct image *i, const struct topic_image *t, st
 }
 
 /* ---- reviewing ---- */
+
+uint64_t kept_rules_purge_stamp(const struct image *i)
+{
+    const struct kept_table *t = image_kept(i);
+    int32_t count = deleted_topics_count(&t->purged);
+    uint64_t stamp = 1;
+
+    if (count > 0)
+        stamp = hash_bytes(stamp, deleted_topics_at(&t->purged, count - 1), sizeof(struct uuid));
+    for (const struct topic_purges *p = kept_table_purges_next(t, NULL); p != NULL;
+         p = kept_table_purges_next(t, &p->id))
+        stamp = hash_bytes(stamp + (uint64_t)p->count, &p->id, sizeof p->id);
+    return stamp;
+}
 
 bool kept_review_has_new_purge(const struct kept_review *last, const struct image *i)
 {

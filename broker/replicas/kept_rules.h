@@ -33,6 +33,9 @@ bool kept_rules_origin(const struct image *i, const struct topic_image *t, int32
 /* Call this before the log gets its replica. */
 void kept_rules_begin_log(const struct image *i, const struct topic_image *t, struct log *l);
 
+/* A number that changes with each purge, and is the same after a restart. */
+uint64_t kept_rules_purge_stamp(const struct image *i);
+
 /* What the kept entries were last compared with. It starts zeroed. */
 struct kept_review {
     struct kept_table table;

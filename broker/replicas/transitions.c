@@ -1174,7 +1174,7 @@ static void queue_review(struct transitions *t)
 
     mutex_lock(&t->lock);
     if (t->begun && kept_review_has_new_purge(&t->kept_review, i))
-        log_manager_erase_journals(t->owner->logs);
+        log_manager_erase_journals(t->owner->logs, kept_rules_purge_stamp(i));
     if (t->begun &&
         kept_review_is_due(&t->kept_review, i, log_manager_kept_changes(t->owner->logs))) {
         struct transition *x = xcalloc(1, sizeof *x);

@@ -155,10 +155,12 @@ void log_manager_allow_journals(struct log_manager *m)
     atomic_store(&m->shared.has_journals, true);
 }
 
-void log_manager_erase_journals(struct log_manager *m)
+void log_manager_erase_journals(struct log_manager *m, uint64_t purge_stamp)
 {
-    for (int i = 0; i < m->dir_count; i++)
+    for (int i = 0; i < m->dir_count; i++) {
+        atomic_store(&m->dirs[i].journal.purge_stamp, purge_stamp);
         atomic_store(&m->dirs[i].journal.must_erase, true);
+    }
 }
 
 void log_manager_configure_cleaner(struct log_manager *m, const struct cleaner_config *config)

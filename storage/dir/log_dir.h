@@ -97,8 +97,10 @@ void log_manager_allow_stamps(struct log_manager *m);
 /* From now on, the directories may have journals (storage/log/log_journal.h). The caller waits for
  * the level, because earlier releases would not replay them. */
 void log_manager_allow_journals(struct log_manager *m);
-/* Records were purged. Within a tick, each directory begins to remove its journal's file. */
-void log_manager_erase_journals(struct log_manager *m);
+/* Records were purged. Within a tick, each directory begins to remove its journal's file. The stamp
+ * changes with each purge, but not with a restart. A damaged journal that was created at this stamp
+ * has no purged record, so it stays. */
+void log_manager_erase_journals(struct log_manager *m, uint64_t purge_stamp);
 /* Until the first call, the cleaner has no threads. */
 void log_manager_configure_cleaner(struct log_manager *m, const struct cleaner_config *config);
 /* Clean stop: everything synced, trimmed, checkpointed, the marker written. The manager is gone for

@@ -26,6 +26,10 @@
 #define JOURNAL_EXTENT_BYTES_MAX  ((size_t)1 << 20)
 #define JOURNAL_EXTENTS_BYTES_MAX ((uint64_t)1 << 30)
 
+/* In the first block, this is the place of the purge stamp that was current at the file's creation.
+ */
+#define JOURNAL_AT_PURGE_STAMP JOURNAL_FRAME_HEADER_BYTES
+
 /* The first block holds a frame without entries. Its sequence is 0, and its tail is the size that
  * the file has at least. */
 struct journal_frame {

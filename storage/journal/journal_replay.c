@@ -254,3 +254,26 @@ enum err journal_remove(struct env *env, const char *dir, bool is_damaged, struc
         (void)!journal_remove_releases(env, dir, &ignored);
     return e;
 }
+
+enum err journal_erase_damaged(struct env *env, const char *dir, uint64_t purge_stamp,
+                               struct errmsg *why)
+{
+    struct text path = {.ptr = NULL};
+    uint8_t stamp[sizeof purge_stamp];
+    size_t size = 0;
+    struct file *f;
+
+    text_add(&path, "%s/" FILE_JOURNAL_DAMAGED, dir);
+
+    enum err e = file_open(env, path.ptr, FILE_READ_ONLY, &f, why);
+
+    text_deinit(&path);
+    if (e != ERR_NONE)
+        return e == ERR_NOT_FOUND ? ERR_NONE : e;
+
+    bool is_newer = file_read(f, JOURNAL_AT_PURGE_STAMP, stamp, sizeof stamp, &size) == ERR_NONE &&
+                    size == sizeof stamp && load_be64(stamp) == purge_stamp;
+
+    file_unref(f);
+    return is_newer ? ERR_NONE : remove_file(env, dir, FILE_JOURNAL_DAMAGED, NULL, why);
+}

@@ -43,5 +43,8 @@ MUST_USE enum err journal_remove(struct env *env, const char *dir, bool is_damag
                                  struct errmsg *why);
 /* Durably removes the release files. One that is left would void the runs of the next journal. */
 MUST_USE enum err journal_remove_releases(struct env *env, const char *dir, struct errmsg *why);
+/* Durably removes FILE_JOURNAL_DAMAGED, unless it was created at this purge stamp. */
+MUST_USE enum err journal_erase_damaged(struct env *env, const char *dir, uint64_t purge_stamp,
+                                        struct errmsg *why);
 
 #endif

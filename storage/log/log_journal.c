@@ -318,6 +318,7 @@ static enum err extend_file(struct log_dir *d, struct file *f, int count, struct
         e = write_blocks(d, f, at, zeros, (size_t)MIN(end - at, size), why);
     journal_frame_seal(&(struct journal_frame){j->generation, 0, end, JOURNAL_FRAME_HEADER_BYTES},
                        zeros);
+    store_be64(zeros + JOURNAL_AT_PURGE_STAMP, j->file_purge_stamp);
     if (e == ERR_NONE)
         e = write_blocks(d, f, 0, zeros, FILE_BLOCK_BYTES, why);
     log_space_end_claim(&claim);
@@ -333,6 +334,7 @@ static void open_file(struct log_dir *d) REQUIRES(d->journal.files)
     struct errmsg why = {""};
 
     j->generation = env_random_u64(d->env) | 1;
+    j->file_purge_stamp = atomic_load(&j->purge_stamp);
 
     int slot = log_dir_io_begin(d);
     enum err e = journal_remove_releases(d->env, d->path, &why);
@@ -455,15 +457,14 @@ static void tend(struct log_dir *d) REQUIRES(d->journal.files)
     struct dir_journal *j = &d->journal;
     bool has_ticked = atomic_exchange(&j->has_ticked, false);
     bool erases = atomic_exchange(&j->must_erase, false);
-    char path[LOG_PATH_MAX];
     struct errmsg why = {""};
 
     if (erases || j->state != JOURNAL_OPEN || !tend_open_file(d, has_ticked)) {
         enum err e = close_file(d, &why);
 
-        if (e == ERR_NONE && erases && log_dir_path(d, FILE_JOURNAL_DAMAGED, path))
-            e = disk_unlink(d->env, path, &why);
-        if (e != ERR_NONE && e != ERR_NOT_FOUND && erases)
+        if (e == ERR_NONE && erases)
+            e = journal_erase_damaged(d->env, d->path, atomic_load(&j->purge_stamp), &why);
+        if (e != ERR_NONE && erases)
             atomic_store(&j->must_erase, true);
     }
     if (is_due_to_open(d)) {

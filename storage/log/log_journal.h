@@ -47,6 +47,7 @@ struct dir_journal {
     _Atomic uint64_t pending_bytes;    /* the copies that the logs hold */
     _Atomic uint64_t file_bytes, frame_count;
     _Atomic uint64_t write_began_ns; /* of the frame in flight, or 0 */
+    _Atomic uint64_t purge_stamp;    /* see log_manager_erase_journals() */
     _Atomic uint64_t retry_ns;       /* after a failure, it is not opened again before then */
     _Atomic uint64_t tail;           /* ring.tail, for threads without `writing` */
     size_t run_bytes_max;            /* a log with this many waiting bytes syncs in place */
@@ -57,6 +58,7 @@ struct dir_journal {
 
     struct mutex files; /* for creating, extending and removing the file; held across disk waits */
     bool is_damaged;    /* under it: the file is kept instead of removed */
+    uint64_t file_purge_stamp; /* under it: purge_stamp when the file was created */
 
     /* Frames follow each other without a pause, so a thread that waits for `writing` holds `turn`.
      */

@@ -36,12 +36,9 @@ def write(conn, partition, acknowledged, value):
     acknowledged[partition].append((answer.base_offset, value))
 
 
-def start_journal(cluster, partitions):
-    """Creates the topic "t" on a single node, and writes to it until the journal takes its records."""
-    cluster.start()
-    cluster.create("t", partitions, 1)
-    cluster.wait_serving()
-    node, acknowledged = cluster.nodes[1], {p: [] for p in range(partitions)}
+def write_through_journal(node, partitions):
+    """Writes to the topic "t" until the journal takes its records."""
+    acknowledged = {p: [] for p in range(partitions)}
     with node.connect() as conn:
         def uses_journal():
             """a write of the journal for each partition"""
@@ -50,7 +47,15 @@ def start_journal(cluster, partitions):
                 write(conn, p, acknowledged, os.urandom(200))
             return node.metric(WRITES) >= before + partitions
         patiently(uses_journal)
-    return node, acknowledged
+    return acknowledged
+
+
+def start_journal(cluster, partitions):
+    """Creates the topic "t" on a single node."""
+    cluster.start()
+    cluster.create("t", partitions, 1)
+    cluster.wait_serving()
+    return cluster.nodes[1], write_through_journal(cluster.nodes[1], partitions)
 
 
 def tool(node, *arguments):
@@ -131,6 +136,29 @@ def test_a_purge_erases_the_journals_copy(fluxmq):
         assert secret in journal.read_bytes()
         assert tool(node, "topic", "delete", "t", "--purge", "--yes", "-b", node.bootstrap).returncode == 0
         patiently(lambda: not journal.exists(), what="the journal's removal")
+
+
+@pytest.mark.light
+def test_only_a_later_purge_erases_a_damaged_journal(fluxmq):
+    def purge(topic):
+        cluster.create(topic, 1, 1)
+        assert tool(node, "topic", "delete", topic, "--purge", "--yes", "-b", node.bootstrap).returncode == 0
+
+    with Cluster(1, fluxmq=fluxmq, workers=1) as cluster:
+        node, _ = start_journal(cluster, 1)
+        journal = Path(node.log_dirs[0]) / "fluxmq-journal"
+        damaged = journal.with_suffix(".damaged")
+        purge("earlier")
+        patiently(lambda: not journal.exists(), what="the journal's removal")
+        write_through_journal(node, 1)
+        cluster.kill(1)
+        os.truncate(journal, 1 << 20)
+        cluster.start()
+        cluster.wait_serving()
+        write_through_journal(node, 1)
+        assert not eventually(lambda: not damaged.exists(), timeout=2)
+        purge("later")
+        patiently(lambda: not damaged.exists(), what="the damaged journal's removal")
 
 
 class Writer:

@@ -875,7 +875,7 @@ static void a_purge_removes_the_journal(void **state)
     struct fixture *x = *state;
 
     commit(x, 0, 10);
-    log_manager_erase_journals(x->f.manager);
+    log_manager_erase_journals(x->f.manager, 1);
     tick(x, 1);
     assert_false(exists(x, FILE_JOURNAL));
     power_cycle(x);
