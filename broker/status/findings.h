@@ -120,6 +120,7 @@ struct cluster_status {
     int32_t unreplicated_count;
     struct str *unsynced; /* see unsynced.h */
     int32_t unsynced_count;
+    bool is_unsynced_by_default;
     /* The fewest replicas of a partition of the share groups' state topic; 0: it does not exist. */
     int32_t share_replicas, share_replicas_wanted;
     struct str *unready_groups; /* sorted; see streams_groups.h */

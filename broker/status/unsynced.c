@@ -10,6 +10,9 @@
 static const char advice[] =
     "a power failure can lose such records; to prevent that, remove flush.messages "
     "or log.flush.interval.messages, or set it to 1";
+static const char level_advice[] =
+    "a power failure can lose such records; writes are synced by default only from feature level "
+    "22, so upgrade all nodes and run `fluxmq feature upgrade`";
 
 void status_unsynced_take_topic(struct cluster_status *s, struct str topic)
 {
@@ -17,13 +20,20 @@ void status_unsynced_take_topic(struct cluster_status *s, struct str topic)
     s->unsynced[s->unsynced_count++] = topic;
 }
 
-/* Below the level at which the default is 1, a topic without a setting has not opted out. */
-static bool has_opted_out(const struct describe_configs_response_describe_configs_result *r)
+bool status_unsynced_judge(struct cluster_status *s,
+                           const struct describe_configs_response_describe_configs_result *r)
 {
     int64_t value = 0;
 
-    return r->configs.n == 1 && r->configs.v[0].config_source != CONFIG_SOURCE_DEFAULT &&
-           parse_int64(r->configs.v[0].value, &value) && value > 1;
+    if (r->configs.n != 1 || !parse_int64(r->configs.v[0].value, &value) || value <= 1)
+        return false;
+    s->is_unsynced_by_default |= r->configs.v[0].config_source == CONFIG_SOURCE_DEFAULT;
+    return true;
+}
+
+static const char *advice_for(const struct cluster_status *s)
+{
+    return s->is_unsynced_by_default ? level_advice : advice;
 }
 
 bool status_unsynced_ask(struct connection *c, struct arena *a, struct cluster_status *s,
@@ -49,7 +59,7 @@ bool status_unsynced_ask(struct connection *c, struct arena *a, struct cluster_s
         if (r == NULL)
             return false;
         for (int32_t t = 0; t < MIN(r->results.n, q.resources.n); t++)
-            if (has_opted_out(&r->results.v[t]))
+            if (status_unsynced_judge(s, &r->results.v[t]))
                 s->unsynced[kept++] = r->results.v[t].resource_name;
     }
     s->unsynced_count = kept;
@@ -66,7 +76,7 @@ void status_unsynced_print(const struct cluster_status *s, int limit, struct tex
         text_add(t, "%s %.*s", i == 0 ? ":" : ",", STR_ARG(s->unsynced[i]));
     if (s->unsynced_count > limit && limit > 0)
         text_add(t, " and %d more", s->unsynced_count - limit);
-    text_add(t, "\n  %s\n", advice);
+    text_add(t, "\n  %s\n", advice_for(s));
 }
 
 json_t *status_unsynced_json(const struct cluster_status *s, int limit)
@@ -76,5 +86,5 @@ json_t *status_unsynced_json(const struct cluster_status *s, int limit)
     for (int32_t i = 0; i < MIN(s->unsynced_count, limit); i++)
         json_array_append_new(topics, json_of_text(s->unsynced[i]));
     return json_pack("{si so ss?}", "count", s->unsynced_count, "topics", topics, "why",
-                     s->unsynced_count > 0 ? advice : NULL);
+                     s->unsynced_count > 0 ? advice_for(s) : NULL);
 }

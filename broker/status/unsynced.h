@@ -1,5 +1,6 @@
-/* broker/status/unsynced.h -- the topics that have opted out of synced writes. That is an
- * operator's choice, so the cluster still counts as well.
+/* broker/status/unsynced.h -- the topics whose writes are not synced, because they have opted out
+ * or the cluster is below feature level 22. Both are an operator's choice, so the cluster still
+ * counts as well.
  */
 #ifndef FLUXMQ_BROKER_STATUS_UNSYNCED_H
 #define FLUXMQ_BROKER_STATUS_UNSYNCED_H
@@ -11,7 +12,10 @@
 
 /* Adds a candidate to `s->unsynced`, which the caller frees. */
 void status_unsynced_take_topic(struct cluster_status *s, struct str topic);
-/* Keeps the candidates whose flush.messages is set above 1. It returns false, with `why`, if the
+/* Whether a topic with this description of flush.messages is unsynced. */
+bool status_unsynced_judge(struct cluster_status *s,
+                           const struct describe_configs_response_describe_configs_result *r);
+/* Keeps the candidates whose flush.messages is above 1. It returns false, with `why`, if the
  * node has not responded. */
 bool status_unsynced_ask(struct connection *c, struct arena *a, struct cluster_status *s,
                          struct errmsg *why);

@@ -8,7 +8,9 @@
 
 #include <cmocka.h>
 
+#include "broker/config/config.h"
 #include "broker/status/print.h"
+#include "broker/status/unsynced.h"
 #include "raft-meta/fsm/healing.h"
 
 #define IDS(...)                                                                                   \
@@ -433,6 +435,24 @@ static void assert_prints(const struct fixture *f, bool well, const char *words)
     text_deinit(&out);
 }
 
+/* Below level 22, the default of flush.messages is Kafka's. */
+static void topics_that_are_unsynced_by_default_are_noted(void **state)
+{
+    struct fixture *f = *state;
+    struct describe_configs_response_describe_configs_resource_result value = {
+        .value = STR_LIT("1"), .config_source = CONFIG_SOURCE_DEFAULT};
+    const struct describe_configs_response_describe_configs_result r = {.configs = {&value, 1}};
+    struct str topic = STR_LIT("orders");
+
+    assert_false(status_unsynced_judge(&f->s, &r));
+    value.value = STR_LIT("9223372036854775807");
+    assert_true(status_unsynced_judge(&f->s, &r));
+    f->s.unsynced = &topic;
+    f->s.unsynced_count = 1;
+    assert_prints(f, true, "1 topic acknowledges records before they are on disk: orders\n");
+    assert_prints(f, true, "run `fluxmq feature upgrade`");
+}
+
 static void nodes_are_grouped_by_version(void **state)
 {
     struct fixture *f = *state;
@@ -542,6 +562,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(compaction_has_a_section_of_its_own, setup, teardown),
         cmocka_unit_test_setup_teardown(lists_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(json_says_the_same, setup, teardown),
+        cmocka_unit_test_setup_teardown(topics_that_are_unsynced_by_default_are_noted, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(nodes_are_grouped_by_version, setup, teardown),
         cmocka_unit_test_setup_teardown(a_node_out_of_touch_calls_no_voter_behind, setup, teardown),
     };
