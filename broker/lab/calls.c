@@ -1,5 +1,6 @@
 #include "broker/lab/calls.h"
 
+#include "broker/client/configs.h"
 #include "broker/client/fetched.h"
 #include "broker/client/groups.h"
 #include "broker/text/words.h"
@@ -50,6 +51,30 @@ bool calls_is_whole(struct admin *a, int32_t nodes)
         }
     }
     return true;
+}
+
+bool calls_acks_one_waits(struct admin *a)
+{
+    const struct metadata_response *m = admin_metadata(a, NULL, -1);
+    struct str key = STR_LIT("acks.one.waits.for.isr");
+    struct describe_configs_request q = {.include_synonyms = false};
+
+    if (m == NULL)
+        return false;
+    (void)ADMIN_ARRAY(a, q.resources, m->topics.n,
+                      describe_configs_request_describe_configs_resource);
+    for (int32_t t = 0; t < m->topics.n; t++)
+        q.resources.v[t] = (struct describe_configs_request_describe_configs_resource){
+            .resource_type = CONFIGS_TOPIC,
+            .resource_name = m->topics.v[t].name,
+            .configuration_keys = {&key, 1}};
+
+    const struct describe_configs_response *r = admin_ask(a, TO_ANY_NODE, API_DESCRIBE_CONFIGS, &q);
+
+    for (int32_t t = 0; r != NULL && t < r->results.n; t++)
+        if (r->results.v[t].configs.n == 1 && !str_eq_lit(r->results.v[t].configs.v->value, "true"))
+            return false;
+    return r != NULL;
 }
 
 int32_t calls_coordinator(struct admin *a, const char *key, bool is_group)

@@ -13,6 +13,8 @@ MUST_USE bool calls_create_topic(struct admin *a, struct str name, int32_t parti
                                  int32_t nodes);
 /* Whether each node knows all nodes, and sees every replica in sync. */
 bool calls_is_whole(struct admin *a, int32_t nodes);
+/* Whether acks=1 waits for the ISR in every topic. It is false if a request fails. */
+bool calls_acks_one_waits(struct admin *a);
 /* The coordinator of a group or a transactional id, or -1. */
 int32_t calls_coordinator(struct admin *a, const char *key, bool is_group);
 /* Gives another leader to the partitions of a topic, or of all for "", that a node leads, or any

@@ -115,6 +115,21 @@ static const char *doubt_by_hand(struct lab *lab, bool has_check)
     return NULL;
 }
 
+/* The wire shows acks=1, but only the cluster knows whether the leader alone acknowledges it. */
+static void drop_harmless_risks(struct lab *lab, json_t *risks)
+{
+    bool has_asked = false;
+
+    for (size_t i = json_array_size(risks); i-- > 0;) {
+        if (!str_eq_lit(row_text(json_array_get(risks, i), "setting"), "acks=1"))
+            continue;
+        if (!has_asked && !calls_acks_one_waits(lab_admin(lab, LAB_REQUEST_MS)))
+            return;
+        has_asked = true;
+        json_array_remove(risks, i);
+    }
+}
+
 json_t *lab_judge(struct lab *lab, const struct verdict_options *v, bool has_caught_up,
                   const char *report_dir)
 {
@@ -156,6 +171,7 @@ json_t *lab_judge(struct lab *lab, const struct verdict_options *v, bool has_cau
     json_t *report = report_new(&run, lab->timeline, check);
     const char *hint = hint_for(lab, check, has_caught_up);
 
+    drop_harmless_risks(lab, json_object_get(report, "risks"));
     if (hint != NULL && report_exit_code(report) != EXIT_OK)
         json_array_append_new(json_object_get(report, "reasons"), json_string(hint));
     json_decref(run.tried);

@@ -225,7 +225,8 @@ static void log_silent_failure(struct request *r)
 static inline void note_client(const struct request *r, const struct produce *s,
                                const struct append *a)
 {
-    uint32_t traits = client_risks_of_acks(s->acks);
+    /* The topic decides whether acks=1 is a risk. If it was not found, `a->acks` is not set. */
+    uint32_t traits = s->acks == 1 && a->acks != 1 ? 0 : client_risks_of_acks(s->acks);
 
     if (LIKELY(a->err == ERR_NONE)) {
         const struct record_batch *b = &a->verdict->batch;

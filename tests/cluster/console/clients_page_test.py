@@ -7,6 +7,7 @@ import pytest
 from tests.cluster.console import browser_test, fixture
 from tests.cluster.console.browser_test import PHONE, Tab, launch, sync_api, words
 from tests.cluster.console.fixture import HOSTILE_GROUP, MARKUP
+from tests.support.harness.cluster import LEADER_ACKS
 from tests.support.harness.wire import acls as acl_wire
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
@@ -34,6 +35,7 @@ def test_clients_page(options):
         fixture.create_topics(c)
         c.ask(lambda conn: acl_wire.create_acls(
             conn, [*fixture.ACLS, acl_wire.Acl("alice", "Describe", "Cluster", "kafka-cluster")]))
+        c.ask(lambda conn: wire.set_topic_configs(conn, "orders", LEADER_ACKS))
         use(c, "checkout", "orders", "billing")
         use(c, MARKUP, "secret", HOSTILE_GROUP)
         browser, node = launch(playwright, options), fixture.Client(c.nodes[1]).node

@@ -259,4 +259,6 @@ def test_aborted_input_and_risky_settings(fluxmq):
         report = lab.report()
         assert report["verdict"] == "valid"
         assert {(risk["setting"], risk["client_id"]) for risk in report["risks"]} == {
-            (text, "careless") for text in ("acks=1", "enable.idempotence=false", "isolation.level=read_uncommitted")}
+            (text, "careless") for text in ("enable.idempotence=false", "isolation.level=read_uncommitted")}
+        wire.set_topic_configs(conn, "b", {"acks.one.waits.for.isr": "false"})
+        assert ("acks=1", "careless") in {(risk["setting"], risk["client_id"]) for risk in lab.report()["risks"]}

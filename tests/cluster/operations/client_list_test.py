@@ -10,7 +10,7 @@ from tests.cluster.console.fixture import Client, commit, succeed, transact, upg
 from tests.cluster.links.commands_test import login
 from tests.cluster.operations.tool import Tool
 from tests.support.harness.broker import Broker
-from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster import LEADER_ACKS, Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import groups, schema, share, streams, txn
 from tests.support.harness.wire import kafka as wire
@@ -40,11 +40,20 @@ def create(b, *names):
         wire.create_topics(conn, [wire.Topic(name) for name in names])
 
 
+def test_acks_one_is_no_risk_if_it_waits_for_the_isr(broker, fluxmq):
+    create(broker, "orders")
+    with broker.connect(client_id="shop") as conn:
+        patiently(lambda: not wire.produce(conn, "orders", 0, BATCH, acks=1, check=False).error)
+        assert wire.produce(conn, "orders", 7, BATCH, acks=1, check=False).error
+        assert risks(listed(Tool(fluxmq, broker.bootstrap))["shop"]) == ["enable.idempotence=false"]
+
+
 def test_an_application_is_one_row_across_nodes_and_outages(fluxmq):
     with Cluster(fluxmq=fluxmq) as c:
         c.start()
         # c.create() polls by name. If a node that is behind answered with an error, `--topic` would list the harness.
-        topics = [wire.Topic("orders", replicas=[[1, 2, 3]]), wire.Topic("audit", replicas=[[2, 1, 3]])]
+        topics = [wire.Topic("orders", configs=LEADER_ACKS, replicas=[[1, 2, 3]]),
+                  wire.Topic("audit", replicas=[[2, 1, 3]])]
         c.ask(lambda conn: wire.create_topics(conn, topics))
         patiently(lambda: all({("orders", 0), ("audit", 0)} <= c.partitions(by=i).keys() for i in c.nodes))
         c.wait_serving()
