@@ -368,9 +368,10 @@ static void the_quorum_is_told_of(void **state)
 static void lists_are_bounded(void **state)
 {
     struct fixture *f = *state;
+    struct int32_array isr = IDS(1, 2);
 
     for (int i = 0; i < 25; i++)
-        (void)add(f, 1, IDS(1, 2));
+        (void)add(f, 1, isr);
     expect(f, false, "  orders-9: 2 of 3 replicas in sync; node 3 is catching up\n  and 15 more\n");
 }
 
