@@ -198,6 +198,7 @@ static const struct log_dir_calls calls = {
     .lower_checkpoints = log_dir_lower_checkpoints,
     .end_life = log_dir_end_life,
     .note_journal = log_dir_note_journal,
+    .find_moved = log_dir_find_moved,
     .set_offline = log_dir_set_offline,
     .stall_ns = log_dir_stall_ns,
     .reserve_bytes = reserve_bytes,

@@ -75,6 +75,8 @@ struct dir_start {
     size_t start_offsets_size;
     struct log **logs; /* opened, and not yet in the table (LD1); each is a reference */
     size_t log_count, log_capacity;
+    struct log_identity *moved; /* see log_dir_find_moved(); they have no names */
+    size_t moved_count;
 
     /* ---- under log_manager.lock ---- */
     struct opening *opening; /* if log_manager_open_all() waits for this directory */
@@ -217,6 +219,10 @@ void log_dir_end_life(struct log_dir *d);
 /* Makes disk-life say that the directory has a journal. Its synced list then counts only together
  * with that journal (JN5). [pool] */
 MUST_USE enum err log_dir_note_journal(struct log_dir *d, struct errmsg *why);
+/* A run's partition directory is missing here. Returns the other log directory that has it, or
+ * NULL. That one may have recovered the log already, so the log goes offline at the end of the
+ * start, and the next start replays the runs that the caller saves there. [pool] */
+const char *log_dir_find_moved(struct log_dir *d, const struct journal_entry *run);
 /* From now on the directory answers only for this incarnation: either the cluster has registered
  * it, or records of earlier ones turned out to be missing. */
 void log_dir_forget_earlier_lives(struct log_dir *d);

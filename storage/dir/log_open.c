@@ -5,6 +5,7 @@
 
 #include "protocol/base/dir_scan.h"
 #include "protocol/base/elapsed.h"
+#include "protocol/base/grow.h"
 #include "storage/dir/clean_state.h"
 #include "storage/dir/log_late.h"
 #include "storage/dir/log_manager.h"
@@ -247,6 +248,26 @@ static void remove_leftovers_in(struct log_dir *d)
         log_warn(d->logger, "storage", "%s", why.text);
 }
 
+static void stop_moved_logs(struct log_dir *d)
+{
+    struct dir_start *s = &d->manager->clocks[d->index].start;
+
+    for (size_t i = 0; i < s->moved_count; i++) {
+        struct log *l = log_manager_find(d->manager, &s->moved[i].topic_id, s->moved[i].partition);
+
+        if (l == NULL)
+            continue;
+        log_set_offline(l,
+                        "it was moved here after a crash, and its newest records were only in the "
+                        "journal of %s. It has them now, so restart the node",
+                        d->path);
+        log_unref(l);
+    }
+    free(s->moved);
+    s->moved = NULL;
+    s->moved_count = 0;
+}
+
 static void job_ended(struct opening *o)
 {
     if (atomic_fetch_sub(&o->jobs_left, 1) != 1)
@@ -254,6 +275,10 @@ static void job_ended(struct opening *o)
 
     struct log_manager *m = o->manager;
 
+    for (int i = 0; i < m->dir_count; i++) {
+        if (!atomic_load(&m->dirs[i].is_late))
+            stop_moved_logs(&m->dirs[i]);
+    }
     /* A late directory may still need the start offsets of the others. */
     for (int i = 0; i < m->dir_count && log_manager_late_path(m) == NULL; i++) {
         free(m->clocks[i].start.start_offsets);
@@ -640,6 +665,24 @@ static const struct log_dir *find_elsewhere(const struct log_dir *d, const char 
         }
     }
     return NULL;
+}
+
+const char *log_dir_find_moved(struct log_dir *d, const struct journal_entry *run)
+{
+    struct dir_start *s = &d->manager->clocks[d->index].start;
+    char folder[LOG_PATH_MAX];
+
+    (void)snprintf(folder, sizeof folder, "%.*s-%d", STR_ARG(run->topic), run->partition);
+
+    const struct log_dir *other = find_elsewhere(d, folder);
+
+    /* Without the end of the start between the two, the log may have other records by now. */
+    if (other == NULL || atomic_load(&d->is_late) || atomic_load(&other->is_late))
+        return NULL;
+    s->moved = grow_by_one(s->moved, s->moved_count, sizeof *s->moved);
+    s->moved[s->moved_count++] =
+        (struct log_identity){.topic_id = run->topic_id, .partition = run->partition};
+    return other->path;
 }
 
 /* A move changes only what is logged. This directory cannot vouch for files that it no longer

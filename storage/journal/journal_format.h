@@ -11,8 +11,9 @@
 
 #include "protocol/base/env.h"
 
-/* In a log directory. The empty marker exists only while the journal does, so that a start notices
- * if the journal was removed. A journal that could not be replayed whole gets the third name. */
+/* In a log directory. The marker exists only while the journal does, and holds its generation. So a
+ * start notices if the journal was removed or replaced. A journal that could not be replayed whole
+ * gets the third name. */
 #define FILE_JOURNAL         "fluxmq-journal"
 #define FILE_JOURNAL_MARKER  "storage-journaled"
 #define FILE_JOURNAL_DAMAGED "fluxmq-journal.damaged"

@@ -119,7 +119,7 @@ static int compare_places(const void *x, const void *y)
     return order != 0 ? order : (a->offset > b->offset) - (a->offset < b->offset);
 }
 
-static enum err find_file(struct env *env, const char *dir, const char *name, struct errmsg *why)
+enum err journal_find_file(struct env *env, const char *dir, const char *name, struct errmsg *why)
 {
     struct text path = {.ptr = NULL};
     struct file *f;
@@ -145,7 +145,7 @@ static enum err apply_release_files(struct journal_reader *r, const char *dir, s
             continue;
         journal_release_name(&p->topic_id, p->partition, name);
 
-        enum err e = find_file(r->file->env, dir, name, why);
+        enum err e = journal_find_file(r->file->env, dir, name, why);
 
         if (e != ERR_NONE && e != ERR_NOT_FOUND)
             return e;
@@ -176,18 +176,40 @@ static void keep_needed(struct journal_reader *r, uint64_t tail)
     r->firsts[r->log_count] = count;
 }
 
+/* The generation is 0 if a crash came before the marker had it. */
+static enum err read_marker(struct env *env, const char *dir, uint64_t *generation,
+                            struct errmsg *why)
+{
+    struct text path = {.ptr = NULL};
+    uint8_t *p = NULL;
+    size_t size = 0;
+
+    text_add(&path, "%s/" FILE_JOURNAL_MARKER, dir);
+
+    enum err e = file_slurp(env, path.ptr, FILE_BLOCK_BYTES, &p, &size, why);
+
+    *generation = e == ERR_NONE && size == sizeof *generation ? load_be64(p) : 0;
+    if (e == ERR_NONE)
+        free(p);
+    text_deinit(&path);
+    return e;
+}
+
 /* The marker is created after the first block is durable, and before any other frame is written. */
 static enum err read_file(struct journal_reader *r, const char *dir, bool has_marker,
-                          struct errmsg *why)
+                          uint64_t generation, struct errmsg *why)
 {
     uint8_t *buffer = xmalloc(JOURNAL_EXTENT_BYTES_MAX);
     struct scan s = {.count = 0};
     struct journal_frame first;
     size_t size = 0;
     enum err e = read_at(r, 0, buffer, FILE_BLOCK_BYTES, &size, why);
+    bool is_valid = e == ERR_NONE && journal_frame_decode(buffer, size, 0, &first) &&
+                    first.sequence == 0 && first.generation != 0;
 
-    if (e == ERR_NONE && journal_frame_decode(buffer, size, 0, &first) && first.sequence == 0 &&
-        first.generation != 0) {
+    if (is_valid && generation != 0 && first.generation != generation) {
+        errmsg_set(&r->damage, "%s is another directory's journal, or an older copy", r->path.ptr);
+    } else if (is_valid) {
         if (file_size(r->file) < first.tail)
             errmsg_set(&r->damage, "%s has %llu bytes where %llu were written", r->path.ptr,
                        (unsigned long long)file_size(r->file), (unsigned long long)first.tail);
@@ -221,7 +243,8 @@ static bool is_journaled(struct env *env, const char *dir)
 enum err journal_reader_open(struct env *env, const char *dir, struct journal_reader **out,
                              struct errmsg *why)
 {
-    enum err marker = find_file(env, dir, FILE_JOURNAL_MARKER, why);
+    uint64_t generation;
+    enum err marker = read_marker(env, dir, &generation, why);
 
     if (marker != ERR_NONE && marker != ERR_NOT_FOUND)
         return marker;
@@ -235,7 +258,7 @@ enum err journal_reader_open(struct env *env, const char *dir, struct journal_re
     enum err e = file_open(env, r->path.ptr, FILE_READ_ONLY, &r->file, why);
 
     if (e == ERR_NONE) {
-        e = read_file(r, dir, marker == ERR_NONE, why);
+        e = read_file(r, dir, marker == ERR_NONE, generation, why);
     } else if (e == ERR_NOT_FOUND && marker == ERR_NONE) {
         errmsg_set(&r->damage, "%s was removed", r->path.ptr);
         e = ERR_NONE;

@@ -35,6 +35,10 @@ int journal_reader_find(const struct journal_reader *r, const struct uuid *topic
 MUST_USE enum err journal_reader_collect(const struct journal_reader *r, int log,
                                          struct journal_runs *out, struct errmsg *why);
 
+/* Returns ERR_NOT_FOUND if the directory has no file of this name. */
+MUST_USE enum err journal_find_file(struct env *env, const char *dir, const char *name,
+                                    struct errmsg *why);
+
 /* Steps through the runs. *at begins as 0. */
 bool journal_runs_next(const struct journal_runs *runs, size_t *at, struct journal_entry *out);
 

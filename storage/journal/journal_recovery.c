@@ -80,6 +80,25 @@ void journal_recovery_check_end(const struct journal_recovery *r, const char *pa
     r->on_loss(r->ctx, why.text);
 }
 
+static enum err save(const struct journal_recovery *r, const struct journal_runs *runs,
+                     struct errmsg *why)
+{
+    enum err e = journal_save(r->env, r->dir, runs, why);
+    struct journal_entry first;
+    size_t at = 0;
+
+    if (e != ERR_NOT_FOUND)
+        return e;
+    CHECK(journal_runs_next(runs, &at, &first));
+
+    const char *other = r->find_moved != NULL ? r->find_moved(r->ctx, &first) : NULL;
+
+    if (other != NULL)
+        return journal_save(r->env, other, runs, why);
+    errmsg_set(why, "%s/%.*s-%d is missing", r->dir, STR_ARG(first.topic), first.partition);
+    return e;
+}
+
 enum err journal_recovery_save_rest(const struct journal_recovery *r, struct errmsg *why)
 {
     enum err e = ERR_NONE;
@@ -91,7 +110,7 @@ enum err journal_recovery_save_rest(const struct journal_recovery *r, struct err
             continue;
         e = journal_reader_collect(r->reader, i, &runs, why);
         if (e == ERR_NONE)
-            e = take_loss(r, journal_save(r->env, r->dir, &runs, why), ERR_NOT_FOUND, why);
+            e = take_loss(r, save(r, &runs, why), ERR_NOT_FOUND, why);
         free(runs.bytes);
     }
     return e;

@@ -11,11 +11,13 @@
 
 #include "storage/journal/journal_replay.h"
 
-/* The caller sets the first four fields. If it is not opened, it replays only saved runs. */
+/* The caller sets the first five fields. If it is not opened, it replays only saved runs. */
 struct journal_recovery {
     struct env *env;
     const char *dir;
     void (*on_loss)(void *ctx, const char *cause);
+    /* It may be NULL. Returns the log directory to which the run's partition was moved, or NULL. */
+    const char *(*find_moved)(void *ctx, const struct journal_entry *run);
     void *ctx;
     struct journal_reader *reader; /* NULL if there is nothing to replay */
     atomic_bool *has_log;          /* for each of the reader's logs */
@@ -38,8 +40,8 @@ MUST_USE enum err journal_recovery_replay(struct journal_recovery *r,
 /* The valid batches in the partition directory `path` end at `end_offset` after the replay. */
 void journal_recovery_check_end(const struct journal_recovery *r, const char *path,
                                 int64_t end_offset, int64_t durable_end_offset);
-/* If a log was not replayed, its directory could not be read. That gets the runs for a later start.
- */
+/* If a log was not replayed, its directory could not be read or was moved. That directory gets the
+ * runs for a later start. */
 MUST_USE enum err journal_recovery_save_rest(const struct journal_recovery *r, struct errmsg *why);
 
 #endif

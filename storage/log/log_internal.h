@@ -322,6 +322,7 @@ struct log_dir_calls {
     enum err (*lower_checkpoints)(struct log *l, struct errmsg *why);
     void (*end_life)(struct log_dir *d);
     enum err (*note_journal)(struct log_dir *d, struct errmsg *why);
+    const char *(*find_moved)(struct log_dir *d, const struct journal_entry *run);
     void (*set_offline)(struct log_dir *d, const char *why);
     uint64_t (*stall_ns)(const struct log_dir *d);
     /* log.dir.reserve.bytes, or -1 for the default. */

@@ -327,10 +327,28 @@ static enum err extend_file(struct log_dir *d, struct file *f, int count, struct
     return e;
 }
 
+static enum err create_marker(struct log_dir *d, struct errmsg *why) REQUIRES(d->journal.files)
+{
+    uint8_t generation[sizeof d->journal.generation];
+    struct file *f = NULL;
+    enum err e = create_file(d, FILE_JOURNAL_MARKER, 0, &f, why);
+    int slot = log_dir_io_begin(d);
+
+    store_be64(generation, d->journal.generation);
+    if (e == ERR_NONE)
+        e = file_write(f, 0, generation, sizeof generation, why);
+    if (e == ERR_NONE)
+        e = file_sync(f, why);
+    log_dir_io_end(d, slot);
+    if (f != NULL)
+        file_unref(f);
+    return e;
+}
+
 static void open_file(struct log_dir *d) REQUIRES(d->journal.files)
 {
     struct dir_journal *j = &d->journal;
-    struct file *f = NULL, *marker = NULL;
+    struct file *f = NULL;
     struct errmsg why = {""};
 
     j->generation = env_random_u64(d->env) | 1;
@@ -345,9 +363,7 @@ static void open_file(struct log_dir *d) REQUIRES(d->journal.files)
     if (e == ERR_NONE)
         e = extend_file(d, f, EXTENTS_MIN, &why);
     if (e == ERR_NONE)
-        e = create_file(d, FILE_JOURNAL_MARKER, 0, &marker, &why);
-    if (marker != NULL)
-        file_unref(marker);
+        e = create_marker(d, &why);
     if (e == ERR_NONE)
         e = d->calls->note_journal(d, &why);
     log_journal_lock_writing(j);
@@ -411,6 +427,22 @@ static bool wants_empty_frame(const struct dir_journal *j, uint64_t oldest_pin, 
            (j->filled_frame + 1 == j->ring.next || oldest_pin > j->ring.tail);
 }
 
+/* Frames in a file without a name would be acknowledged, and no start would find them. */
+static bool was_removed(struct log_dir *d)
+{
+    struct errmsg ignored;
+    int slot = log_dir_io_begin(d);
+    bool is_gone = journal_find_file(d->env, d->path, FILE_JOURNAL, &ignored) == ERR_NOT_FOUND;
+
+    log_dir_io_end(d, slot);
+    if (is_gone)
+        log_warn(d->logger, "storage",
+                 "%s/" FILE_JOURNAL " was removed while the node was running. Its records are now "
+                 "synced in their segments, and the file is created again",
+                 d->path);
+    return is_gone;
+}
+
 /* Returns false if the journal must be closed. */
 static bool tend_open_file(struct log_dir *d, bool has_ticked) REQUIRES(d->journal.files)
 {
@@ -434,7 +466,8 @@ static bool tend_open_file(struct log_dir *d, bool has_ticked) REQUIRES(d->journ
     int spared = extents_spared(d), limit = MIN(spared, useful);
 
     if (j->state != JOURNAL_OPEN || count > 2 * spared || quiet_ns >= ns_of_ms(j->idle_ms) ||
-        (has_ticked && is_pinned_by_offline_log(j, oldest_pin)))
+        (has_ticked && oldest_pin < next &&
+         (is_pinned_by_offline_log(j, oldest_pin) || was_removed(d))))
         return false;
     if (count - free_count > MAX(count, limit) / 2)
         sync_oldest(d, oldest_pin + (next - oldest_pin) / 4 + 1);

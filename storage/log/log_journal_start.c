@@ -32,10 +32,17 @@ static void report_loss(void *ctx, const char *cause)
     mutex_unlock(&d->lock);
 }
 
+static const char *find_moved(void *ctx, const struct journal_entry *run)
+{
+    struct log_dir *d = ctx;
+
+    return d->calls->find_moved(d, run);
+}
+
 static struct journal_recovery recovery_of(struct log_dir *d)
 {
     return (struct journal_recovery){
-        .env = d->env, .dir = d->path, .on_loss = report_loss, .ctx = d};
+        .env = d->env, .dir = d->path, .on_loss = report_loss, .find_moved = find_moved, .ctx = d};
 }
 
 enum err log_journal_load(struct log_dir *d, struct errmsg *why)

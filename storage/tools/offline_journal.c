@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "storage/dir/log_manager.h"
 #include "storage/format/storage_life.h"
@@ -21,6 +22,41 @@ static enum err open_recovery(struct journal_recovery *r, const struct log_dir_f
 {
     return journal_recovery_open(
         r, d->clean && log_dir_read_marker(r->env, d->path, d->ours) == MARKER_KAFKA, why);
+}
+
+static bool has_folder(const struct log_dir_facts *d, const struct journal_entry *run)
+{
+    char name[VERIFY_PATH_MAX];
+
+    (void)snprintf(name, sizeof name, "%.*s-%d", STR_ARG(run->topic), run->partition);
+    for (size_t i = 0; i < d->folder_count; i++)
+        if (strcmp(d->folders[i], name) == 0)
+            return true;
+    return false;
+}
+
+/* A missing partition may have been moved, and a replay here would give up its newest records. */
+static enum err check_folders(const struct journal_recovery *r, const struct log_dir_facts *d,
+                              struct errmsg *why)
+{
+    enum err e = ERR_NONE;
+
+    for (int i = 0; e == ERR_NONE && i < journal_recovery_log_count(r); i++) {
+        struct journal_runs runs;
+        struct journal_entry run;
+        size_t at = 0;
+
+        e = journal_reader_collect(r->reader, i, &runs, why);
+        if (e == ERR_NONE && journal_runs_next(&runs, &at, &run) && !has_folder(d, &run)) {
+            errmsg_set(why,
+                       "the journal has the newest records of %.*s-%d, which is not in %s; move it "
+                       "back, or start the node, which looks for it in all its log.dirs",
+                       STR_ARG(run.topic), run.partition, d->path);
+            e = ERR_CORRUPT;
+        }
+        free(runs.bytes);
+    }
+    return e;
 }
 
 /* ---- verifying ---- */
@@ -47,8 +83,11 @@ void offline_journal_verify(struct env *env, const struct log_dir_facts *d, stru
     struct errmsg why = {""};
     enum err e = open_recovery(&recovery, d, &why);
 
+    if (e == ERR_NONE)
+        e = check_folders(&recovery, d, &why);
     if (e != ERR_NONE && e != ERR_NOT_FOUND)
-        verify_report_add(r, FINDING_IO, FINDING_DAMAGE, path, 0, -1, -1, "%s", why.text);
+        verify_report_add(r, e == ERR_CORRUPT ? FINDING_JOURNAL : FINDING_IO, FINDING_DAMAGE, path,
+                          0, -1, -1, "%s", why.text);
     if (journal_recovery_log_count(&recovery) > 0)
         verify_report_add(r, FINDING_JOURNAL, FINDING_CRASH, path, 0, -1, -1,
                           "it holds records of %d partitions that their segments may lack; the "
@@ -151,6 +190,8 @@ enum err offline_journal_replay(struct env *env, const struct log_dir_facts *d, 
     bool has_journal = e == ERR_NONE;
 
     e = e == ERR_NOT_FOUND ? ERR_NONE : e;
+    if (e == ERR_NONE)
+        e = check_folders(&x.recovery, d, why);
     for (size_t i = 0; e == ERR_NONE && i < d->folder_count; i++)
         e = replay_folder(&x, d->folders[i], why);
     if (e == ERR_NONE)

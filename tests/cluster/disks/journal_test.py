@@ -128,6 +128,24 @@ def test_a_damaged_journal_is_reported(disk_cluster, damage):
     assert "cannot be replayed whole" in node.log_since_start()
 
 
+@pytest.mark.root
+def test_a_partition_that_is_moved_after_a_crash_keeps_its_newest_records(disk_cluster):
+    cluster, node, acknowledged = cut_with_journal(disk_cluster)
+    old = Path(node.log_dirs[0])
+    new = old.with_name("second")
+    new.mkdir()
+    node.log_dirs.append(str(new))
+    (old / "t-1").rename(new / "t-1")
+    for command in (["verify"], ["repair"], ["repair", "--yes"]):
+        result = tool(node, *command, old)
+        assert result.returncode == 1 and "newest records of t-1" in result.stdout + result.stderr, result
+    cluster.start()
+    assert "t-1 is offline: it was moved here after a crash" in node.log_since_start()
+    cluster.stop(1)
+    cluster.start()
+    assert eventually(lambda: not lost(cluster, acknowledged), pause=0.2)
+
+
 @pytest.mark.light
 def test_a_purge_erases_the_journals_copy(fluxmq):
     with Cluster(1, fluxmq=fluxmq, workers=1) as cluster:

@@ -663,6 +663,37 @@ static void a_removed_journal_ends_the_vouching(void **state)
     assert_loss_is_reported(x, 1);
 }
 
+static void an_older_journal_is_not_replayed(void **state)
+{
+    struct fixture *x = *state;
+    char path[1024], aside[1024];
+
+    commit(x, 0, 10);
+    assert_int_equal(link(path_of(x, path, FILE_JOURNAL), path_of(x, aside, "copy")), 0);
+    power_cycle(x);
+    log_manager_allow_journals(x->f.manager);
+    commit(x, 0, 10);
+    tick(x, 1);
+    commit(x, 0, 10);
+    power_off(x);
+    assert_int_equal(rename(aside, path), 0);
+    assert_loss_is_reported(x, 3);
+}
+
+static void a_journal_that_is_removed_while_it_is_open_loses_nothing(void **state)
+{
+    struct fixture *x = *state;
+    char path[1024];
+
+    commit(x, 0, 10);
+    assert_int_equal(unlink(path_of(x, path, FILE_JOURNAL)), 0);
+    tick(x, 1);
+    commit(x, 0, 10);
+    power_cycle(x);
+    assert_records(x, 0, 3);
+    assert_true(vouches(x));
+}
+
 static void removing_the_marker_too_hides_no_loss(void **state)
 {
     struct fixture *x = *state;
@@ -937,6 +968,8 @@ int main(void)
         TEST(a_quiet_journal_confirms_its_last_frame),
         TEST(a_removed_journal_ends_the_vouching),
         TEST(removing_the_marker_too_hides_no_loss),
+        TEST(an_older_journal_is_not_replayed),
+        TEST(a_journal_that_is_removed_while_it_is_open_loses_nothing),
         TEST(a_shortened_journal_ends_the_vouching),
         TEST(a_frame_of_another_generation_is_ignored),
         TEST(a_replay_overwrites_no_other_batch),
