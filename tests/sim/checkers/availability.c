@@ -3,6 +3,7 @@
 #include "raft-meta/image/image.h"
 #include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/watch.h"
+#include "tests/sim/world/net.h"
 
 #define LOOK_NS     SIM_MS(20)
 #define UNHARMED_NS SIM_S(10) /* longer than any session */
@@ -68,6 +69,15 @@ static uint32_t nodes_of(const int32_t *nodes, int count)
     return bits;
 }
 
+/* One response can take longer than the lag time, and the follower then does lag. */
+static bool awaits_long_response(const struct availability *a, int leader, int follower)
+{
+    struct sim *s = a->run->sim;
+    uint64_t at_ns = leader > 0 ? net_long_response_ns(sim_net(s), leader, follower) : 0;
+
+    return excused(s, EXCUSE_LONG_RESPONSE, at_ns != 0 && sim_now(s) - at_ns < SIM_S(1));
+}
+
 static void check_partition(const struct availability *a, const struct topic_image *t,
                             int32_t partition, const struct partition_image *was)
 {
@@ -76,7 +86,8 @@ static void check_partition(const struct availability *a, const struct topic_ima
     uint32_t left = nodes_of(was->isr, was->isr_count) & ~nodes_of(is->isr, is->isr_count);
 
     /* A reassignment may remove a replica, even the leader. */
-    if ((left & replicas) != 0)
+    if ((left & replicas) != 0 &&
+        !awaits_long_response(a, was->leader, __builtin_ctz(left & replicas)))
         sim_violation(a->run->sim, "AV1", "%.*s-%d: node %d left the ISR without a fault",
                       STR_ARG(t->name), partition, __builtin_ctz(left & replicas));
     if (was->leader >= 0 && is->leader != was->leader && is->leader != is->replicas[0] &&

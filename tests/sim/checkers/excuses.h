@@ -28,6 +28,7 @@
     X(NEVER_FLUSHED, SKIPS, 12, "H48h: a log without a sync may lose its start")                   \
     X(DELETION_MISSED, SKIPS, 39, "H48h, KP4: the leader may have missed a deletion")              \
     X(UNINFORMED, PASSES, 2, "H48h, P5: the node is behind after a fault")                         \
+    X(LONG_RESPONSE, PASSES, 0, "F18, AV1: the leader is still sending a long response")           \
     X(METADATA_LAG, SKIPS, 78, "P8: the node may not have the change yet")                         \
     X(NEW_INCARNATION, PASSES, 0, "H48h, P2: lower after a restart, move or loss")                 \
     X(WRONG_CLOCK, SKIPS, 20, "H48h, KV6, TS8: a wall clock may be wrong")                         \

@@ -533,7 +533,12 @@ static void check_follower(struct watch *w, struct watched *p, int topic, int no
         return;
     }
     sim_checked(sim_of(w), "F18");
-    if (now - owed->since_ns > OWED_NS)
+    if (now - owed->since_ns <= OWED_NS)
+        return;
+    if (excused(sim_of(w), EXCUSE_LONG_RESPONSE,
+                net_long_response_ns(sim_net(sim_of(w)), p->leader, node) > owed->since_ns))
+        owed->since_ns = now;
+    else
         sim_violation(sim_of(w), "F18",
                       "%s-%d: node %d has lacked the high watermark %lld for %llu ms",
                       oracle_topic_name(w->run->oracle, topic), p->partition, node,

@@ -8,6 +8,7 @@
 #define MACHINES_MAX      164 /* up to 64 clients, from machine 100 on */
 #define PORT_ANY_FIRST    30000
 #define LOOPBACK_NS       SIM_US(20)
+#define LONG_RESPONSE_NS  SIM_MS(200)
 #define RESENT_AFTER_NS   SIM_MS(100) /* what was held by a cut comes about so long after it */
 #define CONNECT_AGAIN_NS  SIM_MS(500)
 #define WRITES_CUT_ONE_IN 12 /* one write in so many is taken in part */
@@ -31,6 +32,7 @@ struct pipe {
     bool stalled;          /* by a cut, or the receiver's machine is off */
     uint64_t stall_number; /* a patience that ends must be that of this stall */
     bool writer_waits;
+    uint64_t filled_ns; /* when the window was first full since the reader last wrote, or 0 */
 };
 
 struct net_end {
@@ -92,7 +94,7 @@ struct net {
     size_t window_bytes, least_window_bytes;
     bool cut[MACHINES_MAX][MACHINES_MAX], dialed[MACHINES_MAX][MACHINES_MAX];
     int cut_port[MACHINES_MAX][MACHINES_MAX];
-    uint64_t slow_ns[MACHINES_MAX][MACHINES_MAX];
+    uint64_t slow_ns[MACHINES_MAX][MACHINES_MAX], long_response_ns[MACHINES_MAX][MACHINES_MAX];
     bool refuses[MACHINES_MAX], off[MACHINES_MAX];
     struct list connections, listeners, processes;
     int connection_count, port_next;
@@ -452,6 +454,17 @@ enum err net_end_read(struct net_end *e, void *p, size_t size, size_t *n)
     return ERR_NONE;
 }
 
+static void note_full_window(struct connection *c, int side)
+{
+    struct pipe *out = &c->pipes[side];
+    uint64_t now = sim_now(c->net->sim);
+
+    if (out->filled_ns == 0)
+        out->filled_ns = now;
+    if (now - out->filled_ns >= LONG_RESPONSE_NS)
+        c->net->long_response_ns[c->machines[side]][c->machines[!side]] = now;
+}
+
 enum err net_end_put(struct net_end *e, const void *p, size_t size, size_t *n)
 {
     struct connection *c = e->connection;
@@ -462,6 +475,9 @@ enum err net_end_put(struct net_end *e, const void *p, size_t size, size_t *n)
     if (e->reset)
         return ERR_CLOSED;
     *n = 0;
+    c->pipes[!e->side].filled_ns = 0;
+    if (take < size)
+        note_full_window(c, e->side);
     if (take > 1 && sim_below(s, DICE_NET, WRITES_CUT_ONE_IN) == 0)
         take = 1 + (size_t)sim_below(s, DICE_NET, take);
     out->writer_waits = take < size;
@@ -774,6 +790,11 @@ void net_cut_port(struct net *n, int from, int to, int port)
 uint64_t net_resent_ns(const struct net *n)
 {
     return n->resent_ns;
+}
+
+uint64_t net_long_response_ns(const struct net *n, int from, int to)
+{
+    return n->long_response_ns[from][to];
 }
 
 bool net_has_dialed(const struct net *n, int from, int to)

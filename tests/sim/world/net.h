@@ -42,6 +42,9 @@ void net_refuse(struct net *n, int machine, bool refuse);
 
 /* When the last segment arrives that a cut has held. That can be seconds after its end. */
 uint64_t net_resent_ns(const struct net *n);
+/* When `from` was last sending `to` a response that had filled its window for 0.2 s, or 0. With a
+ * small window, the backlog of one partition holds up a follower's others for seconds. */
+uint64_t net_long_response_ns(const struct net *n, int from, int to);
 /* Whether the machine `from` has ever tried to connect to `to`. */
 bool net_has_dialed(const struct net *n, int from, int to);
 
