@@ -208,6 +208,12 @@ static void remove_file(void *ctx, const struct dir_entry *e)
 enum err log_manager_remove_folder(struct log_manager *m, const char *path, struct errmsg *why)
 {
     struct emptying x = {.manager = m, .path = path};
+    struct published *published = clock_of_path(m, path)->dir->published;
+
+    /* L3. A failure must not stop the removal, which may be what frees the disk. */
+    if (published != NULL && published_sync_forgotten(published, why) != ERR_NONE)
+        log_warn(m->logger, "storage", "%s", why->text);
+
     enum err e = dir_list(m->env, path, remove_file, &x, why);
 
     if (m->closing)

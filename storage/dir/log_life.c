@@ -292,8 +292,8 @@ static int64_t check_log(struct log *l, struct witness *w, bool trusted)
 }
 
 /* Who was deleted or set aside is not missed: that its entry was given up may not have survived a
- * power failure which its folder's new name did. The kernel has written the entry long before
- * file.delete.delay.ms is over. */
+ * power failure which its folder's new name did. The file is synced before that folder is emptied.
+ */
 static void forgive(void *ctx, const struct dir_entry *e)
 {
     struct witness *w = ctx;

@@ -27,6 +27,7 @@ struct published {
     uint32_t *free GUARDED_BY(lock); /* cells that were given up */
     uint32_t free_count GUARDED_BY(lock), free_capacity GUARDED_BY(lock);
     bool is_outdated GUARDED_BY(lock);     /* the disk has the mark */
+    bool has_forgotten GUARDED_BY(lock);   /* the disk may still name a log that was given up */
     bool has_failed_sync GUARDED_BY(lock); /* later syncs may skip pages (S3) */
 };
 
@@ -214,7 +215,20 @@ void published_forget(struct published *p, uint32_t cell)
         p->free = xrealloc(p->free, p->free_capacity * sizeof *p->free);
     }
     p->free[p->free_count++] = cell;
+    p->has_forgotten = true;
     mutex_unlock(&p->lock);
+}
+
+enum err published_sync_forgotten(struct published *p, struct errmsg *why)
+{
+    mutex_lock(&p->lock);
+
+    enum err e = p->has_forgotten ? file_sync(p->file, why) : ERR_NONE;
+
+    p->has_forgotten = false; /* a second sync would not write the pages of a failed one (S3) */
+    p->has_failed_sync = p->has_failed_sync || e != ERR_NONE;
+    mutex_unlock(&p->lock);
+    return e;
 }
 
 static enum err store(struct published *p, uint64_t position, uint64_t value, struct errmsg *why)

@@ -56,6 +56,8 @@ MUST_USE enum err published_add(struct published *p, const struct published_entr
                                 uint32_t *cell, struct errmsg *why);
 /* The log is given up; the cell will be another's. */
 void published_forget(struct published *p, uint32_t cell);
+/* Syncs the file if a log was given up since the last such sync (L3). */
+MUST_USE enum err published_sync_forgotten(struct published *p, struct errmsg *why);
 MUST_USE enum err published_store(struct published *p, uint32_t cell, int64_t end_offset,
                                   struct errmsg *why);
 MUST_USE enum err published_store_stamped(struct published *p, uint32_t cell, int64_t end_offset,

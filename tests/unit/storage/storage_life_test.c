@@ -13,6 +13,7 @@
 #include "protocol/records/crc32c.h"
 #include "storage/format/published.h"
 #include "storage/os/disk_posix.h"
+#include "storage/dir/log_dir_kept.h"
 #include "storage/dir/log_manager.h"
 #include "storage/tools/repair.h"
 #include "tests/support/c/log_fixture.h"
@@ -26,7 +27,8 @@ struct fixture {
     bool is_old_kernel;          /* it names the disk, but not its page cache */
     bool lost_pages;             /* writing back has failed, and nobody was told */
     enum err store_error;        /* of published-offsets */
-    struct file_ops file_ops;
+    bool copies_at_sync;         /* each sync saves published-offsets as published-offsets.old */
+    struct file_ops file_ops, published_ops;
     enum err (*store_whole)(struct file *f, uint64_t offset, uint64_t value, struct errmsg *why);
 };
 
@@ -76,6 +78,22 @@ static enum err store(struct file *f, uint64_t offset, uint64_t value, struct er
     return of->store_error != ERR_NONE ? of->store_error : of->store_whole(f, offset, value, why);
 }
 
+static void save_published(const struct fixture *f)
+{
+    char command[2200];
+
+    (void)snprintf(command, sizeof command,
+                   "cd '%s' && cp " FILE_PUBLISHED " " FILE_PUBLISHED ".old", f->log.dir);
+    assert_int_equal(system(command), 0);
+}
+
+static enum err sync_published(struct file *f, struct errmsg *why)
+{
+    (void)why;
+    save_published(of_env(f->env));
+    return ERR_NONE;
+}
+
 static enum err open_file(struct env *env, const char *path, unsigned flags, struct file **out,
                           struct errmsg *why)
 {
@@ -88,6 +106,11 @@ static enum err open_file(struct env *env, const char *path, unsigned flags, str
         f->file_ops.ask_errors = ask_errors;
         f->file_ops.store = store;
         (*out)->ops = &f->file_ops;
+    }
+    if (e == ERR_NONE && f->copies_at_sync && strstr(path, FILE_PUBLISHED) != NULL) {
+        f->published_ops = f->file_ops;
+        f->published_ops.sync = sync_published;
+        (*out)->ops = &f->published_ops;
     }
     return e;
 }
@@ -300,6 +323,32 @@ static void deletion_before_a_power_failure_is_no_loss(void **state)
         test_env_advance_ms(&f->log.t, 2000); /* what was deleted goes */
         (void)test_env_run(&f->log.t);
     }
+}
+
+/* A purge does not wait until the kernel has written published-offsets. */
+static void a_purge_before_a_power_failure_is_no_loss(void **state)
+{
+    struct fixture *f = *state;
+    char path[1024], old[1024];
+
+    f->copies_at_sync = true;
+    kill_and_start(f);
+    fill(f, 3);
+    log_request_sync(f->log.log);
+    (void)test_env_run(&f->log.t);
+    save_published(f);
+    log_manager_purge(f->log.manager, f->log.log);
+    assert_true(log_dir_remove_one(&f->log.manager->dirs[0]));
+
+    int life = f->log.life;
+
+    log_fixture_crash(&f->log);
+    path_of(f, path, FILE_PUBLISHED);
+    path_of(f, old, FILE_PUBLISHED ".old");
+    assert_int_equal(rename(old, path), 0);
+    f->change.boot.b[3] ^= 1;
+    start(f);
+    assert_int_equal(verdict_on(f, life), SYNCED);
 }
 
 /* ---- in doubt ---- */
@@ -712,6 +761,7 @@ int main(void)
         TEST(truncation_is_no_loss),
         TEST(deletion_is_no_loss),
         TEST(deletion_before_a_power_failure_is_no_loss),
+        TEST(a_purge_before_a_power_failure_is_no_loss),
         TEST(another_page_cache),
         TEST(what_cannot_be_told_is_in_doubt),
         TEST(an_old_kernel_keeps_what_was_synced),
