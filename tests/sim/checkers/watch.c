@@ -7,6 +7,7 @@
 #include "raft-meta/fsm/snapshot.h"
 #include "replication/replica_manager.h"
 #include "storage/log/log.h"
+#include "tests/sim/checkers/blackouts.h"
 #include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/watch_events.h"
 #include "tests/sim/checkers/watch_feed.h"
@@ -569,6 +570,7 @@ static void watch_partition(struct watch *w, const struct image *image, const st
 
     oracle_replicas(w->run->oracle, topic, partition, state->replicas, state->replica_count);
     note_change(w, p, topic, image, state);
+    blackouts_check(w->run, t, partition);
     if (cuts != p->cuts || oracle_is_at_risk(w->run->oracle, topic, partition)) {
         p->cuts = cuts;
         p->cut_epoch = state->leader_epoch;
