@@ -53,25 +53,38 @@ static struct watched_dir *dir_of(struct journal_watch *w, const char *path)
 
 /* ---- JN1 and JN2: what a replay reaches ---- */
 
-static void expect_replay(const struct journal_watch *w, const struct watched_dir *d,
-                          const char *folder, const struct model_log *l, int64_t offset,
-                          const char *invariant, const char *claim)
+static void expect_end(const struct journal_watch *w, const struct watched_dir *d,
+                       const char *folder, int64_t end_offset, int64_t offset,
+                       const char *invariant, const char *claim)
 {
-    const struct inode *journal = dir_find(d->inode, FILE_JOURNAL);
-    const struct model_run *runs = NULL;
-    size_t count = 0;
-
-    if (l != NULL && journal != NULL && journal == dir_find_durable(d->inode, FILE_JOURNAL))
-        runs = journal_model_sure_runs(&d->journal, l, &count);
-
-    int64_t end_offset = replay_model_end(d->inode, folder, runs, count);
-
     sim_checked(w->volume->sim, invariant);
     if (end_offset < offset)
         sim_violation(w->volume->sim, invariant,
                       "m%d: /%s/%s %s %" PRId64
                       ", but a power failure now could leave only %" PRId64,
                       w->machine, d->name, folder, claim, offset, end_offset);
+}
+
+/* Returns NULL unless every power failure keeps that name. */
+static const struct inode *find_sure(const struct watched_dir *d, const char *name)
+{
+    const struct inode *i = dir_find(d->inode, name);
+
+    return i == dir_find_durable(d->inode, name) ? i : NULL;
+}
+
+static void expect_replay(const struct journal_watch *w, const struct watched_dir *d,
+                          const char *folder, const struct model_log *l, int64_t offset,
+                          const char *invariant, const char *claim)
+{
+    const struct inode *i = find_sure(d, folder);
+    const struct model_run *runs = NULL;
+    size_t count = 0;
+
+    if (l != NULL && find_sure(d, FILE_JOURNAL) != NULL)
+        runs = journal_model_sure_runs(&d->journal, l, &count);
+    expect_end(w, d, folder, i != NULL ? replay_model_end(i, runs, count) : 0, offset, invariant,
+               claim);
 }
 
 static bool is_chosen(const char *folder, const char *only)
@@ -156,10 +169,14 @@ static void check_recovery_points(const struct journal_watch *w, const struct wa
     char folder[FOLDER_SIZE];
     int64_t point;
 
-    for (struct str rest = str_from(points); next_offset(&rest, folder, &point);)
-        if (dir_find(d->inode, folder) != NULL && point > find_offset(starts, folder))
-            expect_replay(w, d, folder, NULL, point, "JN1",
-                          "is checkpointed as synced without the journal up to offset");
+    for (struct str rest = str_from(points); next_offset(&rest, folder, &point);) {
+        /* Its name may be unsynced, but reaches the disk before the checkpoint's. */
+        const struct inode *i = dir_find(d->inode, folder);
+
+        if (i != NULL && point > find_offset(starts, folder))
+            expect_end(w, d, folder, replay_model_end(i, NULL, 0), point, "JN1",
+                       "is checkpointed as synced without the journal up to offset");
+    }
     free(starts);
     free(points);
 }

@@ -103,21 +103,13 @@ static void replay_saved(struct reach *r, const struct inode *file)
     free(saved.bytes);
 }
 
-static bool has_durable_identity(const struct inode *dir, const char *name)
+int64_t replay_model_end(const struct inode *folder, const struct model_run *runs, size_t count)
 {
-    const struct inode *folder = dir_find_durable(dir, name);
-    const struct inode *id = folder != NULL ? dir_find_durable(folder, "partition.metadata") : NULL;
+    const struct inode *id = dir_find_durable(folder, "partition.metadata");
 
-    return id != NULL && folder == dir_find(dir, name) && id->durable_size > 0;
-}
-
-int64_t replay_model_end(const struct inode *dir, const char *name, const struct model_run *runs,
-                         size_t count)
-{
-    if (!has_durable_identity(dir, name))
+    if (id == NULL || id->durable_size == 0)
         return 0;
 
-    const struct inode *folder = dir_find(dir, name);
     const struct inode *saved = dir_find_durable(folder, FILE_SAVED_RUNS);
     const struct entry *last = folder->now + folder->now_count;
     int64_t end_offset = 0, ignored;

@@ -9,10 +9,9 @@
 #include "tests/sim/world/journal_model.h"
 #include "tests/sim/world/volume.h"
 
-/* Returns the end offset of the partition directory `name` in the log directory `dir`, after a
- * replay of its saved runs and of `runs`. Returns 0 if the directory itself may be lost. */
-int64_t replay_model_end(const struct inode *dir, const char *name, const struct model_run *runs,
-                         size_t count);
+/* Returns the end offset of a partition directory, after a replay of its saved runs and of `runs`.
+ * Returns 0 if its topic id may be lost. */
+int64_t replay_model_end(const struct inode *folder, const struct model_run *runs, size_t count);
 /* Whether a replay of the run would write bytes that this partition directory no longer has. */
 bool replay_model_revives(const struct inode *folder, const struct model_run *run);
 
