@@ -442,9 +442,9 @@ bool log_dir_read_aside(struct log_dir *d, const char *folder, struct log_identi
            read_identity(d, folder, out, &blank, &ignored) == ERR_NONE;
 }
 
-/* A folder that cannot tell whose it is. It held records if a checkpoint names it, or if it has
- * some and a name was written once: then nothing else takes its name. Records under a name that
- * never reached the disk, and that no checkpoint knows, were lost together with it. */
+/* A folder that cannot tell whose it is. It held records if a checkpoint or the journal names it,
+ * or if it has some and a name was written once: then nothing else takes its name. Records under a
+ * name that never reached the disk, and that no checkpoint knows, were lost together with it. */
 static void note_unnamed(struct dir_opening *d, const char *folder, const struct log_identity *id,
                          bool blank, const struct errmsg *why)
 {
@@ -468,7 +468,8 @@ static void note_unnamed(struct dir_opening *d, const char *folder, const struct
                    "this replica's records",
                    unreadable.text);
     } else {
-        u->held_records = u->recovery_point > 0 || u->start_offset > 0 || (records && !blank);
+        u->held_records = u->recovery_point > 0 || u->start_offset > 0 || (records && !blank) ||
+                          log_journal_names(d->dir, id);
         if (u->held_records)
             errmsg_set(&u->why,
                        "%s. Stop the node, then restore that file from another partition of the "

@@ -5,6 +5,7 @@
 
 #include "protocol/base/grow.h"
 #include "protocol/base/mutant.h"
+#include "protocol/records/crc32c.h"
 #include "storage/format/storage_life.h"
 
 /* Where an entry lies. The journal is too large to keep the entries themselves in memory. */
@@ -12,7 +13,7 @@ struct place {
     struct uuid topic_id;
     uint64_t sequence;
     int32_t partition;
-    uint32_t offset, size;
+    uint32_t offset, size, name_crc;
     bool is_release;
 };
 
@@ -43,6 +44,11 @@ static enum err read_at(const struct journal_reader *r, uint64_t offset, uint8_t
     return e;
 }
 
+static uint32_t name_crc(struct str topic)
+{
+    return crc32c(0, topic.ptr, (size_t)topic.len);
+}
+
 static void add_frame(struct journal_reader *r, struct scan *s, const struct journal_frame *f,
                       const uint8_t *p, uint64_t offset)
 {
@@ -61,6 +67,7 @@ static void add_frame(struct journal_reader *r, struct scan *s, const struct jou
         r->places[r->place_count++] = (struct place){.topic_id = e.topic_id,
                                                      .sequence = f->sequence,
                                                      .partition = e.partition,
+                                                     .name_crc = name_crc(e.topic),
                                                      .offset = (uint32_t)(offset + at - size),
                                                      .size = (uint32_t)size,
                                                      .is_release = e.is_release};
@@ -290,6 +297,19 @@ const char *journal_reader_damage(const struct journal_reader *r)
 int journal_reader_log_count(const struct journal_reader *r)
 {
     return r->log_count;
+}
+
+bool journal_reader_has_name(const struct journal_reader *r, struct str topic, int32_t partition)
+{
+    uint32_t crc = name_crc(topic);
+
+    for (int i = 0; i < r->log_count; i++) {
+        const struct place *p = &r->places[r->firsts[i]];
+
+        if (p->partition == partition && p->name_crc == crc)
+            return true;
+    }
+    return false;
 }
 
 int journal_reader_find(const struct journal_reader *r, const struct uuid *topic_id,

@@ -31,6 +31,8 @@ int journal_reader_log_count(const struct journal_reader *r);
 /* Returns the number of a log, or -1 if it has no runs. */
 int journal_reader_find(const struct journal_reader *r, const struct uuid *topic_id,
                         int32_t partition);
+/* Whether a log with runs has this topic name. A false match is possible, but very rare. */
+bool journal_reader_has_name(const struct journal_reader *r, struct str topic, int32_t partition);
 /* Runs that follow each other in a segment are joined. */
 MUST_USE enum err journal_reader_collect(const struct journal_reader *r, int log,
                                          struct journal_runs *out, struct errmsg *why);

@@ -30,6 +30,7 @@
 
 struct log;
 struct log_dir;
+struct log_identity;
 struct record_batch;
 struct segment;
 
@@ -124,6 +125,8 @@ void log_journal_stop(struct log_dir *d);
 
 MUST_USE enum err log_journal_load(struct log_dir *d, struct errmsg *why);
 bool log_journal_has_runs(const struct log *l);
+/* Whether it has runs of a partition with this name. The topic id is ignored. */
+bool log_journal_names(const struct log_dir *d, const struct log_identity *id);
 /* Before a log is recovered, also while the node runs. It sets the end that the log must reach. */
 MUST_USE enum err log_journal_replay(struct log *l, const struct folder *f, int64_t synced_offset,
                                      int64_t *end_offset, struct errmsg *why);

@@ -71,6 +71,14 @@ bool log_journal_has_runs(const struct log *l)
     return s != NULL && journal_recovery_has_runs(&s->recovery, &l->id.topic_id, l->id.partition);
 }
 
+bool log_journal_names(const struct log_dir *d, const struct log_identity *id)
+{
+    const struct journal_start *s = d->journal.start;
+
+    return s != NULL && s->recovery.reader != NULL &&
+           journal_reader_has_name(s->recovery.reader, str_from(id->topic), id->partition);
+}
+
 enum err log_journal_replay(struct log *l, const struct folder *f, int64_t synced_offset,
                             int64_t *end_offset, struct errmsg *why)
 {

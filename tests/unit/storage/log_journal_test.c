@@ -577,15 +577,15 @@ static void an_old_release_file_voids_no_new_run(void **state)
     assert_records(x, 0, 3);
 }
 
+/* No checkpoint says that the partition has records. */
 static void a_partition_without_its_id_keeps_its_runs(void **state)
 {
     struct fixture *x = *state;
     char path[1024], aside[1024];
-    struct errmsg why;
 
     commit(x, 1, 10);
-    assert_int_equal(log_dir_write_checkpoints(dir_of(x), &why), ERR_NONE);
     power_off(x);
+    (void)unlink(path_of(x, path, "recovery-point-offset-checkpoint"));
     assert_int_equal(
         rename(path_of(x, path, "orders-1/partition.metadata"), path_of(x, aside, "id")), 0);
     x->f.t.disk.open = open_watched;
