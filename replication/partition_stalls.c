@@ -48,9 +48,11 @@ void partition_stalls_observe(const struct partition *p, struct member *m,
 {
     int64_t end = counted_end(m, log);
     bool is_behind = log->durable_counts && end >= 0 && end < log->log_end_offset;
+    /* An acks=1 request does not need the min ISR (R29). */
     bool holds_up =
         is_behind && (MUTANT(904) || (end < log->durable_end_offset &&
-                                      count_holders(p, log, end, true) >= p->effective_min_isr));
+                                      (end < p->awaited_end ||
+                                       count_holders(p, log, end, true) >= p->effective_min_isr)));
 
     follower_stall_observe(&m->history->stall, end, is_behind, holds_up, moment(now_ns));
 }

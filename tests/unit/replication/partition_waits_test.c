@@ -257,6 +257,22 @@ static void a_follower_stays_if_the_min_isr_needs_it(void **state)
     expect_no_drop(f);
 }
 
+static void acks_one_drops_a_stalled_follower_below_the_min_isr(void **state)
+{
+    struct fixture *f = *state;
+
+    f->state.effective_min_isr = 3;
+    commit_isr(f, 3);
+    partition_await_isr(f->p, 110);
+    hold_up(f);
+    tick_after(f, STALL_NS - 1);
+    tick_after(f, 1);
+    assert_int_equal(proposed_count(f), 2);
+    commit_isr(f, 2);
+    assert_int_equal(partition_in_sync_end(f->p), 110);
+    assert_int_equal(partition_high_watermark(f->p), 100);
+}
+
 static void a_stalled_leader_drops_no_follower(void **state)
 {
     struct fixture *f = *state;
@@ -424,6 +440,7 @@ int main(void)
         t(a_stall_outside_the_isr_is_no_relapse),
         t(a_follower_stays_if_the_min_isr_needs_it),
         t(a_stalled_leader_drops_no_follower),
+        t(acks_one_drops_a_stalled_follower_below_the_min_isr),
         t(a_follower_stays_if_all_disks_have_stalled),
         t(a_follower_stays_among_slow_disks),
         t(a_follower_stays_if_it_joins_during_a_slow_sync),
