@@ -90,7 +90,9 @@ static const struct cli_action actions[] = {
      .operands_max = -1,
      .description =
          "Prints files of a partition as Kafka's dump tool does, one line per batch: segments "
-         "(.log), indexes (.index, .timeindex, .txnindex) and producer snapshots (.snapshot).",
+         "(.log), indexes (.index, .timeindex, .txnindex) and producer snapshots (.snapshot). "
+         "After a crash, the newest records may be only in the log directory's fluxmq-journal, "
+         "which it lists too.",
      .examples = "fluxmq dump --print-data-log data/orders-0/00000000000000000000.log\n",
      .flags = flags,
      .run = run_dump},

@@ -10,6 +10,7 @@
 #include "broker/commands/commands.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
+#include "raft-meta/fsm/feature_levels.h"
 
 enum { UPGRADE = 1, SAFE_DOWNGRADE = 2 }; /* the upgrade types of UpdateFeatures */
 #define LEVEL_HIGHEST (-1)
@@ -291,6 +292,10 @@ static int run_change(struct cli *cli, int8_t type)
     if (type == UPGRADE && !str_eq_lit(c.name, "transaction.version"))
         cli_say(cli, "This cannot be undone, and a binary that does not know the level can no "
                      "longer run in this cluster.");
+    if (str_eq_lit(c.name, "fluxmq.version") && c.before < DURABLE_DEFAULT_LEVEL &&
+        c.after >= DURABLE_DEFAULT_LEVEL)
+        cli_say(cli, "Writes will then wait for the disks, unless their topic has a flush.messages "
+                     "above 1.");
     if (!cli_confirm(cli, type == UPGRADE ? "raise the level" : "lower the level") ||
         !update(&c, c.after, false))
         return cli->admin->failure;
