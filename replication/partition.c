@@ -85,6 +85,11 @@ int64_t partition_in_sync_end(const struct partition *p)
     return MAX(p->high_watermark, p->reached_end);
 }
 
+bool partition_has_in_sync_waits(const struct partition *p)
+{
+    return p->awaited_end > partition_in_sync_end(p);
+}
+
 int partition_isr_count(const struct partition *p)
 {
     return p->isr_count;

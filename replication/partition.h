@@ -28,7 +28,7 @@
  *  R29 An acks=1 append may wait for the ISR, also below the min ISR. A follower joins the ISR only
  *      if it has every record that was acknowledged so.
  *  R31 If synced offsets count, the leader finds a stalled follower by itself (follower_stall.h),
- *      and drops it if the min ISR holds without it.
+ *      and drops it if the min ISR holds without it, or if an acks=1 append waits for it.
  *  R32 Where R5 does not apply, a replica's durable end still takes the place of its log end offset
  *      until it covers the leader's last batch of a transaction.
  *
@@ -201,6 +201,7 @@ void partition_await_isr(struct partition *p, int64_t offset);
 /* The ISR has the records below this offset. It is the high watermark, or above it if acks=1
  * appends have waited below the min ISR. */
 int64_t partition_in_sync_end(const struct partition *p);
+bool partition_has_in_sync_waits(const struct partition *p);
 
 /* The log grew, became durable further, or its start moved. */
 void partition_on_log(struct partition *p, const struct log_view *log, uint64_t now_ns,

@@ -107,6 +107,9 @@ struct replica {
     int32_t confirmed_epoch GUARDED_BY(lock);
     /* The leader of this epoch appends nothing more for clients, or -1 (R30). */
     int32_t closed_epoch GUARDED_BY(lock);
+    /* The last epoch in which it has led and given way, or -1; and whether all was committed. */
+    int32_t handed_epoch GUARDED_BY(lock);
+    bool is_handed_committed GUARDED_BY(lock);
     int64_t leader_cleaned_offset GUARDED_BY(lock);
     struct replica_throttled throttled GUARDED_BY(lock);
     /* The log is being cut on the pool: nobody appends, looks or leads meanwhile. A state that

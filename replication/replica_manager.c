@@ -460,7 +460,7 @@ static struct replica *replica_new(struct replica_manager *m, struct log *log,
     r->recovering_epoch = -1;
     r->partition_epoch = -1;
     r->confirmed_epoch = -1;
-    r->closed_epoch = -1;
+    r->closed_epoch = r->handed_epoch = -1;
     return r;
 }
 

@@ -28,7 +28,7 @@ bool handover_is_planned(const struct leader_change *c)
 
     if (leader < 0 || c->new->leader < 0 || c->new->leader == leader ||
         c->new->recovering_epoch != c->old->recovering_epoch ||
-        image_feature(c->after, "fluxmq.version") < ACKS_ONE_LEVEL)
+        image_feature(c->after, "fluxmq.version") < ACKS_ONE_LEVEL || MUTANT(902))
         return false;
 
     const struct broker_image *was = image_broker(c->before, leader);
@@ -39,13 +39,6 @@ bool handover_is_planned(const struct leader_change *c)
            replica_directory_state(c->after, c->old, leader) != DIRECTORY_STALLED;
 }
 
-/* An ELR member has only the records below the high watermark, and acks=1 may have passed it. */
-bool handover_is_needed(const struct leader_change *c, const struct topic_settings *s)
-{
-    return !MUTANT(902) &&
-           (!s->acks_one_waits || is_among(c->old->elr, c->old->elr_count, c->new->leader));
-}
-
 static void add(struct handovers *h, struct handover one)
 {
     if (one.replica == NULL)
@@ -54,8 +47,7 @@ static void add(struct handovers *h, struct handover one)
     h->v[h->count++] = one;
 }
 
-void handovers_add_topic(struct handovers *h, const struct node *n,
-                         struct topic_settings_cache *settings, const struct image *before,
+void handovers_add_topic(struct handovers *h, const struct node *n, const struct image *before,
                          const struct image *after, const struct uuid *topic_id)
 {
     const struct topic_image *was = image_topic_by_id(before, topic_id);
@@ -69,10 +61,11 @@ void handovers_add_topic(struct handovers *h, const struct node *n,
         if (c.old == c.new)
             continue;
 
-        bool gives = c.old->leader == n->config->node_id;
+        int32_t me = n->config->node_id;
+        bool gives = c.old->leader == me;
 
-        if ((gives || c.new->leader == n->config->node_id) && handover_is_planned(&c) &&
-            handover_is_needed(&c, topic_settings_cache_get(settings, after, is)))
+        if ((gives || c.new->leader == me || is_among(c.old->isr, c.old->isr_count, me)) &&
+            handover_is_planned(&c))
             add(h, (struct handover){.replica = replica_manager_find(n->replicas, topic_id, k),
                                      .other = gives ? c.new->leader : c.old->leader,
                                      .gives = gives});

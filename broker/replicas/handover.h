@@ -1,11 +1,12 @@
-/* broker/replicas/handover.h -- lets the successor of a live leader catch up before it leads (R30).
+/* broker/replicas/handover.h -- lets a live leader finish its work before another one leads (R30).
  *
- * The image moves a leadership in one step. If the old leader may have acknowledged records that
- * its successor lacks, both put off that step:
+ * The image moves a leadership in one step. The successor may lack acknowledged records then. And a
+ * Produce that waits would fail although its batch stays, so that a producer without idempotence
+ * would write it twice. So the old leader, its ISR and the successor put off that step:
  *
  *  1. The old leader refuses appends, and goes on serving Fetch requests in its old epoch.
- *  2. When the successor has fetched the whole log, the old leader resigns.
- *  3. The successor's next Fetch is refused, and it begins to lead.
+ *  2. When the successor has the whole log, and no Produce needs to wait, the old leader resigns.
+ *  3. The next Fetch of each of the others is refused, and they take the step.
  *
  * To the other nodes, this looks like an image that arrives late, so it is always safe.
  *
@@ -14,7 +15,6 @@
 #ifndef FLUXMQ_BROKER_HANDOVER_H
 #define FLUXMQ_BROKER_HANDOVER_H
 
-#include "broker/config/topic_settings_cache.h"
 #include "broker/context/node_context.h"
 #include "replication/replica_manager.h"
 
@@ -28,8 +28,6 @@ struct leader_change {
 
 /* Whether the leadership moves, and the old leader is still able to serve its log. Any thread. */
 bool handover_is_planned(const struct leader_change *c);
-/* Whether the successor of a planned change may lack acknowledged records. Any thread. */
-bool handover_is_needed(const struct leader_change *c, const struct topic_settings *s);
 
 /* This node's open handovers of one delta. It begins zeroed. */
 struct handovers {
@@ -37,9 +35,8 @@ struct handovers {
     size_t count;
 };
 
-/* Adds the partitions of the topic that this node gives up or takes over in that way. */
-void handovers_add_topic(struct handovers *h, const struct node *n,
-                         struct topic_settings_cache *settings, const struct image *before,
+/* Adds the partitions of the topic that this node leads, follows or takes over in that way. */
+void handovers_add_topic(struct handovers *h, const struct node *n, const struct image *before,
                          const struct image *after, const struct uuid *topic_id);
 /* Removes those that are complete, and calls `resign` for each of them that this node has led.
  * Returns true if none is left. */

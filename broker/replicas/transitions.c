@@ -747,16 +747,6 @@ static void resign(const struct image *i, struct replica *r)
     replica_set_state(r, &state);
 }
 
-static bool awaits_handover(const struct node *n, const struct leader_change *c, struct str topic)
-{
-    struct topic_settings settings;
-
-    if (!handover_is_planned(c))
-        return false;
-    config_topic_settings(n->config, c->after, topic, &settings);
-    return handover_is_needed(c, &settings);
-}
-
 static void resign_topic(struct node *n, const struct image_delta *d, const struct topic_change *c)
 {
     int32_t me = n->config->node_id;
@@ -764,8 +754,8 @@ static void resign_topic(struct node *n, const struct image_delta *d, const stru
     for (int32_t k = 0; k < MIN(c->before->partition_count, c->after->partition_count); k++) {
         const struct leader_change change = {d->before, d->after, topic_partition(c->before, k),
                                              topic_partition(c->after, k)};
-        bool is_lost = change.old->leader == me && change.new->leader != me &&
-                       !awaits_handover(n, &change, c->after->name);
+        bool is_lost =
+            change.old->leader == me && change.new->leader != me && !handover_is_planned(&change);
         struct replica *r = is_lost ? replica_manager_find(n->replicas, &c->id, k) : NULL;
 
         if (r == NULL)
@@ -952,16 +942,17 @@ static bool must_wait(struct transitions *t, struct transition *x)
     struct node *n = t->owner;
 
     for (int32_t i = 0; !x->has_sought_handovers && i < x->topic_count; i++)
-        handovers_add_topic(&x->handovers, n, x->settings, x->before, x->after, &x->topics[i]);
+        handovers_add_topic(&x->handovers, n, x->before, x->after, &x->topics[i]);
     x->has_sought_handovers = true;
     if (handovers_advance(&x->handovers, x->after, resign))
         return false;
     if (elapsed_ns(env_now_ns(n->env), x->pushed_ns) < HANDOVER_NS)
         return true;
-    log_warn(n->logger, "node",
-             "the next leaders of %zu partitions may not have caught up within %d s, so records "
-             "that were acknowledged with acks=1 may be lost",
-             x->handovers.count, (int)(HANDOVER_NS / 1000000000));
+    log_warn(
+        n->logger, "node",
+        "the next leaders of %zu partitions may not have caught up within %d s, so retries may "
+        "be stored twice, and records that only the old leader has acknowledged may be lost",
+        x->handovers.count, (int)(HANDOVER_NS / 1000000000));
     return false;
 }
 

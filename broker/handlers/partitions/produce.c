@@ -34,6 +34,7 @@
 #include "protocol/base/arena_raw.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/records/record_batch.h"
+#include "replication/replica_handover.h"
 #include "replication/replica_tier.h"
 #include "replication/replica_traffic.h"
 #include "storage/log/log_waiters.h"
@@ -272,6 +273,8 @@ static void acknowledge(struct produce *s, struct append *a)
     if (a->state != APPEND_WAITS ||
         !replica_acknowledged(a->replica, a->acks, a->leader_epoch, a->required_offset, &e))
         return;
+    if (e != ERR_NONE && replica_has_handed_over(a->replica, a->acks, a->leader_epoch))
+        e = ERR_NONE; /* R30 */
     s->waiting--;
     answer_error(a, told(s->request, a, e));
 }

@@ -61,13 +61,17 @@ class Producer(threading.Thread):
         patiently(lambda: len(self.acked) >= wanted, self.cluster.patience, what="further acknowledged writes")
 
 
-def assert_nothing_lost(c, acked):
+def stored(c, acked):
     def read():
         """a high watermark after the last acknowledged record"""
         (got,) = c.ask(lambda conn: wire.fetch(conn, [("t", [(0, 0)])]), [c.leader("t")])
         found = {int(n) for n in re.findall(rb"<(\d+)>", bytes(got.records or b""))}
         return found if acked[-1] in found else None
-    assert set(acked) - patiently(read, c.patience) == set()
+    return patiently(read, c.patience)
+
+
+def assert_nothing_lost(c, acked):
+    assert set(acked) - stored(c, acked) == set()
 
 
 def reassign(c, replicas):
@@ -116,6 +120,20 @@ def test_a_change_of_leaders_loses_nothing(fluxmq, event, configs):
             producer.write_more()
         assert_nothing_lost(c, producer.acked)
         assert not any("may not have caught up" in c.nodes[i].log_since_start() for i in c.running())
+
+
+@pytest.mark.parametrize("event", ["stop", "election", "move"])
+def test_a_planned_handover_keeps_no_record_that_it_has_refused(fluxmq, event):
+    """The producer would write such a record again."""
+    with distant_cluster(fluxmq) as c:
+        c.create("t", replicas=[[1, 2, 3]])
+        c.wait_in_sync()
+        with Producer(c) as producer:
+            producer.write_more()
+            HANDOVERS[event](c)
+            patiently(lambda: c.leader("t") > 0 and (c.leader("t") == 1) == (event == "election"), what="a new leader")
+            producer.write_more()
+        assert stored(c, producer.acked) == set(producer.acked)
 
 
 def test_writes_below_the_min_isr_survive_the_next_failure(fluxmq):
