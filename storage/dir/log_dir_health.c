@@ -45,6 +45,15 @@ static bool has_overtaken(const struct log_dir *other, const struct log_dir *d)
     return running_ns != 0 && atomic_load(&other->probe_began_ns) > running_ns + OVERTAKEN_NS;
 }
 
+/* If a much later probe has ended, the journal's frame does not just wait in the disk's queue. The
+ * directory then reports no work, because the controller would take that for the stall's excuse. */
+static bool has_hung_frame(const struct log_dir *d)
+{
+    uint64_t frame_ns = atomic_load(&d->journal.write_began_ns);
+
+    return frame_ns != 0 && atomic_load(&d->probe_began_ns) > frame_ns + OVERTAKEN_NS;
+}
+
 /* The directories of one file system slow each other down, so they share their work. */
 static uint64_t work_bytes(const struct log_manager *m, const struct log_dir *d)
 {
@@ -80,7 +89,7 @@ const char *log_manager_measure(const struct log_manager *m, int i, struct direc
     out->sync_ms = to_ms(running_ns != 0 ? MAX(took_ns, elapsed_ns(now_ns, running_ns)) : took_ns);
     if (began_ns != 0)
         out->sync_age_ms = to_ms(elapsed_ns(now_ns, began_ns));
-    out->work_bytes = (int64_t)work_bytes(m, d);
+    out->work_bytes = has_hung_frame(d) ? 0 : (int64_t)work_bytes(m, d);
     out->is_full = i < m->dir_count && atomic_load(&d->below_reserve);
     out->has_uncommitted = out->is_full && !atomic_load(&m->clocks[i].is_drained);
     return d->path;

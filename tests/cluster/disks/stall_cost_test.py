@@ -2,11 +2,16 @@
 
 The slow tests measure the delays. The others show that the leader needs no verdict of the controller."""
 
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
 
+from tests.cluster.disks.journal_test import write_through_journal
+from tests.cluster.production.flush_test import Gate
+from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -90,6 +95,36 @@ def test_the_delay_is_bounded(disk_cluster, fs, role, bound_s, leads_quorum):
         delay_s = write_to_each(c) - usual_s
     print(f"delayed by {delay_s:.2f} s")
     assert delay_s < bound_s
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_busy", [False, True], ids=["idle", "busy"])
+def test_a_hung_journal_delays_no_longer_than_a_hung_disk(fluxmq, is_busy):
+    """The leader's disk completes its probes, and if it is busy, also the syncs of large batches."""
+    def write_large_batches():
+        large = wire.encode_batch([(None, bytes(500_000), ())])
+        while is_busy and not stop.wait(0.05):
+            c.ask(lambda conn: wire.produce(conn, "large", 0, large))
+
+    stop = threading.Event()
+    with Cluster(3, fluxmq=fluxmq) as c, ThreadPoolExecutor(1) as pool:
+        gate = Gate(c.nodes[1])
+        (gate.dir / "journal.works").touch()
+        c.start()
+        c.create("large", replicas=[[1, 2, 3]])
+        create(c, [1, 2, 3])
+        write_through_journal(c.nodes[1], PARTITIONS)
+        writer = pool.submit(write_large_batches)
+        try:
+            usual_s = write_to_each(c)
+            (gate.dir / "journal.hold").touch()
+            delay_s = write_to_each(c) - usual_s
+        finally:
+            stop.set()
+            (gate.dir / "journal.hold").unlink(missing_ok=True)
+        writer.result()
+        print(f"delayed by {delay_s:.2f} s")
+        assert c.leader("t") != 1 and delay_s < 6
 
 
 @pytest.mark.slow

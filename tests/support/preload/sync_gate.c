@@ -4,10 +4,12 @@
  *
  *     TOPIC-N.hold     A sync of that partition's segments creates TOPIC-N.waits, and waits.
  *     TOPIC-N.fail     The sync then fails with EIO.
+ *     journal.works    The journal is written as usual.
+ *     journal.hold     A write of the journal waits.
  *     threads.fail     pthread_create() creates threads.refused, and fails.
  *
- * The syncs of segments do not reach the disk. Each write of a journal fails with EIO, so that the
- * partitions sync their own files. */
+ * The syncs of segments do not reach the disk. By default, each write of a journal fails with EIO,
+ * so that the partitions sync their own files. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -59,6 +61,10 @@ ssize_t pwrite(int fd, const void *p, size_t size, off_t offset)
     char path[PATH_MAX] = "";
 
     if (!path_has(fd, "/fluxmq-journal", path))
+        return REAL(pwrite)(fd, p, size, offset);
+    while (exists("journal", "hold"))
+        (void)usleep(POLL_US);
+    if (exists("journal", "works"))
         return REAL(pwrite)(fd, p, size, offset);
     errno = EIO;
     return -1;

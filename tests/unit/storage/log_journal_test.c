@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "storage/dir/clean_state.h"
+#include "storage/dir/log_dir_health.h"
 #include "storage/dir/log_dir_kept.h"
 #include "storage/dir/log_manager.h"
 #include "storage/journal/journal_reader.h"
@@ -34,6 +35,7 @@ struct fixture {
     struct segment_file segments[SEGMENTS_MAX];
     int segment_count, syncs, frames, probes;
     uint64_t stall_ns;
+    struct directory_vitals vitals;
     int64_t durable_during_sync;
     bool syncs_fail, frames_fail;
     void (*during_sync)(struct fixture *x), (*during_frame)(struct fixture *x);
@@ -392,6 +394,7 @@ static void hang_while_probes_succeed(struct fixture *x)
         x->probes += test_env_run_job(&x->f.t, JOB_PROBE);
     }
     x->stall_ns = log_manager_disk_stall_ns(x->f.manager);
+    (void)log_manager_measure(x->f.manager, 0, &x->vitals);
     x->during_frame = NULL;
 }
 
@@ -403,6 +406,7 @@ static void a_hung_frame_is_a_stall(void **state)
     commit(x, 0, 10);
     assert_int_equal(x->probes, 4);
     assert_int_equal(x->stall_ns, 4000000000);
+    assert_int_equal(x->vitals.work_bytes, 0); /* so the disk does not pass for a busy one */
     assert_int_equal(log_manager_disk_stall_ns(x->f.manager), 0);
 }
 
