@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from tests.cluster.operations.outage_views_test import ask
-from tests.support.harness.cluster import LEADER_ACKS, Cluster
+from tests.support.harness.cluster import LEADER_ACKS, UNSYNCED, Cluster
 from tests.support.harness.relay import Relay
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
@@ -155,19 +155,22 @@ def test_writes_below_the_min_isr_survive_the_next_failure(fluxmq):
 
 
 def test_the_key_decides_whether_a_write_waits(fluxmq):
+    """Only the leader of a synced topic drops the silent follower by itself (R31)."""
     with Cluster(3, {"broker.session.timeout.ms": 600_000}, fluxmq=fluxmq) as c, ExitStack() as stack:
         c.start()
         leader, follower = [c.raft_leader(), c.raft_leader() % 3 + 1]
-        for name, configs in (("waits", {}), ("alone", LEADER_ACKS)):
+        for name, configs in (("waits", UNSYNCED), ("alone", LEADER_ACKS), ("drops", {})):
             c.create(name, replicas=[[leader, follower]], configs={"min.insync.replicas": "2", **configs})
         c.wait_serving()
+        conn = stack.enter_context(c.nodes[leader].connect())
+        wire.produce(conn, "drops", 0, BATCH)
         c.pause(follower)
         stack.callback(c.resume, follower)
-        conn = stack.enter_context(c.nodes[leader].connect())
         body = wire.produce_body([("waits", [(0, BATCH)]), ("alone", [(0, BATCH)])], acks=1, timeout_ms=0)
         began = time.monotonic()
         assert [answer.error for answer in wire.read_produce(conn.call(wire.PRODUCE, 9, body), 9)] == [7, 0]
         assert time.monotonic() - began > 2.9, "a client may send any timeout with acks=1"
+        patiently(lambda: wire.produce(conn, "drops", 0, BATCH, acks=1), 20, what="a write below the min ISR")
 
 
 def test_a_successor_that_cannot_catch_up_leads_after_the_bound(fluxmq):

@@ -264,7 +264,9 @@ static void acks_one_drops_a_stalled_follower_below_the_min_isr(void **state)
     f->state.effective_min_isr = 3;
     commit_isr(f, 3);
     partition_await_isr(f->p, 110);
-    hold_up(f);
+    set_log(f, 110, 100);
+    set_log(f, 110, 110);
+    report(f, 2, 110, 110);
     tick_after(f, STALL_NS - 1);
     tick_after(f, 1);
     assert_int_equal(proposed_count(f), 2);
