@@ -195,7 +195,7 @@ static const struct log *find_log(const struct journal_watch *w, const struct mo
     return NULL;
 }
 
-/* If the journal cannot be closed, a deletion goes on, because it may be what frees the disk. */
+/* A deletion may be what frees the disk, so it goes on even if no release can be stored. */
 static bool is_closing(const struct journal_watch *w, const struct watched_dir *d)
 {
     for (const struct log_dir *x = w->logs->dirs; x < w->logs->dirs + w->logs->dir_count; x++)
@@ -210,7 +210,11 @@ static void check_runs(const struct journal_watch *w, const struct watched_dir *
     const struct inode *folder = dir_find(d->inode, l->folder);
     const struct log *log = find_log(w, l);
     struct sim *s = w->volume->sim;
+    char release[JOURNAL_RELEASE_NAME_SIZE];
 
+    journal_release_name(&l->topic_id, l->partition, release);
+    if (find_sure(d, release) != NULL)
+        return;
     sim_checked(s, "JN3");
     if (folder == NULL && !is_closing(w, d))
         sim_violation(s, "JN3", "m%d: /%s/%s is gone, but the journal still has its runs",
