@@ -12,12 +12,15 @@
  *  GC3 A directory uses only its share of the flush threads, so a hung disk stops no other disk.
  *  GC4 The flushers of a directory write at most FLUSHING_PIECES_MAX pieces at once, so that the
  *      syncs of the Raft log find a short queue at the disk.
+ *  GC5 While the journal is in use, a few background syncs run one at a time.
  */
 #include <stdlib.h>
 
 #include "storage/dir/log_manager.h"
 
-#define SYNC_ROUND_MAX      4
+#define SYNC_ROUND_MAX 4
+/* More syncs than this disturb the journal less if they share the file system's commits. */
+#define GENTLE_SYNCS_MAX    32
 #define FLUSHERS_MIN        4
 #define FLUSHERS_MAX        128
 #define FLUSHING_PIECES_MAX 8
@@ -227,13 +230,30 @@ static void run_flusher(struct job *j)
 
 /* ---- syncers ---- */
 
+/* GC5. Each write in the disk's queue delays the next frame, and so every acknowledgement. */
+static bool syncs_gently(struct log_dir *d) REQUIRES(d->lock)
+{
+    int count = 0;
+
+    if (atomic_load(&d->journal.state) != JOURNAL_OPEN)
+        return false;
+    list_for_each (n, &d->sync_behind) {
+        if (++count > GENTLE_SYNCS_MAX)
+            return false;
+    }
+    return true;
+}
+
 /* Returns 0 if the syncer must end. */
 static int take_round(struct log_dir *d, struct log *round[SYNC_ROUND_MAX])
 {
     int count = 0;
 
     mutex_lock(&d->lock);
-    while (count < SYNC_ROUND_MAX && !list_empty(&d->sync_behind))
+
+    int most = !syncs_gently(d) ? SYNC_ROUND_MAX : d->syncers == 1;
+
+    while (count < most && !list_empty(&d->sync_behind))
         round[count++] = dequeue(d, &d->sync_behind);
     if (count == 0)
         d->syncers--;
@@ -299,7 +319,7 @@ void log_dir_request_sync(struct log_dir *d, struct log *l, enum sync_need need)
         if (need == SYNC_AWAITED)
             starts_flusher = d->flushers_queued < FLUSHERS_STARTED_AT_ONCE && reserve_flusher(d);
         else
-            starts_syncer = d->syncers < SYNCERS_PER_DIR;
+            starts_syncer = d->syncers < (syncs_gently(d) ? 1 : SYNCERS_PER_DIR);
         d->syncers += starts_syncer;
     }
     mutex_unlock(&d->lock);

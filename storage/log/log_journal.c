@@ -13,6 +13,7 @@
 #define EXTENTS_FOR_ANY_LOGS 8
 #define EXTENTS_PER_LOG      4
 #define EXTENTS_ADDED_MAX    16
+#define LOGS_PER_FREE_EXTENT 8
 #define FILE_SYSTEM_PART     32
 #define USABLE_PART          8
 /* On a cloud volume, an I/O of its own costs as much as writing about 42 KB a second time. */
@@ -460,6 +461,8 @@ static bool tend_open_file(struct log_dir *d, bool has_ticked) REQUIRES(d->journ
     mutex_lock(&j->lock);
 
     int useful = EXTENTS_FOR_ANY_LOGS + EXTENTS_PER_LOG * j->pin_count;
+    /* If the file runs full, all these logs sync in place, and its growth waits behind them. */
+    int reserve = MIN(j->pin_count / LOGS_PER_FREE_EXTENT, EXTENTS_ADDED_MAX);
 
     mutex_unlock(&j->lock);
 
@@ -471,7 +474,7 @@ static bool tend_open_file(struct log_dir *d, bool has_ticked) REQUIRES(d->journ
         return false;
     if (count - free_count > MAX(count, limit) / 2)
         sync_oldest(d, oldest_pin + (next - oldest_pin) / 4 + 1);
-    if (count < limit && free_count <= MAX(count / 4, 2))
+    if (count < limit && free_count <= MAX(MAX(count / 4, 2), reserve))
         grow(d, MIN(limit, count + MIN(count, EXTENTS_ADDED_MAX)));
     return true;
 }

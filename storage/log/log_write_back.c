@@ -79,9 +79,11 @@ static bool is_slow(const struct log *l)
 static uint64_t stride_of(const struct log *l, int halvings)
 {
     uint64_t stride = unit_of(l) >> halvings;
+    /* Every 30 s, the kernel writes what all logs have left, and the journal waits behind that. */
+    uint64_t sooner = l->config->flush_messages == 1 ? STRIDE_STEPS_MAX : 1;
 
-    while (is_slow(l) && stride > unit_of(l) / SLOW_STRIDES_PER_UNIT &&
-           stride > STRIDE_STEPS_MAX * l->step_bytes)
+    while (is_slow(l) && stride * sooner > unit_of(l) / SLOW_STRIDES_PER_UNIT &&
+           stride * sooner > STRIDE_STEPS_MAX * l->step_bytes)
         stride /= 2;
     return stride;
 }
