@@ -112,7 +112,7 @@ static void land_frame(struct journal_model *m)
     m->place_count -= passed;
     if (passed > 0)
         memmove(m->places, m->places + passed, m->place_count * sizeof *m->places);
-    for (struct model_log *l = m->logs; l < m->logs + m->log_count; l++) {
+    for (struct model_log *l = m->logs; l != NULL && l < m->logs + m->log_count; l++) {
         size_t gone = l->is_leaving ? l->count : count_below(l, m->durable.tail);
 
         l->count -= gone;
@@ -139,7 +139,7 @@ void journal_model_on_crash(struct journal_model *m)
 {
     if (m->in_flight.sequence == 0)
         return;
-    for (struct model_log *l = m->logs; l < m->logs + m->log_count; l++)
+    for (struct model_log *l = m->logs; l != NULL && l < m->logs + m->log_count; l++)
         l->count = count_below(l, m->in_flight.sequence);
     land_frame(m);
 }

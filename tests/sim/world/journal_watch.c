@@ -35,13 +35,13 @@ static struct watched_dir *dir_of(struct journal_watch *w, const char *path)
 {
     size_t size = strcspn(++path, "/");
 
-    for (struct watched_dir *d = w->dirs; d < w->dirs + w->dir_count; d++)
+    for (struct watched_dir *d = w->dirs; d != NULL && d < w->dirs + w->dir_count; d++)
         if (strncmp(d->name, path, size) == 0 && d->name[size] == '\0')
             return d;
 
     const struct inode *root = w->volume->root;
 
-    for (const struct entry *e = root->now; e < root->now + root->now_count; e++) {
+    for (const struct entry *e = root->now; e != NULL && e < root->now + root->now_count; e++) {
         if (strncmp(e->name, path, size) != 0 || e->name[size] != '\0')
             continue;
         w->dirs = grow_by_one(w->dirs, w->dir_count, sizeof *w->dirs);
@@ -198,7 +198,8 @@ static const struct log *find_log(const struct journal_watch *w, const struct mo
 /* A deletion may be what frees the disk, so it goes on even if no release can be stored. */
 static bool is_closing(const struct journal_watch *w, const struct watched_dir *d)
 {
-    for (const struct log_dir *x = w->logs->dirs; x < w->logs->dirs + w->logs->dir_count; x++)
+    for (const struct log_dir *x = w->logs->dirs;
+         x != NULL && x < w->logs->dirs + w->logs->dir_count; x++)
         if (strcmp(x->path + 1, d->name) == 0)
             return x->journal.state == JOURNAL_CLOSING;
     return true;
@@ -222,7 +223,7 @@ static void check_runs(const struct journal_watch *w, const struct watched_dir *
     /* After a failed sync or replay, the runs may be the only copy. */
     if (folder == NULL || log == NULL || log_offline_reason(log) != NULL)
         return;
-    for (const struct model_run *r = l->runs; r < l->runs + l->count; r++) {
+    for (const struct model_run *r = l->runs; r != NULL && r < l->runs + l->count; r++) {
         bool is_last = r + 1 == l->runs + l->count || r[1].segment_base != r->segment_base ||
                        r[1].position < r->position + r->size;
 
@@ -362,7 +363,7 @@ void journal_watch_on_crash(struct journal_watch *w)
 bool journal_watch_has_runs(const struct journal_watch *w, const struct uuid *topic_id,
                             int32_t partition)
 {
-    for (const struct watched_dir *d = w->dirs; d < w->dirs + w->dir_count; d++)
+    for (const struct watched_dir *d = w->dirs; d != NULL && d < w->dirs + w->dir_count; d++)
         if (dir_find(d->inode, FILE_JOURNAL) != NULL &&
             journal_model_find(&d->journal, topic_id, partition) != NULL)
             return true;

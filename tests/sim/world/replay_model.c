@@ -117,7 +117,8 @@ int64_t replay_model_end(const struct inode *folder, const struct model_run *run
 
     while (last > folder->now && !is_segment(--last))
         ;
-    for (const struct entry *e = folder->now; e < folder->now + folder->now_count; e++) {
+    for (const struct entry *e = folder->now; e != NULL && e < folder->now + folder->now_count;
+         e++) {
         struct inode *file = e->inode;
         bool is_clean = file->changed_end == 0 && file->durable_size == file->size;
         bool has_name = has_durable_name(folder, e->name, &next_name);
