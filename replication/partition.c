@@ -560,7 +560,8 @@ static void review_isr(struct partition *p, const struct log_view *log, uint64_t
 static void advance(struct partition *p, const struct log_view *log, uint64_t now_ns,
                     struct effects *out)
 {
-    bool has_found_stall = partition_stalls_find(p, log, false, now_ns, out);
+    bool has_found_stall =
+        may_have_stalls(p, log) && partition_stalls_find(p, log, false, now_ns, out);
 
     advance_high_watermark(p, log, now_ns, out);
     if (has_found_stall && !p->in_flight)
@@ -575,7 +576,8 @@ void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t
     out->count = 0;
     p->lag_max_ns = lag_max_ns;
     if (p->role == PARTITION_LEADER) {
-        (void)partition_stalls_find(p, log, true, now_ns, out);
+        if (may_have_stalls(p, log))
+            (void)partition_stalls_find(p, log, true, now_ns, out);
         /* A follower outside the ISR may have stopped being caught up: it holds nothing back then.
          */
         advance_high_watermark(p, log, now_ns, out);
@@ -1109,7 +1111,8 @@ enum err partition_on_replica_fetch(struct partition *p, const struct replica_fe
 
     struct log_view seen = *log;
 
-    partition_stalls_on_fetch(m, f, &seen, out);
+    if (log->stalled_disk != 0)
+        partition_stalls_on_fetch(m, f, &seen, out);
     note_fetch(m, f, log, now_ns);
     if (is_stalled(m)) /* its progress may let it join */
         partition_stalls_observe(p, m, log, now_ns);

@@ -28,7 +28,7 @@
  *  R29 An acks=1 append may wait for the ISR, also below the min ISR. A follower joins the ISR only
  *      if it has every record that was acknowledged so.
  *  R31 If synced offsets count, the leader finds a stalled follower by itself (follower_stall.h),
- *      and drops it if the min ISR holds without it, or if an acks=1 append waits for it.
+ *      and drops it if the min ISR holds without it, or if an acks=1 append waits for it alone.
  *  R32 Where R5 does not apply, a replica's durable end still takes the place of its log end offset
  *      until it covers the leader's last batch of a transaction.
  *

@@ -140,7 +140,14 @@ static inline bool is_stalled(const struct member *m)
 
 /* ---- partition_stalls.c (R31) ---- */
 
-/* Returns true if a member of the ISR has just been found to be stalled. */
+/* A topic that does not sync has no stalls. One last pass clears those from before. */
+static inline bool may_have_stalls(const struct partition *p, const struct log_view *log)
+{
+    return p->drops_stalled && (log->durable_counts || p->counted_durable);
+}
+
+/* Only if may_have_stalls(). Returns true if a member of the ISR has just been found to be stalled.
+ */
 bool partition_stalls_find(struct partition *p, const struct log_view *log, bool is_tick,
                            uint64_t now_ns, struct effects *out);
 /* Call this before the Fetch is noted. If it shows that the node's stalled disk works again, this

@@ -48,11 +48,11 @@ void partition_stalls_observe(const struct partition *p, struct member *m,
 {
     int64_t end = counted_end(m, log);
     bool is_behind = log->durable_counts && end >= 0 && end < log->log_end_offset;
-    /* An acks=1 request does not need the min ISR (R29). */
-    bool holds_up =
-        is_behind && (MUTANT(904) || (end < log->durable_end_offset &&
-                                      (end < p->awaited_end ||
-                                       count_holders(p, log, end, true) >= p->effective_min_isr)));
+    /* An acks=1 request does not need the min ISR (R29), but it gives up only one member. */
+    int needed =
+        end < p->awaited_end ? MIN(p->effective_min_isr, p->isr_count - 1) : p->effective_min_isr;
+    bool holds_up = is_behind && (MUTANT(904) || (end < log->durable_end_offset &&
+                                                  count_holders(p, log, end, true) >= needed));
 
     follower_stall_observe(&m->history->stall, end, is_behind, holds_up, moment(now_ns));
 }
@@ -73,10 +73,6 @@ void partition_stalls_on_fetch(const struct member *m, const struct replica_fetc
 bool partition_stalls_find(struct partition *p, const struct log_view *log, bool is_tick,
                            uint64_t now_ns, struct effects *out)
 {
-    /* A topic that does not sync has no stalls. One last pass clears those from before. */
-    if (!p->drops_stalled || (!log->durable_counts && !p->counted_durable))
-        return false;
-
     bool has_found = false;
 
     p->counted_durable = log->durable_counts;
