@@ -58,7 +58,7 @@ DOCUMENTED: dict[str, dict[str, object]] = HEADLINE | {
     "single-librdkafka": {"seconds": 2},
     "cluster-latency": {"paced": 3000, "alone": True},
     "flush-xfs": {"warm": 6},
-    **{name: {} for name in durable.LINES},
+    **{name: {} for name in durable.LINES if name != "durable-opted-out"},
     **{name: {"trials": 5, "clients": ["librdkafka", "ordinary"]}
        for name in ("failover-raft", "failover-pause", "failover-stop")},
     "share-cpu": {"records": 300_000, "alone": True},

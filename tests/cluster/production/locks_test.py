@@ -30,6 +30,7 @@ SMALL, LARGE = (wire.encode_batch([(None, bytes(size), ())]) for size in (10, 40
 # A light load would be packed on one worker, which shares no lock with another.
 # A request for a sync takes a wider lock, which docs/internals/locks.md lists as an exception.
 APART = {"workers.balance.enable": "false", **UNSYNCED_NODE}
+SYNC_REQUEST = {"log_dir_request_sync", "elastic_pool_run"}
 PROPERTIES = {"num.replica.fetchers": WORKERS, "replica.fetch.wait.max.ms": 10000, **APART}
 
 
@@ -92,10 +93,14 @@ def set_rights_and_limits(conn):
     wire.set_topic_configs(conn, "t", {f"{side}.replication.throttled.replicas": "*" for side in sides})
 
 
-def judge(role, counter, turns):
+def judge(role, counter, turns, syncs=0):
+    """`syncs` is how many appends of a round must be synced. A transaction's are, although the topic opts out."""
+    def is_for_syncs(lock):
+        return syncs and lock.count < (syncs + 1) * ROUNDS and counter.function_at(lock.caller) in SYNC_REQUEST
+
     uses = collections.defaultdict(list)
     for turn in turns:
-        needed = [lock for lock in turn if lock.count >= NEEDED]
+        needed = [lock for lock in turn if lock.count >= NEEDED and not is_for_syncs(lock)]
         assert len(needed) >= 3, "the count must see at least the locks of the lookup, the replica and its log"
         for lock in needed:
             uses[lock.address].append(lock)
@@ -135,7 +140,7 @@ def test_no_node_wide_lock(fluxmq, tmp_path, kind):
                     client.run_round()
             turns.append([counter.take() for counter in counters])
         for i, role in enumerate(["leader", "follower"]):
-            judge(role, counters[i], [turn[i] for turn in turns])
+            judge(role, counters[i], [turn[i] for turn in turns], syncs=1)
 
 
 def test_full_caches_and_pools_take_no_node_wide_lock(fluxmq):
