@@ -12,6 +12,8 @@
 /* See sync_together(). */
 #define FILES_SYNCED_EACH_MAX      32
 #define TOGETHER_BACKLOG_BYTES_MAX (4 * WRITE_BACK_PIECE_BYTES)
+/* See skips_file(). One segment has three files. */
+#define FILES_NEVER_SKIPPED_MAX 3
 
 struct sync_file {
     struct file *file;
@@ -243,7 +245,7 @@ static bool sync_together(struct log *l, const struct sync_set *set)
  * covers the directory, and it counts only if the deletion has succeeded. */
 static bool skips_file(struct log *l, struct sync_set *set, const struct sync_file *f)
 {
-    if (set->count <= FILES_SYNCED_EACH_MAX || MUTANT(760))
+    if (set->count <= FILES_NEVER_SKIPPED_MAX || MUTANT(760))
         return false;
     mutex_lock(&l->lock);
     bool is_deleted = l->segment_count > 0 && f->base_offset < l->segments[0]->base_offset;

@@ -26,7 +26,7 @@ static enum err sync_one(struct file *f, struct errmsg *why)
         struct log *l = trimmed_log;
 
         trimmed_log = NULL;
-        assert_int_equal(log_advance_start(l, SEGMENTS - 2), ERR_NONE);
+        assert_int_equal(log_advance_start(l, log_end_offset(l) - 2), ERR_NONE);
     }
     return ERR_NONE;
 }
@@ -147,6 +147,24 @@ static void a_long_sync_skips_the_segments_that_are_deleted_meanwhile(void **sta
     log_fixture_deinit(&f);
 }
 
+/* R31: the higher start has let the follower join the ISR, where a long sync is a stall. */
+static void a_sync_of_a_few_segments_skips_them_too(void **state)
+{
+    struct log_fixture f;
+
+    (void)state;
+    recover_and_sync(&f, ERR_NONE, ERR_NONE);
+    for (int i = 0; i < 7; i++) {
+        f.log->roll_wanted = true;
+        assert_int_equal(log_fixture_append(&f, .records = 1), ERR_NONE);
+    }
+    trimmed_log = f.log;
+    log_sync(f.log);
+    assert_int_equal(single_syncs, 1 + 2);
+    assert_int_equal(log_durable_end_offset(f.log), SEGMENTS + 7);
+    log_fixture_deinit(&f);
+}
+
 /* S3 */
 static void an_error_that_syncfs_missed_takes_the_log_offline(void **state)
 {
@@ -166,6 +184,7 @@ int main(void)
         cmocka_unit_test(new_records_do_not_prevent_the_syncfs),
         cmocka_unit_test(after_a_failed_syncfs_each_file_is_synced),
         cmocka_unit_test(a_long_sync_skips_the_segments_that_are_deleted_meanwhile),
+        cmocka_unit_test(a_sync_of_a_few_segments_skips_them_too),
         cmocka_unit_test(an_error_that_syncfs_missed_takes_the_log_offline),
     };
 
