@@ -122,7 +122,7 @@ def test_existing_partitions_become_durable_with_the_level(disk_cluster, fluxmq,
     node.binary = fluxmq
     cluster.start()
     write(b"upgraded")
-    assert "wait for the disks" in Tool(fluxmq, cluster.bootstrap).out("feature", "upgrade", "--yes")
+    assert b"wait for the disks" in Tool(fluxmq, cluster.bootstrap).out("feature", "upgrade", "--yes")
     patiently(is_quiet, pause=1)
     write(b"raised")
     cut_and_start(cluster)
