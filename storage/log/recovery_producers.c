@@ -321,6 +321,9 @@ enum err log_sync_snapshot(struct log *l, int64_t offset, bool *sound, struct er
     e = file_sync(f, why);
     log_resume_upkeep(l, paused);
     file_unref(f);
+    /* The page cache may keep it as clean, and a later sync would then prove nothing (S3). */
+    if (e != ERR_NONE)
+        log_discard_file(l, offset, ".snapshot");
     return e;
 }
 

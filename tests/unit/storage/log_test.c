@@ -1288,6 +1288,43 @@ static void a_log_that_lost_its_snapshot_takes_the_leaders_producers(void **stat
     assert_true(log_lacks_producers(f->log)); /* the state was rebuilt from the files */
 }
 
+static enum err fail_sync(struct file *file, struct errmsg *why)
+{
+    (void)file;
+    errmsg_set(why, "fdatasync failed");
+    return ERR_IO;
+}
+
+static enum err open_unsyncable_snapshot(struct env *env, const char *path, unsigned flags,
+                                         struct file **out, struct errmsg *why)
+{
+    static struct file_ops ops;
+    enum err e = disk_posix_ops.open(env, path, flags, out, why);
+
+    if (e == ERR_NONE && strstr(path, ".snapshot") != NULL) {
+        ops = *(*out)->ops;
+        ops.sync = fail_sync;
+        (*out)->ops = &ops;
+    }
+    return e;
+}
+
+/* P5: the next life would sync it in vain, and then delete the segments that it replaces. */
+static void a_snapshot_whose_sync_has_failed_is_removed(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[LOG_PATH_MAX];
+
+    assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 7), ERR_NONE);
+    f->t.disk.open = open_unsyncable_snapshot;
+    assert_int_equal(log_advance_start(f->log, 2), ERR_NONE);
+    log_settle_start(f->log);
+    assert_non_null(log_offline_reason(f->log));
+    log_path(f->log, "00000000000000000002.snapshot", path);
+    assert_int_not_equal(access(path, F_OK), 0);
+    f->t.disk.open = disk_posix_ops.open;
+}
+
 static enum err open_no_snapshot(struct env *env, const char *path, unsigned flags,
                                  struct file **out, struct errmsg *why)
 {
@@ -1531,6 +1568,7 @@ int main(void)
         TEST(a_log_begins_anew),
         TEST(a_log_that_begins_anew_knows_the_producers),
         TEST(a_log_that_lost_its_snapshot_takes_the_leaders_producers),
+        TEST(a_snapshot_whose_sync_has_failed_is_removed),
         TEST(a_read_error_forgets_no_producer),
         TEST(a_log_cut_to_its_start_knows_the_producers),
         TEST(a_log_that_begins_anew_forgets_its_own_snapshots),
