@@ -11,7 +11,11 @@ void follower_stall_time_leader(struct leader_syncs *s, int64_t synced_end, int6
 {
     DCHECK(now_ns != 0);
     if (s->since_ns != 0 && synced_end >= s->end) {
-        s->lately_ns = MAX(elapsed_ns(now_ns, s->since_ns), s->lately_ns / 2);
+        uint64_t took_ns = elapsed_ns(now_ns, s->since_ns);
+
+        /* One slow sync does not make a slow disk, and must not prolong the next stall. */
+        s->lately_ns = MAX(s->last_ns != 0 ? MIN(took_ns, s->last_ns) : took_ns, s->lately_ns / 2);
+        s->last_ns = took_ns;
         s->since_ns = 0;
     }
     if (s->since_ns == 0 && synced_end < end) {

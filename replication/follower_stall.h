@@ -34,9 +34,9 @@ struct follower_stall {
 /* How long the leader's own records wait for their sync. A follower that makes progress during a
  * sync of the others has waited only for the rest of it, so `others_ns` alone can be too low. */
 struct leader_syncs {
-    int64_t end;        /* the offset whose sync is being timed */
-    uint64_t since_ns;  /* since when, or 0 */
-    uint64_t lately_ns; /* 0: not known */
+    int64_t end;                 /* the offset whose sync is being timed */
+    uint64_t since_ns;           /* since when, or 0 */
+    uint64_t last_ns, lately_ns; /* 0: not known */
 };
 
 void follower_stall_time_leader(struct leader_syncs *s, int64_t synced_end, int64_t end,

@@ -275,6 +275,23 @@ static void acks_one_drops_a_stalled_follower_below_the_min_isr(void **state)
     assert_int_equal(partition_high_watermark(f->p), 100);
 }
 
+static void one_slow_sync_of_the_leader_prolongs_no_stall(void **state)
+{
+    struct fixture *f = *state;
+    static const uint64_t syncs_ms[] = {5, 300, 5};
+
+    for (size_t i = 0; i < ARRAY_COUNT(syncs_ms); i++) {
+        int64_t end = f->log.log_end_offset + 10;
+
+        set_log(f, end, end - 10);
+        report(f, 2, end, end);
+        report(f, 3, end, end);
+        f->now_ns += syncs_ms[i] * MS;
+        set_log(f, end, end);
+    }
+    stall_and_drop(f);
+}
+
 static void a_stalled_leader_drops_no_follower(void **state)
 {
     struct fixture *f = *state;
@@ -442,6 +459,7 @@ int main(void)
         t(a_stall_outside_the_isr_is_no_relapse),
         t(a_follower_stays_if_the_min_isr_needs_it),
         t(a_stalled_leader_drops_no_follower),
+        t(one_slow_sync_of_the_leader_prolongs_no_stall),
         t(acks_one_drops_a_stalled_follower_below_the_min_isr),
         t(a_follower_stays_if_all_disks_have_stalled),
         t(a_follower_stays_among_slow_disks),
