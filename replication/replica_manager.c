@@ -740,6 +740,7 @@ void replica_look(struct replica *r, struct replica_view *out)
         .role = replica_role(r),
         .leader = r->has_resigned ? -1 : partition_leader(r->partition),
         .leader_epoch = partition_leader_epoch(r->partition),
+        .partition_epoch = r->partition_epoch,
         .log_start_offset = log_start_offset(r->log),
         .high_watermark = high_watermark,
         .last_stable_offset = log_last_stable_offset(r->log, high_watermark),

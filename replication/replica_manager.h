@@ -111,7 +111,7 @@ int64_t replica_manager_high_watermark(struct replica_manager *m, struct log *lo
 
 struct replica_view {
     enum partition_role role;
-    int32_t leader, leader_epoch;
+    int32_t leader, leader_epoch, partition_epoch;
     int64_t log_start_offset, high_watermark, last_stable_offset, log_end_offset;
     int64_t durable_end_offset;
     bool under_min_isr, awaits_report;

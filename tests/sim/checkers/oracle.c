@@ -1051,7 +1051,9 @@ void oracle_read_record(struct oracle *o, const struct oracle_mark *m, const str
                       (long long)f->high_watermark);
     if (offset < m->start_floor || !is_certain(o, m, f->topic, f->partition))
         return; /* a batch is never cut: it may begin below the start */
-    if (excused(o->sim, EXCUSE_DIVERGED, m->diverged))
+    /* The last read asks the leader, and check_lost() misses each record that it has not counted.
+     */
+    if (excused(o->sim, EXCUSE_DIVERGED, m->diverged && (!o->final || f->to_log_end)))
         return; /* a follower serves the lost records until it has truncated its log */
     learn(o, value, offset, m->cuts, leader_epoch);
     if (flush_held(o, &o->sent[value]))

@@ -297,7 +297,7 @@ static void check_leader(struct watch *w, struct watched *p, int topic, int node
         .life = w->life[node],
         .leader_epoch = v->leader_epoch,
         .high_watermark = v->high_watermark,
-        .partition_epoch = state != NULL ? state->partition_epoch : -1,
+        .partition_epoch = v->partition_epoch, /* a handover lets it lag behind the image */
         .leads = true,
         .under_min_isr = v->under_min_isr,
         .awaits_report = v->awaits_report,
