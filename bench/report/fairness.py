@@ -75,7 +75,7 @@ def publishable(results: Results) -> Results:
 
     def kept(name: str, result: Result) -> Cases:
         cases = result.cases
-        counts = {case: [{figure: r[figure] for figure in COUNTS} for r in rounds] for case, rounds in cases.items()
+        counts = {case: [{f: r[f] for f in COUNTS if f in r} for r in rounds] for case, rounds in cases.items()
                   if case.startswith(KAFKA) and values(cases, case, COUNTS[0])}
         return counts | {
             case: [{figure: value for figure, value in r.items() if figure not in LATENCIES} for r in rounds]
