@@ -251,8 +251,10 @@ static int take_round(struct log_dir *d, struct log *round[SYNC_ROUND_MAX])
 
     mutex_lock(&d->lock);
 
-    int most = !syncs_gently(d) ? SYNC_ROUND_MAX : d->syncers == 1;
+    int most = SYNC_ROUND_MAX;
 
+    if (syncs_gently(d))
+        most = d->syncers == 1 ? 1 : 0; /* a second syncer ends */
     while (count < most && !list_empty(&d->sync_behind))
         round[count++] = dequeue(d, &d->sync_behind);
     if (count == 0)

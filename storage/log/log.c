@@ -560,7 +560,7 @@ static void publish(struct log *l, struct segment *s, const struct record_batch 
     hint_appended(l, b->base_offset, s->base_offset, s->size_bytes - (uint64_t)b->size_bytes);
     l->rate_bytes += (uint64_t)b->size_bytes;
     log_mark_dirty(l);
-    /* First, so that whoever sees the new end also sees that the batch must be synced (R32). */
+    /* This precedes the new end, or the leader could commit the batch without a sync (R32). */
     if (record_batch_is_transactional(b))
         atomic_store(&l->transaction_end, record_batch_last_offset(b) + 1);
     atomic_store_explicit(&l->end_offset, record_batch_last_offset(b) + 1, memory_order_release);
