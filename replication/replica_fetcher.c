@@ -1316,8 +1316,11 @@ void replica_fetcher_on_epoch_end(struct replica_fetcher *f, const struct fetch_
         target = MIN(target, p->diverging_end);
 
     bool below = target < p->log.high_watermark;
+    /* F10: a leader that was elected with an empty log may not know the deleted records' producers,
+     * and would never end their open transactions. */
+    bool is_emptied = target == p->diverging_start && target > 0 && may_lose_committed(p);
 
-    if (target < p->diverging_start) { /* it has nothing that we have */
+    if (target < p->diverging_start || is_emptied) { /* it has nothing that we have */
         start_over(f, p, p->diverging_start, ERR_NONE, false, now_ns);
         return;
     }

@@ -853,6 +853,28 @@ static void a_log_without_a_common_epoch_is_emptied(void **state)
     assert_int_equal(f->effect.offset, 80);
 }
 
+/* F10. Its own snapshot could have an open transaction that the leader will never end. */
+static void a_log_that_an_unclean_election_empties_takes_the_leaders_producers(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_key k = key(0);
+    struct fetch_log_view log = log_to(100);
+    struct fetch_part part = diverging(4, 60);
+
+    replica_fetcher_follow(f->f, &k,
+                           &(struct fetch_follow){.leader_epoch = EPOCH + 4, .recovering_epoch = 7},
+                           &log, f->now_ns);
+    answer_nothing(f);
+    expect_send(f, 1, 0);
+    part.log_start_offset = 60;
+    answer(f, part);
+    expect_effect(f, FETCH_EFFECT_FIND_EPOCH);
+    epoch_end(f, 4, 95, log);
+    expect_effect(f, FETCH_EFFECT_RESTART);
+    assert_int_equal(f->effect.offset, 60);
+    assert_int_equal(f->effect.salvage_epoch, 7);
+}
+
 /* Never below the high watermark (F4): the replica stands still and says so. */
 static void truncation_stops_at_the_high_watermark(void **state)
 {
@@ -1890,6 +1912,7 @@ int main(void)
         t(a_log_without_a_common_epoch_is_emptied),
         t(truncation_stops_at_the_high_watermark),
         t(after_an_unclean_election_truncation_goes_below),
+        t(a_log_that_an_unclean_election_empties_takes_the_leaders_producers),
         t(a_truncation_must_change_something),
         t(truncation_below_our_start_begins_anew),
         t(a_divergence_that_cannot_be_is_refused),
