@@ -228,5 +228,15 @@
 #define DURABLE_DEFAULT_LEVEL 22
 /* A Produce with acks=1 waits for the ISR. */
 #define ACKS_ONE_LEVEL 22
+/* A group that reads a topic begins a new partition at its first record. */
+#define NEW_PARTITION_START_LEVEL 22
+/* By default, an offset is kept while its partition still has that position. */
+#define KEPT_OFFSETS_LEVEL 22
+/* Retention by time also waits until a record has been in the cluster for that long. */
+#define ARRIVAL_RETENTION_LEVEL 22
+/* A share group without configs loses no job, and runs no aborted one. */
+#define SAFE_QUEUE_LEVEL 22
+/* A replication factor that nobody chose grows to three. */
+#define GROWING_FACTOR_LEVEL 22
 
 #endif
