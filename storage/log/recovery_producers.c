@@ -287,12 +287,33 @@ void log_add_producers(struct log *l, const uint8_t *producers, size_t size)
     producer_state_deinit(&told);
 }
 
+/* After a failed sync, the page cache may keep the file as clean, and a later sync would prove
+ * nothing (S3). So its bytes are first written again, in place, which does no harm to a durable
+ * copy. A full disk may refuse that, and retention must still be able to free it. */
+static enum err sync_snapshot_file(struct log *l, const char *path, const uint8_t *bytes,
+                                   size_t size, struct errmsg *why)
+{
+    struct file *f;
+    enum err e = file_open(l->env, path, 0, &f, why);
+
+    if (e != ERR_NONE)
+        return e;
+    e = MUTANT(906) ? ERR_NONE : file_write(f, 0, bytes, size, why);
+    if (e == ERR_NONE || e == ERR_NO_SPACE) {
+        bool paused = log_pause_upkeep(l);
+
+        e = file_sync(f, why);
+        log_resume_upkeep(l, paused);
+    }
+    file_unref(f);
+    return e;
+}
+
 enum err log_sync_snapshot(struct log *l, int64_t offset, bool *sound, struct errmsg *why)
 {
     char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
     struct producer_state state;
     struct errmsg ignored;
-    struct file *f;
     uint8_t *p;
     size_t size;
 
@@ -309,21 +330,8 @@ enum err log_sync_snapshot(struct log *l, int64_t offset, bool *sound, struct er
     producer_state_init(&state, 0);
     *sound = producer_state_decode(&state, p, size, &ignored) == ERR_NONE;
     producer_state_deinit(&state);
+    e = *sound ? sync_snapshot_file(l, path, p, size, why) : ERR_NONE;
     free(p);
-    if (!*sound)
-        return ERR_NONE;
-    e = file_open(l->env, path, 0, &f, why);
-    if (e != ERR_NONE)
-        return e;
-
-    bool paused = log_pause_upkeep(l);
-
-    e = file_sync(f, why);
-    log_resume_upkeep(l, paused);
-    file_unref(f);
-    /* The page cache may keep it as clean, and a later sync would then prove nothing (S3). */
-    if (e != ERR_NONE)
-        log_discard_file(l, offset, ".snapshot");
     return e;
 }
 

@@ -1288,40 +1288,70 @@ static void a_log_that_lost_its_snapshot_takes_the_leaders_producers(void **stat
     assert_true(log_lacks_producers(f->log)); /* the state was rebuilt from the files */
 }
 
-static enum err fail_sync(struct file *file, struct errmsg *why)
+/* A snapshot on a disk whose failed sync leaves the pages clean, and so unwritten. */
+static struct {
+    struct file_ops real;
+    bool fails, is_dirty, is_durable;
+} snapshot_disk;
+
+static enum err write_snapshot(struct file *file, uint64_t offset, const void *p, size_t size,
+                               struct errmsg *why)
 {
-    (void)file;
+    snapshot_disk.is_dirty = true;
+    return snapshot_disk.real.write(file, offset, p, size, why);
+}
+
+static enum err sync_snapshot(struct file *file, struct errmsg *why)
+{
+    snapshot_disk.is_durable |= snapshot_disk.is_dirty && !snapshot_disk.fails;
+    snapshot_disk.is_dirty = false;
+    if (!snapshot_disk.fails)
+        return snapshot_disk.real.sync(file, why);
     errmsg_set(why, "fdatasync failed");
     return ERR_IO;
 }
 
-static enum err open_unsyncable_snapshot(struct env *env, const char *path, unsigned flags,
-                                         struct file **out, struct errmsg *why)
+static enum err open_watched_snapshot(struct env *env, const char *path, unsigned flags,
+                                      struct file **out, struct errmsg *why)
 {
     static struct file_ops ops;
     enum err e = disk_posix_ops.open(env, path, flags, out, why);
 
-    if (e == ERR_NONE && strstr(path, ".snapshot") != NULL) {
-        ops = *(*out)->ops;
-        ops.sync = fail_sync;
+    if (e == ERR_NONE && strstr(path, "00000000000000000002.snapshot") != NULL) {
+        ops = snapshot_disk.real = *(*out)->ops;
+        ops.write = write_snapshot;
+        ops.sync = sync_snapshot;
         (*out)->ops = &ops;
     }
     return e;
 }
 
-/* P5: the next life would sync it in vain, and then delete the segments that it replaces. */
-static void a_snapshot_whose_sync_has_failed_is_removed(void **state)
+/* P5: the next life must not sync it in vain, and then delete the segments that it replaces. Nor
+ * may the failure remove it, because an earlier sync may have made it the only copy. */
+static void a_snapshot_whose_sync_has_failed_is_written_again(void **state)
 {
     struct log_fixture *f = *state;
     char path[LOG_PATH_MAX];
 
     assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 7), ERR_NONE);
-    f->t.disk.open = open_unsyncable_snapshot;
+    f->t.disk.open = open_watched_snapshot;
+    snapshot_disk.fails = true;
     assert_int_equal(log_advance_start(f->log, 2), ERR_NONE);
     log_settle_start(f->log);
     assert_non_null(log_offline_reason(f->log));
     log_path(f->log, "00000000000000000002.snapshot", path);
+    assert_int_equal(access(path, F_OK), 0);
+    assert_false(snapshot_disk.is_durable);
+
+    log_fixture_crash(f);
+    f->t.disk.open = open_watched_snapshot;
+    snapshot_disk.fails = false;
+    log_fixture_open(f);
+    assert_int_equal(log_advance_start(f->log, 2), ERR_NONE);
+    log_settle_start(f->log);
+    log_path(f->log, "00000000000000000000.log", path);
     assert_int_not_equal(access(path, F_OK), 0);
+    assert_true(snapshot_disk.is_durable);
     f->t.disk.open = disk_posix_ops.open;
 }
 
@@ -1568,7 +1598,7 @@ int main(void)
         TEST(a_log_begins_anew),
         TEST(a_log_that_begins_anew_knows_the_producers),
         TEST(a_log_that_lost_its_snapshot_takes_the_leaders_producers),
-        TEST(a_snapshot_whose_sync_has_failed_is_removed),
+        TEST(a_snapshot_whose_sync_has_failed_is_written_again),
         TEST(a_read_error_forgets_no_producer),
         TEST(a_log_cut_to_its_start_knows_the_producers),
         TEST(a_log_that_begins_anew_forgets_its_own_snapshots),
@@ -1577,5 +1607,6 @@ int main(void)
         TEST(batches_without_records_to_walk_are_found),
     };
 
+    cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
