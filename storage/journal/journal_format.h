@@ -17,6 +17,8 @@
 #define FILE_JOURNAL         "fluxmq-journal"
 #define FILE_JOURNAL_MARKER  "storage-journaled"
 #define FILE_JOURNAL_DAMAGED "fluxmq-journal.damaged"
+/* Saved runs that could not be replayed. The topic id and the partition follow. */
+#define FILE_RUNS_DAMAGED FILE_JOURNAL_DAMAGED "."
 /* If the journal takes no more frames, an empty file with this prefix is the release of one log. */
 #define FILE_JOURNAL_RELEASE "fluxmq-journal.released."
 

@@ -57,7 +57,8 @@ enum err journal_recovery_replay(struct journal_recovery *r, const struct journa
 
     *durable_end_offset = 0;
     if (t->folder->runs)
-        e = take_loss(r, journal_replay_saved(t, durable_end_offset, why), ERR_CORRUPT, why);
+        e = take_loss(r, journal_replay_saved(t, r->dir, partition, durable_end_offset, why),
+                      ERR_CORRUPT, why);
     if (e != ERR_NONE || index < 0)
         return e;
     atomic_store(&r->has_log[index], true);

@@ -4,6 +4,7 @@
 
 #include "protocol/base/descriptors.h"
 #include "protocol/base/dir_scan.h"
+#include "protocol/base/mutant.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/segment.h"
 #include "storage/format/storage_life.h"
@@ -158,9 +159,10 @@ enum err journal_load_saved(struct env *env, const char *path, struct journal_ru
     return e;
 }
 
-enum err journal_replay_saved(const struct journal_target *t, int64_t *end_offset,
-                              struct errmsg *why)
+enum err journal_replay_saved(const struct journal_target *t, const char *dir, int32_t partition,
+                              int64_t *end_offset, struct errmsg *why)
 {
+    char id[UUID_TEXT_SIZE];
     struct text file = {.ptr = NULL}, damaged = {.ptr = NULL};
     struct journal_target syncing = *t;
     struct journal_runs runs;
@@ -173,12 +175,15 @@ enum err journal_replay_saved(const struct journal_target *t, int64_t *end_offse
     if (e != ERR_NONE && e != ERR_CORRUPT)
         return e;
     text_add(&file, "%s/" FILE_SAVED_RUNS, t->path);
-    text_add(&damaged, "%s.damaged", file.ptr);
+    uuid_format(&t->topic_id, id);
+    text_add(&damaged, "%s/" FILE_RUNS_DAMAGED "%s.%d", dir, id, partition);
 
     /* The file must not return after the log has been truncated (JN3). */
     enum err removed = e == ERR_NONE ? disk_unlink(t->env, file.ptr, why)
                                      : disk_rename(t->env, file.ptr, damaged.ptr, why);
 
+    if (removed == ERR_NONE && e != ERR_NONE)
+        removed = dir_sync(t->env, dir, why);
     if (removed == ERR_NONE)
         removed = dir_sync(t->env, t->path, why);
     text_deinit(&file);
@@ -213,31 +218,37 @@ static enum err remove_file(struct env *env, const char *dir, const char *name,
 
 struct removal {
     struct env *env;
-    const char *dir;
+    const char *dir, *prefix;
     enum err error;
     struct errmsg *why;
 };
 
-static enum dir_interest only_releases(const char *name)
+static enum dir_interest only_journals(const char *name)
 {
-    return journal_is_release_name(name) ? DIR_NAME : DIR_SKIP;
+    return strncmp(name, FILE_JOURNAL, strlen(FILE_JOURNAL)) == 0 ? DIR_NAME : DIR_SKIP;
 }
 
-static void remove_release(void *ctx, const struct dir_entry *e)
+static void remove_match(void *ctx, const struct dir_entry *e)
 {
     struct removal *x = ctx;
 
-    if (x->error == ERR_NONE && journal_is_release_name(e->name))
+    if (x->error == ERR_NONE && strncmp(e->name, x->prefix, strlen(x->prefix)) == 0)
         x->error = remove_file(x->env, x->dir, e->name, NULL, x->why);
+}
+
+static enum err remove_by_prefix(struct env *env, const char *dir, const char *prefix,
+                                 struct errmsg *why)
+{
+    struct removal x = {.env = env, .dir = dir, .prefix = prefix, .why = why};
+    struct dir_scan scan = {.on_entry = remove_match, .ctx = &x, .interest = only_journals};
+    enum err e = dir_scan(env, dir, &scan, why);
+
+    return e != ERR_NONE ? e : x.error;
 }
 
 enum err journal_remove_releases(struct env *env, const char *dir, struct errmsg *why)
 {
-    struct removal x = {.env = env, .dir = dir, .why = why};
-    struct dir_scan scan = {.on_entry = remove_release, .ctx = &x, .interest = only_releases};
-    enum err e = dir_scan(env, dir, &scan, why);
-
-    return e != ERR_NONE ? e : x.error;
+    return remove_by_prefix(env, dir, FILE_JOURNAL_RELEASE, why);
 }
 
 /* The marker and the line in disk-life go first, because either means a loss without a journal. */
@@ -262,11 +273,12 @@ enum err journal_erase_damaged(struct env *env, const char *dir, uint64_t purge_
     uint8_t stamp[sizeof purge_stamp];
     size_t size = 0;
     struct file *f;
+    enum err e = MUTANT(907) ? ERR_NONE : remove_by_prefix(env, dir, FILE_RUNS_DAMAGED, why);
 
+    if (e != ERR_NONE)
+        return e;
     text_add(&path, "%s/" FILE_JOURNAL_DAMAGED, dir);
-
-    enum err e = file_open(env, path.ptr, FILE_READ_ONLY, &f, why);
-
+    e = file_open(env, path.ptr, FILE_READ_ONLY, &f, why);
     text_deinit(&path);
     if (e != ERR_NONE)
         return e == ERR_NOT_FOUND ? ERR_NONE : e;

@@ -33,17 +33,18 @@ MUST_USE enum err journal_save(struct env *env, const char *dir, const struct jo
 /* Reads that file of the partition directory `path`. Returns ERR_CORRUPT if it is damaged. */
 MUST_USE enum err journal_load_saved(struct env *env, const char *path, struct journal_runs *out,
                                      struct errmsg *why);
-/* Replays that file, syncs the segments and then removes it. After ERR_CORRUPT, the file has the
- * suffix ".damaged". After any other error, it stays. */
-MUST_USE enum err journal_replay_saved(const struct journal_target *t, int64_t *end_offset,
-                                       struct errmsg *why);
+/* Replays that file, syncs the segments and then removes it. After ERR_CORRUPT, the file has moved
+ * to the log directory `dir`, where a purge finds it. After any other error, it stays. */
+MUST_USE enum err journal_replay_saved(const struct journal_target *t, const char *dir,
+                                       int32_t partition, int64_t *end_offset, struct errmsg *why);
 
 /* Durably removes the journal of the log directory `dir`, or renames it if it `is_damaged`. */
 MUST_USE enum err journal_remove(struct env *env, const char *dir, bool is_damaged,
                                  struct errmsg *why);
 /* Durably removes the release files. One that is left would void the runs of the next journal. */
 MUST_USE enum err journal_remove_releases(struct env *env, const char *dir, struct errmsg *why);
-/* Durably removes FILE_JOURNAL_DAMAGED, unless it was created at this purge stamp. */
+/* Durably removes the damaged runs, and also FILE_JOURNAL_DAMAGED unless it was created at this
+ * purge stamp. */
 MUST_USE enum err journal_erase_damaged(struct env *env, const char *dir, uint64_t purge_stamp,
                                         struct errmsg *why);
 

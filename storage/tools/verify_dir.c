@@ -367,7 +367,7 @@ static const char *stray_reason(const struct dir_entry *e)
         return "salvaged records; see `fluxmq salvage list`";
     if (ends_with(e->name, "-future"))
         return "a partition that was moving to this directory";
-    if (strcmp(e->name, FILE_JOURNAL_DAMAGED) == 0)
+    if (strncmp(e->name, FILE_JOURNAL_DAMAGED, strlen(FILE_JOURNAL_DAMAGED)) == 0)
         return "a journal that could not be replayed whole, which the node does not read again";
     if (strcmp(e->name, "lost+found") == 0 || journal_is_release_name(e->name))
         return NULL;

@@ -1,5 +1,6 @@
 /* The journal of a log directory, with the invariants JN1 to JN7. A power failure here truncates
  * each segment to the size that it had at its last sync. */
+#include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -779,6 +780,37 @@ static void a_replay_repairs_its_own_bytes(void **state)
     assert_true(vouches(x));
 }
 
+static size_t count_damaged_runs(struct fixture *x)
+{
+    char pattern[1024];
+    glob_t found = {.gl_pathc = 0};
+
+    (void)glob(path_of(x, pattern, FILE_RUNS_DAMAGED "*.1"), 0, NULL, &found);
+
+    size_t count = found.gl_pathc;
+
+    globfree(&found);
+    return count;
+}
+
+static void a_purge_erases_damaged_saved_runs(void **state)
+{
+    struct fixture *x = *state;
+    char path[1024];
+    struct errmsg why;
+
+    power_off(x);
+    path_of(x, path, "orders-1/" FILE_SAVED_RUNS);
+    assert_int_equal(file_replace(&x->f.t.env, path, "secret", 6, &why), ERR_NONE);
+    start(x);
+    assert_false(vouches(x));
+    assert_false(exists(x, "orders-1/" FILE_SAVED_RUNS));
+    assert_int_equal(count_damaged_runs(x), 1);
+    log_manager_erase_journals(x->f.manager, 1);
+    tick(x, 1);
+    assert_int_equal(count_damaged_runs(x), 0);
+}
+
 /* ---- the tools ---- */
 
 /* Replays the journal as `fluxmq repair --yes` does. Returns whether that has found a loss. */
@@ -978,6 +1010,7 @@ int main(void)
         TEST(a_frame_of_another_generation_is_ignored),
         TEST(a_replay_overwrites_no_other_batch),
         TEST(a_replay_repairs_its_own_bytes),
+        TEST(a_purge_erases_damaged_saved_runs),
         TEST(a_repair_checks_that_a_log_reaches_its_last_run),
         TEST(a_repair_replays_beside_a_marker_of_fluxmq),
         TEST(a_repair_replays_nothing_after_kafka),
