@@ -156,6 +156,7 @@ static const struct status_problem *find_problem(const struct cluster_status *s,
         if (s->problems[i].node == node && !str_eq_lit(s->problems[i].kind, "losing_ground") &&
             !str_eq_lit(s->problems[i].kind, "config_conflict") &&
             !str_eq_lit(s->problems[i].kind, "config_risk") &&
+            !str_eq_lit(s->problems[i].kind, "recent_loss") &&
             !str_eq_lit(s->problems[i].kind, "dropped_records"))
             return &s->problems[i];
     return NULL;

@@ -8,13 +8,16 @@
 #define REDIAL_MS 5000
 /* These must not hold up a rolling restart. Such a restart gives the brokers their store one by
  * one, and a gap stays until retention has passed it. If a follower that is losing ground matters,
- * its partitions are under-replicated. Files differ while a restart changes them. */
-#define NOTES "slow_disk tier_no_store tier_gap losing_ground config_conflict config_risk"
+ * its partitions are under-replicated. Files differ while a restart changes them. After a loss, the
+ * steps of a recovery wait for this command. */
+#define NOTES                                                                                      \
+    "slow_disk tier_no_store tier_gap losing_ground config_conflict config_risk recent_loss"
 
-/* All nodes report dropped records, and the first one's report is enough. */
+/* All nodes report dropped and lost records, and the first one's report is enough. */
 static bool is_repeated(const struct cluster_status *s, int32_t node, struct str kind)
 {
-    for (int32_t i = 0; str_eq_lit(kind, "dropped_records") && i < s->problem_count; i++)
+    for (int32_t i = 0; words_have("dropped_records recent_loss", kind) && i < s->problem_count;
+         i++)
         if (s->problems[i].node != node && str_eq(s->problems[i].kind, kind))
             return true;
     return false;

@@ -86,7 +86,7 @@ def node_problems() -> Facts:
     kinds = words(r"status_problems_add\((?:[^,]*,){3}([^,]*),", "broker/status/*.c")
     kinds += words(r"add_problem\(\s*v,([^,]*),", "broker/handlers/cluster/node_view.c")
     kinds += [f"tier_{kind}" for kind in bucket_findings()]
-    notes = matches(r'#define NOTES "(.*?)"', "broker/status/problems.c")[0][1].split()
+    notes = matches(r'#define NOTES[\s\\]+"(.*?)"', "broker/status/problems.c")[0][1].split()
     return {f"`{kind}`": ("0" if kind in notes else "1",) for kind in sorted(kinds)}
 
 

@@ -7,6 +7,7 @@
 #include "broker/config/config_risks.h"
 #include "broker/context/node_context.h"
 #include "broker/events/demotion_text.h"
+#include "broker/events/journal.h"
 #include "broker/handlers/cluster/tier_admin.h"
 #include "broker/network/acceptor.h"
 #include "broker/network/authorize.h"
@@ -16,6 +17,7 @@
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/demotion.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/share_table.h"
 #include "replication/follower_lag.h"
 #include "storage/dir/log_dir_health.h"
@@ -25,6 +27,7 @@
 #define STALLED_MS          3000
 #define DROPPING_GROUPS_MAX 4
 #define GROUP_NAME_BYTES    256
+#define RECENT_LOSS_MS      INT64_C(86400000)
 
 static void add_problem(struct peer_view *v, const char *kind, struct str text)
 {
@@ -215,6 +218,30 @@ static void add_drops(struct request *r, struct peer_view *v)
                             "describe` shows all groups"));
 }
 
+/* A cluster that serves again looks no different if the lost records were on no other disk. The
+ * `fluxmq status` of 0.5.0 exits with 1 for this kind, which must not hold up its upgrade. */
+static void add_recent_losses(struct request *r, struct peer_view *v)
+{
+    const struct journal_query recent = {.since_ms = env_unix_ms(r->home->env) - RECENT_LOSS_MS};
+    struct journal_view view;
+    int64_t count = 0;
+
+    if (image_feature(request_image(r), "fluxmq.version") < DURABLE_DEFAULT_LEVEL)
+        return;
+    journal_read(r->home->journal, &recent, &view);
+    for (size_t i = 0; i < view.count; i++)
+        if (view.events[i]->kind == EVENT_UNCLEAN_ELECTION)
+            count += view.events[i]->partition_count;
+    journal_view_release(&view);
+    if (count > 0)
+        add_problem(v, "recent_loss",
+                    request_text(r,
+                                 "reports that acknowledged records may have been lost in %" PRId64
+                                 " election%s of the last 24 hours; `fluxmq events --since 1d "
+                                 "--kind unclean_election` names the partitions",
+                                 count, count == 1 ? "" : "s"));
+}
+
 static void add_tier_finding(void *view, const char *kind, struct str text)
 {
     add_problem(view, kind, text);
@@ -289,6 +316,7 @@ static void add_problems(struct request *r, const struct quorum_contact *c, stru
     add_losing_followers(r, v);
     add_config_conflicts(r, v);
     add_config_risks(r, v);
+    add_recent_losses(r, v);
 }
 
 bool node_view_add(struct request *r)

@@ -141,8 +141,9 @@ def test_a_change_after_its_timeout_is_named_by_every_node(fluxmq):
             logs(node, "topic_deleted.* by User:ANONYMOUS: topic t ")
 
 
-def test_moves_maintenance_and_unclean_elections(cluster):
+def test_moves_maintenance_and_unclean_elections(fluxmq, cluster):
     node = cluster.nodes[1]
+    tool = Tool(fluxmq, node.bootstrap)
     cluster.create("t", replicas=[[1]])
     cluster.create("u", replicas=[[3, 2]], configs={"min.insync.replicas": "1"})
     cluster.kill(2)
@@ -155,8 +156,10 @@ def test_moves_maintenance_and_unclean_elections(cluster):
         cluster.kill(3)
         cluster.launch([2])
         logs(node, "partition_offline.* u-0")
+        assert b"may have been lost" not in tool.run("status").stdout
         assert alter(conn, {"unclean.leader.election.enable": "true"}, "u") == 0
         logs(node, r"unclean_election.* u-0 \(node 2\)")
+        assert tool.run("status").stdout.count(b"records may have been lost in 1 election of the last 24 hours") == 1
         assert alter(conn, {"maintenance.nodes": "3:force"}) == 0
         logs(node, "maintenance_changed.* node 3 entered")
         wire.remove_raft_voter(conn, 3, wire.describe_quorum(conn).voters[3][0])
