@@ -2,6 +2,7 @@
 
 #include "protocol/base/elapsed.h"
 #include "protocol/base/err.h"
+#include "protocol/base/mutant.h"
 
 /* A roll costs about six syncs, and the others may have joined a sync that was half over. */
 #define SLOWER_THAN_OTHERS 12
@@ -14,7 +15,8 @@ void follower_stall_time_leader(struct leader_syncs *s, int64_t synced_end, int6
         uint64_t took_ns = elapsed_ns(now_ns, s->since_ns);
 
         /* One slow sync does not make a slow disk, and must not prolong the next stall. */
-        s->lately_ns = MAX(s->last_ns != 0 ? MIN(took_ns, s->last_ns) : took_ns, s->lately_ns / 2);
+        s->lately_ns = MAX(s->last_ns != 0 && !MUTANT(908) ? MIN(took_ns, s->last_ns) : took_ns,
+                           s->lately_ns / 2);
         s->last_ns = took_ns;
         s->since_ns = 0;
     }

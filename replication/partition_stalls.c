@@ -75,6 +75,7 @@ bool partition_stalls_find(struct partition *p, const struct log_view *log, bool
 {
     bool has_found = false;
 
+    DCHECK(may_have_stalls(p, log));
     p->counted_durable = log->durable_counts;
     if (log->durable_counts)
         follower_stall_time_leader(&p->syncs, log->durable_end_offset, log->log_end_offset,

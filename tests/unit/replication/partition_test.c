@@ -1274,5 +1274,6 @@ int main(void)
         t(a_stuck_follower_stays_if_the_min_isr_needs_it),
         t(a_stuck_follower_joins_only_if_the_hw_can_rise),
     };
+    cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

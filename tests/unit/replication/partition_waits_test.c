@@ -471,5 +471,6 @@ int main(void)
         t(a_known_stall_drops_the_follower_at_once),
         t(a_known_stall_expires_unless_the_controller_confirms_it),
     };
+    cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
