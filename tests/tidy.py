@@ -45,6 +45,7 @@ SYSTEM_FILES = {
     "broker/os/clock.c", "broker/os/interrupt.c", "broker/client/connection.c", "broker/client/security.c",
     "broker/client/settings.c", "broker/cli/profiles.c", "broker/tls/system_trust.c", "broker/packaging/old_glibc.c",
     "broker/security/kerberos_acceptor.c", "broker/security/kerberos_library.c", "broker/security/kerberos_login.c",
+    "broker/cli/output_pipe.c",
     # These three use the calendar of <time.h>, and not its clocks.
     "broker/cli/times.c", "broker/schemas/avro_time.c", "broker/os/http_time.c",
     "broker/status/gather.c", "broker/status/transactions.c", "broker/client/spread.c",

@@ -237,7 +237,11 @@ static bool assign(struct consumer *c)
 
 static enum member_state commit(struct consumer *c)
 {
-    if (!in_group(c) || !c->is_uncommitted || c->sink == SINK_CLOSED)
+    if (!in_group(c) || !c->is_uncommitted)
+        return MEMBER_STABLE;
+    if (!c->o->sink.sync(c->o->sink.ctx))
+        c->sink = SINK_CLOSED;
+    if (c->sink == SINK_CLOSED)
         return MEMBER_STABLE;
 
     enum member_state state = member_commit(c->a, &c->member, &c->list);
@@ -277,20 +281,21 @@ static bool drain(struct consumer *c)
 
     while (c->queued_count > 0) {
         int64_t unwritten = c->queued_end;
+        bool is_stopping = c->is_interrupted || c->membership != MEMBER_STABLE;
 
-        c->sink = sink->write(sink->ctx, &unwritten);
+        c->sink = sink->write(sink->ctx, is_stopping, &unwritten);
         c->is_uncommitted |= c->current->offset != unwritten;
         c->current->offset = unwritten; /* CN2 */
         if (c->sink == SINK_EMPTY)
             break;
         keep_membership(c);
-        c->is_interrupted = interrupt_is_pending();
         if (c->sink >= SINK_FAILED || c->is_interrupted ||
-            (c->membership != MEMBER_STABLE && c->sink == SINK_BETWEEN_RECORDS)) {
+            (is_stopping && c->sink == SINK_BETWEEN_RECORDS)) {
             c->records -= sink->clear(sink->ctx);
             c->queued_count = 0;
             return false;
         }
+        c->is_interrupted = interrupt_is_pending();
     }
     c->queued_count = 0;
     keep_membership(c);
@@ -669,7 +674,7 @@ static bool is_done(struct consumer *c)
     if (c->has_moved)
         c->last_record_ms = clock_now_ms();
     else if (c->sink < SINK_FAILED) /* the reader may have gone while no record came */
-        c->sink = c->o->sink.write(c->o->sink.ctx, &unwritten);
+        c->sink = c->o->sink.write(c->o->sink.ctx, false, &unwritten);
     c->is_interrupted = interrupt_is_pending();
     return is_stopped(c) || (has_end(c) && is_at_end(c)) || is_idle(c, c->o->idle_ms);
 }

@@ -1,9 +1,11 @@
 /* broker/client/consumer.h -- reads partitions, alone or in a group, and hands over their records.
  *
  * CN1  The records of a partition are written once and in order, also across leader changes, and
- *      across a rebalance after which this member still has the partition.
- * CN2  An offset is committed only after the sink has written the records below it. A group
- *      therefore misses no record, but may repeat some after a crash.
+ *      across a rebalance after which this member still has the partition. The exception is a
+ *      rebalance during which the sink cannot find out whether its reader takes the last records.
+ * CN2  An offset is committed only after the sink has written and synced the records below it. In a
+ *      pipe, the reader must have taken them. Nothing is committed after the reader has gone. A
+ *      group therefore misses no record, but may repeat some.
  * CN3  While the sink waits for its reader, the member sends heartbeats and commits. At a
  *      rebalance, it drops the records that the sink has not begun, and commits before it joins
  *      again.
@@ -25,7 +27,7 @@ enum sink_state {
     SINK_BETWEEN_RECORDS,
     SINK_WITHIN_RECORD,
     SINK_FAILED,
-    SINK_CLOSED, /* its reader has gone, perhaps without the records that were written last */
+    SINK_CLOSED, /* the records that were written last may be lost, as when its reader has gone */
 };
 
 /* A queue of records, which are all of one partition. */
@@ -33,8 +35,11 @@ struct consumer_sink {
     /* Returns true if the queue is now full. */
     bool (*add)(void *ctx, struct str topic, int32_t partition, const struct record *r);
     /* Writes some of the queue. In a group, it must return within a fraction of a second. If
-     * records are left, it sets `*unwritten` to the offset of the first. */
-    enum sink_state (*write)(void *ctx, int64_t *unwritten);
+     * records are left, it sets `*unwritten` to the offset of the first. With `is_stopping`, it
+     * only finishes or withdraws the records that it has begun, and may take a second for that. */
+    enum sink_state (*write)(void *ctx, bool is_stopping, int64_t *unwritten);
+    /* Makes the written records durable. After a failure, its state is SINK_CLOSED. */
+    bool (*sync)(void *ctx);
     /* Drops the records that are not completely written, and returns their number. */
     int32_t (*clear)(void *ctx);
     void *ctx;

@@ -34,6 +34,7 @@ struct share_consumer {
     int64_t queued[FETCH_RECORDS_MAX]; /* the offsets of the records in the sink */
     int32_t queued_count;
     enum sink_state sink;
+    bool has_unsynced;
     bool has_dropped; /* records were taken back from the sink */
 
     int64_t records, unconfirmed;
@@ -156,6 +157,10 @@ static bool maintain(struct share_consumer *c)
 
 static void accept_written(struct share_consumer *c)
 {
+    if (c->has_unsynced && !c->o->sink.sync(c->o->sink.ctx))
+        c->sink = SINK_CLOSED;
+    c->has_unsynced = false;
+
     /* A reader that has gone may not have got the records that were written last. */
     int64_t count = c->sink == SINK_CLOSED ? 0 : share_reader_accept(c->a, c->reader, &c->delivery);
 
@@ -190,12 +195,14 @@ static bool drain(struct share_consumer *c)
     while (written < count) {
         int64_t unwritten = INT64_MAX;
         int32_t before = written;
+        bool is_stopping = is_aborted(c);
 
-        c->sink = sink->write(sink->ctx, &unwritten);
+        c->sink = sink->write(sink->ctx, is_stopping, &unwritten);
         while (written < count && c->queued[written] < unwritten)
             c->current->written_end = c->queued[written++] + 1; /* SC1 */
         c->current->written_count += written - before;
-        if (written < count && is_aborted(c)) {
+        c->has_unsynced |= written > before;
+        if (written < count && is_stopping) {
             c->records -= sink->clear(sink->ctx);
             c->has_dropped = true;
             return false;
@@ -342,7 +349,7 @@ static bool is_done(struct share_consumer *c)
     int64_t unwritten;
 
     if (!c->has_moved && c->sink < SINK_FAILED) /* the reader may have gone while no record came */
-        c->sink = c->o->sink.write(c->o->sink.ctx, &unwritten);
+        c->sink = c->o->sink.write(c->o->sink.ctx, false, &unwritten);
     return is_stopped(c) || interrupt_is_pending() ||
            (c->o->idle_ms > 0 && !c->is_troubled && !c->has_moved &&
             clock_now_ms() - c->last_record_ms >= c->o->idle_ms);

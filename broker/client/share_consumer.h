@@ -1,6 +1,6 @@
 /* broker/client/share_consumer.h -- takes records from a share group, and hands them to a sink.
  *
- * SC1  A record is accepted only after the sink has written all of it. The others are released.
+ * SC1  A record is accepted only when CN2 would allow its commit. The others are released.
  * SC2  If an acceptance is not confirmed, the consumer warns at once, goes on, and fails at
  *      its end.
  * SC3  While the sink waits for its reader, the member sends heartbeats, accepts what is written,

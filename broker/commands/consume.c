@@ -358,6 +358,7 @@ static int run(struct cli *cli)
 
     bool ok = shares ? run_share_consumer(cli->admin, &o) : run_consumer(cli->admin, &o);
     int error = record_queue_error(queue);
+    bool was_left_unread = record_queue_was_left_unread(queue);
 
     record_queue_free(queue);
     record_decoder_free(decoder);
@@ -366,6 +367,12 @@ static int run(struct cli *cli)
         regex_free(o.subscription.pattern);
     if (error != 0 && error != EPIPE)
         return admin_fail(cli->admin, EXIT_FINDING, "cannot write the output: %s", strerror(error));
+    if (was_left_unread && o.group.len > 0)
+        return admin_fail(cli->admin, EXIT_FINDING,
+                          "the output was closed before all records were read, so group %.*s will "
+                          "get them again, and perhaps some earlier ones; to take only a few "
+                          "records, use --max-messages",
+                          STR_ARG(o.group));
     return ok ? EXIT_OK : cli->admin->failure;
 }
 

@@ -187,15 +187,16 @@ def open_transaction(t, broker):
 
 
 def blocked_pipe(t, broker):
-    """The pipe stays full from the start until after the signal."""
+    """The reader takes one line, and then nothing until after the signal."""
     t.out("topic", "create", "blocked", "-p", "1")
     t.out("produce", "blocked", given=numbered(1, 100000))
     with running(t.command("consume", "blocked", "-g", "blocked", "--from-beginning")) as reader:
+        printed = reader.stdout.readline()
         check_soon(lambda: committed(broker, "blocked", "blocked") > 0,
-                   "a member commits while its pipe is full", pause=0.2)
+                   "a member commits while its reader is blocked", pause=0.2)
         reader.send_signal(signal.SIGINT)
         check(reader.wait(PATIENCE) == 0, "Ctrl-C ends it")
-        printed = reader.stdout.read()
+        printed += reader.stdout.read()
     check(printed + t.out("consume", "blocked", "-g", "blocked", "-e") == numbered(1, 100000),
           "it has committed exactly the lines that it wrote")
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import signal
 import subprocess
 from pathlib import Path
@@ -119,9 +120,10 @@ def test_markers_and_aborted_records_are_finished(fluxmq):
             reader.wait(PATIENCE)
         t.out("group", "reset", "g", "--type", "share", "--topic", "ledger", "--to-earliest", "--yes")
         with worker(t, "ledger") as reader:
+            assert reader.stdout.read(6) == b"0\n2\n4\n"
             patiently(lambda: progress(t)["offset"] == 10, pause=0.3)
             reader.terminate()
-            assert reader.communicate(timeout=PATIENCE)[0] == b"0\n2\n4\n"
+            assert reader.communicate(timeout=PATIENCE)[0] == b""
 
 
 @pytest.mark.slow
@@ -168,10 +170,11 @@ def test_only_written_records_are_accepted(t):
                               timeout=PATIENCE, check=False)
     assert (done.returncode, b"cannot write the output" in done.stderr, progress(t)["lag"]) == (1, True, len(LARGE))
     with worker(t, "jobs") as blocked:
+        written = [blocked.stdout.readline()]
         patiently(lambda: progress(t)["offset"], pause=0.3)
         blocked.send_signal(signal.SIGINT)
         assert blocked.wait(PATIENCE) == 0
-        written = blocked.stdout.readlines()
+        written += blocked.stdout.readlines()
     assert progress(t)["lag"] == len(LARGE) - len(written) > 0
     assert written + take(t, len(LARGE) - len(written)).splitlines(keepends=True) == LARGE
 
@@ -217,7 +220,8 @@ def test_consumer_follows_leaders_and_new_topics(fluxmq):
                     assert line, reader.stderr.read()
                     missing.discard(line)
                 c.start([node])
-            patiently(lambda: t.json("group", "describe", "g")[0]["lag"] == 0, pause=0.5)
+            os.set_blocking(reader.stdout.fileno(), False)  # a record that comes twice must be read too
+            patiently(lambda: not reader.stdout.read() and t.json("group", "describe", "g")[0]["lag"] == 0, pause=0.5)
 
 
 def status(t):
