@@ -6,6 +6,7 @@
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/fsm/recovery.h"
+#include "raft-meta/groups/group_changes.h"
 #include "raft-meta/image/image_usage.h"
 #include "raft-meta/image/share_table.h"
 
@@ -658,6 +659,31 @@ static void a_reset_keeps_the_drops_that_it_does_not_run_again(void **state)
     assert_int_equal(image_shares(m->image)->bytes, 0);
 }
 
+/* SH13 */
+static void a_topic_that_a_member_waits_for_starts_at_zero(void **state)
+{
+    static const uint8_t key[] = {GROUP_RECORD_TOPIC_LIST, 0, 0, 0, 0, 0, 0, 0, 1};
+    static const uint8_t list[] = {0, 0, 0, 0, 0, 3, 0, 1, 'a', 0, 1, 'b', 0, 1, 't'};
+    struct meta *m = *state;
+
+    group_table_put_record(image_edit_groups(edit(m)), STR_LIT("g"),
+                           (struct bytes){key, sizeof key}, (struct bytes){list, sizeof list});
+    assert_applies(m, create_topic("a", 3, 3));
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), NEW_PARTITION_START_LEVEL);
+    assert_applies(m, create_topic("other", 3, 3));
+    assert_int_equal(image_shares(m->image)->count, 0);
+    assert_applies(m, create_topic("b", 3, 3));
+    assert_int_equal(image_shares(m->image)->count, 1);
+
+    const struct topic_partition first = place_of(m, "b", 0);
+
+    assert_int_equal(share_table_find(image_shares(m->image), STR_LIT("g"), &first)->base_offset,
+                     0);
+    assert_int_equal(share_table_first_added(image_shares(m->image), STR_LIT("g"), &first.topic),
+                     0);
+    meta_reload(m);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -665,6 +691,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(creation_needs_a_share_group_and_keeps_an_entry),
         TEST(an_added_partition_starts_at_zero),
+        TEST(a_topic_that_a_member_waits_for_starts_at_zero),
         TEST(only_the_leader_moves_a_base_within_its_state_epoch),
         TEST(operators_change_only_an_empty_share_group),
         TEST(a_share_group_never_mixes_with_another_kind),
