@@ -18,8 +18,11 @@
 #include "broker/config/config_flush.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_schemas.h"
+#include "broker/config/config_share.h"
 #include "broker/config/config_tls.h"
 #include "raft-meta/fsm/feature_levels.h"
+
+#define KAFKA_DELIVERY_LIMIT "5"
 
 static struct str node_name(const struct config *c, char out[16])
 {
@@ -48,10 +51,24 @@ static bool dynamic_value(const struct image *i, enum config_resource type, stru
 /* The default of a broker key at the image's feature level, or NULL if it is the table's. */
 static const char *former_default(const struct image *i, const struct config_key *k)
 {
-    return i != NULL && strcmp(k->name, FLUSH_DEFAULT_KEY) == 0 &&
-                   image_feature(i, "fluxmq.version") < DURABLE_DEFAULT_LEVEL
-               ? "9223372036854775807"
-               : NULL;
+    static const struct {
+        const char *key, *value;
+        int below_level;
+    } former[] = {
+        {FLUSH_DEFAULT_KEY, "9223372036854775807", DURABLE_DEFAULT_LEVEL},
+        {"group.share.auto.offset.reset", "latest", SAFE_QUEUE_LEVEL},
+        {"group.share.delivery.count.limit", KAFKA_DELIVERY_LIMIT, SAFE_QUEUE_LEVEL},
+        {"group.share.isolation.level", "read_uncommitted", SAFE_QUEUE_LEVEL},
+        {"group.share.retry.backoff.ms", "0", SAFE_QUEUE_LEVEL},
+    };
+
+    if (i == NULL || !k->deviates)
+        return NULL;
+    for (size_t n = 0; n < ARRAY_COUNT(former); n++)
+        if (strcmp(k->name, former[n].key) == 0)
+            return image_feature(i, "fluxmq.version") < former[n].below_level ? former[n].value
+                                                                              : NULL;
+    return NULL;
 }
 
 struct str config_value(const struct config *c, const struct image *i, const char *name)
@@ -113,6 +130,19 @@ static const struct config_key *group_broker_key(const struct config_key *k)
     return config_key_find(str_from(name));
 }
 
+/* A record that fails at the limit is lost, unless the group has a dead-letter topic. */
+static struct str inherited_by_group(const struct config *c, const struct image *i,
+                                     struct str group, const struct config_key *k)
+{
+    const struct config_key *b = group_broker_key(k);
+    struct str v = b != NULL ? config_value(c, i, b->name) : str_from(k->default_value);
+
+    if (!str_is_null(v) || strcmp(k->name, "share.delivery.count.limit") != 0)
+        return v;
+    return str_from(config_dead_letter_topic(i, group).len > 0 ? KAFKA_DELIVERY_LIMIT
+                                                               : k->default_value);
+}
+
 struct str config_inherited(const struct config *c, const struct image *i,
                             enum config_resource type, const struct config_key *k, char number[24])
 {
@@ -149,14 +179,38 @@ int32_t config_group_number(const struct config *c, const struct image *i, struc
     int64_t v = 0;
 
     CHECK(k != NULL);
-    if (!dynamic_value(i, CONFIG_GROUP, group, k, &own))
-        return (int32_t)config_number(c, i, group_broker_key(k)->name);
+    if (!dynamic_value(i, CONFIG_GROUP, group, k, &own)) {
+        CHECK(config_parse_integer(CONFIG_TYPE_INT, inherited_by_group(c, i, group, k), &v));
+        return (int32_t)v;
+    }
     CHECK(config_parse_integer(CONFIG_TYPE_INT, own, &v));
     if ((bound = config_group_bound(k, false)) != NULL)
         v = MIN(v, config_controller_number(c, i, bound->name));
     if ((bound = config_group_bound(k, true)) != NULL)
         v = MAX(v, config_controller_number(c, i, bound->name));
     return (int32_t)v;
+}
+
+struct str config_group_value(const struct config *c, const struct image *i, struct str group,
+                              const char *key)
+{
+    const struct config_key *k = config_resource_key_find(CONFIG_GROUP, str_from(key));
+    struct str own;
+
+    CHECK(k != NULL);
+    return dynamic_value(i, CONFIG_GROUP, group, k, &own) ? own
+                                                          : inherited_by_group(c, i, group, k);
+}
+
+bool config_group_sets(const struct config *c, const struct image *i, struct str group,
+                       const char *key)
+{
+    const struct config_key *k = config_resource_key_find(CONFIG_GROUP, str_from(key));
+    struct str own;
+
+    CHECK(k != NULL);
+    return dynamic_value(i, CONFIG_GROUP, group, k, &own) ||
+           config_is_set(c, group_broker_key(k)->name);
 }
 
 struct str config_own_value(const struct image *i, enum config_resource type, struct str name,
@@ -416,7 +470,8 @@ static void add_broker_synonyms(struct describer *d, const char *name)
                 add_synonym(d, k, v, CONFIG_SOURCE_DYNAMIC_DEFAULT_BROKER);
             if (level == 2 && fixed->origin != ORIGIN_DEFAULT)
                 add_synonym(d, k, str_from(fixed->text), CONFIG_SOURCE_STATIC_BROKER);
-            if (level == 3 && k->default_value != NULL && !k->unlisted)
+            if (level == 3 && !k->unlisted &&
+                (k->default_value != NULL || former_default(d->i, k) != NULL))
                 add_synonym(d, k, default_of(d->i, k, fixed), CONFIG_SOURCE_DEFAULT);
         }
     }
@@ -502,15 +557,13 @@ static enum err describe_group(struct describer *d, struct str group, struct con
     for (int n = 0; n < config_group_key_count; n++) {
         const struct config_key *k = &config_group_keys[n];
         const struct config_key *b = group_broker_key(k);
-        struct str v = str_from(k->default_value);
+        struct str v = inherited_by_group(d->c, d->i, group, k);
 
         d->count = 0;
-        if (b != NULL) {
-            v = config_value(d->c, d->i, b->name);
+        if (b != NULL)
             add_broker_synonyms(d, b->name);
-        } else {
+        if (b == NULL || (d->count == 0 && !str_is_null(v)))
             add_synonym(d, k, v, CONFIG_SOURCE_DEFAULT);
-        }
         if (dynamic_value(d->i, CONFIG_GROUP, group, k, &v)) {
             memmove(&d->synonyms[1], &d->synonyms[0], (size_t)d->count * sizeof d->synonyms[0]);
             d->synonyms[0] = (struct config_synonym){str_from(k->name), v, CONFIG_SOURCE_GROUP};

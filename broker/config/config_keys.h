@@ -109,6 +109,12 @@ const struct config_key *config_group_bound(const struct config_key *k, bool low
 /* The value that a topic or a group itself has for the key, or else the default in its table. */
 struct str config_own_value(const struct image *i, enum config_resource type, struct str name,
                             const char *key);
+/* The group's own value, or else the default that is in force for it. No bound applies. */
+struct str config_group_value(const struct config *c, const struct image *i, struct str group,
+                              const char *key);
+/* Whether the group sets the key, or the broker's file sets its default. */
+bool config_group_sets(const struct config *c, const struct image *i, struct str group,
+                       const char *key);
 /* Warns of share settings that contradict each other. They cannot be refused, as Kafka refuses
  * them, because releases without share groups have accepted them. */
 void config_warn_of_share_pairs(struct config *c);

@@ -145,14 +145,18 @@ const struct config_key config_group_keys[] = {
           "The dead-letter topic of this share group. If it is empty, failed records are skipped."),
     WORKS("share.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
           "Minimum time between two assignments of this share group."),
-    WORKS("share.auto.offset.reset", STRING, "latest", "offsetreset", NULL, DYNAMIC,
-          "Where this share group begins to read: latest, earliest or by_duration:PnDTnHnMn.nS."),
-    WORKS("share.delivery.count.limit", INT, "5", "[2,]", NULL, DYNAMIC,
-          "How often a record is delivered before it counts as failed."),
+    WORKS("share.auto.offset.reset", STRING, "earliest", "offsetreset", NULL, DYNAMIC | DEVIATES,
+          "Where this share group begins to read: latest, earliest or by_duration:PnDTnHnMn.nS. "
+          "Kafka's default is latest."),
+    WORKS("share.delivery.count.limit", INT, "2147483647", "[2,]", NULL, DYNAMIC | DEVIATES,
+          "How often a record is delivered before it counts as failed. The default means no limit. "
+          "With a dead-letter topic, it is 5. Kafka's default is 5."),
     WORKS("share.heartbeat.interval.ms", INT, "5000", "[1,]", NULL, DYNAMIC,
           "Heartbeat interval for this share group's members."),
-    WORKS("share.isolation.level", STRING, "read_uncommitted", "in:read_committed|read_uncommitted",
-          NULL, DYNAMIC, "Whether this share group sees records of open and aborted transactions."),
+    WORKS("share.isolation.level", STRING, "read_committed", "in:read_committed|read_uncommitted",
+          NULL, DYNAMIC | DEVIATES,
+          "Whether this share group sees records of open and aborted transactions. Kafka's "
+          "default is read_uncommitted."),
     WORKS("share.partition.max.record.locks", INT, "2000", "[100,]", NULL, DYNAMIC,
           "Maximum number of records of a partition that were delivered to this share group and "
           "are not finished."),
@@ -163,7 +167,7 @@ const struct config_key config_group_keys[] = {
     WORKS("share.retry.backoff.max.ms", INT, "60000", "[0,86400000]", NULL,
           DYNAMIC | OURS | UNLISTED,
           "The wait of share.retry.backoff.ms does not double beyond this time."),
-    WORKS("share.retry.backoff.ms", INT, "0", "[0,86400000]", NULL, DYNAMIC | OURS | UNLISTED,
+    WORKS("share.retry.backoff.ms", INT, "1000", "[0,86400000]", NULL, DYNAMIC | OURS | UNLISTED,
           "How long a record waits after its first failed delivery. The wait doubles with each "
           "further delivery."),
     WORKS("share.session.timeout.ms", INT, "45000", "[1,]", NULL, DYNAMIC,

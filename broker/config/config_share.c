@@ -3,6 +3,7 @@
 #include <ctype.h>
 
 #include "broker/config/config_keys.h"
+#include "protocol/base/mutant.h"
 
 #define BY_DURATION     "by_duration:"
 #define DURATION_MS_MAX ((int64_t)1 << 53)
@@ -53,9 +54,8 @@ static bool has_value(const struct image *i, struct str group, const char *key, 
     return str_eq(config_own_value(i, CONFIG_GROUP, group, key), str_from(value));
 }
 
-static void read_offset_reset(const struct image *i, struct str group, struct share_settings *out)
+static void read_offset_reset(struct str text, struct share_settings *out)
 {
-    struct str text = config_own_value(i, CONFIG_GROUP, group, "share.auto.offset.reset");
     int32_t skipped = (int32_t)strlen(BY_DURATION);
 
     if (str_eq_lit(text, "latest")) {
@@ -77,14 +77,21 @@ void config_share_settings(const struct config *c, const struct image *i, struct
         .record_locks_max = config_group_number(c, i, group, "share.partition.max.record.locks"),
         .retry_backoff_ms = config_group_number(c, i, group, "share.retry.backoff.ms"),
         .retry_backoff_max_ms = config_group_number(c, i, group, "share.retry.backoff.max.ms"),
-        .read_committed = has_value(i, group, "share.isolation.level", "read_committed"),
+        .has_chosen_locks = config_group_sets(c, i, group, "share.partition.max.record.locks"),
+        .read_committed = str_eq_lit(config_group_value(c, i, group, "share.isolation.level"),
+                                     "read_committed") &&
+                          !MUTANT(953),
         .may_renew = has_value(i, group, "share.renew.acknowledge.enable", "true"),
         .has_dead_letter_topic = config_dead_letter_topic(i, group).len > 0,
         .copies_dead_letters =
             has_value(i, group, "errors.deadletterqueue.copy.record.enable", "true"),
     };
+    if (!config_group_sets(c, i, group, "share.retry.backoff.ms"))
+        out->retry_backoff_ms = MIN(out->retry_backoff_ms, out->retry_backoff_max_ms);
     out->retry_backoff_max_ms = MAX(out->retry_backoff_max_ms, out->retry_backoff_ms);
-    read_offset_reset(i, group, out);
+    read_offset_reset(config_group_value(c, i, group, "share.auto.offset.reset"), out);
+    if (MUTANT(954))
+        out->offset_reset = SHARE_RESET_LATEST;
 }
 
 struct str config_dead_letter_topic(const struct image *i, struct str group)
@@ -107,6 +114,8 @@ static void warn_if_out_of_bounds(struct config *c, const struct config_key *k)
     if (lower == NULL || upper == NULL)
         return;
     (void)snprintf(name, sizeof name, "group.%s", k->name);
+    if (str_is_null(config_static_text(c, name)))
+        return;
 
     int64_t value = config_static_number(c, name);
 

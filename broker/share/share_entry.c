@@ -58,8 +58,12 @@ static void follow_image(struct share_entry *e, const struct image *i) REQUIRES(
 
     if (image_index(i) <= e->image_index)
         return;
-    if (e->image_index == 0 || image_configs_index(i) != e->configs_index)
-        config_share_settings(n->config, i, share_entry_group(e), &e->core.settings);
+    if (e->image_index == 0 || image_configs_index(i) != e->configs_index) {
+        struct share_settings settings;
+
+        config_share_settings(n->config, i, share_entry_group(e), &settings);
+        share_partition_configure(&e->core, &settings);
+    }
     e->core.keeps_drops = image_feature(i, "fluxmq.version") >= SHARE_DROPS_LEVEL;
     e->image_index = image_index(i);
     e->configs_index = image_configs_index(i);
@@ -216,6 +220,7 @@ void share_entry_unlock(struct share_entry *e)
     if (e->closed_seats > 0)
         free_closed_seats(e);
     move_counts(e);
+    share_failures_publish(e);
     share_entry_follow_backlog(e);
     wake_fetches(e);
     if (needs_owner(e))

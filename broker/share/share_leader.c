@@ -113,6 +113,7 @@ void share_leader_remove(struct share_owner *o, struct share_entry *e)
     hmap_remove(&o->by_key, &e->by_key);
     list_remove(&e->in_owner);
     share_partition_clear(&e->core);
+    share_failures_publish(e);
     list_for_each_safe (n, &e->core.holders)
         share_leader_free_seat(list_entry(n, struct share_seat, holder.node));
     unref_tally(o->leader, e->tally);
@@ -131,6 +132,7 @@ static struct share_leader *leader_new(struct node *n)
     l->owner_count = n->worker_count;
     mutex_init(&l->lock, n->env);
     hmap_init(&l->tallies, n->workers[0]->seed);
+    list_init(&l->failing);
     for (int i = 0; i < l->owner_count; i++) {
         struct share_owner *o = &l->owners[i];
 

@@ -8,6 +8,7 @@
  *   share_owner.c    what an owner does for one entry
  *   share_bases.c    creation and base offsets in the quorum (SH4)
  *   share_drops.c    records in the quorum what the delivery limit drops (SH10)
+ *   share_failures.c lists the entries with failing records (SH12)
  *   share_sweep.c    finds share partitions without consumers, and frees unused entries
  *   share_ages.c     reads the timestamps of the oldest unfinished records
  *   share_tiered.c   checks a loaded state against the leader epochs of tiered records
@@ -67,6 +68,10 @@ struct share_entry {
     struct topic_partition place;
     struct hmap_node by_key GUARDED_BY(owner->lock);
     struct list_node in_owner GUARDED_BY(owner->lock);
+
+    /* A copy of the core's. It is written under the entry's lock and the leader's. */
+    struct share_failures failures;
+    struct list_node in_failing;
 
     /* The replica writes these two under its own lock. */
     _Atomic bool is_posted, is_watching;
@@ -156,6 +161,7 @@ struct share_leader {
     _Atomic bool is_stopping;
     struct mutex lock;
     struct hmap tallies GUARDED_BY(lock);
+    struct list failing GUARDED_BY(lock); /* the entries with failing records */
     int owner_count;
     struct share_owner owners[];
 };
@@ -273,6 +279,11 @@ void share_bases_advance(struct share_entry *e) REQUIRES(e->lock);
 /* Proposes the archiving records as drops, and finishes them afterwards. It may leave them for a
  * later call, which the sweep makes. */
 void share_drops_record(struct share_entry *e) REQUIRES(e->lock);
+
+/* ---- share_failures.c; any thread ---- */
+
+/* The caller holds the entry's lock, or is about to free the entry. */
+void share_failures_publish(struct share_entry *e);
 
 /* ---- share_ages.c; on the owner ---- */
 

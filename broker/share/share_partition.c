@@ -7,8 +7,11 @@
 #include "protocol/base/env.h"
 #include "protocol/base/mutant.h"
 
-/* It is above every delivery limit, and keeps the shifts by a delivery count defined. */
-#define RESTORED_DELIVERY_COUNT_MAX 30
+/* So many doublings take any backoff to its maximum. */
+#define DOUBLINGS_MAX 30
+/* Each failed delivery stores the whole state. So after a failing record has failed again, the
+ * failing records pause for one millisecond for each so many spans. */
+#define SPANS_PER_PAUSE_MS 500
 
 static int32_t size_of(const struct share_span *s)
 {
@@ -28,6 +31,35 @@ static bool awaits_delivery(const struct share_span *s)
 static bool is_durable(const struct share_partition *p, const struct share_span *s)
 {
     return s->version <= p->durable_version;
+}
+
+static bool has_delivery_limit(const struct share_partition *p)
+{
+    return p->settings.delivery_count_limit != SHARE_NO_DELIVERY_LIMIT;
+}
+
+/* The protocol has 16 bits for the count, so it stops there. */
+static int16_t next_delivery_count(const struct share_span *s)
+{
+    return (int16_t)MIN(s->delivery_count + 1, INT16_MAX);
+}
+
+static int16_t failed_deliveries(const struct share_span *s)
+{
+    return (int16_t)(s->delivery_count - (s->state == SPAN_HELD ? 1 : 0));
+}
+
+/* SH12 */
+static bool is_failing(const struct share_partition *p, const struct share_span *s)
+{
+    return !has_delivery_limit(p) && failed_deliveries(s) >= SHARE_FAILING_COUNT &&
+           !is_archiving(s);
+}
+
+static bool is_exempt(const struct share_partition *p, const struct share_span *s)
+{
+    return !has_delivery_limit(p) && awaits_delivery(s) && !MUTANT(951) &&
+           (!p->settings.has_chosen_locks || is_failing(p, s));
 }
 
 /* ---- invariants ---- */
@@ -97,6 +129,10 @@ static void assert_invariants(const struct share_partition *p)
     DCHECK(sum->start_offset <= sum->undelivered_offset &&
            sum->undelivered_offset <= p->end_offset);
     DCHECK(sum->available_offset < 0 || sum->available_offset >= sum->undelivered_offset);
+    DCHECK(sum->exempt <= sum->unfinished - sum->held - sum->archiving);
+    DCHECK(sum->failing_offset < 0 || sum->failing_offset >= sum->failures.first_offset);
+    /* With a limit, every record is treated as in Kafka. */
+    DCHECK(!has_delivery_limit(p) || (sum->exempt == 0 && sum->failures.count == 0));
     assert_holders(p);
 }
 #else
@@ -105,6 +141,25 @@ static void assert_invariants(const struct share_partition *p)
 
 /* ---- the summary ---- */
 
+/* The spans come in ascending order. After the last one, the round begins again at the first. */
+static void add_failing(const struct share_partition *p, const struct share_span *s,
+                        struct share_summary *sum)
+{
+    const int64_t next = p->retries.next_offset;
+
+    if (sum->failures.count == 0) {
+        sum->failures.first_offset = s->first;
+        sum->failures.first_delivery_count = failed_deliveries(s);
+    }
+    sum->failures.count += size_of(s);
+    if (s->state != SPAN_AVAILABLE || p->retries.paused_until_ns != 0)
+        return;
+    if (s->last >= next && sum->failing_offset < next)
+        sum->failing_offset = MAX(s->first, next);
+    else if (sum->failing_offset < 0)
+        sum->failing_offset = s->first;
+}
+
 /* Every change of the spans ends with this. */
 static void summarize(struct share_partition *p)
 {
@@ -112,7 +167,8 @@ static void summarize(struct share_partition *p)
         .start_offset = p->spans.count > 0 ? p->spans.v[0].first : p->end_offset,
         .undelivered_offset = p->end_offset,
         .available_offset = -1,
-        .due_ns = SHARE_NEVER,
+        .failing_offset = -1,
+        .due_ns = p->retries.paused_until_ns != 0 ? p->retries.paused_until_ns : SHARE_NEVER,
     };
 
     for (int32_t i = 0; i < p->spans.count; i++) {
@@ -121,6 +177,9 @@ static void summarize(struct share_partition *p)
         sum.unfinished += size_of(s);
         sum.held += s->state == SPAN_HELD ? size_of(s) : 0;
         sum.archiving += is_archiving(s) ? size_of(s) : 0;
+        sum.exempt += is_exempt(p, s) ? size_of(s) : 0;
+        if (is_failing(p, s))
+            add_failing(p, s, &sum);
         if (awaits_delivery(s))
             sum.undelivered_offset = MIN(sum.undelivered_offset, s->first);
         if (!is_durable(p, s))
@@ -129,10 +188,14 @@ static void summarize(struct share_partition *p)
             sum.has_dead_letters = true;
         else if (s->state != SPAN_AVAILABLE)
             sum.due_ns = MIN(sum.due_ns, s->due_ns);
-        else if (sum.available_offset < 0)
+        else if (sum.available_offset < 0 && !is_failing(p, s))
             sum.available_offset = s->first;
     }
     CHECK(sum.unfinished <= SHARE_STATE_RANGES_MAX);
+    if (sum.failures.count > 0)
+        sum.failures.is_full = sum.unfinished >= SHARE_UNFINISHED_MAX;
+    else
+        p->retries.recovered = 0;
     p->summary = sum;
     assert_invariants(p);
 }
@@ -152,6 +215,12 @@ void share_partition_init(struct share_partition *p)
     summarize(p);
 }
 
+void share_partition_configure(struct share_partition *p, const struct share_settings *s)
+{
+    p->settings = *s;
+    summarize(p);
+}
+
 void share_partition_clear(struct share_partition *p)
 {
     list_for_each (n, &p->holders)
@@ -161,6 +230,7 @@ void share_partition_clear(struct share_partition *p)
     p->end_offset = 0;
     p->durable_version = p->version;
     p->has_skipped = false;
+    p->retries = (struct share_retries){0};
     summarize(p);
 }
 
@@ -189,7 +259,7 @@ void share_partition_restore(struct share_partition *p, const struct share_state
         struct share_span span = {
             .first = r->first_offset,
             .last = MIN(r->last_offset, p->end_offset - 1),
-            .delivery_count = (int16_t)MIN(r->delivery_count, RESTORED_DELIVERY_COUNT_MAX),
+            .delivery_count = r->delivery_count,
             .state = states[r->kind],
         };
 
@@ -205,11 +275,9 @@ void share_partition_restore(struct share_partition *p, const struct share_state
 /* A delivery that is under way is not stored, so a failover does not use it up. */
 static struct share_range stored_range(const struct share_span *s)
 {
-    struct share_range r = {s->first, s->last, s->delivery_count, SHARE_RANGE_AVAILABLE};
+    struct share_range r = {s->first, s->last, failed_deliveries(s), SHARE_RANGE_AVAILABLE};
 
-    if (s->state == SPAN_HELD)
-        r.delivery_count--;
-    else if (s->state == SPAN_REJECTED)
+    if (s->state == SPAN_REJECTED)
         r.kind = SHARE_RANGE_REJECTED;
     else if (s->state == SPAN_EXHAUSTED)
         r.kind = SHARE_RANGE_EXHAUSTED;
@@ -286,7 +354,7 @@ int32_t share_partition_allowance(const struct share_partition *p, const struct 
 /* How many of `wanted` records may be delivered for the first time. */
 static int32_t room_for_new(const struct share_partition *p, int32_t wanted)
 {
-    int32_t room = p->settings.record_locks_max - p->summary.unfinished;
+    int32_t room = p->settings.record_locks_max - (p->summary.unfinished - p->summary.exempt);
     int32_t share = fair_share(p);
 
     if (p->summary.unfinished >= SHARE_UNFINISHED_MAX)
@@ -299,7 +367,8 @@ static int32_t room_for_new(const struct share_partition *p, int32_t wanted)
     return MAX(MIN(room, wanted), 0);
 }
 
-int64_t share_partition_next_offset(const struct share_partition *p, int64_t readable_end)
+/* The next offset, apart from those of failing records. */
+static int64_t next_ordinary_offset(const struct share_partition *p, int64_t readable_end)
 {
     int64_t again = p->summary.available_offset;
 
@@ -308,13 +377,30 @@ int64_t share_partition_next_offset(const struct share_partition *p, int64_t rea
     return p->end_offset < readable_end && room_for_new(p, 1) > 0 ? p->end_offset : -1;
 }
 
+static bool can_retry_failing(const struct share_partition *p, int64_t readable_end)
+{
+    return p->summary.failing_offset >= 0 && p->summary.failing_offset < readable_end;
+}
+
+int64_t share_partition_next_offset(const struct share_partition *p, int64_t readable_end)
+{
+    int64_t ordinary = next_ordinary_offset(p, readable_end);
+
+    if (can_retry_failing(p, readable_end) && (ordinary < 0 || p->retries.has_turn || MUTANT(952)))
+        return p->summary.failing_offset;
+    return ordinary;
+}
+
 bool share_partition_has_backlog(const struct share_partition *p, int64_t readable_end)
 {
     const struct share_summary *s = &p->summary;
 
+    if (can_retry_failing(p, readable_end))
+        return true;
     if (s->available_offset >= 0)
         return s->available_offset < readable_end;
-    return p->end_offset < readable_end && s->unfinished - s->held < p->settings.record_locks_max;
+    return p->end_offset < readable_end && s->unfinished < SHARE_UNFINISHED_MAX &&
+           s->unfinished - s->held - s->exempt < p->settings.record_locks_max;
 }
 
 /* ---- acquiring ---- */
@@ -325,9 +411,10 @@ struct acquiring {
     struct share_acquisition *result;
     struct share_pass pass;
     uint64_t now_ns;
-    int32_t wanted;  /* with so many records, no further batch is begun */
-    int32_t ceiling; /* with so many records, a batch is split */
-    int32_t room;    /* for new records */
+    int32_t wanted;      /* with so many records, no further batch is begun */
+    int32_t ceiling;     /* with so many records, a batch is split */
+    int32_t room;        /* for new records */
+    bool is_for_failing; /* of the records that were delivered before, it takes only one kind */
 };
 
 /* Finishes the offsets in [first, end), which have no record to deliver. */
@@ -364,11 +451,14 @@ static void hold(struct acquiring *q, struct share_span *s)
     struct share_acquired *previous = &a->ranges[MAX(a->range_count - 1, 0)];
 
     CHECK(s->state == SPAN_AVAILABLE); /* SH5 */
+    q->partition->retries.has_turn = !is_failing(q->partition, s);
+    if (is_failing(q->partition, s))
+        q->partition->retries.next_offset = s->last + 1;
     s->state = SPAN_HELD;
     s->holder = q->holder;
     s->acquired_ns = q->now_ns;
     s->due_ns = after_ms(q->now_ns, q->partition->settings.lock_duration_ms);
-    s->delivery_count++;
+    s->delivery_count = next_delivery_count(s);
     share_pass_put(&q->pass, s);
     q->holder->held += size_of(s);
     a->record_count += size_of(s);
@@ -380,12 +470,16 @@ static void hold(struct acquiring *q, struct share_span *s)
 }
 
 /* As in Kafka, the deliveries in the second half of the limit halve in size, and the last one is a
- * single record. So one bad record does not take its batch along. Returns 0 for an earlier one. */
+ * single record. So one bad record does not take its batch along. Returns 0 for an earlier one.
+ * Failing records come singly too. After an outage they all succeed, so each success adds one. */
 static int32_t late_delivery_size(const struct share_partition *p, const struct share_span *s)
 {
-    int32_t limit = p->settings.delivery_count_limit;
+    int32_t limit =
+        has_delivery_limit(p) ? p->settings.delivery_count_limit : SHARE_FAILING_COUNT + 1;
     int32_t threshold = MAX((limit + 1) / 2, 2);
 
+    if (is_failing(p, s))
+        return p->retries.recovered + 1;
     if (s->delivery_count < threshold)
         return 0;
     if (s->delivery_count >= limit - 1)
@@ -400,7 +494,7 @@ static void isolate_late_delivery(struct acquiring *q, const struct share_span *
     int32_t size = late_delivery_size(q->partition, next);
 
     if (a->is_late_delivery) {
-        if (a->ranges[0].delivery_count != next->delivery_count + 1)
+        if (a->ranges[0].delivery_count != next_delivery_count(next))
             q->ceiling = 0;
     } else if (size > 0) {
         a->is_late_delivery = true;
@@ -415,7 +509,7 @@ static void acquire_again(struct acquiring *q, int64_t first, int64_t last)
 
     share_pass_seek(&q->pass, first);
     while (records_left(q) > 0 && (next = share_pass_peek(&q->pass, last)) != NULL) {
-        if (next->state != SPAN_AVAILABLE) {
+        if (next->state != SPAN_AVAILABLE || is_failing(q->partition, next) != q->is_for_failing) {
             share_pass_seek(&q->pass, MIN(next->last, last) + 1);
             continue;
         }
@@ -511,7 +605,8 @@ void share_partition_acquire(struct share_partition *p, struct share_holder *h,
                           .now_ns = now_ns,
                           .wanted = wanted,
                           .ceiling = MIN(ceiling, paced),
-                          .room = room_for_new(p, wanted)};
+                          .room = room_for_new(p, wanted),
+                          .is_for_failing = a->read_offset == p->summary.failing_offset};
 
     a->range_count = a->record_count = 0;
     a->is_late_delivery = false;
@@ -546,13 +641,21 @@ static void archive(struct share_partition *p, struct share_pass *pass, struct s
 static void retry(struct share_partition *p, struct share_pass *pass, struct share_span *s,
                   uint64_t now_ns)
 {
+    if (is_failing(p, s)) {
+        int32_t pause_ms = pass->from->count / SPANS_PER_PAUSE_MS;
+
+        p->retries.recovered = 0;
+        p->retries.paused_until_ns = pause_ms > 0 ? after_ms(now_ns, pause_ms) : 0;
+    }
     unlock(s);
-    if (s->delivery_count >= p->settings.delivery_count_limit) {
+    if (s->delivery_count >= p->settings.delivery_count_limit ||
+        (MUTANT(950) && s->delivery_count > SHARE_FAILING_COUNT)) {
         archive(p, pass, s, SPAN_EXHAUSTED);
         return;
     }
 
-    int64_t backoff_ms = (int64_t)p->settings.retry_backoff_ms << (s->delivery_count - 1);
+    int64_t backoff_ms = (int64_t)p->settings.retry_backoff_ms
+                         << MIN(s->delivery_count - 1, DOUBLINGS_MAX);
 
     s->state = SPAN_RELEASED;
     s->version = p->version;
@@ -586,6 +689,8 @@ void share_partition_advance(struct share_partition *p, uint64_t now_ns)
 
     if (now_ns < p->summary.due_ns)
         return;
+    if (now_ns >= p->retries.paused_until_ns)
+        p->retries.paused_until_ns = 0;
     while (share_pass_take(&pass, INT64_MAX, &s)) {
         if (s.state == SPAN_HELD && s.due_ns <= now_ns) {
             p->version = next_version;
@@ -680,6 +785,8 @@ static void apply_type(struct share_partition *p, struct share_pass *pass, struc
     } else if (type == SHARE_ACK_RELEASE) {
         retry(p, pass, s, now_ns);
     } else {
+        if (type == SHARE_ACK_ACCEPT && is_failing(p, s))
+            p->retries.recovered = MIN(p->retries.recovered + size_of(s), SHARE_HELD_MAX);
         p->finished_ns = now_ns;
         p->record_ns =
             elapsed_ns(now_ns, s->acquired_ns) / (uint64_t)MAX(s->first_delivery_size, 1);

@@ -9,15 +9,19 @@
  *  SH5  A record has at most one holder. The start offset passes only finished records.
  *  SH6  A restored state is truncated to the part of the log that it still describes.
  *  SH7  A delivery is limited by its member's pace (share_pace.h), even within a batch.
+ *  SH12 Without a delivery limit, a record is retried until a member accepts or rejects it, and it
+ *       holds up no other record. After SHARE_FAILING_COUNT failed deliveries, it is *failing*.
+ *       Failing records get at most every second delivery while other records wait, and take turns
+ *       in the order of their offsets. They do not count against the lock limit. Unless that limit
+ *       is configured, neither does any other record that waits for a retry.
  *
  * Fair shares: a member may acquire while it holds less than its share, which is the lock limit
  * divided by the number of members. It can come to hold more, because a batch is delivered whole
  * and because members join. That excess does not count against the limit, so it takes nothing from
- * the other members. Unfinished records without a holder count in full.
+ * the other members. Unfinished records without a holder count in full, except as SH12 says.
  *
  * Thread:    one at a time.
- * Ownership: the caller owns the holders. It may read all fields, and sets `settings` and
- *            `keeps_drops`.
+ * Ownership: the caller owns the holders. It may read all fields, and sets `keeps_drops`.
  * Units:     `*_ns` are monotonic nanoseconds.
  */
 #ifndef FLUXMQ_BROKER_SHARE_PARTITION_H
@@ -36,6 +40,8 @@
  * if each record needs its own range. */
 #define SHARE_UNFINISHED_MAX (SHARE_STATE_RANGES_MAX - SHARE_HELD_MAX)
 #define SHARE_NEVER          UINT64_MAX
+/* With Kafka's default limit, the delivery after so many failed ones is the last. */
+#define SHARE_FAILING_COUNT 4
 
 struct share_holder {
     struct list_node node;
@@ -50,15 +56,34 @@ struct share_counts {
     uint64_t lost;     /* deleted from the log while they still needed a delivery */
 };
 
+/* The failing records (SH12). If there is none, all fields are 0. */
+struct share_failures {
+    int64_t first_offset;
+    int32_t count;
+    int16_t first_delivery_count; /* the failed deliveries of the record at `first_offset` */
+    bool is_full;                 /* SHARE_UNFINISHED_MAX is reached */
+};
+
 /* It is derived from the spans after each change. */
 struct share_summary {
     int64_t start_offset;
     int64_t undelivered_offset; /* the first record that still needs a delivery */
     int64_t available_offset;   /* the first record that can be delivered again, or -1 */
+    int64_t failing_offset;     /* failing records count only here: the next in turn, or -1 */
     uint64_t due_ns;            /* when share_partition_advance() has work, or SHARE_NEVER */
     int32_t unfinished, held, archiving;
+    int32_t exempt; /* from the lock limit (SH12) */
+    struct share_failures failures;
     bool has_dead_letters; /* some can be written now */
     bool awaits_write;     /* a span waits for a version to become durable */
+};
+
+/* SH12: when failing records are delivered. A new leader begins with all zeros. */
+struct share_retries {
+    int64_t next_offset;      /* the round continues here */
+    uint64_t paused_until_ns; /* 0: they are not paused */
+    int32_t recovered;        /* so many were accepted since one has failed again */
+    bool has_turn;            /* the last delivery had other records */
 };
 
 struct share_partition {
@@ -72,6 +97,7 @@ struct share_partition {
     uint64_t expired_ns; /* when a lock last expired, or 0 */
     /* When a record was last accepted or rejected, and its share of its delivery's time. */
     uint64_t finished_ns, record_ns;
+    struct share_retries retries;
     int32_t holder_count;
     struct list holders;
     struct share_summary summary;
@@ -79,6 +105,7 @@ struct share_partition {
 };
 
 void share_partition_init(struct share_partition *p);
+void share_partition_configure(struct share_partition *p, const struct share_settings *s);
 /* Forgets all records and locks, and frees their memory. The holders stay. */
 void share_partition_clear(struct share_partition *p);
 /* Takes a valid state. The offsets from `valid_end` on count as never delivered (SH6). */
@@ -96,7 +123,7 @@ void share_partition_leave(struct share_partition *p, struct share_holder *h);
 
 /* How many more records the member may hold. */
 int32_t share_partition_allowance(const struct share_partition *p, const struct share_holder *h);
-/* The first offset below `readable_end` that a member with an allowance can acquire, or -1. */
+/* The offset below `readable_end` that a member with an allowance acquires next, or -1. */
 int64_t share_partition_next_offset(const struct share_partition *p, int64_t readable_end);
 /* Whether a member that joined now could acquire a record below `readable_end`. */
 bool share_partition_has_backlog(const struct share_partition *p, int64_t readable_end);

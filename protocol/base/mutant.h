@@ -233,6 +233,13 @@
     X(927, "n=1,w=5,f=1,s=1000,e=1000000", "a client's record passes for a frame")                 \
     X(928, "n=1,w=5,f=1,s=5000,e=200000", "a replay is not synced")                                \
     X(929, "n=1,w=5,f=1,s=1000,e=1000000", "an offline log pins the journal")                      \
+    X(950, "n=1,w=1,f=1,s=1000,q=28001", "a group without a delivery limit drops records")         \
+    X(951, "n=1,w=1,f=1,s=1000,q=28001", "failing records use up the locks")                       \
+    X(952, "n=1,w=1,f=1,s=1000,q=28001", "failing records always come first")                      \
+    X(953, "n=1,w=1,f=1,s=8000,q=20005", "a share group reads uncommitted records")                \
+    X(954, "n=3,w=1,f=1,s=1000,q=20001", "a new share group starts at the log's end")              \
+    X(955, "n=1,w=1,f=1,s=1000,q=28001",                                                           \
+      "a share group skips the start of a topic that it waits for")                                \
     X(620, "n=1,w=1,f=1,s=10000,e=10000", "a deleted partition is reported as empty")
 
 #ifdef FLUXMQ_MUTANTS

@@ -213,6 +213,7 @@ static const char *const expected_of_queues[] = {
     "queue: fetch abandoned",
     "queue: bad acknowledgement refused",
     "queue: delivery limit reached",
+    "queue: delivered beyond Kafka's limit",
     "queue: offset reset",
     "queue: offsets deleted",
     "queue: records deleted",
@@ -225,9 +226,9 @@ static const char *const expected_of_queues[] = {
     "queue: all nodes failed",
     "queue: stale replica elected",
 };
-static const char *const checked_of_queues[] = {"SH1",     "SH2",         "SH4",      "SH5",
-                                                "SH6",     "SH7",         "SH8",      "SH11",
-                                                "aborted", "dead-letter", "delivery", "drain"};
+static const char *const checked_of_queues[] = {
+    "SH1",  "SH2",  "SH4",  "SH5",     "SH6",         "SH7",      "SH8",
+    "SH11", "SH12", "SH13", "aborted", "dead-letter", "delivery", "drain"};
 
 /* The same for the seeds with consumer groups that read records. */
 static const char *const expected_of_readers[] = {

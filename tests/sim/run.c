@@ -333,9 +333,14 @@ bool plan_queue_has(const struct plan *p, enum queue_kind k)
     if (k == QUEUE_LATEST && p->disasters > 0 && p->nodes == 1 &&
         (p->rescue_kinds & 1u << RESCUE_DAMAGE) != 0)
         return false;
+    if (k == QUEUE_LATEST && plan_queue_has(p, QUEUE_DEFAULTS))
+        return false;
+    /* With an upgrade, the defaults change during the run. */
+    if (k == QUEUE_DEFAULTS && p->disasters == 0 && (p->workloads & 1u << WORKLOAD_UPGRADE) != 0)
+        return false;
     return (p->queue_kinds & 1u << k) != 0 &&
            (p->disasters == 0 || k == QUEUE_PLAIN || k == QUEUE_UNRULY || k == QUEUE_BACKOFF ||
-            k == QUEUE_FRAIL_STATE || k == QUEUE_LATEST);
+            k == QUEUE_FRAIL_STATE || k == QUEUE_LATEST || k == QUEUE_DEFAULTS);
 }
 
 static void draw_queue(struct plan *p)
@@ -540,7 +545,7 @@ static bool has_real_write_back(const struct plan *p, int node)
     return node % 3 == 0 || (p->nodes == 5 && plan_has_outages(p, EXTRA_HEALING));
 }
 
-#define OVERRIDES_MAX 53
+#define OVERRIDES_MAX 54
 
 struct overrides {
     char text[OVERRIDES_MAX][96];

@@ -210,7 +210,8 @@ const char *rescue_kind_name(enum rescue_kind k);
     X(BLACKOUT, "a failure of all nodes after a confirmation")                                     \
     X(GROUPS, "consumer groups on the queue's topics")                                             \
     X(JOBS, "a second share group with slow jobs")                                                 \
-    X(SEESAW, "many unclean elections in a queue")
+    X(SEESAW, "many unclean elections in a queue")                                                 \
+    X(DEFAULTS, "a share group with the default configs")
 
 enum queue_kind {
 #define QUEUE_KIND_ENUM_(name, text) QUEUE_##name,

@@ -21,7 +21,7 @@ LOCK_MS = 2000
 
 NODE_SETTINGS = keyed.NODE_SETTINGS | {name: str(value) for name, value in {
     "share.coordinator.state.topic.num.partitions": STATE_PARTITIONS,
-    "group.share.max.delivery.count.limit": DELIVERY_LIMIT,
+    "group.share.max.delivery.count.limit": DELIVERY_LIMIT, "group.share.retry.backoff.ms": 0,
     "group.share.record.lock.duration.ms": LOCK_MS, "group.share.min.record.lock.duration.ms": LOCK_MS,
     "group.share.session.timeout.ms": SESSION_TIMEOUT_MS, "group.share.min.session.timeout.ms": SESSION_TIMEOUT_MS,
     "group.share.heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,

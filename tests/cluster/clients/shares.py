@@ -20,7 +20,7 @@ PROPERTIES = {"group.share.min.record.lock.duration.ms": SHORT_LOCK_MS,
               "group.share.max.record.lock.duration.ms": LONG_LOCK_MS,
               "group.share.delivery.count.limit": DELIVERY_LIMIT, "auto.leader.rebalance.enable": "false",
               "group.share.min.heartbeat.interval.ms": 500, "group.share.heartbeat.interval.ms": 500,
-              **keyed.EAGER_BROKER}
+              "group.share.retry.backoff.ms": 0, **keyed.EAGER_BROKER}
 
 Delivery = namedtuple("Delivery", "partition offset value count")
 

@@ -17,7 +17,8 @@ OPTIONS = {name: option for name, option in tools_test.OPTIONS.items() if name !
 HERE = Path(__file__).parent
 PROPERTIES = {"share.coordinator.state.topic.replication.factor": 1, "share.coordinator.state.topic.min.isr": 1,
               "share.coordinator.state.topic.num.partitions": 1, "offsets.topic.num.partitions": 1,
-              "group.share.min.heartbeat.interval.ms": 500, "group.share.heartbeat.interval.ms": 500}
+              "group.share.min.heartbeat.interval.ms": 500, "group.share.heartbeat.interval.ms": 500,
+              "group.share.retry.backoff.ms": 0}
 
 
 def groups(name, args):

@@ -12,7 +12,7 @@ from tests.support.harness.wait import patiently
 from tests.support.harness.wire import acls, schema, share
 from tests.support.harness.wire import kafka as wire
 
-LIMIT = {"share.delivery.count.limit": 2}
+LIMIT = {"share.delivery.count.limit": 2, "share.retry.backoff.ms": 0}
 DROPS_TAG, INVALID_RECORD_STATE = 28066, 121
 
 

@@ -8,7 +8,8 @@ from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import share
 
-PROPERTIES = {"share.coordinator.state.topic.num.partitions": 3, "group.share.record.lock.duration.ms": 60000}
+PROPERTIES = {**share.KAFKA_DEFAULTS, "share.coordinator.state.topic.num.partitions": 3,
+              "group.share.record.lock.duration.ms": 60000}
 
 
 def start_queue(cluster):

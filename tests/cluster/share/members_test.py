@@ -161,7 +161,8 @@ def test_topics_are_hidden_without_the_right_to_describe_them(fluxmq):
 
 
 def test_a_new_group_has_its_start_on_all_brokers_before_its_first_assignment(fluxmq):
-    with Cluster(fluxmq=fluxmq, properties={"share.coordinator.state.topic.num.partitions": 1}) as cluster:
+    properties = {**share.KAFKA_DEFAULTS, "share.coordinator.state.topic.num.partitions": 1}
+    with Cluster(fluxmq=fluxmq, properties=properties) as cluster:
         cluster.start()
         cluster.create("jobs", 3)
         cluster.wait_in_sync()

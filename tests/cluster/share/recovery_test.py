@@ -19,7 +19,7 @@ from tests.support.harness.wire import share, txn
 UNSUPPORTED_VERSION, INVALID_UPDATE_VERSION = 35, 95
 JOBS = "jobs", 0
 STATE_TOPIC = "__share_group_state"
-SMALL = {"share.coordinator.state.topic.num.partitions": 1}
+SMALL = {**share.KAFKA_DEFAULTS, "share.coordinator.state.topic.num.partitions": 1}
 
 
 def work(cluster, group, count, start=None):

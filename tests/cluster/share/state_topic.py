@@ -17,7 +17,7 @@ PATIENT = {STATE_PARTITIONS: 1, "share.coordinator.write.timeout.ms": 60000,
 
 
 def queue_cluster(fluxmq, nodes=3, properties=None):
-    return Cluster(nodes, PATIENT | (properties or {}), fluxmq=fluxmq)
+    return Cluster(nodes, share.KAFKA_DEFAULTS | PATIENT | (properties or {}), fluxmq=fluxmq)
 
 
 def create_queue(cluster, leader=1, partitions=1, records=100):

@@ -21,7 +21,7 @@ DATA = r"\.data$"
 
 @pytest.fixture
 def c(start_tiered):
-    return start_tiered(properties=PROPERTIES)
+    return start_tiered(properties=share.KAFKA_DEFAULTS | PROPERTIES)
 
 
 def join(c, group, configs=None):

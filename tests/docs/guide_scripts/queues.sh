@@ -45,7 +45,7 @@ grep -q '^failed 4$' worker.log || fail "the outage met no job"
 [ "$(grep '^done ' worker.log | sort -u | wc -l)" = 197 ] || fail "not all jobs have survived the outage"
 fluxmq status
 
-fluxmq config set --group workers share.retry.backoff.ms=0
+fluxmq config set --group workers share.retry.backoff.ms=0 share.delivery.count.limit=5
 echo poison | fluxmq produce jobs
 eventually describes 'dropped'
 run dropped-records.2

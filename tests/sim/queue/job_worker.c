@@ -20,7 +20,7 @@ static void take_assignment(struct job_worker *k,
 static void send_heartbeats(void *arg)
 {
     struct job_worker *k = arg;
-    struct str name = str_from(k->jobs->topic->name);
+    struct str name = STR_LIT(JOBS_TOPIC);
 
     while (!k->jobs->is_over) {
         struct share_group_heartbeat_request q = {.group_id = STR_LIT(JOBS_GROUP),
@@ -46,7 +46,7 @@ static void send_heartbeats(void *arg)
 struct acquired {
     struct share_acknowledge_request_acknowledgement_batch v[SITE_PARTITIONS_MAX][JOBS_MAX];
     int32_t counts[SITE_PARTITIONS_MAX];
-    int8_t type;
+    int8_t acceptance, release;
     int jobs;
 };
 
@@ -68,8 +68,12 @@ static void take_partition(struct job_worker *k,
         sim_trace(k->jobs->queue->sim, "jobs: %s: partition %d: acquired %lld to %lld", k->id, p,
                   (long long)a->first_offset, (long long)a->last_offset);
         CHECK(a->last_offset < JOBS_MAX);
+
+        bool fails = p == 0 && a->last_offset >= k->jobs->failing_from &&
+                     a->first_offset < k->jobs->failing_end;
+
         out->v[p][out->counts[p]++] = (struct share_acknowledge_request_acknowledgement_batch){
-            a->first_offset, a->last_offset, {&out->type, 1}, NULL};
+            a->first_offset, a->last_offset, {fails ? &out->release : &out->acceptance, 1}, NULL};
         for (int64_t offset = a->first_offset; offset <= a->last_offset; offset++, out->jobs++)
             k->jobs->runs[p][offset]++;
     }
@@ -142,7 +146,7 @@ static void accept_jobs(struct job_worker *k, int node, struct acquired *a)
                   code);
         for (int32_t i = 0; i < a->counts[p] && code == ERR_NONE; i++)
             for (int64_t at = a->v[p][i].first_offset; at <= a->v[p][i].last_offset; at++)
-                k->jobs->is_accepted[p][at] = true;
+                k->jobs->is_accepted[p][at] |= a->v[p][i].acknowledge_types.v == &a->acceptance;
     }
 }
 
@@ -153,7 +157,7 @@ static void work(void *arg)
 
     for (; !k->jobs->is_over; fiber_sleep(q->sim, POLL_NS)) {
         for (int node = 1; node <= q->run->node_count && !k->hangs; node++) {
-            struct acquired a = {.type = ACK_ACCEPT};
+            struct acquired a = {.acceptance = ACK_ACCEPT, .release = ACK_RELEASE};
 
             k->is_busy = true;
             fetch(k, node, &a);

@@ -1,4 +1,4 @@
-/* tests/sim/queue/job_worker.h -- a share consumer whose jobs take time and never fail.
+/* tests/sim/queue/job_worker.h -- a share consumer whose jobs take time.
  *
  * As the Java client does, it sends heartbeats in the background. It runs all jobs of a response
  * before it accepts them, also if their locks have expired.
@@ -10,7 +10,8 @@
 
 #define JOBS_GROUP "jobs"
 #define JOBS       LATE /* their topic */
-#define JOBS_MAX   128  /* in one partition */
+#define JOBS_TOPIC "q.jobs"
+#define JOBS_MAX   256 /* in one partition */
 
 /* What all workers share. */
 struct jobs {
@@ -18,6 +19,7 @@ struct jobs {
     struct site_topic *topic;
     uint64_t job_ns;
     bool is_over;
+    int64_t failing_from, failing_end;       /* these offsets of partition 0 are released */
     int runs[SITE_PARTITIONS_MAX][JOBS_MAX]; /* by offset */
     bool is_accepted[SITE_PARTITIONS_MAX][JOBS_MAX];
 };

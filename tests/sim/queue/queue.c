@@ -1,5 +1,7 @@
 #include "tests/sim/queue/queue.h"
 
+#include <limits.h>
+
 #include "broker/context/share_topic.h"
 #include "broker/share/share_record.h"
 #include "raft-meta/fsm/feature_levels.h"
@@ -34,6 +36,12 @@ int queue_broker_settings(const struct plan *p, const char *out[QUEUE_SETTINGS_M
     out[count++] = "group.share.min.heartbeat.interval.ms=700";
     out[count++] = "group.share.heartbeat.interval.ms=700";
     out[count++] = "share.coordinator.state.topic.num.partitions=3";
+    if (plan_queue_has(p, QUEUE_DEFAULTS)) {
+        out[count++] = "group.share.retry.backoff.max.ms=4000"; /* a run lasts about a minute */
+    } else {
+        out[count++] = "group.share.retry.backoff.ms=0";
+        out[count++] = "group.share.auto.offset.reset=latest";
+    }
     if (plan_queue_has(p, QUEUE_FRAIL_STATE))
         out[count++] = "share.coordinator.state.topic.replication.factor=1";
     return count;
@@ -57,7 +65,7 @@ bool queue_is_configured(const struct queue *q)
 
     return (q->needs_image == NULL || !*q->needs_image) &&
            image_config_get(queue_image(q), CONFIG_GROUP, STR_LIT(QUEUE_GROUP),
-                            STR_LIT("share.isolation.level"), &value);
+                            STR_LIT("share.record.lock.duration.ms"), &value);
 }
 
 bool queue_consumes(const struct site_topic *t)
@@ -198,6 +206,10 @@ struct queue *queue_begin(struct sites *w, const bool *needs_image)
     q->reads_committed = site_client_chance(q->admin, 0.7);
     q->lock_ms = site_client_chance(q->admin, 0.5) ? 1000 : 3000;
     q->delivery_limit = site_client_chance(q->admin, 0.4) ? 3 : 10;
+    if (queue_has(q, QUEUE_DEFAULTS)) {
+        q->reads_committed = true;
+        q->delivery_limit = queue_has(q, QUEUE_DEAD_LETTERS) ? 5 : INT_MAX;
+    }
     for (int i = 0; i < (int)ARRAY_COUNT(q->partitions); i++) {
         struct queue_partition *p = &q->partitions[i];
 

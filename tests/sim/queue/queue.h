@@ -12,7 +12,7 @@
 #include "tests/sim/links/site_client.h"
 
 #define QUEUE_GROUP        "queue"
-#define QUEUE_SETTINGS_MAX 8
+#define QUEUE_SETTINGS_MAX 9
 #define DEAD_LETTERS       OUTPUT /* the topic that gets them */
 
 /* NOLINTBEGIN(bugprone-macro-parentheses): `p` is the name of a new variable. */

@@ -6,6 +6,9 @@
 
 static void configure_group(struct queue *q, struct site_client *a)
 {
+    const bool chooses = !queue_has(q, QUEUE_DEFAULTS);
+    const char *isolation = q->reads_committed ? "read_committed" : "read_uncommitted";
+    const char *start = queue_has(q, QUEUE_LATEST) ? "latest" : "earliest";
     char lock[16], limit[16];
 
     q->keeps_drops = image_feature(queue_image(q), "fluxmq.version") >= SHARE_DROPS_LEVEL;
@@ -13,11 +16,11 @@ static void configure_group(struct queue *q, struct site_client *a)
     snprintf(limit, sizeof limit, "%d", q->delivery_limit);
 
     const struct topic_setting settings[] = {
-        {"share.isolation.level", q->reads_committed ? "read_committed" : "read_uncommitted"},
-        {"share.auto.offset.reset", queue_has(q, QUEUE_LATEST) ? "latest" : "earliest"},
+        {"share.isolation.level", chooses ? isolation : NULL},
+        {"share.auto.offset.reset", chooses ? start : NULL},
         {"share.record.lock.duration.ms", lock},
-        {"share.delivery.count.limit", limit},
-        {"share.partition.max.record.locks", "100"},
+        {"share.delivery.count.limit", chooses ? limit : NULL},
+        {"share.partition.max.record.locks", chooses ? "100" : NULL},
         {"share.retry.backoff.ms", queue_has(q, QUEUE_BACKOFF) ? "100" : NULL},
         {"share.retry.backoff.max.ms", queue_has(q, QUEUE_BACKOFF) ? "1000" : NULL},
         {"errors.deadletterqueue.topic.name",

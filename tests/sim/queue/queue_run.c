@@ -107,8 +107,13 @@ static void create_topics(struct client *c, struct sites *w)
         create_topic(c, w, RISKY, "q.risky", risky, ARRAY_COUNT(risky));
     if (plan_queue_has(p, QUEUE_DEAD_LETTERS))
         create_topic(c, w, DEAD_LETTERS, "dlq.queue", &letters, 1);
-    if (plan_queue_has(p, QUEUE_JOBS))
-        create_topic(c, w, JOBS, "q.jobs", NULL, 0);
+    if (plan_queue_has(p, QUEUE_JOBS) && !plan_queue_has(p, QUEUE_DEFAULTS))
+        create_topic(c, w, JOBS, JOBS_TOPIC, NULL, 0);
+}
+
+void queue_create_jobs_topic(struct queue *q)
+{
+    create_topic(q->admin->clients, q->w, JOBS, JOBS_TOPIC, NULL, 0);
 }
 
 /* ---- producers ---- */

@@ -15,7 +15,9 @@ int queue_topic_or(struct client *c, int topic);
 
 /* queue_drills.c: the scripted faults that the plan has. Each ends with a healthy cluster. */
 void queue_drills_run(struct queue *q);
-/* job_drills.c: the checks of SH7, SH8 and SH11. It must come before any fault. */
+/* With QUEUE_DEFAULTS, the drill creates the topic of the jobs. */
+void queue_create_jobs_topic(struct queue *q);
+/* job_drills.c: the checks of SH7, SH8 and SH11 to SH13. It must come before any fault. */
 void job_drills_run(struct queue *q);
 
 #endif

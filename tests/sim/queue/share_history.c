@@ -256,6 +256,8 @@ struct share_fate *share_on_delivery(const struct share_exchange *x, int64_t off
         broken(p, f, "delivery", "has a delivery count outside the limit");
     if (f->delivered_ns != 0)
         check_redelivery(x, f);
+    if (delivery_count == 6 && queue_has(p->queue, QUEUE_DEFAULTS))
+        queue_count(p->queue, "delivered beyond Kafka's limit");
     if (delivery_count > f->highest_count) {
         f->highest_count = delivery_count;
         f->highest_count_ns = x->sent_ns;

@@ -1961,6 +1961,40 @@ static void the_default_of_flush_messages_depends_on_the_level(void **state)
     config_free(opted_out);
 }
 
+static void the_defaults_of_share_groups_depend_on_the_level(void **state)
+{
+    struct description *d = *state;
+    struct config *kafkas = load_ok("group.share.auto.offset.reset=latest\n"
+                                    "group.share.delivery.count.limit=5\n"
+                                    "group.share.isolation.level=read_uncommitted\n"
+                                    "group.share.retry.backoff.ms=0\n");
+    const char *limit = "share.delivery.count.limit";
+    const struct str group = STR_LIT("queue");
+    struct share_settings s;
+
+    for (int16_t level = SAFE_QUEUE_LEVEL - 1; level <= SAFE_QUEUE_LEVEL; level++) {
+        image_put_feature(d->image, STR_LIT("fluxmq.version"), level);
+        config_share_settings(level < SAFE_QUEUE_LEVEL ? d->config : kafkas, d->image, group, &s);
+        assert_true(s.offset_reset == SHARE_RESET_LATEST && !s.read_committed);
+        assert_true(s.delivery_count_limit == 5 && s.retry_backoff_ms == 0);
+    }
+    config_free(kafkas);
+
+    config_share_settings(d->config, d->image, group, &s);
+    assert_true(s.offset_reset == SHARE_RESET_EARLIEST && s.read_committed && !s.has_chosen_locks);
+    assert_true(s.delivery_count_limit == SHARE_NO_DELIVERY_LIMIT && s.retry_backoff_ms == 1000);
+    assert_int_equal(describe(d, CONFIG_GROUP, "queue"), ERR_NONE);
+    assert_entry(d, limit, "2147483647 5 [share.delivery.count.limit=2147483647@5]");
+    assert_entry(d, "share.auto.offset.reset", "earliest 5 [share.auto.offset.reset=earliest@5]");
+
+    put(d->image, CONFIG_GROUP, "queue", "errors.deadletterqueue.topic.name", "dlq.queue");
+    put(d->image, CONFIG_GROUP, "queue", "share.retry.backoff.max.ms", "100");
+    config_share_settings(d->config, d->image, group, &s);
+    assert_true(s.delivery_count_limit == 5 && s.retry_backoff_max_ms == 100);
+    assert_int_equal(describe(d, CONFIG_GROUP, "queue"), ERR_NONE);
+    assert_entry(d, limit, "5 5 [share.delivery.count.limit=5@5]");
+}
+
 /* Names, values, sources and the order of synonyms as Kafka answers them; its defaults of
  * min.insync.replicas and our own apart. */
 static void topics_are_described_as_kafka_does(void **state)
@@ -2330,6 +2364,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(settings_of_deleted_topics_do_not_pile_up),
         cmocka_unit_test(listed_hosts_have_limits_of_their_own),
         cmocka_unit_test_setup_teardown(the_default_of_flush_messages_depends_on_the_level,
+                                        describe_setup, describe_teardown),
+        cmocka_unit_test_setup_teardown(the_defaults_of_share_groups_depend_on_the_level,
                                         describe_setup, describe_teardown),
         cmocka_unit_test_setup_teardown(nobody_is_locked_out_by_a_missing_list, alter_setup,
                                         alter_teardown),

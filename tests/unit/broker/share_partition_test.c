@@ -342,6 +342,139 @@ static void an_oversized_state_is_shortened_and_skips_nothing(void **state)
     assert_int_equal(fetch(f, 0, 500), 1);
 }
 
+/* ---- without a delivery limit (SH12) ---- */
+
+static void use_defaults(struct fixture *f)
+{
+    struct share_settings s = f->p.settings;
+
+    s.delivery_count_limit = SHARE_NO_DELIVERY_LIMIT;
+    s.retry_backoff_ms = 1000;
+    s.retry_backoff_max_ms = 60000;
+    share_partition_configure(&f->p, &s);
+    f->now_ns = 1;
+}
+
+/* The log has `count` records, and each has failed so many times. */
+static void restore_failed(struct fixture *f, int64_t count, int16_t deliveries)
+{
+    const struct share_range range = {0, count - 1, deliveries, SHARE_RANGE_AVAILABLE};
+
+    use_defaults(f);
+    f->log_end = count;
+    share_partition_restore(
+        &f->p, &(struct share_state){.end_offset = count, .range_count = 1, .ranges = &range},
+        count);
+}
+
+static void records_that_wait_for_a_retry_take_no_locks(void **state)
+{
+    struct fixture *f = *state;
+
+    use_defaults(f);
+    while (fetch(f, 0, 500) > 0)
+        settle_last_fetch(f, 0, SHARE_ACK_RELEASE);
+    assert_in_range(f->p.summary.unfinished, SHARE_UNFINISHED_MAX, SHARE_UNFINISHED_MAX + 500);
+    assert_false(share_partition_has_backlog(&f->p, f->log_end));
+}
+
+static void only_failing_records_are_exempt_from_a_chosen_lock_limit(void **state)
+{
+    struct fixture *f = *state;
+
+    f->p.settings.has_chosen_locks = true;
+    restore_failed(f, 5000, SHARE_FAILING_COUNT);
+    f->log_end = 1000000;
+    while (fetch(f, 0, 500) > 0)
+        settle_last_fetch(f, 0, SHARE_ACK_RELEASE);
+    assert_int_equal(f->p.end_offset, 5000 + 2000);
+}
+
+static void failing_records_get_every_second_delivery_in_turn(void **state)
+{
+    struct fixture *f = *state;
+
+    restore_failed(f, 100, SHARE_FAILING_COUNT);
+    f->log_end = 1000000;
+    for (int i = 0; i < 250; i++) {
+        assert_int_equal(fetch(f, 0, 500), 500);
+        settle_last_fetch(f, 0, SHARE_ACK_ACCEPT);
+        assert_int_equal(fetch(f, 0, 500), 1);
+        assert_int_equal(f->got[0].first_offset, i % 100);
+        settle_last_fetch(f, 0, SHARE_ACK_RELEASE);
+        f->now_ns += ns_of_ms(60000); /* so all of them are due again */
+    }
+    assert_int_equal(f->p.summary.failures.count, 100);
+    assert_int_equal(f->p.summary.failures.first_delivery_count, SHARE_FAILING_COUNT + 3);
+    assert_int_equal(f->p.counts.archived, 0);
+}
+
+static void after_an_outage_the_deliveries_double_until_one_fails(void **state)
+{
+    struct fixture *f = *state;
+
+    restore_failed(f, 1000, 20);
+    for (int size = 1; size <= 64; size *= 2) {
+        assert_int_equal(fetch(f, 0, 500), size);
+        settle_last_fetch(f, 0, size < 64 ? SHARE_ACK_ACCEPT : SHARE_ACK_RELEASE);
+    }
+    assert_int_equal(fetch(f, 0, 500), 1);
+}
+
+static void the_delivery_count_stops_at_its_maximum(void **state)
+{
+    struct fixture *f = *state;
+
+    restore_failed(f, 100, INT16_MAX - 1);
+    assert_int_equal(fetch(f, 0, 500), 1);
+    settle_last_fetch(f, 0, SHARE_ACK_RELEASE);
+    while (fetch(f, 0, 500) > 0)
+        settle_last_fetch(f, 0, SHARE_ACK_ACCEPT);
+    for (int i = 0; i < 3; i++) {
+        f->now_ns += ns_of_ms(59999);
+        assert_int_equal(fetch(f, 0, 500), 0);
+        f->now_ns += ns_of_ms(1);
+        assert_int_equal(fetch(f, 0, 500), 1);
+        assert_int_equal(f->got[0].delivery_count, INT16_MAX);
+        settle_last_fetch(f, 0, SHARE_ACK_RELEASE);
+    }
+}
+
+static void a_large_state_slows_only_its_failing_records(void **state)
+{
+    struct fixture *f = *state;
+    struct share_range ranges[1000];
+
+    for (int64_t i = 0; i < 1000; i++)
+        ranges[i] = (struct share_range){2 * i, 2 * i, SHARE_FAILING_COUNT, SHARE_RANGE_AVAILABLE};
+    use_defaults(f);
+    f->log_end = 2000;
+    share_partition_restore(
+        &f->p, &(struct share_state){.end_offset = 2000, .range_count = 1000, .ranges = ranges},
+        2000);
+    assert_int_equal(fetch(f, 0, 500), 1);
+    settle_last_fetch(f, 0, SHARE_ACK_RELEASE);
+    assert_int_equal(fetch(f, 0, 500), 0);
+    f->log_end = 2100;
+    assert_int_equal(fetch(f, 0, 500), 100);
+    f->now_ns = f->p.summary.due_ns;
+    assert_int_equal(fetch(f, 0, 500), 1);
+    assert_int_equal(f->got[0].first_offset, 2);
+}
+
+static void a_later_limit_gives_a_failing_record_one_more_delivery(void **state)
+{
+    struct fixture *f = *state;
+    const struct share_settings limited = f->p.settings;
+
+    restore_failed(f, 100, 1000);
+    share_partition_configure(&f->p, &limited);
+    assert_int_equal(f->p.summary.failures.count, 0);
+    assert_int_equal(fetch(f, 0, 500), 1);
+    settle_last_fetch(f, 0, SHARE_ACK_RELEASE);
+    assert_int_equal(f->p.counts.archived, 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -361,6 +494,13 @@ int main(void)
         TEST(a_repeated_acceptance_waits_for_the_first_one),
         TEST(the_state_of_a_huge_batch_can_be_stored),
         TEST(an_oversized_state_is_shortened_and_skips_nothing),
+        TEST(records_that_wait_for_a_retry_take_no_locks),
+        TEST(only_failing_records_are_exempt_from_a_chosen_lock_limit),
+        TEST(failing_records_get_every_second_delivery_in_turn),
+        TEST(after_an_outage_the_deliveries_double_until_one_fails),
+        TEST(the_delivery_count_stops_at_its_maximum),
+        TEST(a_large_state_slows_only_its_failing_records),
+        TEST(a_later_limit_gives_a_failing_record_one_more_delivery),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

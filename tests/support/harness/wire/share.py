@@ -24,8 +24,12 @@ UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH = 25, 110
 CLOSE = -1  # the epoch that closes a session or leaves a group
 GROUP_RESOURCE = 32
 
-# With these, one node of Apache Kafka serves share groups, and a group may have locks of one second.
-ONE_NODE = {"share.coordinator.state.topic.replication.factor": 1, "share.coordinator.state.topic.min.isr": 1,
+# With these settings of the brokers, a group without configs behaves as in Kafka.
+KAFKA_DEFAULTS = {"group.share.auto.offset.reset": "latest", "group.share.delivery.count.limit": 5,
+                  "group.share.isolation.level": "read_uncommitted", "group.share.retry.backoff.ms": 0}
+# With these, one node of Apache Kafka serves share groups as fluxmq does, and a group may have locks of one second.
+ONE_NODE = {**KAFKA_DEFAULTS,
+            "share.coordinator.state.topic.replication.factor": 1, "share.coordinator.state.topic.min.isr": 1,
             "share.coordinator.state.topic.num.partitions": 2, "group.share.min.record.lock.duration.ms": 1000}
 
 Record = namedtuple("Record", "partition offset count key value headers")  # count is the delivery count

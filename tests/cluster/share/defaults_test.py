@@ -1,0 +1,83 @@
+"""A share group without configs skips no job, drops none and runs no aborted one (SH12 and SH13)."""
+
+import pytest
+
+from tests.cluster.operations.tool import Tool
+from tests.cluster.share import offsets
+from tests.cluster.share.offsets import offsets_of, produce
+from tests.cluster.transactions import asking
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import share, txn
+
+SMALL = {"share.coordinator.state.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
+QUICK = {"share.retry.backoff.max.ms": 10}
+
+
+@pytest.fixture
+def one(fluxmq):
+    with Cluster(nodes=1, fluxmq=fluxmq, properties=SMALL) as cluster:
+        cluster.start()
+        cluster.create("jobs", replication_factor=1)
+        yield cluster
+
+
+def configure(cluster, configs):
+    cluster.ask(lambda conn: share.set_group_configs(conn, "g", configs))
+
+
+def work_until(consumer, fails, is_over):
+    """Releases the jobs that fail and accepts the others, until is_over(accepted offsets, last poll)."""
+    done = set()
+
+    def step():
+        records = consumer.poll()
+        consumer.acknowledge([r for r in records if fails(r)], share.RELEASE)
+        if consumer.acknowledge(good := [r for r in records if not fails(r)]) == {0}:
+            done.update(r.offset for r in good)
+        return is_over(done, records)
+    patiently(step, pause=0, what="the end of the work")
+
+
+def test_waiting_jobs_are_delivered_and_aborted_ones_are_not(one, fluxmq):
+    with one.nodes[1].connect() as conn:
+        producer = asking.start(conn, "shop", timeout_ms=600000)
+        for sequence, (value, commits) in enumerate(((b"aborted", False), (b"committed", True))):
+            assert not any(asking.ask(txn.add_partitions, conn, producer, [("jobs", 0)]).values())
+            assert asking.ask(txn.produce, conn, producer, ("jobs", 0), sequence, value) == 0
+            assert asking.errors_of(asking.ask(txn.end, conn, producer, commits)) == {0}
+    with share.Consumer(one, "g", "jobs") as consumer:
+        assert [r.value for r in consumer.take(1)] == [b"committed"]
+    shown = Tool(fluxmq, one.bootstrap).out("config", "describe", "--group", "g", "--all").decode()
+    assert {("share.auto.offset.reset", "earliest"), ("share.isolation.level", "read_committed"),
+            ("share.delivery.count.limit", "2147483647"), ("share.retry.backoff.ms", "1000")} <= {
+                tuple(line.split()[:2]) for line in shown.splitlines()}
+
+
+def test_thousands_of_failing_jobs_hold_up_no_other_and_are_not_dropped(one):
+    configure(one, QUICK)
+    for _ in range(10):
+        produce(one, "jobs", 500)
+    with share.Consumer(one, "g", "jobs") as consumer:
+        work_until(consumer, lambda _: True, lambda _, last: any(r.count > 4 for r in last))
+        produce(one, "jobs", 100)
+        work_until(consumer, lambda r: r.offset < 5000, lambda done, _: len(done) == 100)
+        assert offsets.describe(one, "g") == {("jobs", 0): (0, 5000)}
+        work_until(consumer, lambda _: False, lambda done, _: len(done) == 5000)
+
+
+def test_with_latest_a_group_gets_all_of_a_new_topic_and_of_a_new_partition(one):
+    configure(one, {"share.auto.offset.reset": "latest"})
+    produce(one, "jobs", 5)
+    with one.nodes[1].connect() as conn:
+        patiently(lambda: share.heartbeat(conn, "g", "m", 0, ["jobs", "later"])["ErrorCode"] == 0, what="a member")
+        offsets.await_offsets(one, "g", {("jobs", 0): (5, 0)})
+        one.create("later", 2, replication_factor=1)
+        assert share.heartbeat(conn, "g", "m", share.CLOSE)["ErrorCode"] == 0
+    offsets.add_partitions(one, "jobs", 2)
+    for topic, partition in (("later", 0), ("later", 1), ("jobs", 1)):
+        produce(one, topic, 3, partition)
+    with share.Consumer(one, "g", "later") as consumer:
+        assert offsets_of(consumer.take(6)) == [0, 0, 1, 1, 2, 2]
+    with share.Consumer(one, "g", "jobs") as consumer:
+        assert [(r.partition, r.offset) for r in consumer.take(3)] == [(1, 0), (1, 1), (1, 2)]
