@@ -430,7 +430,7 @@ static const struct cli_action actions[] = {
      "the committed offsets, and the options apply to partitions that have none.\n"
      "In a share group, it accepts each record after it has written it, and releases the rest when "
      "it stops. If an acceptance is not confirmed, it warns and finally exits with 1. A new share "
-     "group starts with new records, unless its share.auto.offset.reset says otherwise.\n"
+     "group starts at the oldest record, unless its share.auto.offset.reset says otherwise.\n"
      "On a terminal, control characters and bytes that are not UTF-8 are printed as \\xNN. A pipe "
      "or a file gets the bytes unchanged. With --json, each record is one object on a line, and "
      "binary data is base64.\n"

@@ -157,6 +157,7 @@ static const struct status_problem *find_problem(const struct cluster_status *s,
             !str_eq_lit(s->problems[i].kind, "config_conflict") &&
             !str_eq_lit(s->problems[i].kind, "config_risk") &&
             !str_eq_lit(s->problems[i].kind, "recent_loss") &&
+            !str_eq_lit(s->problems[i].kind, "failing_records") &&
             !str_eq_lit(s->problems[i].kind, "dropped_records"))
             return &s->problems[i];
     return NULL;

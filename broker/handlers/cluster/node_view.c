@@ -13,6 +13,7 @@
 #include "broker/network/authorize.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/share/dead_letter.h"
+#include "broker/share/share_failures.h"
 #include "protocol/base/descriptors.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
@@ -22,12 +23,13 @@
 #include "replication/follower_lag.h"
 #include "storage/dir/log_dir_health.h"
 
-#define PROBLEMS_MAX        16
-#define SLOW_MS             1000
-#define STALLED_MS          3000
-#define DROPPING_GROUPS_MAX 4
-#define GROUP_NAME_BYTES    256
-#define RECENT_LOSS_MS      INT64_C(86400000)
+#define PROBLEMS_MAX           16
+#define SLOW_MS                1000
+#define STALLED_MS             3000
+#define DROPPING_GROUPS_MAX    4
+#define FAILING_PARTITIONS_MAX 4
+#define GROUP_NAME_BYTES       256
+#define RECENT_LOSS_MS         INT64_C(86400000)
 
 static void add_problem(struct peer_view *v, const char *kind, struct str text)
 {
@@ -218,6 +220,49 @@ static void add_drops(struct request *r, struct peer_view *v)
                             "describe` shows all groups"));
 }
 
+/* A principal that may not describe the topic gets its id. */
+static struct str visible_topic_name(struct request *r, const struct uuid *id)
+{
+    const struct topic_image *t = image_topic_by_id(request_image(r), id);
+    char text[UUID_TEXT_SIZE];
+
+    if (t != NULL && authorize_allows(r, ACL_DESCRIBE, ACL_TOPIC, t->name))
+        return t->name;
+    uuid_format(id, text);
+    return request_text(r, "%s", text);
+}
+
+static struct str failures_text(struct request *r, const struct share_failures_row *row)
+{
+    const struct share_failures *f = &row->failures;
+    struct str topic = visible_topic_name(r, &row->place.topic);
+
+    return request_text(
+        r,
+        "reports that share group %s has %d failing record%s in %.*s-%d; the one "
+        "at offset %" PRId64 " has failed %d times.%s Remove the cause, or give the "
+        "group a dead-letter topic",
+        row->group, f->count, f->count == 1 ? "" : "s", STR_ARG(topic), row->place.partition,
+        f->first_offset, f->first_delivery_count,
+        f->is_full ? " The partition has too many unfinished records to deliver new ones." : "");
+}
+
+/* SH12. Only a partition's leader knows these. */
+static void add_failing_records(struct request *r, struct peer_view *v)
+{
+    struct share_failures_row rows[FAILING_PARTITIONS_MAX];
+    const int32_t count = share_failures_list(r->home, rows, FAILING_PARTITIONS_MAX);
+
+    for (int32_t k = 0; k < MIN(count, FAILING_PARTITIONS_MAX); k++)
+        add_problem(v, "failing_records", failures_text(r, &rows[k]));
+    if (count > FAILING_PARTITIONS_MAX)
+        add_problem(v, "failing_records",
+                    request_text(r,
+                                 "reports that share groups have failing records in %d partitions "
+                                 "in all; `fluxmq group describe` shows their start offsets",
+                                 count));
+}
+
 /* A cluster that serves again looks no different if the lost records were on no other disk. The
  * `fluxmq status` of 0.5.0 exits with 1 for this kind, which must not hold up its upgrade. */
 static void add_recent_losses(struct request *r, struct peer_view *v)
@@ -317,6 +362,7 @@ static void add_problems(struct request *r, const struct quorum_contact *c, stru
     add_config_conflicts(r, v);
     add_config_risks(r, v);
     add_recent_losses(r, v);
+    add_failing_records(r, v);
 }
 
 bool node_view_add(struct request *r)

@@ -1,9 +1,12 @@
 """A share group without configs skips no job, drops none and runs no aborted one (SH12 and SH13)."""
 
+import json
+
 import pytest
 
 from tests.cluster.operations.tool import Tool
 from tests.cluster.share import offsets
+from tests.cluster.share.dead_letters_test import OPT_IN, TOPIC_NAME, letters_in
 from tests.cluster.share.offsets import offsets_of, produce
 from tests.cluster.transactions import asking
 from tests.support.harness.cluster import Cluster
@@ -64,6 +67,40 @@ def test_thousands_of_failing_jobs_hold_up_no_other_and_are_not_dropped(one):
         work_until(consumer, lambda r: r.offset < 5000, lambda done, _: len(done) == 100)
         assert offsets.describe(one, "g") == {("jobs", 0): (0, 5000)}
         work_until(consumer, lambda _: False, lambda done, _: len(done) == 5000)
+
+
+def findings(t):
+    done = t.run("status", "--json")
+    found = [p["text"] for p in json.loads(done.stdout)["node_problems"] if p["kind"] == "failing_records"]
+    assert done.returncode == 1 or not found
+    return found
+
+
+def test_a_failing_job_is_named_by_each_leader_until_it_has_a_dead_letter(fluxmq):
+    with Cluster(fluxmq=fluxmq, properties=SMALL) as cluster:
+        cluster.start()
+        cluster.create("jobs")
+        cluster.create("dlq.jobs", configs=OPT_IN)
+        configure(cluster, QUICK)
+        produce(cluster, "jobs", 10)
+        t = Tool(fluxmq, cluster.bootstrap)
+        with share.Consumer(cluster, "g", "jobs") as consumer:
+            work_until(consumer, lambda r: r.offset == 7, lambda _, last: any(r.count == 40 for r in last))
+        (finding,) = findings(t)
+        assert "share group g has 1 failing record in jobs-0; the one at offset 7 has failed 40 times" in finding
+
+        leader = cluster.leader("jobs")
+        cluster.kill(leader)
+        patiently(lambda: cluster.leader("jobs") not in (leader, -1), what="a new leader")
+        cluster.start([leader])
+        patiently(lambda: any("offset 7 has failed 40 times" in f for f in findings(t)), what="the new leader's report")
+
+        configure(cluster, {TOPIC_NAME: "dlq.jobs"})
+        with share.Consumer(cluster, "g", "jobs") as consumer:
+            work_until(consumer, lambda _: True, lambda *_: offsets.describe(cluster, "g") == {("jobs", 0): (10, 0)})
+        assert {letter["offset"] for letter in cluster.ask(lambda conn: letters_in(conn, "dlq.jobs"),
+                                                           [cluster.leader("dlq.jobs")])} == {"7"}
+        patiently(lambda: not findings(t), what="the end of the report")
 
 
 def test_with_latest_a_group_gets_all_of_a_new_topic_and_of_a_new_partition(one):

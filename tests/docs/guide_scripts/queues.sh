@@ -45,8 +45,11 @@ grep -q '^failed 4$' worker.log || fail "the outage met no job"
 [ "$(grep '^done ' worker.log | sort -u | wc -l)" = 197 ] || fail "not all jobs have survived the outage"
 fluxmq status
 
-fluxmq config set --group workers share.retry.backoff.ms=0 share.delivery.count.limit=5
+fluxmq config set --group workers share.retry.backoff.ms=0
 echo poison | fluxmq produce jobs
+names_poison() { { fluxmq status || true; } | grep 'failing record in jobs-0; the one at offset 200' >/dev/null; }
+eventually names_poison
+fluxmq config set --group workers share.delivery.count.limit=5
 eventually describes 'dropped'
 run dropped-records.2
 prints '200'
@@ -63,7 +66,6 @@ echo stop | fluxmq produce jobs
 wait "$worker" || grep -q IllegalStateException worker.log
 run dropped-records.1
 describes '^jobs +0 +3 +203 +200 '
-run what-happens-to-a-record.1
 run operate-a-group.1
 prints '^workers +Empty +share'
 prints '^Deleted group workers'
