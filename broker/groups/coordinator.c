@@ -16,6 +16,7 @@
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/groups/group_parts.h"
+#include "raft-meta/groups/group_running.h"
 #include "raft-meta/groups/offset_expiry.h"
 
 #define OWNER_SEED        0x6f776e6572ull
@@ -77,6 +78,7 @@ struct live_group {
     bool refreshing;           /* a regular expression is looked up again; not before refresh_ns */
     bool has_withheld;         /* see group_note_withheld() */
     uint64_t refresh_ns;
+    uint64_t connected_ns; /* the least of group_note_client() since the last decision */
     uint64_t unsettled_ns; /* since when members are on their way to new shares; 0: they are not */
     bool running;          /* a call, which may drop it: it is freed when that has returned */
     bool dropped;          /* only decisions on their way keep it */
@@ -476,6 +478,7 @@ static struct live_group *bring_to_life(struct coordinator *c, const struct imag
     g->owner = c;
     g->shard = group_shard_of(id);
     g->epoch = image_groups(i)->shards[g->shard].epoch;
+    g->connected_ns = UINT64_MAX;
     g->id_size = (int32_t)size;
     if (size > 0)
         memcpy(g->id, id.ptr, size);
@@ -744,15 +747,35 @@ static void on_decided(struct group_ticket *t, enum err e)
     free(d);
 }
 
+void group_note_client(struct live_group *g, uint64_t connected_ns)
+{
+    g->connected_ns = MIN(g->connected_ns, connected_ns);
+}
+
+static void store_running(struct live_group *g, int64_t now_ms, struct group_changes *c)
+{
+    const struct image *i = group_image_now(g);
+    int64_t client_since_ms =
+        g->connected_ns != UINT64_MAX
+            ? cluster_time_now_ms(&g->owner->worker->node->images.time, g->connected_ns)
+            : now_ms;
+
+    g->connected_ns = UINT64_MAX;
+    if (group_kind_commits_offsets(g->core.kind) &&
+        image_feature(i, "fluxmq.version") >= NEW_PARTITION_START_LEVEL)
+        group_running_store(group_table_find(image_groups(i), (struct str){g->id, g->id_size}),
+                            client_since_ms, now_ms, c);
+}
+
 static void decide(struct live_group *g)
 {
     struct decision *d = xcalloc(1, sizeof *d);
+    int64_t now_ms = MUTANT(140) ? image_time_ms(group_image_now(g)) : cluster_now_ms(g->owner);
 
     g->undecided = false;
     group_changes_init(&d->changes);
-    group_store(&g->core,
-                MUTANT(140) ? image_time_ms(group_image_now(g)) : cluster_now_ms(g->owner),
-                &d->changes);
+    group_store(&g->core, now_ms, &d->changes);
+    store_running(g, now_ms, &d->changes);
     d->changes.change.group = g->id;
     d->changes.change.coordinator_epoch = g->epoch;
     d->group = g;

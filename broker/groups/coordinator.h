@@ -109,6 +109,10 @@ void group_refresh_pattern(struct live_group *g, struct str text, const struct p
 void group_note_withheld(struct live_group *g);
 bool group_has_withheld(const struct live_group *g);
 
+/* librdkafka connects to its coordinator at once, but joins only when one of its topics exists. So
+ * the group counts as running since a joining client has connected (GR6). */
+void group_note_client(struct live_group *g, uint64_t connected_ns);
+
 /* Logs two sentences about the group, unless this worker has logged many such lines lately. */
 void group_warn(const struct live_group *g, const char *what, const char *why);
 

@@ -94,6 +94,11 @@ struct fetch_memo *conn_fetch_memo(struct conn *c)
     return c->fetch_memo;
 }
 
+uint64_t conn_opened_ns(const struct conn *c)
+{
+    return c->opened_ns;
+}
+
 struct conn_offsets *conn_offsets(struct conn *c)
 {
     return &c->offsets;
@@ -1034,7 +1039,7 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     heap_node_init(&c->postponed_node);
     ioqueue_init(&c->out);
     loop_timer_init(&c->unmute, w->loop, on_unmute);
-    c->active_ns = loop_now_ns(w->loop);
+    c->opened_ns = c->active_ns = loop_now_ns(w->loop);
     c->live_index = image_index(worker_image(w));
     list_push_back(&w->conns, &c->node);
     counter_add(&w->metrics.connections_accepted, 1);

@@ -107,6 +107,7 @@ struct conn_offsets {
     bool has_fetched, has_committed;
 };
 struct conn_offsets *conn_offsets(struct conn *c);
+uint64_t conn_opened_ns(const struct conn *c);
 const char *conn_peer(const struct conn *c);
 const char *conn_peer_host(const struct conn *c);
 /* The connection in worker->conns. */

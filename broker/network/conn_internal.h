@@ -43,7 +43,7 @@ struct conn {
     struct conn_offsets offsets;
     struct loop_timer unmute;
     uint64_t muted_until_ns; /* 0: it is not muted */
-    uint64_t active_ns;
+    uint64_t opened_ns, active_ns;
     uint64_t live_index;
     uint64_t job_cost_ns;
     uint64_t start_cost_ns; /* what its requests took to start when it was last postponed */

@@ -210,5 +210,8 @@ int64_t command_work(const struct image *i, const MetaCommand *c)
 
     if (c->body_case == META_COMMAND__BODY_SET_CONFIGS)
         return work + configs_work(i, c->set_configs);
+    if (c->body_case == META_COMMAND__BODY_CREATE_TOPICS ||
+        c->body_case == META_COMMAND__BODY_CREATE_PARTITIONS) /* They look for readers (GR6). */
+        work += image_groups(i)->bytes / IMAGE_BYTES;
     return may_visit_image(c) ? work + command_work_of_image(i) : work;
 }

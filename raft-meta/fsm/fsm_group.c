@@ -13,6 +13,7 @@
 #include "raft-meta/fsm/stale_position.h"
 #include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/fsm/link_positions.h"
+#include "raft-meta/fsm/topic_readers.h"
 #include "raft-meta/image/share_table.h"
 
 #define GROUPS_BYTES_MAX (512ll << 20) /* of group_table.bytes */
@@ -112,6 +113,8 @@ static enum err change_group(struct fsm_step *s, int32_t node, const MetaGroupCh
     if (c->part != 0) {
         e = group_parts_apply(t, id, c);
         link_positions_follow_members(s, id);
+        if (e == ERR_NONE)
+            topic_readers_on_change(s, c);
         return e;
     }
     if (c->forget) {
@@ -125,6 +128,7 @@ static enum err change_group(struct fsm_step *s, int32_t node, const MetaGroupCh
     for (size_t i = 0; i < c->n_records; i++)
         group_table_put_record(t, id, view(&c->records[i]->key), view(&c->records[i]->value));
     link_positions_follow_members(s, id);
+    topic_readers_on_change(s, c);
     return ERR_NONE;
 }
 
@@ -229,6 +233,7 @@ static enum err commit_offsets(struct fsm_step *s, int32_t node, const MetaCommi
 
         if (!proto_uuid(&r->topic_id, &place.topic))
             continue;
+        topic_readers_on_deletion(s, id, &place.topic);
         if (r->n_partitions == 0)
             group_table_remove_offset(image_edit_groups(s->after), id, &place);
         for (size_t p = 0; p < r->n_partitions; p++) {
@@ -257,6 +262,12 @@ bool fsm_group_may_grow(const struct fsm_step *s, struct str group)
     bool is_known = group_table_find(t, group) != NULL;
 
     return t->bytes < groups_bytes_max(is_known) && budget_allows_group(s->after, is_known);
+}
+
+bool fsm_groups_have_room(const struct image *i, int64_t bytes)
+{
+    return image_groups(i)->bytes + bytes <= groups_bytes_max(true) &&
+           budget_allows(i, BUDGET_EXISTING_CLIENT_STATE, bytes);
 }
 
 enum err fsm_check_pending(const struct fsm_step *s, int32_t node, const MetaCommitOffsets *c)

@@ -16,6 +16,8 @@ MUST_USE enum err fsm_group_item(struct fsm_step *s, int32_t node, const MetaGro
 
 /* Whether the limits of the metadata allow this group one more offset. */
 bool fsm_group_may_grow(const struct fsm_step *s, struct str group);
+/* Whether they allow the existing groups to grow by that much. */
+bool fsm_groups_have_room(const struct image *i, int64_t bytes);
 /* Whether the offsets may become pending, as far as their group is concerned. */
 MUST_USE enum err fsm_check_pending(const struct fsm_step *s, int32_t node,
                                     const MetaCommitOffsets *c);

@@ -17,6 +17,7 @@
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/fsm/topic_durability.h"
 #include "raft-meta/fsm/topic_policy.h"
+#include "raft-meta/fsm/topic_readers.h"
 #include "raft-meta/image/share_table.h"
 #include "raft-meta/image/tier_table_edit.h"
 #include "raft-meta/image/txn_table.h"
@@ -362,7 +363,7 @@ static int64_t new_topic_usage(const struct image *image, const MetaCreateTopics
 }
 
 static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
-                         MetaItemOutcome *item)
+                         const struct topic_readers *readers, MetaItemOutcome *item)
 {
     struct str name = proto_view(t->name);
     size_t partitions = t->n_manual > 0 ? t->n_manual : t->n_assignments;
@@ -397,7 +398,8 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
         !check_budget(s,
                       new_topic_usage(s->after, t, partitions, factor) +
                           fsm_tier_topic_usage(s, t, partitions),
-                      item))
+                      item) ||
+        !topic_readers_fit(readers, s->after, name, (int32_t)partitions, item))
         return;
 
     image_put_topic(s->after, &id, name, s->index);
@@ -420,6 +422,7 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
     free(manual);
     fsm_link_on_topic(s, t, &id);
     fsm_tier_on_topic(s, t, &id);
+    topic_readers_start(readers, s, name, 0);
     fsm_origin_on_topic(s, t, &id);
     proto_set_bytes(&item->topic_id, id.b, sizeof id.b);
     item->partition_count = (int32_t)partitions;
@@ -439,10 +442,14 @@ MetaOutcome *fsm_create_topics(struct fsm_step *s, const MetaCreateTopics *c)
             return outcome_new(ERR_POLICY_VIOLATION,
                                "Excessively large number of partitions per request.");
     }
+
+    struct topic_readers *readers = topic_readers_of_creation(s->after, c);
+
     o = outcome_new(ERR_NONE, NULL);
     outcome_set_items(o, c->n_topics);
     for (size_t i = 0; i < c->n_topics; i++)
-        create_topic(s, c->topics[i], o->items[i]);
+        create_topic(s, c->topics[i], readers, o->items[i]);
+    topic_readers_free(readers);
     return o;
 }
 
@@ -599,7 +606,7 @@ static int64_t new_partition_usage(const struct fsm_step *s, const struct uuid *
 }
 
 static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__Topic *in,
-                              MetaItemOutcome *item)
+                              const struct topic_readers *readers, MetaItemOutcome *item)
 {
     struct str name = proto_view(in->name);
     const struct topic_image *t = image_topic(s->after, name);
@@ -625,7 +632,8 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
     CHECK(now > 0);
     factor = partition_replication_factor(topic_partition(t, 0));
     if (!check_growth_replicas(s, t, in, factor, item) ||
-        !check_budget(s, (in->count - now) * new_partition_usage(s, &id, factor), item))
+        !check_budget(s, (in->count - now) * new_partition_usage(s, &id, factor), item) ||
+        !topic_readers_fit(readers, s->after, name, in->count - now, item))
         return;
     min_isr = effective_min_isr(s->after, name, factor);
 
@@ -641,6 +649,7 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
         if (epoch > 0 && image_is_recently_recovered(s->after) && !MUTANT(782))
             note_lost_log(s, &id, p);
     }
+    topic_readers_start(readers, s, name, now);
     proto_set_bytes(&item->topic_id, id.b, sizeof id.b);
     item->partition_count = in->count;
     item->replication_factor = factor;
@@ -649,9 +658,11 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
 MetaOutcome *fsm_create_partitions(struct fsm_step *s, const MetaCreatePartitions *c)
 {
     MetaOutcome *o = outcome_new(ERR_NONE, NULL);
+    struct topic_readers *readers = topic_readers_of_growth(s->after, c);
 
     outcome_set_items(o, c->n_topics);
     for (size_t i = 0; i < c->n_topics; i++)
-        create_partitions(s, c->topics[i], o->items[i]);
+        create_partitions(s, c->topics[i], readers, o->items[i]);
+    topic_readers_free(readers);
     return o;
 }

@@ -281,6 +281,7 @@ static void put_topics(struct encoder *e, const struct image *i)
         m.id = view(t->id.b, sizeof t->id.b);
         m.name = proto_str(t->name);
         m.created_index = t->created_index;
+        m.created_ms = t->created_ms;
         r.body_case = META_SNAPSHOT_RECORD__BODY_TOPIC;
         r.topic = &m;
         put_record(e, &r);
@@ -716,6 +717,7 @@ static bool take_topic(struct snapshot_records *d, const MetaSnapshotTopic *m)
     if (topic_name_is_bad(name, &why) || image_topic(d->image, name) != NULL)
         return bad(d, "a topic's name is invalid");
     image_put_topic(d->image, &d->topic, name, m->created_index);
+    image_set_topic_time(d->image, &d->topic, MAX(m->created_ms, INT64_C(0)));
     d->has_topic = true;
     return true;
 }

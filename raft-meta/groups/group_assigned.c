@@ -5,6 +5,7 @@
 #include "meta_group.pb-c.h"
 #include "raft-meta/groups/consumer_protocol.h"
 #include "raft-meta/groups/group.h"
+#include "raft-meta/groups/group_subscribed.h"
 
 static void add_topics(MetaPartitions *const *topics, size_t count, struct partition_set *out)
 {
@@ -87,7 +88,7 @@ static void add_streams_inputs(const struct group_image *g, const struct image *
     partition_set_end(out);
 }
 
-static bool has_consumers(const struct group_image *g)
+bool group_has_consumers(const struct group_image *g)
 {
     enum { ARENA_BYTES_MAX = 1 << 20 };
     struct str type = STR_NULL;
@@ -110,8 +111,7 @@ static void walk_members(const struct group_image *g, const struct image *i, str
         add_streams_inputs(g, i, &w->set);
         end_member(w, STR_EMPTY, STR_EMPTY);
     }
-    /* One record is the group's own. */
-    if (group_image_record_count(g) < 2 || !has_consumers(g))
+    if (!group_has_members(g) || !group_has_consumers(g))
         return;
     while (group_image_record_next(g, key, &key, &record)) {
         if (key.len > 0 && key.ptr[0] == GROUP_RECORD_CONSUMER_MEMBER)

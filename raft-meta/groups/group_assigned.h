@@ -9,6 +9,9 @@
 #include "raft-meta/image/group_table.h"
 #include "raft-meta/image/image.h"
 
+/* Whether the group's protocol type is "consumer". */
+bool group_has_consumers(const struct group_image *g);
+
 /* The set may name deleted topics, and the caller clears it. It is empty if the group's members are
  * neither consumers nor members of a streams group. */
 struct partition_set group_assigned_partitions(const struct group_image *g, const struct image *i);

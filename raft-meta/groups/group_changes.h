@@ -12,6 +12,7 @@
 #include "protocol/base/bytes.h"
 
 enum group_record_kind {
+    GROUP_RECORD_RUNNING = 'A', /* without id */
     GROUP_RECORD_CLASSIC = 'g', /* without id */
     GROUP_RECORD_CLASSIC_MEMBER = 'm',
     GROUP_RECORD_CONSUMER = 'G', /* without id */

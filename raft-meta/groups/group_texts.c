@@ -93,6 +93,14 @@ bool topic_list_next(const struct topic_list *l, int32_t *at, struct str *name)
     return true;
 }
 
+void topic_list_record_each(struct bytes value, topic_name_fn *fn, void *ctx)
+{
+    int32_t end = list_length(value);
+
+    for (int32_t at = LIST_HEADER_BYTES; at < end; at += 2 + load_be16(value.ptr + at))
+        fn(ctx, (struct str){(const char *)value.ptr + at + 2, load_be16(value.ptr + at)});
+}
+
 /* `b` is exactly one list. */
 static struct topic_list *share(struct group_texts *t, struct bytes b)
 {

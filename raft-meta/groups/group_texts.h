@@ -73,6 +73,10 @@ bool group_texts_have_name(const struct group_texts *t, struct str name);
 /* The names in the order of the bytes. Begin with `*at` 0; false ends. */
 bool topic_list_next(const struct topic_list *l, int32_t *at, struct str *name);
 
+typedef void topic_name_fn(void *ctx, struct str name);
+/* The same for the value of a list's record. Bytes that are no list have no names. */
+void topic_list_record_each(struct bytes value, topic_name_fn *fn, void *ctx);
+
 /* The number by which a member's record refers to the list; the list's own record is added to `c`
  * the first time. 0 below WIDE_GROUPS_LEVEL: the member's record must hold the names. */
 uint64_t group_texts_store(struct group_texts *t, struct topic_list *l, struct group_changes *c);

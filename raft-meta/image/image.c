@@ -693,6 +693,11 @@ static struct topic_item *topic_modify(struct image *i, const struct uuid *id)
     return i->edited;
 }
 
+void image_set_topic_time(struct image *i, const struct uuid *id, int64_t created_ms)
+{
+    topic_modify(i, id)->pub.created_ms = created_ms;
+}
+
 void image_add_partition(struct image *i, const struct uuid *id, const struct partition_image *p)
 {
     struct topic_item *t = topic_modify(i, id);

@@ -209,6 +209,7 @@ struct topic_image {
     struct str name;
     int32_t partition_count;
     uint64_t created_index;
+    int64_t created_ms; /* cluster time; 0 if it was restored, or created below level 22 */
 };
 
 const struct topic_image *image_topic(const struct image *i, struct str name);

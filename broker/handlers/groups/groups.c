@@ -5,6 +5,7 @@
 #include "broker/groups/coordinator.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
+#include "broker/network/conn.h"
 #include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
@@ -105,6 +106,7 @@ struct join_call {
     struct group_call call; /* first: the request's handler state */
     struct str client_host, new_id;
     struct classic_protocol *protocols;
+    uint64_t connected_ns; /* UINT64_MAX: the connection has ended */
 };
 
 /* With the id that it is to join with, if that is what it lacks. */
@@ -214,6 +216,7 @@ static void run_join(struct group_call *call, struct live_group *g)
         .token = call,
     };
 
+    group_note_client(g, j->connected_ns);
     group_follow_settings(g);
     group_for_classic(group_of(g));
     if (group_of(g)->kind != GROUP_CLASSIC) {
@@ -252,6 +255,7 @@ void handle_join_group(struct request *r)
             (struct classic_protocol){in->protocols.v[i].name, in->protocols.v[i].metadata, NULL};
     /* Kafka prints an InetAddress, whose name is empty. */
     j->client_host = arena_printf(&r->arena, "/%s", request_peer_host(r));
+    j->connected_ns = r->conn != NULL ? conn_opened_ns(r->conn) : UINT64_MAX;
     j->new_id = draw_member_id(r, in->group_instance_id);
     j->call = (struct group_call){.request = r,
                                   .group = in->group_id,

@@ -615,6 +615,8 @@ static int16_t ask_offset(struct member *m, int topic, int32_t partition, bool r
     if (excused(c->run->sim, EXCUSE_GROUP_REWOUND,
                 rewinds_have_given(client_topic_name(c, topic), partition, offset)))
         return ERR_NONE;
+    if (offset == 0 && partition >= plan_first_partitions(&c->run->plan, topic))
+        offset = -1; /* GR6 has stored it, so it must precede every commit. */
     group_oracle_fetched(oracle_of(m), m->group, topic, partition, asked_ns, offset);
     if (q.require_stable)
         group_oracle_fetched_stable(oracle_of(m), m->group, topic, partition, asked_ns, offset);

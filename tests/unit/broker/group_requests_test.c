@@ -59,6 +59,12 @@ struct conn_offsets *conn_offsets(struct conn *c)
     return &used;
 }
 
+uint64_t conn_opened_ns(const struct conn *c)
+{
+    (void)c;
+    return 0;
+}
+
 bool tls_listeners_state(struct tls_listeners *all, int index, struct tls_listener_state *out)
 {
     (void)all, (void)index, (void)out;
