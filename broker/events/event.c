@@ -31,6 +31,7 @@ static const struct {
     [EVENT_FOLLOWER_LAGGED] = {"follower_lagged", false},
     [EVENT_LEADER_CHANGED] = {"leader_changed", false},
     [EVENT_UNCLEAN_ELECTION] = {"unclean_election", true},
+    [EVENT_GROUPS_EVICTED] = {"groups_evicted", true},
     [EVENT_GROUP_REWOUND] = {"group_rewound", true},
     [EVENT_REPLICA_OFFLINE] = {"replica_offline", true},
     [EVENT_REPLICA_ONLINE] = {"replica_online", false},

@@ -4,7 +4,9 @@
 #include "broker/context/tier_view.h"
 #include "broker/groups/group_gaps.h"
 #include "broker/groups/group_lateness.h"
+#include "broker/groups/group_retention.h"
 #include "protocol/base/metric_set.h"
+#include "raft-meta/groups/abandoned_offsets.h"
 #include "raft-meta/groups/group.h"
 #include "raft-meta/groups/group_assigned.h"
 
@@ -92,6 +94,7 @@ struct writing {
     struct limited_sum uncommitted, unknown, deleted, not_ready;
     struct group_lateness lateness;
     struct group_gaps gaps;
+    struct partition_set abandoned; /* by the group that is being written */
     char group[2 * METRIC_LABEL_MAX + 1];
 };
 
@@ -117,8 +120,9 @@ struct led_offset {
     int64_t deleted;     /* the part of the lag that is below the log start offset */
     bool wants_expiring; /* set by the caller; it costs a look at the log's segments */
     int64_t expiring;
-    struct latest *latest; /* set by the caller, or NULL */
-    int64_t offline;       /* partitions that were skipped because they are offline */
+    struct latest *latest;                 /* set by the caller, or NULL */
+    const struct partition_set *abandoned; /* set by the caller; those topics are skipped */
+    int64_t offline; /* partitions that were skipped because they are offline */
     const struct topic_image *last_topic;
     int64_t gaps; /* the partitions of the topics so far, less those with a commit */
 };
@@ -177,7 +181,7 @@ static bool next_led(struct node *n, const struct image *i, const struct group_i
     struct committed_offset o;
 
     while (group_image_offset_next(g, &out->at, &o)) {
-        if (!is_position(&o))
+        if (!is_position(&o) || abandoned_topics_have(out->abandoned, &out->at.topic))
             continue;
 
         const struct topic_image *t = image_topic_by_id(i, &out->at.topic);
@@ -232,7 +236,7 @@ static void write_bound(struct writing *w, const char *cause)
 static bool loses_ground(struct writing *w, const struct group_image *g)
 {
     struct latest one = {.lateness = &w->lateness};
-    struct led_offset o = {.at = TOPIC_PARTITION_FIRST, .latest = &one};
+    struct led_offset o = {.at = TOPIC_PARTITION_FIRST, .latest = &one, .abandoned = &w->abandoned};
     bool loses = false;
 
     while (!loses && next_led(w->node, w->image, g, &o)) {
@@ -298,8 +302,10 @@ static bool write_uncommitted(struct writing *w, const struct group_image *g, in
 static void write_offsets(struct writing *w, const struct group_image *g)
 {
     struct latest latest = {.lateness = &w->lateness};
-    struct led_offset o = {
-        .at = TOPIC_PARTITION_FIRST, .wants_expiring = w->expiring < w->limit, .latest = &latest};
+    struct led_offset o = {.at = TOPIC_PARTITION_FIRST,
+                           .wants_expiring = w->expiring < w->limit,
+                           .latest = &latest,
+                           .abandoned = &w->abandoned};
     bool leads_any = false;
     double sum = 0, deleted = 0;
 
@@ -330,13 +336,17 @@ static void write_offsets(struct writing *w, const struct group_image *g)
     }
 }
 
-int64_t group_expiring_records(struct node *n, const struct image *i, const struct group_image *g)
+int64_t group_expiring_records(struct node *n, const struct image *i, const struct group_image *g,
+                               int64_t cutoff_ms)
 {
-    struct led_offset o = {.at = TOPIC_PARTITION_FIRST, .wants_expiring = true};
+    struct partition_set abandoned = abandoned_topics(i, g, cutoff_ms);
+    struct led_offset o = {
+        .at = TOPIC_PARTITION_FIRST, .wants_expiring = true, .abandoned = &abandoned};
     int64_t records = 0;
 
     while (next_led(n, i, g, &o))
         records += MAX(o.expiring, 0);
+    partition_set_clear(&abandoned);
     return records;
 }
 
@@ -390,13 +400,19 @@ static void collect(void *ctx, struct metric_lines *const *out)
     struct node *n = ctx;
     struct image *i = image_slot_acquire(&n->images);
     struct writing w = {.node = n, .out = out, .image = i, .limit = series_max(n)};
+    int64_t cutoff_ms =
+        cluster_time_now_ms(&n->images.time, env_now_ns(n->env)) - group_retention_of(n, i).ms;
 
     group_lateness_init(&w.lateness, n, i, READS_MAX);
     group_gaps_init(&w.gaps, n, i);
     for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL); g != NULL;
          g = group_table_next(image_groups(i), group_image_id(g))) {
+        if (abandoned_since_ms(g) <= cutoff_ms)
+            continue;
         (void)metric_label(group_image_id(g), w.group);
+        w.abandoned = abandoned_topics(i, g, cutoff_ms);
         write_offsets(&w, g);
+        partition_set_clear(&w.abandoned);
         if (group_stored_is_not_ready(g))
             write_limited(&w, NOT_READY, &w.not_ready, 1);
         if (is_ours(&w, g) && w.groups++ < w.limit)

@@ -3,6 +3,7 @@
  * The names are those of the exporters that are in use beside Kafka, so that their dashboards and
  * alerts work. Of each partition its leader tells the lag, from its own high watermark; of each
  * group its coordinator tells the members: over all nodes each series is there once.
+ * Abandoned topics and groups have no series, so they raise no alerts (GR7).
  *
  * Thread: any.
  */
@@ -15,7 +16,8 @@ struct node;
 void group_metrics_register(struct node *n); /* its images and replicas are there */
 
 /* How many records that the group has not committed retention will soon delete, of partitions that
- * this node leads. */
-int64_t group_expiring_records(struct node *n, const struct image *i, const struct group_image *g);
+ * this node leads. Topics that it has abandoned by `cutoff_ms` do not count. */
+int64_t group_expiring_records(struct node *n, const struct image *i, const struct group_image *g,
+                               int64_t cutoff_ms);
 
 #endif

@@ -18,20 +18,21 @@ static const struct marks {
     [BUDGET_EXISTING_CLIENT_STATE] = {768, HIGHEST_MARK_MIB},
 };
 
-static bool is_within(const struct image *i, const struct marks *m, int64_t bytes)
+int64_t budget_room(const struct image *i, enum budget_growth growth)
 {
+    const struct marks *m = &marks[growth];
     struct image_usage u = image_usage(i);
+    int64_t room = m->total_mib * MIB - usage_total(u);
 
-    return usage_total(u) + bytes <= m->total_mib * MIB &&
-           (m->client_mib == 0 || u.client_bytes + bytes <= m->client_mib * MIB);
+    return m->client_mib == 0 ? room : MIN(room, m->client_mib * MIB - u.client_bytes);
 }
 
 bool budget_allows(const struct image *i, enum budget_growth growth, int64_t bytes)
 {
-    return is_within(i, &marks[growth], bytes) || image_feature(i, "fluxmq.version") < BUDGET_LEVEL;
+    return bytes <= budget_room(i, growth) || image_feature(i, "fluxmq.version") < BUDGET_LEVEL;
 }
 
 bool budget_may_begin(const struct image *i)
 {
-    return is_within(i, &marks[BUDGET_NEW_CLIENT_STATE], 0);
+    return budget_room(i, BUDGET_NEW_CLIENT_STATE) >= 0;
 }

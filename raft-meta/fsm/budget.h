@@ -35,6 +35,8 @@ enum budget_growth {
 /* Whether the image is within the marks of that growth after it has grown by `bytes`. To check an
  * image that has grown already, pass 0. */
 bool budget_allows(const struct image *i, enum budget_growth growth, int64_t bytes);
+/* By how much the image can grow within those marks, at any level. It is negative beyond them. */
+int64_t budget_room(const struct image *i, enum budget_growth growth);
 /* Whether BUDGET_LEVEL may be finalized. An older cluster can hold more than the budget allows, and
  * its transactions and rebalances would stop. */
 bool budget_may_begin(const struct image *i);

@@ -185,6 +185,11 @@ static bool is_of_share_group(const MetaGroupBatch__Item *item)
            (item->change->only_if_unused || group_change_is_of_share_group(item->change));
 }
 
+static bool is_by_leader(const MetaGroupBatch__Item *item)
+{
+    return item->body_case == META_GROUP_BATCH__ITEM__BODY_COMMIT && item->commit->by_leader;
+}
+
 static int16_t group_batch_level(const MetaCommand *c)
 {
     int16_t level = 0;
@@ -196,6 +201,8 @@ static int16_t group_batch_level(const MetaCommand *c)
             need(&level, ADOPTION_LEVEL);
         if (item->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE && item->change->part != 0)
             need(&level, WIDE_GROUPS_LEVEL);
+        if (is_by_leader(item))
+            need(&level, KEPT_OFFSETS_LEVEL);
         if (is_of_share_group(item))
             need(&level, SHARE_GROUPS_LEVEL);
     }
@@ -211,6 +218,8 @@ static int16_t txn_batch_level(const MetaCommand *c)
 
         if (item->body_case == META_GROUP_BATCH__ITEM__BODY_TXN_EXPIRE && item->txn_expire->evicts)
             need(&level, TXN_FAIRNESS_LEVEL);
+        if (is_by_leader(item))
+            need(&level, KEPT_OFFSETS_LEVEL);
         if (is_of_share_group(item))
             need(&level, SHARE_GROUPS_LEVEL);
     }

@@ -17,6 +17,9 @@
 #include "raft-meta/image/share_table.h"
 
 #define GROUPS_BYTES_MAX (512ll << 20) /* of group_table.bytes */
+/* Abandoned groups leave this much free, below that limit and below the budget's marks (GR7). */
+#define GROUPS_RESERVE_BYTES (128ll << 20)
+#define BUDGET_RESERVE_BYTES (64ll << 20)
 /* More than one item of a command can add to the image's usage. */
 #define ITEM_USAGE_MAX (32 * (int64_t)COMMAND_BYTES_MAX)
 
@@ -270,6 +273,14 @@ bool fsm_groups_have_room(const struct image *i, int64_t bytes)
            budget_allows(i, BUDGET_EXISTING_CLIENT_STATE, bytes);
 }
 
+int64_t fsm_groups_excess_bytes(const struct image *i)
+{
+    int64_t in_table = image_groups(i)->bytes - (GROUPS_BYTES_MAX - GROUPS_RESERVE_BYTES);
+    int64_t in_image = BUDGET_RESERVE_BYTES - budget_room(i, BUDGET_NEW_CLIENT_STATE);
+
+    return MAX(in_table, in_image);
+}
+
 enum err fsm_check_pending(const struct fsm_step *s, int32_t node, const MetaCommitOffsets *c)
 {
     struct str id = proto_view(c->group);
@@ -311,12 +322,41 @@ void fsm_settle_pending(struct fsm_step *s, struct str group, int64_t producer_i
     group_table_remove_if_empty(t, group);
 }
 
+/* GR7. The group may have committed since the leader looked, so each offset is compared again. */
+static enum err remove_passed(struct fsm_step *s, const MetaCommitOffsets *c)
+{
+    const struct str id = proto_view(c->group);
+    struct group_table *t = image_edit_groups(s->after);
+
+    for (size_t i = 0; i < c->n_removed; i++) {
+        if (c->removed[i]->n_log_starts != c->removed[i]->n_partitions)
+            return ERR_INVALID_REQUEST;
+    }
+    for (size_t i = 0; i < c->n_removed; i++) {
+        const MetaCommitOffsets__Removed *r = c->removed[i];
+        struct topic_partition place;
+
+        for (size_t p = 0; p < r->n_partitions && proto_uuid(&r->topic_id, &place.topic); p++) {
+            const struct group_image *g = group_table_find(t, id);
+            struct committed_offset o;
+
+            place.partition = r->partitions[p];
+            if (g != NULL && group_image_offset(g, &place, &o) &&
+                (o.offset < r->log_starts[p] || MUTANT(936)) &&
+                !group_image_offset_is_pending(g, &place))
+                group_table_remove_offset(t, id, &place);
+        }
+    }
+    return ERR_NONE;
+}
+
 static enum err apply_item(struct fsm_step *s, int32_t node, const MetaGroupBatch__Item *i)
 {
     if (i->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE)
         return change_group(s, node, i->change);
     if (i->body_case == META_GROUP_BATCH__ITEM__BODY_COMMIT)
-        return commit_offsets(s, node, i->commit);
+        return i->commit->by_leader ? remove_passed(s, i->commit)
+                                    : commit_offsets(s, node, i->commit);
     return ERR_INVALID_REQUEST;
 }
 

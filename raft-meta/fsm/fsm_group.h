@@ -18,6 +18,9 @@ MUST_USE enum err fsm_group_item(struct fsm_step *s, int32_t node, const MetaGro
 bool fsm_group_may_grow(const struct fsm_step *s, struct str group);
 /* Whether they allow the existing groups to grow by that much. */
 bool fsm_groups_have_room(const struct image *i, int64_t bytes);
+/* If it is positive, the metadata is near a limit, and so many bytes of abandoned groups must go.
+ */
+int64_t fsm_groups_excess_bytes(const struct image *i);
 /* Whether the offsets may become pending, as far as their group is concerned. */
 MUST_USE enum err fsm_check_pending(const struct fsm_step *s, int32_t node,
                                     const MetaCommitOffsets *c);

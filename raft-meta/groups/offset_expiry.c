@@ -5,13 +5,15 @@
 #include "raft-meta/image/share_table.h"
 
 static bool is_due(const struct committed_offset *o, int64_t since_ms, int64_t now_ms,
-                   int64_t retention_ms)
+                   struct offset_retention retention)
 {
     if (o->is_copied) /* Y8: its retention begins with the mirror's promotion */
         return false;
     if (o->expire_ms != 0)
         return o->expire_ms <= now_ms;
-    return now_ms - MAX(since_ms, o->commit_ms) >= retention_ms;
+    if (retention.keeps_positions && o->offset >= 0 && !MUTANT(934))
+        return false;
+    return now_ms - MAX(since_ms, o->commit_ms) >= retention.ms;
 }
 
 /* A share group's progress never expires, as in Kafka. Otherwise its next member would start at
@@ -31,7 +33,7 @@ static bool may_end(const struct image *i, const struct group_image *stored, boo
 }
 
 void offsets_expire(const struct image *i, const struct group_image *stored,
-                    const struct group *live, int64_t now_ms, int64_t retention_ms,
+                    const struct group *live, int64_t now_ms, struct offset_retention retention,
                     struct expired_offsets *out)
 {
     bool has_members = live != NULL && group_member_count(live) > 0;
@@ -48,12 +50,12 @@ void offsets_expire(const struct image *i, const struct group_image *stored,
         out->group_is_over = false;
     if (!has_members) /* since when it has none */
         (void)group_stored_summary(stored, &s);
-    if (!may_end(i, stored, now_ms - s.state_ms >= retention_ms))
+    if (!may_end(i, stored, now_ms - s.state_ms >= retention.ms))
         out->group_is_over = false;
     while (group_image_offset_next(stored, &at, &o)) {
         const struct topic_image *t = image_topic_by_id(i, &at.topic);
         bool is_gone = t == NULL && kept_table_topic(image_kept(i), &at.topic) == NULL;
-        bool due = is_gone || (is_due(&o, s.state_ms, now_ms, retention_ms) &&
+        bool due = is_gone || (is_due(&o, s.state_ms, now_ms, retention) &&
                                !group_image_offset_is_pending(stored, &at));
 
         if (due && t != asked) {

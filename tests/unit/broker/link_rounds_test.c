@@ -351,7 +351,7 @@ static void a_copied_offset_stays_until_its_coordinator_says_that_it_is_gone(voi
 
     assert_done(f, link_offset(f->m, "g", "in", 7));
     offsets_expire(f->m->image, group_table_find(image_groups(f->m->image), STR_LIT("g")), NULL,
-                   INT64_MAX / 2, 1, &expired);
+                   INT64_MAX / 2, (struct offset_retention){.ms = 1}, &expired);
     assert_true(expired.due.n == 0 && !expired.group_is_over);
     run_round(f, 0, 0);
     ends(f, "in")[END_LOCAL_START] = 0;

@@ -382,7 +382,7 @@ static int due(const struct meta *m, const struct group *live, int64_t age_ms, b
     int n;
 
     offsets_expire(m->image, group_table_find(image_groups(m->image), STR_LIT("g")), live,
-                   image_time_ms(m->image) + age_ms, 1000, &e);
+                   image_time_ms(m->image) + age_ms, (struct offset_retention){.ms = 1000}, &e);
     n = e.due.n;
     *is_over = e.group_is_over;
     partition_set_clear(&e.due);

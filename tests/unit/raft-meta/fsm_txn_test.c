@@ -727,7 +727,7 @@ static void a_group_with_only_pending_offsets_does_not_expire(void **state)
 
     assert_int_equal(commit(m, &p, "g", 5, V2), ERR_NONE);
     offsets_expire(m->image, group_table_find(image_groups(m->image), STR_LIT("g")), NULL,
-                   INT64_MAX / 2, 1, &expired);
+                   INT64_MAX / 2, (struct offset_retention){.ms = 1}, &expired);
     assert_false(expired.group_is_over);
     partition_set_clear(&expired.due);
 }

@@ -408,7 +408,7 @@ static bool expires(const struct fixture *f, const struct image *i, int64_t now_
 {
     struct expired_offsets expired;
 
-    offsets_expire(i, stored(f), NULL, now_ms, 1000, &expired);
+    offsets_expire(i, stored(f), NULL, now_ms, (struct offset_retention){.ms = 1000}, &expired);
     return expired.group_is_over;
 }
 
