@@ -309,6 +309,8 @@ if(FLUXMQ_TESTS AND (found_cmocka_FOUND OR NOT CMAKE_BUILD_TYPE STREQUAL Release
         target_link_options(fluxmq_sim PRIVATE # for the checkers and tiered.c
             -Wl,--wrap=fsm_set_directory_health,--wrap=fsm_partition_change
             -Wl,--wrap=fsm_apply,--wrap=stale_position_committer,--wrap=stale_position_place_commit
+            -Wl,--wrap=fsm_create_topics,--wrap=fsm_create_partitions
+            -Wl,--wrap=offsets_expire,--wrap=abandoned_find_passed
             -Wl,--wrap=fsm_tier_adopt,--wrap=fsm_alter_reassignments,--wrap=fsm_set_configs
             -Wl,--wrap=fsm_change_subject,--wrap=fsm_split_schema_settings,--wrap=image_slot_publish
             -Wl,--wrap=healing_round_decide,--wrap=tier_sizes_block_bytes,--wrap=tier_sizes_page_entries)

@@ -233,6 +233,11 @@
     X(927, "n=1,w=5,f=1,s=1000,e=1000000", "a client's record passes for a frame")                 \
     X(928, "n=1,w=5,f=1,s=5000,e=200000", "a replay is not synced")                                \
     X(929, "n=1,w=5,f=1,s=1000,e=1000000", "an offline log pins the journal")                      \
+    X(930, "n=1,w=2051,f=1,s=15000", "a stopped group skips a new partition")                      \
+    X(931, "n=1,w=1,f=1,t=1f", "a running group skips a new topic")                                \
+    X(933, "l=1,n=1,k=29,f=1", "a new partition's offset blocks the link")                         \
+    X(934, "n=3,w=2051,f=1,s=15000,e=4", "a position expires by its age")                          \
+    X(935, "n=3,w=2051,f=1,s=15000,e=4", "a leader removes an offset in its log")                  \
     X(950, "n=1,w=1,f=1,s=1000,q=28001", "a group without a delivery limit drops records")         \
     X(951, "n=1,w=1,f=1,s=1000,q=28001", "failing records use up the locks")                       \
     X(952, "n=1,w=1,f=1,s=1000,q=28001", "failing records always come first")                      \

@@ -27,6 +27,7 @@
 #include "tests/sim/acks_one.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/demotions.h"
+#include "tests/sim/checkers/group_positions.h"
 #include "tests/sim/checkers/healing_rules.h"
 #include "tests/sim/checkers/rewinds.h"
 #include "tests/sim/checkers/oracle_txn.h"
@@ -1165,6 +1166,7 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
     demotions_observe(r->sim);
     healing_rules_observe(r);
     rewinds_observe(r->sim);
+    group_positions_observe(r->sim);
     if (p->disasters > 0) {
         rescue_run(r);
         return;

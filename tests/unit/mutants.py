@@ -164,6 +164,10 @@ MUTANTS = {
     832: ("a log's restart stores no start limit", "storage_life", "an_unfinished_restart_is_no_loss"),
     833: ("segments that are removed after a kill count as retention", "storage_life",
           "segments_removed_after_a_kill_are_lost"),
+    932: ("a pattern's new topic is skipped", "group_positions",
+          "a_subscription_gains_only_recent_topics_from_their_start"),
+    936: ("a leader removes a fresh commit", "group_positions", "an_offset_goes_only_below_the_start_of_its_log"),
+    937: ("an eviction takes all unused groups", "group_positions", "the_longest_unused_groups_are_evicted_first"),
     834: ("a longer log that was passed over counts as compared", "fsm_log_loss",
           "an_election_that_passes_over_a_longer_log_is_lossy"),
 }

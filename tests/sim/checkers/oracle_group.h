@@ -8,6 +8,8 @@
  *       was given the partition, is refused
  *  GR5  a description shows a member with each partition that it has not released
  *       (workload_group.c)
+ *  GR6  a group that reads a topic begins a new partition at its first record (group_positions.h)
+ *  GR7  by default, an offset is kept while its partition has that position (likewise)
  *  P6  an OffsetFetch that began after a commit was acknowledged answers that commit, or one that
  *      did not end before it began; never one that was refused, and never nothing
  *

@@ -127,6 +127,8 @@ static struct overrides *draw_config(struct sites *w, int site)
     override(o, "log.cleaner.backoff.ms", 500);
     override(o, "log.cleaner.dedupe.buffer.size", 1 << 20);
     override(o, "log.flush.offset.checkpoint.interval.ms", MAX(p->checkpoint_ms, 1000));
+    if ((p->extras & 1u << EXTRA_TIMERS) != 0)
+        override(o, "offsets.retention.check.interval.ms", 2000);
     if (site == 0)
         override(o, "log.retention.ms", EXPIRING_MS);
     if (!w->sites[site].is_durable)

@@ -177,8 +177,12 @@ static void make_site(struct rescue *r, int site, int nodes, int voters)
     const char *checkpoints = !syncs && rescue_chance(r, 0.5)
                                   ? "log.flush.offset.checkpoint.interval.ms=2000"
                                   : "log.flush.offset.checkpoint.interval.ms=60000";
+    const char *expiry = (w->run->plan.extras & 1U << EXTRA_TIMERS) != 0
+                             ? "offsets.retention.check.interval.ms=2000"
+                             : "offsets.retention.check.interval.ms=600000";
     const char *const overrides[] = {
         wait,
+        expiry,
         min_isr,
         flush,
         checkpoints,
