@@ -8,6 +8,7 @@ from tests.cluster.operations.tool import Tool
 from tests.cluster.share import offsets
 from tests.cluster.share.dead_letters_test import OPT_IN, TOPIC_NAME, letters_in
 from tests.cluster.share.offsets import offsets_of, produce
+from tests.cluster.share.recovery_test import roll
 from tests.cluster.transactions import asking
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
@@ -101,6 +102,25 @@ def test_a_failing_job_is_named_by_each_leader_until_it_has_a_dead_letter(fluxmq
         assert {letter["offset"] for letter in cluster.ask(lambda conn: letters_in(conn, "dlq.jobs"),
                                                            [cluster.leader("dlq.jobs")])} == {"7"}
         patiently(lambda: not findings(t), what="the end of the report")
+
+
+@pytest.mark.old_release(21)
+def test_an_upgraded_group_keeps_its_position_and_takes_the_other_defaults(fluxmq, old_fluxmq):
+    with Cluster(nodes=1, fluxmq=old_fluxmq, properties=SMALL) as cluster:
+        cluster.start()
+        cluster.create("jobs", replication_factor=1)
+        produce(cluster, "jobs", 5)
+        share.Consumer(cluster, "g", "jobs").close()
+        offsets.await_offsets(cluster, "g", {("jobs", 0): (5, 0)})
+        roll(cluster, fluxmq)
+        with share.Consumer(cluster, "g", "jobs") as consumer:
+            produce(cluster, "jobs", 1)
+            work_until(consumer, lambda _: True, lambda *_: offsets.describe(cluster, "g") == {("jobs", 0): (6, 0)})
+            Tool(fluxmq, cluster.bootstrap).out("feature", "upgrade", "--yes")
+            configure(cluster, QUICK)
+            produce(cluster, "jobs", 1)
+            work_until(consumer, lambda _: True, lambda _, last: any(r.count == 10 for r in last))
+        assert offsets.describe(cluster, "g") == {("jobs", 0): (6, 1)}
 
 
 def test_with_latest_a_group_gets_all_of_a_new_topic_and_of_a_new_partition(one):
