@@ -18,14 +18,6 @@
 #include "raft-meta/fsm/fsm_tier.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
-static MetaOutcome *create_topics(struct fsm_step *s, const MetaCreateTopics *c)
-{
-    MetaOutcome *o = fsm_create_topics(s, c);
-
-    fsm_share_on_topics(s, c, o);
-    return o;
-}
-
 static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
 {
     /* The first command of a cluster is FormCluster; nothing may come before it [H1]. */
@@ -50,7 +42,7 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
     case META_COMMAND__BODY_UNREGISTER_BROKER:
         return fsm_unregister_broker(s, c->unregister_broker);
     case META_COMMAND__BODY_CREATE_TOPICS:
-        return create_topics(s, c->create_topics);
+        return fsm_create_topics(s, c->create_topics);
     case META_COMMAND__BODY_DELETE_TOPICS:
         return fsm_delete_topics(s, c->delete_topics);
     case META_COMMAND__BODY_FORGET_KEPT:

@@ -3,14 +3,12 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_share_drops.h"
 #include "raft-meta/fsm/group_change.h"
 #include "raft-meta/groups/group.h"
 #include "raft-meta/groups/group_kind.h"
-#include "raft-meta/groups/group_texts.h"
 #include "raft-meta/image/share_table.h"
 
 /* ---- groups ---- */
@@ -236,102 +234,26 @@ MetaOutcome *fsm_advance_shares(struct fsm_step *s, int32_t node, const MetaShar
 
 /* ---- new topics ---- */
 
-/* Each topic is listed by its partition 0. */
-struct new_topics {
-    struct partition_set empty;
-    struct partition_set with_history; /* mirrors and restored topics, which may start above 0 */
-};
-
-/* A start below the log's would be reported as a loss. So a group gets such a start only if its own
- * share.auto.offset.reset would skip records. */
-static bool must_start(const struct fsm_step *s, const struct new_topics *topics, struct str group,
-                       const struct topic_partition *place)
+static bool chooses_later_start(const struct image *i, struct str group)
 {
     struct str reset;
 
-    if (share_table_first_added(image_shares(s->after), group, &place->topic) >= 0)
-        return false;
-    return partition_set_has(&topics->empty, place) ||
-           (partition_set_has(&topics->with_history, place) &&
-            image_config_get(s->after, CONFIG_GROUP, group, STR_LIT("share.auto.offset.reset"),
-                             &reset) &&
-            !str_eq_lit(reset, "earliest"));
+    return image_config_get(i, CONFIG_GROUP, group, STR_LIT("share.auto.offset.reset"), &reset) &&
+           !str_eq_lit(reset, "earliest");
 }
 
-/* All partitions count as added (SH4), so their leaders create the other share partitions. */
-static void start_topic(struct fsm_step *s, const struct new_topics *topics, struct str group,
-                        const struct topic_image *t)
+void fsm_share_start_topic(struct fsm_step *s, struct str group, const struct topic_image *t)
 {
     const struct share_image share = {.place = {t->id, 0},
                                       .state_epoch = s->index,
                                       .base_leader_epoch = topic_partition(t, 0)->leader_epoch};
 
-    if (must_start(s, topics, group, &share.place) && may_add(s->after, group, &share.place))
+    /* A mirror may begin above 0, and a start below the log's is reported as a loss. */
+    if ((s->link != NULL && !chooses_later_start(s->after, group)) || MUTANT(955))
+        return;
+    /* All partitions count as added (SH4), so their leaders create the other share partitions. */
+    if (may_add(s->after, group, &share.place))
         share_table_put(image_edit_shares(s->after), group, &share, 0);
-}
-
-/* A group stores a list of topics only while a member subscribes to it. */
-static void start_subscribed(struct fsm_step *s, const struct new_topics *topics,
-                             const struct group_image *g)
-{
-    static const uint8_t first_key[] = {GROUP_RECORD_TOPIC_LIST};
-    struct bytes key = {first_key, sizeof first_key};
-    struct group_texts texts;
-    struct bytes value;
-
-    group_texts_init(&texts, true, 0);
-    while (group_image_record_next(g, key, &key, &value) && key.ptr[0] == GROUP_RECORD_TOPIC_LIST) {
-        struct topic_list *list = key.len == 1 + (int32_t)sizeof(uint64_t)
-                                      ? group_texts_load(&texts, g, load_be64(key.ptr + 1))
-                                      : NULL;
-
-        for (int32_t k = 0; list != NULL && k < list->count; k++) {
-            const struct topic_image *t = image_topic(s->after, list->names[k]);
-
-            if (t != NULL)
-                start_topic(s, topics, group_image_id(g), t);
-        }
-        group_texts_release(&texts, list);
-    }
-    group_texts_deinit(&texts);
-}
-
-/* An adopted topic is left out, because the import has its groups' start offsets. */
-static struct new_topics list_new_topics(const struct fsm_step *s, const MetaCreateTopics *c,
-                                         const MetaOutcome *o)
-{
-    struct new_topics topics = {0};
-
-    for (size_t k = 0; k < o->n_items; k++) {
-        const MetaCreateTopics__Topic *t = c->topics[k];
-        const bool has_history = s->link != NULL || t->restore != NULL || t->origin != NULL;
-        struct topic_partition place = {.partition = 0};
-
-        if (o->items[k]->error == ERR_NONE && !t->may_lack_end &&
-            proto_uuid(&o->items[k]->topic_id, &place.topic))
-            partition_set_add(has_history ? &topics.with_history : &topics.empty, &place);
-    }
-    partition_set_end(&topics.empty);
-    partition_set_end(&topics.with_history);
-    return topics;
-}
-
-void fsm_share_on_topics(struct fsm_step *s, const MetaCreateTopics *c, const MetaOutcome *o)
-{
-    if (image_feature(s->after, "fluxmq.version") < NEW_PARTITION_START_LEVEL || MUTANT(955))
-        return;
-
-    const struct group_table *groups = image_groups(s->after);
-    struct new_topics topics = list_new_topics(s, c, o);
-
-    if (topics.empty.n == 0 && topics.with_history.n == 0)
-        return;
-    for (const struct group_image *g = group_table_next(groups, STR_NULL); g != NULL;
-         g = group_table_next(groups, group_image_id(g)))
-        if (group_stored_kind(g) == GROUP_SHARE)
-            start_subscribed(s, &topics, g);
-    partition_set_clear(&topics.empty);
-    partition_set_clear(&topics.with_history);
 }
 
 /* ---- what operators ask for ---- */

@@ -15,9 +15,8 @@
 MetaOutcome *fsm_create_shares(struct fsm_step *s, int32_t node, const MetaShareBases *c);
 MetaOutcome *fsm_advance_shares(struct fsm_step *s, int32_t node, const MetaShareBases *c);
 MetaOutcome *fsm_alter_shares(struct fsm_step *s, const MetaAlterShares *c);
-/* SH13: if a member of a share group subscribes to a topic that this command has created, the group
- * starts at the topic's first record. It visits every group once. */
-void fsm_share_on_topics(struct fsm_step *s, const MetaCreateTopics *c, const MetaOutcome *o);
+/* SH13: the share group starts at the first record of a topic that this step has created. */
+void fsm_share_start_topic(struct fsm_step *s, struct str group, const struct topic_image *t);
 
 /* The group must not exist, or have no kind yet. */
 void fsm_put_empty_share_group(struct fsm_step *s, struct str group);

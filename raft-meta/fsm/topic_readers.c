@@ -5,6 +5,7 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_share.h"
 #include "raft-meta/groups/group_running.h"
 #include "raft-meta/groups/group_subscribed.h"
 #include "raft-meta/image/link_table.h"
@@ -17,6 +18,7 @@ struct read_topic {
     struct str name;
     const struct group_image **readers;
     size_t count;
+    bool is_adopted;
 };
 
 struct topic_readers {
@@ -142,6 +144,8 @@ static struct topic_readers *search(struct topic_readers *r, const struct image 
          r->visited = group_table_next(&r->groups, group_image_id(r->visited))) {
         if (!MUTANT(931))
             group_subscribed_each(r->visited, add_reader, r);
+        if (!is_growth)
+            group_subscribed_each_shared(r->visited, add_reader, r);
         if (is_growth && !MUTANT(930))
             add_committer(r, i);
     }
@@ -158,7 +162,9 @@ struct topic_readers *topic_readers_of_creation(const struct image *i, const Met
     /* A restored topic is not new. Its groups may have read its records already. */
     for (size_t k = 0; k < c->n_topics; k++)
         if (c->topics[k]->origin == NULL && c->topics[k]->restore == NULL)
-            r->topics[r->count++].name = proto_view(c->topics[k]->name);
+            r->topics[r->count++] =
+                (struct read_topic){.name = proto_view(c->topics[k]->name),
+                                    .is_adopted = c->topics[k]->may_lack_end != 0};
     return search(r, i, false);
 }
 
@@ -214,9 +220,14 @@ void topic_readers_start(const struct topic_readers *r, struct fsm_step *s, stru
         return;
     if (first == 0)
         image_set_topic_time(s->after, &image_topic(s->after, topic)->id, image_time_ms(s->after));
-    for (size_t n = 0; n < r->topics[k].count; n++)
-        start_group(s, group_image_id(r->topics[k].readers[n]), image_topic(s->after, topic),
-                    first);
+    for (size_t n = 0; n < r->topics[k].count; n++) {
+        const struct str group = group_image_id(r->topics[k].readers[n]);
+
+        if (!fsm_is_share_group(s->after, group))
+            start_group(s, group, image_topic(s->after, topic), first);
+        else if (!r->topics[k].is_adopted) /* The import has a share group's start offsets. */
+            fsm_share_start_topic(s, group, image_topic(s->after, topic));
+    }
 }
 
 /* ---- subscriptions that gain a topic ---- */

@@ -3,6 +3,7 @@
  * From NEW_PARTITION_START_LEVEL on, the command that adds a partition also stores the offset 0 for
  * the topic's *readers*: the groups that have an offset in the topic, or a member that subscribes
  * to it. So no consumer sees the partition without that offset, and applies auto.offset.reset.
+ * A share group is a reader only of a new topic (SH13), because SH4 covers added partitions.
  *
  * Thread: the state machine's.
  */

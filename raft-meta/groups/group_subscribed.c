@@ -74,6 +74,12 @@ void group_subscribed_each(const struct group_image *g, topic_name_fn *fn, void 
     }
 }
 
+void group_subscribed_each_shared(const struct group_image *g, topic_name_fn *fn, void *ctx)
+{
+    if (has_kind(g, GROUP_RECORD_SHARE_MEMBER))
+        each_of_kind(g, GROUP_RECORD_TOPIC_LIST, fn, ctx);
+}
+
 void group_subscribed_each_internal(const struct group_image *g, topic_name_fn *fn, void *ctx)
 {
     if (group_stored_kind(g) == GROUP_STREAMS && group_has_members(g))

@@ -20,5 +20,7 @@ void group_subscribed_each_internal(const struct group_image *g, topic_name_fn *
 /* The same for only those subscriptions that `c` has stored in `g`. */
 void group_subscribed_each_in(const struct group_image *g, const MetaGroupChange *c,
                               topic_name_fn *fn, void *ctx);
+/* The topics of a share group's members, which the functions above leave out. */
+void group_subscribed_each_shared(const struct group_image *g, topic_name_fn *fn, void *ctx);
 
 #endif

@@ -668,6 +668,7 @@ static void a_topic_that_a_member_waits_for_starts_at_zero(void **state)
 
     group_table_put_record(image_edit_groups(edit(m)), STR_LIT("g"),
                            (struct bytes){key, sizeof key}, (struct bytes){list, sizeof list});
+    assert_applies(m, change(m, "g", "hmember"));
     assert_applies(m, create_topic("a", 3, 3));
     image_put_feature(edit(m), STR_LIT("fluxmq.version"), NEW_PARTITION_START_LEVEL);
     assert_applies(m, create_topic("other", 3, 3));
