@@ -103,7 +103,7 @@ class Queue:
         self.cluster, self.steps, self.problems = cluster, 0, []
         self.count, self.undelivered, self.accepted = 0, set(), set()
         cluster.create(self.TOPIC)
-        cluster.ask(lambda conn: share.set_group_configs(conn, self.GROUP, {"share.auto.offset.reset": "earliest"}))
+        cluster.ask(lambda conn: share.set_group_configs(conn, self.GROUP, {"share.retry.backoff.ms": 0}))
         self.consumer = share.Consumer(cluster, self.GROUP, self.TOPIC)
 
     def _write(self, conn):
@@ -129,7 +129,7 @@ class Queue:
                 self._accept()
 
     def losses(self):
-        """Jobs are delivered in order, so a new one comes after all that the group has not finished."""
+        """Without a backoff, jobs are delivered in order, so a new one comes after all unfinished ones."""
         def has_last():
             """the delivery of the last job"""
             self._accept()
