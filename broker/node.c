@@ -699,6 +699,17 @@ static int64_t high_watermark(void *ctx, struct log *l)
     return replica_manager_high_watermark(n->replicas, l);
 }
 
+static bool cluster_offset(void *ctx, int64_t *offset_ms)
+{
+    struct node *n = ctx;
+    struct image *i = image_slot_acquire(&n->images);
+    bool is_allowed = image_feature(i, "fluxmq.version") >= ARRIVAL_RETENTION_LEVEL;
+
+    image_unref(i);
+    *offset_ms = cluster_time_now_ms(&n->images.time, 0);
+    return is_allowed;
+}
+
 static enum err open_logs(struct node *n, struct errmsg *why)
 {
     const struct config *c = n->config;
@@ -724,6 +735,7 @@ static enum err open_logs(struct node *n, struct errmsg *why)
         .open_logs_max = n->private->options.descriptors / 4,
         .stray_cause = stray_cause,
         .high_watermark = high_watermark,
+        .cluster_offset = cluster_offset,
         .ctx = n,
     };
 

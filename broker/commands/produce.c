@@ -306,13 +306,12 @@ static void warn_of_timestamp(struct input *in, int64_t timestamp)
         return;
     in->warned_of_timestamp = true;
     admin_warn(in->cli->admin,
-               "warning: the timestamp %lld of line %lld %s; as milliseconds it is %s%s",
+               "warning: the timestamp %lld of line %lld %s; as milliseconds it is %s",
                (long long)timestamp, (long long)in->line + 1,
                is_seconds ? "looks like seconds"
                : is_early ? "is very small"
                           : "looks like microseconds or nanoseconds",
-               units_format_time(timestamp, time),
-               is_early ? ", so retention may delete the record at once" : "");
+               units_format_time(timestamp, time));
 }
 
 static void warn_of_append_time(struct input *in)

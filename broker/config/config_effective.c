@@ -330,6 +330,9 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
                 .cleanup_compact = config_list_has(policy, "compact"),
                 .syncs_transactions =
                     i != NULL && image_feature(i, "fluxmq.version") >= DURABLE_DEFAULT_LEVEL,
+                .counts_arrival = i != NULL &&
+                                  image_feature(i, "fluxmq.version") >= ARRIVAL_RETENTION_LEVEL &&
+                                  read_bool(&r, "retention.counts.from.arrival"),
                 .min_cleanable_dirty_ratio =
                     parse_checked_double(read_text(&r, "min.cleanable.dirty.ratio")),
                 .delete_retention_ms = read_number(&r, "delete.retention.ms"),

@@ -507,6 +507,10 @@ const struct config_key config_broker_keys[] = {
           DYNAMIC | LOSES_IF_LOWER | OF_LOGS, "Default of retention.bytes of topics."),
     WORKS("log.retention.check.interval.ms", LONG, "300000", "[1,]", NULL, 0,
           "How often retention looks for segments to delete."),
+    WORKS("log.retention.counts.from.arrival", BOOLEAN, "true", "", "retention.counts.from.arrival",
+          DYNAMIC | OURS | UNLISTED | LOSES_IF_OFF | OF_LOGS,
+          "Default of retention.counts.from.arrival of topics: false goes by timestamps alone, as "
+          "in Kafka."),
     WORKS("log.retention.hours", INT, "168", "", "retention.ms", LOSES_IF_LOWER | OF_LOGS,
           "Default of retention.ms of topics, in hours; used if neither log.retention.ms nor "
           "log.retention.minutes is set."),

@@ -112,6 +112,10 @@ const struct config_key config_topic_keys[] = {
           "Whether the topic's records are copied to the bucket of tiered storage."),
     WORKS("retention.bytes", LONG, "-1", "", NULL, DYNAMIC | LOSES_IF_LOWER | OF_LOGS,
           "Size of a partition beyond which the oldest segments are deleted; -1 is no limit."),
+    WORKS("retention.counts.from.arrival", BOOLEAN, "true", "", NULL,
+          DYNAMIC | OURS | UNLISTED | LOSES_IF_OFF | OF_LOGS,
+          "Whether a record must also have been in the cluster for retention.ms before it is "
+          "deleted, from feature level 22. With false, only its timestamp counts, as in Kafka."),
     WORKS("retention.ms", LONG, "604800000", "[-1,]", NULL, DYNAMIC | LOSES_IF_LOWER | OF_LOGS,
           "Age at which segments are deleted; -1 keeps everything."),
     WORKS("segment.bytes", INT, "1073741824", "[1048576,]", NULL, DYNAMIC,
@@ -230,6 +234,7 @@ static const struct config_synonyms synonyms[] = {
     {"remote.copy.lag.bytes", {"log.remote.copy.lag.bytes"}, {1}},
     {"remote.copy.lag.ms", {"log.remote.copy.lag.ms"}, {1}},
     {"retention.bytes", {"log.retention.bytes"}, {1}},
+    {"retention.counts.from.arrival", {"log.retention.counts.from.arrival"}, {1}},
     {"retention.ms",
      {"log.retention.ms", "log.retention.minutes", "log.retention.hours"},
      {1, 60 * 1000, 60 * 60 * 1000}},

@@ -57,8 +57,11 @@ static int64_t topic_number(const struct config_entry *entries, int32_t count, c
 /* An older node would ignore these keys, or refuse each later change of a topic that has one. */
 static enum err check_level(const struct image *i, struct str key, struct errmsg *why)
 {
+    bool is_of_arrival = str_eq_lit(key, "retention.counts.from.arrival") ||
+                         str_eq_lit(key, "log.retention.counts.from.arrival");
     int level = str_eq_lit(key, HEALING_PINNED_KEY)         ? HEALING_LEVEL
                 : str_eq_lit(key, "acks.one.waits.for.isr") ? ACKS_ONE_LEVEL
+                : is_of_arrival                             ? ARRIVAL_RETENTION_LEVEL
                                                             : 0;
 
     if (level == 0 || image_feature(i, "fluxmq.version") >= level)

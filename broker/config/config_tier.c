@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "broker/config/config_keys.h"
+#include "raft-meta/fsm/feature_levels.h"
 
 #define SAME_AS_TOTAL (-2) /* the default of both local.retention keys */
 #define NO_LIMIT      (-1)
@@ -99,6 +100,9 @@ void config_tier_settings(const struct config *c, const struct image *i, struct 
         .local_retention_ms = ms.local,
         .local_retention_bytes = bytes.local,
         .segment_ms = number_of(&t, "segment.ms"),
+        .counts_arrival = i != NULL &&
+                          image_feature(i, "fluxmq.version") >= ARRIVAL_RETENTION_LEVEL &&
+                          is_true(&t, "retention.counts.from.arrival"),
         .is_copy_disabled = is_true(&t, "remote.log.copy.disable"),
         .is_paused = is_paused(&t),
     };

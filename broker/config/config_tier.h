@@ -19,6 +19,7 @@ struct tier_settings {
     int64_t retention_ms, retention_bytes; /* of the bucket and the local log together; -1: none */
     int64_t local_retention_ms, local_retention_bytes; /* -2 is resolved; -1: no limit */
     int64_t segment_ms;
+    bool counts_arrival;   /* in the total retention */
     bool is_copy_disabled; /* remote.log.copy.disable */
     bool is_paused;        /* log.cleanup.paused */
 };

@@ -17,6 +17,7 @@
 #include "replication/fetch_stalls.h"
 #include "replication/replica_handover.h"
 #include "replication/replica_job.h"
+#include "storage/log/log_age.h"
 #include "storage/log/log_keep.h"
 #include "storage/log/log_salvage.h"
 
@@ -267,18 +268,23 @@ static void take_part(const struct uuid *topic_id, const struct fetch_response_p
     };
 }
 
-/* KP1. The order takes effect only when the replica's log start offset rises. */
-static void take_keep_order(struct peer_fetch *f, const struct uuid *topic_id,
-                            const struct fetch_response_partition_data *in)
+/* The keep order takes effect only when the replica's log start offset rises (KP1), and the ages
+ * only when its log has those records (AG3). */
+static void take_log_tags(struct peer_fetch *f, const struct uuid *topic_id,
+                          const struct fetch_response_partition_data *in)
 {
     struct keep_order order;
+    bool has_order = fetch_tags_keep_order(in, &order);
+    const struct bytes *ages = fetch_tags_ages(in);
     struct replica *r =
-        fetch_tags_keep_order(in, &order)
+        has_order || ages != NULL
             ? replica_manager_find(f->options.replicas, topic_id, in->partition_index)
             : NULL;
 
-    if (r != NULL)
+    if (r != NULL && has_order)
         log_keep(replica_log(r), &order);
+    if (r != NULL && ages != NULL)
+        log_age_take_offer(replica_log(r), *ages);
     replica_unref(r);
 }
 
@@ -300,7 +306,8 @@ static enum err take_answer(struct peer_fetch *f, int32_t correlation_id,
         const struct fetch_response_fetchable_topic_response *topic = &in->responses.v[t];
 
         for (int32_t p = 0; p < topic->partitions.n; p++) {
-            take_keep_order(f, &topic->topic_id, &topic->partitions.v[p]);
+            if (topic->partitions.v[p].unknown_tags != NULL)
+                take_log_tags(f, &topic->topic_id, &topic->partitions.v[p]);
             take_part(&topic->topic_id, &topic->partitions.v[p], at++);
             is_idle &= topic->partitions.v[p].records.len <= 0;
         }

@@ -19,6 +19,7 @@ static void read_tier_rules(const struct node *n, const struct image *i, struct 
     log->is_tiered = true;
     log->cleanup_delete = !tier.is_paused; /* TS14: the limits still roll the log */
     log->cleanup_compact = false;
+    log->counts_arrival = false; /* the bucket has whatever the local retention deletes */
     log->retention_ms = tier.local_retention_ms;
     log->retention_bytes = tier.local_retention_bytes;
     /* An image from before this registration may be older than the log, and its offsets may have

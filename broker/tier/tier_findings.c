@@ -51,7 +51,9 @@ static bool expires_early(const struct node *n, const struct image *i, struct st
     if (r->lifetime_ms == 0 || r->safe_retention_ms == INT64_MAX)
         return false;
     config_tier_settings(n->config, i, topic, &settings);
-    return settings.retention_ms < 0 || settings.retention_ms > r->safe_retention_ms;
+    /* An object with old timestamps is needed for up to retention.ms after its upload. */
+    return settings.retention_ms < 0 || settings.retention_ms > r->safe_retention_ms ||
+           (settings.counts_arrival && settings.retention_ms > r->lifetime_ms);
 }
 
 void tier_findings_of(struct tier_keeper *k, const struct image *i, const struct topic_image *topic,

@@ -5,10 +5,12 @@
 #include "broker/config/config_tier.h"
 #include "broker/tier/tier_upload.h"
 #include "protocol/base/elapsed.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/demotion.h"
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/image/link_table.h"
+#include "storage/log/log_age.h"
 #include "storage/log/log_tier.h"
 #include "storage/log/log_upload.h"
 #include "storage/tier/tier_draft.h"
@@ -143,11 +145,20 @@ static void look(struct tier_round *r, struct situation *s)
     r->task.current = (struct tier_name){s->tiered.generation, s->tiered.manifest_id};
 }
 
+/* AG1, once `ahead_ms` have passed. */
+static int64_t aged_offset(const struct situation *s, int64_t ahead_ms)
+{
+    return s->settings.counts_arrival && !MUTANT(944)
+               ? log_age_end(s->log, s->settings.retention_ms - ahead_ms)
+               : INT64_MAX;
+}
+
 static struct tier_retention begin_retention(const struct tier_round *r, const struct situation *s)
 {
     struct tier_retention retention = {.retention_ms = s->settings.retention_ms,
                                        .retention_bytes = s->settings.retention_bytes,
                                        .now_ms = env_unix_ms(r->task.node->env),
+                                       .aged_offset = aged_offset(s, 0),
                                        .size_bytes = s->tiered.size_bytes,
                                        .start_offset = s->tiered.start_offset};
 
@@ -277,7 +288,8 @@ static void publish_forecast(const struct tier_round *r, const struct situation 
         if (!tier_forecast_passes(&f, &piece))
             break;
     }
-    log_upload_set_start_soon(s->log, f.offset);
+    f.offset = MIN(f.offset, aged_offset(s, s->settings.retention_ms / 10));
+    log_upload_set_start_soon(s->log, MAX(f.offset, s->tiered.start_offset));
 }
 
 /* ---- the committed manifest ---- */

@@ -7,7 +7,7 @@ from jepsen.faults.fault import Aim, Fault, Probe, eventually
 from jepsen.runner.nodes import replace_text
 from tests.support.harness.wire import kafka as wire
 
-# All are far below the default retention, which follows the wall clock and would rightly delete records.
+# All are far below the default retention, which follows only the wall clock in earlier releases.
 JUMPS_S = (20, 90, 1800, 3 * 3600)
 
 

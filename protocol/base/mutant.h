@@ -245,6 +245,10 @@
     X(954, "n=3,w=1,f=1,s=1000,q=20001", "a new share group starts at the log's end")              \
     X(955, "n=1,w=1,f=1,s=1000,q=28001",                                                           \
       "a share group skips the start of a topic that it waits for")                                \
+    X(940, "n=3,w=1,f=1,s=1,e=2000000", "retention goes by timestamps alone")                      \
+    X(941, "n=3,w=1,f=1,s=1,e=2000000", "a start dates records by their timestamps")               \
+    X(942, "n=3,w=1,f=1,s=1,e=2000000", "a new replica begins the retention again")                \
+    X(944, "n=3,w=1,f=1,s=1,e=2000000,b=1", "the bucket expires by timestamps alone")              \
     X(620, "n=1,w=1,f=1,s=10000,e=10000", "a deleted partition is reported as empty")
 
 #ifdef FLUXMQ_MUTANTS

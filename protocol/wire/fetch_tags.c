@@ -11,6 +11,7 @@
 #define TAG_LEADER          28005
 #define TAG_STALLED_DISK    28008
 #define TAG_NO_CONSUMERS    28009
+#define TAG_AGES            28097
 #define TAG_AWAITS_RECORDS  28098
 
 #define TAG_FOLLOWER_CLEANING  28006
@@ -151,6 +152,18 @@ bool fetch_tags_keep_order(const struct fetch_response_partition_data *p, struct
                                    .keep_ms = load_offset(v + 16),
                                    .purge_count = (int32_t)load_be32(v + 24)};
     return v != NULL;
+}
+
+bool fetch_tags_set_ages(struct arena *a, struct fetch_response_partition_data *p,
+                         struct bytes claims)
+{
+    return claims.len <= 0 ||
+           own_tag_add(a, &p->unknown_tags, TAG_AGES, claims.ptr, (size_t)claims.len);
+}
+
+const struct bytes *fetch_tags_ages(const struct fetch_response_partition_data *p)
+{
+    return own_tag_find(p->unknown_tags, TAG_AGES);
 }
 
 bool fetch_tags_token(const struct fetch_request *q, struct uuid *out)

@@ -27,6 +27,10 @@
  *
  *     answer, partition   tag 28099  three int64 and an int32: struct keep_order
  *
+ * And with committed records or the producers, for a follower that has to catch up:
+ *
+ *     answer, partition   tag 28097  bytes  the ages of the records (storage/log/log_age.h)
+ *
  * They travel as unknown tags, so that the schema stays Kafka's; who does not know them skips them.
  * One of another length says nothing.
  *
@@ -61,6 +65,10 @@ MUST_USE bool fetch_tags_set_leader_cleaning(struct arena *a,
                                              const struct leader_cleaning *c);
 MUST_USE bool fetch_tags_set_keep_order(struct arena *a, struct fetch_response_partition_data *p,
                                         const struct keep_order *o);
+MUST_USE bool fetch_tags_set_ages(struct arena *a, struct fetch_response_partition_data *p,
+                                  struct bytes claims);
+/* NULL: there are none. */
+const struct bytes *fetch_tags_ages(const struct fetch_response_partition_data *p);
 /* False: there is none. */
 bool fetch_tags_keep_order(const struct fetch_response_partition_data *p, struct keep_order *out);
 bool fetch_tags_token(const struct fetch_request *q, struct uuid *out);

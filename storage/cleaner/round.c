@@ -342,10 +342,13 @@ static bool would_delay_retention(const struct log *l, const struct segment *fir
                                   const struct segment *s) REQUIRES(l->lock)
 {
     const struct log_config *c = l->config;
+    int64_t span_ms =
+        c->counts_arrival ? log_age_span_ms(l, first->base_offset, s->next_offset - 1) : 0;
 
-    return c->cleanup_delete && c->retention_ms >= 0 && first->first_timestamp_ms >= 0 &&
-           MAX(s->max_timestamp_ms, (int64_t)0) - first->first_timestamp_ms >
-               MAX(c->retention_ms, c->segment_ms);
+    if (first->first_timestamp_ms >= 0)
+        span_ms = MAX(span_ms, MAX(s->max_timestamp_ms, (int64_t)0) - first->first_timestamp_ms);
+    return c->cleanup_delete && c->retention_ms >= 0 &&
+           span_ms > MAX(c->retention_ms, c->segment_ms);
 }
 
 /* While room is short, fewer segments are merged, so that less is copied at once. */

@@ -359,6 +359,8 @@ static void maintain_job(struct job *j)
         hasten_removals(m, c);
         cleaner_scan_soon(m->cleaner);
     }
+    if (!m->closing)
+        log_dir_keep_ages(d);
     if (!m->closing && (needs_space || now >= c->retention_due_ns)) {
         int64_t now_unix_ms = env_unix_ms(m->env);
 
@@ -399,6 +401,13 @@ static void start_ticks(struct log_manager *m)
             log_dir_submit(c->dir, JOB_SHORT, &c->tick.job);
 }
 
+static void start_maintenance(struct log_manager *m)
+{
+    for (struct dir_clock *c = m->clocks; c < m->clocks + m->dir_count; c++)
+        if (log_manager_claim_job(m, &c->maintain, maintain_job))
+            log_dir_submit(c->dir, JOB_LONG, &c->maintain.job);
+}
+
 /* The timer runs only while there is a backlog, so that an idle node wakes once a second. */
 static void set_pace_timer(struct log_manager *m)
 {
@@ -422,9 +431,7 @@ static void on_timer(struct loop_timer *t)
     struct log_manager *m = CONTAINER_OF(t, struct log_manager, timer);
 
     start_ticks(m);
-    for (struct dir_clock *c = m->clocks; c < m->clocks + m->dir_count; c++)
-        if (log_manager_claim_job(m, &c->maintain, maintain_job))
-            log_dir_submit(c->dir, JOB_LONG, &c->maintain.job);
+    start_maintenance(m);
     if (!salvage_catalog_is_empty(m->shared.salvage) &&
         log_manager_claim_job(m, &m->salvage_job, salvage_job))
         env_pool_submit(m->env, JOB_LONG, &m->salvage_job.job);
@@ -499,6 +506,8 @@ void log_manager_start(struct log_manager *m)
     }
     /* A disk that is full at the start is reported at once. */
     start_ticks(m);
+    if (m->options.cluster_offset != NULL) /* Until the ages are loaded, all records look new. */
+        start_maintenance(m);
     m->start_message.run = on_start;
     loop_post(m->loop, &m->start_message);
     cleaner_start(m->cleaner, m->loop);

@@ -64,6 +64,9 @@ struct log_manager_options {
     struct log_config default_config; /* until log_configure(); it never compacts a log */
     /* The high watermark, for retention and for the checkpoint; pool thread. */
     int64_t (*high_watermark)(void *ctx, struct log *l);
+    /* Sets how far cluster time is ahead of the monotonic clock; pool thread. If it is NULL or
+     * returns false, as below their feature level, the records' ages are not stored. */
+    bool (*cluster_offset)(void *ctx, int64_t *offset_ms);
     /* Why a replica is a stray; any thread. If it is NULL, the cause of `m` stays. That is
      * SALVAGE_MOVED if a copy in another directory replaces the log, and otherwise SALVAGE_STRAY.
      */

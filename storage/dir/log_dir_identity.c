@@ -99,6 +99,8 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
         s->dir->format_device = e->device;
     else if (strcmp(e->name, FILE_CLEAN_STATE) == 0)
         s->dir->clean_state_ms = e->modified_unix_ms;
+    else if (strcmp(e->name, FILE_AGES) == 0)
+        s->dir->has_ages = true;
     else if (strcmp(e->name, RAFT_FOLDER) == 0)
         s->dir->has_raft_folder = e->is_dir;
     if (strcmp(e->name, FILE_FORMAT) == 0)

@@ -125,6 +125,16 @@ static enum err reopen_front(struct log *old, const struct log_reopening *how, s
     return e;
 }
 
+static void keep_ages(struct log *old, struct log *l)
+{
+    struct buffer claims;
+
+    buffer_init(&claims, AGES_FILE_BYTES_MAX);
+    log_age_export(old, 0, &claims);
+    log_age_import(l, buffer_bytes(&claims), 0);
+    buffer_deinit(&claims);
+}
+
 enum err log_manager_reopen(struct log_manager *m, struct log *old, const struct log_reopening *how,
                             struct errmsg *why)
 {
@@ -155,6 +165,7 @@ enum err log_manager_reopen(struct log_manager *m, struct log *old, const struct
          * failed is only a checkpoint's, which the new log has checked (S13). */
         if (!old->found_offline)
             (void)!log_advance_start(l, MIN(log_start_offset(old), log_end_offset(l)));
+        keep_ages(old, l);
         if (how->truncates && l != old)
             atomic_store(&l->copy_reason, COPY_REPAIRED);
         log_unref(l);

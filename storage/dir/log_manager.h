@@ -265,6 +265,14 @@ void log_dir_checkpoint(struct log_dir *d, bool starts_only);
 /* Whoever waits for a start to be kept (log_keep_start()) hears of it. */
 void log_dir_tell_starts(struct log_dir *d);
 
+/* ---- log_dir_ages.c: all [pool] ---- */
+
+/* At the start. If the directory has no FILE_AGES, the timestamps say when its records arrived. */
+void log_dir_date_old_records(struct log_dir *d, struct log **logs, size_t count);
+/* Once a second, and before retention. Reads FILE_AGES once, and writes it when that is due. */
+void log_dir_keep_ages(struct log_dir *d);
+void log_dir_store_last_ages(struct log_dir *d); /* at a clean stop */
+
 /* ---- log_dir_salvage.c: all [pool] ---- */
 
 /* The manifest of a log that is about to be renamed to -stray. */

@@ -329,6 +329,7 @@ static void change_directory(struct log_move *v, struct log *l) REQUIRES(l->lock
     int references = log_unlink_from_lists(l);
 
     l->dir = v->target;
+    atomic_store(&v->target->has_new_ages, true);
     mutex_unlock(&d->lock);
     atomic_fetch_sub(&l->refs, references); /* the move has another one */
     atomic_fetch_sub(&d->log_count, 1);

@@ -349,6 +349,7 @@ static void dir_ended(struct dir_opening *d)
     log_journal_end_replay(d->dir);
     log_dir_begin_life(d->dir, s->logs, s->log_count);
     log_journal_end_start(d->dir);
+    log_dir_date_old_records(d->dir, s->logs, s->log_count);
     /* Only now, because the verdict looks in them for the partitions that it misses. */
     if (d->has_leftovers && log_dir_failure(d->dir) == NULL)
         remove_leftovers_in(d->dir);

@@ -80,6 +80,7 @@ static void stop_dir(struct log_dir *d, struct log **all, size_t count)
     sync_together(d, all, count);
     if (atomic_load(&d->offline) != NULL)
         return;
+    log_dir_store_last_ages(d);
     clean_writer_init(&w);
     for (size_t i = 0; i < count; i++) {
         if (all[i]->dir != d)

@@ -85,6 +85,7 @@ void log_unref(struct log *l)
     log_forget_producers(l, -1);
     free(l->remembered);
     free(l->keep);
+    log_age_free(l);
     for (int i = 0; i < l->older_cut_count; i++)
         free(l->older_cuts[i]);
     free(l->older_cuts);

@@ -44,10 +44,11 @@ struct log_config {
     int64_t flush_messages, flush_ms;      /* INT64_MAX: leave it to the kernel */
     int64_t file_delete_delay_ms;
     int64_t producer_id_expiration_ms;
+    int32_t tier_recovering_epoch;
     bool cleanup_delete, cleanup_compact; /* retention applies only with cleanup_delete [H26] */
     bool syncs_transactions;              /* their batches are awaited as with flush_messages 1 */
+    bool counts_arrival;                  /* retention by time also follows log_age.h */
     bool is_tiered;                       /* log_tier.h explains it, and the fields `tier_*` */
-    int32_t tier_recovering_epoch;
     double min_cleanable_dirty_ratio;
     int64_t delete_retention_ms, min_compaction_lag_ms;
     int64_t max_compaction_lag_ms; /* 0 and INT64_MAX: no limit */

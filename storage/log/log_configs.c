@@ -6,8 +6,8 @@
 #include "storage/format/segment.h"
 
 #define PADDING_BEGIN (offsetof(struct log_config, is_tiered) + sizeof(bool))
-#define PADDING_END   offsetof(struct log_config, tier_recovering_epoch)
-_Static_assert(sizeof(struct log_config) == 144, "a new field may change the padding");
+#define PADDING_END   offsetof(struct log_config, min_cleanable_dirty_ratio)
+_Static_assert(sizeof(struct log_config) == 152, "a new field may change the padding");
 
 struct copy {
     struct text_node node; /* its text is the bytes of `config` */

@@ -20,6 +20,7 @@
 
 #include "protocol/base/hmap.h"
 #include "protocol/base/logger.h"
+#include "storage/format/age_marks.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/cleaned_state.h"
 #include "storage/format/leader_epoch.h"
@@ -154,6 +155,14 @@ static inline bool log_link_is_stored(const struct log_link *k)
     return !k->was_mirror || (k->has_file && k->stored_epoch == k->writable_epoch);
 }
 
+/* See log_age.h. */
+struct log_ages {
+    struct age_marks marks;
+    struct age_offer *offer; /* or NULL */
+    int32_t thinned_count;   /* of the marks, when they were last thinned out */
+    bool has_restarted;      /* stored claims below the log start offset may be of other records */
+};
+
 /* A node may have 100,000 of these. State that most logs never use is allocated at its first use.
  */
 struct log {
@@ -201,6 +210,7 @@ struct log {
     struct remembered_producers *remembered; /* or NULL */
     _Atomic(struct keep_mark *) keep;        /* NULL until log_keep(); freed with the log */
     struct log_commit *commit;               /* NULL until it uses the journal */
+    struct log_ages *ages;                   /* NULL until it has records */
     struct log_observer observer;
     struct log_cleaning cleaning;
     struct log_write_back write_back;
@@ -359,6 +369,7 @@ struct log_dir {
     /* From the first listing at the start. A listing examines every partition, so it is not
      * repeated for these. */
     bool has_raft_folder;
+    bool has_ages;          /* FILE_AGES exists; it later changes under checkpoint_lock */
     int64_t clean_state_ms; /* when FILE_CLEAN_STATE was written; 0: there is none */
     uint64_t format_device; /* of FILE_FORMAT, if the directory is ours */
     uint64_t device;        /* of its file system, for the budget; 0 if it is not known */
@@ -414,6 +425,11 @@ struct log_dir {
     bool stopped;                  /* under it: the last checkpoints are written */
     bool lacks_cleaner_checkpoint; /* under it: that file is known not to exist */
     struct log *arriving; /* under it: the checkpoints also name this log of another directory */
+    /* These belong to log_dir_ages.c, under checkpoint_lock. */
+    bool has_loaded_ages;
+    int64_t cluster_offset_ms; /* the greatest that cluster time was ahead of the monotonic clock */
+    uint64_t ages_due_ns;
+    atomic_bool has_new_ages; /* FILE_AGES is behind; it needs no lock */
     struct mutex lock;
     struct list sync_awaited, sync_behind; /* by sync_need; each log holds a reference */
     int syncers;                           /* the jobs that serve sync_behind */
@@ -599,11 +615,17 @@ MUST_USE enum err log_remove_segments(struct log *l, struct segment **gone, int 
                                       enum order order, int64_t spared, struct errmsg *why);
 /* Under `structure`, or during recovery. */
 MUST_USE enum err log_sync_folder(struct log *l, struct errmsg *why);
+/* The youngest record's timestamp; a segment without any counts from its last write [H37]. */
+static inline int64_t log_youngest_ms(const struct segment *s)
+{
+    return s->max_timestamp_ms >= 0 ? s->max_timestamp_ms : s->modified_ms;
+}
 /* Where the log should begin by time and by size; never beyond `limit`. */
 int64_t log_retained_start(const struct log *l, int64_t limit, int64_t now_unix_ms)
     REQUIRES(l->lock);
+/* The same with the config `c`, if the records had arrived `older_ms` earlier. */
 int64_t log_retained_start_by(const struct log *l, const struct log_config *c, int64_t limit,
-                              int64_t now_unix_ms) REQUIRES(l->lock);
+                              int64_t now_unix_ms, int64_t older_ms) REQUIRES(l->lock);
 /* log_keep.c: links what the log must keep before it deletes a segment (KP1). Under upkeep. */
 void log_keep_marked(struct log *l);
 /* log_tier.c: the offset below which a tiered log may delete now (TS3). */
@@ -624,6 +646,24 @@ bool log_tier_find_evictable(const struct log *l, int64_t high_watermark, struct
 int64_t log_tier_arrival_ms(const struct segment *s);
 /* How long after that time its records are due. */
 int64_t log_tier_wait_ms(const struct log_config *c, const struct segment *s);
+
+/* ---- log_age.c ---- */
+
+/* Marks the records that have arrived since the last call. */
+void log_age_note(struct log *l) REQUIRES(l->lock);
+/* For a log whose arrivals nobody has noted. It counts them from their timestamps. */
+void log_age_by_timestamps(struct log *l);
+void log_age_on_start(struct log *l) REQUIRES(l->lock);      /* the log start offset has risen */
+void log_age_on_truncation(struct log *l) REQUIRES(l->lock); /* the log end offset has fallen */
+void log_age_on_restart(struct log *l) REQUIRES(l->lock);
+int64_t log_age_end_locked(const struct log *l, int64_t age_ms) REQUIRES(l->lock);
+/* About how much later the second record has arrived than the first. */
+int64_t log_age_span_ms(const struct log *l, int64_t first_offset, int64_t last_offset)
+    REQUIRES(l->lock);
+/* Both add `shift_ms` to the times of the claims. */
+void log_age_export(struct log *l, int64_t shift_ms, struct buffer *out);
+void log_age_import(struct log *l, struct bytes claims, int64_t shift_ms);
+void log_age_free(struct log *l);
 
 /* ---- log_cleaning.c: those that can fail are [pool], under `structure` and without `lock` ---- */
 

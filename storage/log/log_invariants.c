@@ -36,6 +36,8 @@ static void assert_nothing_beyond_end(const struct log *l) REQUIRES(l->lock)
     if (e->count > 1)
         DCHECK(e->v[e->count - 2].epoch < e->v[e->count - 1].epoch &&
                e->v[e->count - 2].start_offset <= e->v[e->count - 1].start_offset);
+    if (l->ages != NULL && l->ages->marks.count > 0)
+        DCHECK(l->ages->marks.v[l->ages->marks.count - 1].offset <= end); /* AG2 */
     if (h != NULL)
         DCHECK(h->slots[(h->appended_next - 1) & (h->appended_count - 1)].offset < end);
     for (size_t i = 0; l->remembered != NULL && i < ARRAY_COUNT(l->remembered->states); i++)

@@ -6,6 +6,7 @@
 #include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "storage/format/gaps_state.h"
+#include "storage/log/log_age.h"
 #include "storage/log/log_doubt.h"
 #include "storage/log/log_locks.h"
 #include "storage/log/log_salvage.h"
@@ -73,25 +74,28 @@ bool log_retention_is_shorter(const struct log_config *next, const struct log_co
 {
     return next->cleanup_delete &&
            (!before->cleanup_delete || is_lower(next->retention_ms, before->retention_ms) ||
-            is_lower(next->retention_bytes, before->retention_bytes));
+            is_lower(next->retention_bytes, before->retention_bytes) ||
+            (before->counts_arrival && !next->counts_arrival && next->retention_ms >= 0));
 }
 
 void log_keep_from_retention(struct log *l, const struct log_config *next,
                              const struct log_config *before, struct keep_order order)
 {
-    int64_t now_ms = env_unix_ms(l->env), until_ms = now_ms + MIN(order.keep_ms, KEEP_MS_MAX);
+    int64_t now_ms = env_unix_ms(l->env), keep_ms = MIN(order.keep_ms, KEEP_MS_MAX);
 
     mutex_lock(&l->lock);
     /* A limit of the size takes as much as is appended, which cannot be foreseen. */
     if (!is_lower(next->retention_bytes, before->cleanup_delete ? before->retention_bytes : -1))
         order.below_offset =
-            MIN(order.below_offset, log_retained_start_by(l, next, INT64_MAX, until_ms));
+            MIN(order.below_offset, log_retained_start_by(l, next, INT64_MAX, now_ms + keep_ms,
+                                                          keep_ms + LOG_AGE_SLACK_MS));
 
     struct keep_mark *m = set_mark(l, &order);
 
     if (m != NULL) {
         m->ahead_offset = order.below_offset;
-        m->due_offset = log_retained_start_by(l, next, order.below_offset, now_ms);
+        m->due_offset =
+            log_retained_start_by(l, next, order.below_offset, now_ms, LOG_AGE_SLACK_MS);
         log_want(l, LOG_WORK_DELETE_BELOW);
     }
     log_unlock(l);

@@ -936,6 +936,7 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
         if (l->idle_ticks == IDLE_TICKS_MAX)
             log_want(l, LOG_WORK_REST);
     }
+    log_age_note(l);
     if (space_is_short)
         log_want(l, LOG_WORK_GIVE_BACK);
     if (log_offline_reason(l) == NULL && next_to_trim(l, true) != NULL)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "storage/log/log_age.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/log_locks.h"
 #include "storage/log/log_tier.h"
@@ -67,6 +68,7 @@ static void set_start(struct log *l, int64_t offset) REQUIRES(l->lock)
 {
     atomic_store_explicit(&l->start_offset, offset, memory_order_release);
     leader_epochs_truncate_start(&l->epochs, offset);
+    log_age_on_start(l);
     if (l->recovery_point < offset)
         atomic_store_explicit(&l->recovery_point, offset, memory_order_release);
     if (MUTANT(921) && l->recovery_point >= l->committed_offset)
@@ -257,22 +259,18 @@ enum err log_advance_start(struct log *l, int64_t offset)
 
 /* ---- retention ---- */
 
-/* The youngest record's timestamp; a segment without any counts from its last write [H37]. */
-static int64_t youngest_ms(const struct segment *s)
-{
-    return s->max_timestamp_ms >= 0 ? s->max_timestamp_ms : s->modified_ms;
-}
-
 /* The bucket keeps a tiered log's records, so a timestamp in the future need not fill the disk. */
 static int64_t retained_since_ms(const struct log_config *c, const struct segment *s)
 {
-    return c->is_tiered ? MIN(youngest_ms(s), s->modified_ms) : youngest_ms(s);
+    return c->is_tiered ? MIN(log_youngest_ms(s), s->modified_ms) : log_youngest_ms(s);
 }
 
 int64_t log_retained_start_by(const struct log *l, const struct log_config *c, int64_t limit,
-                              int64_t now_unix_ms)
+                              int64_t now_unix_ms, int64_t older_ms)
 {
     int64_t start = l->start_offset, size = 0;
+    int64_t aged_end =
+        c->counts_arrival ? log_age_end_locked(l, c->retention_ms - older_ms) : INT64_MAX;
     int i = 0;
 
     if (!c->cleanup_delete) /* cleanup.policy=compact alone keeps every key [H26] */
@@ -285,7 +283,8 @@ int64_t log_retained_start_by(const struct log *l, const struct log_config *c, i
         const struct segment *s = l->segments[i];
         bool active = i == l->segment_count - 1;
         bool old = c->retention_ms >= 0 && s->size_bytes > 0 &&
-                   now_unix_ms - retained_since_ms(c, s) > c->retention_ms;
+                   now_unix_ms - retained_since_ms(c, s) > c->retention_ms &&
+                   s->next_offset <= aged_end; /* AG1 */
         /* Of the active segment only with retention.bytes=0, as in Kafka [H37]. */
         bool too_much =
             (c->retention_bytes >= 0 && size - (int64_t)s->size_bytes >= c->retention_bytes) ||
@@ -304,14 +303,14 @@ int64_t log_retained_start(const struct log *l, int64_t limit, int64_t now_unix_
 {
     if (l->config->is_tiered && atomic_load(&l->is_tier_held))
         return l->start_offset;
-    return log_retained_start_by(l, l->config, limit, now_unix_ms);
+    return log_retained_start_by(l, l->config, limit, now_unix_ms, 0);
 }
 
 int64_t log_preview_retention(struct log *l, const struct log_config *c, int64_t now_unix_ms)
 {
     mutex_lock(&l->lock);
 
-    int64_t start = log_retained_start_by(l, c, INT64_MAX, now_unix_ms);
+    int64_t start = log_retained_start_by(l, c, INT64_MAX, now_unix_ms, LOG_AGE_SLACK_MS);
 
     log_unlock(l);
     return start;
@@ -319,14 +318,13 @@ int64_t log_preview_retention(struct log *l, const struct log_config *c, int64_t
 
 int64_t log_start_soon(struct log *l, int64_t now_unix_ms)
 {
-    int64_t start;
-
     mutex_lock(&l->lock);
-    if (l->config->is_tiered)
-        start = l->tier_start_soon;
-    else
-        start =
-            log_retained_start(l, INT64_MAX, now_unix_ms + MAX(l->config->retention_ms, 0) / 10);
+
+    int64_t soon_ms = MAX(l->config->retention_ms, 0) / 10;
+    int64_t start = l->config->is_tiered ? l->tier_start_soon
+                                         : log_retained_start_by(l, l->config, INT64_MAX,
+                                                                 now_unix_ms + soon_ms, soon_ms);
+
     log_unlock(l);
     return start;
 }
@@ -394,6 +392,8 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
     log_lock_upkeep(l);
     if (log_offline_reason(l) == NULL && !l->closed && !l->stopping) {
         mutex_lock(&l->lock);
+        log_age_note(l);
+
         int64_t start = log_retained_start(l, offset_limit, now_unix_ms);
         bool moved = start > l->start_offset;
 

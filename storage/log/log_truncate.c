@@ -557,6 +557,7 @@ static void set_end(struct log *l, int64_t offset) REQUIRES(l->lock)
     if (l->transaction_end > offset)
         l->transaction_end = 0; /* until the producers are loaded again */
     leader_epochs_truncate_end(&l->epochs, offset);
+    log_age_on_truncation(l);
     l->start_is_provisional = false;
     log_write_back_recount(l);
     l->truncations++;
@@ -836,6 +837,7 @@ static void set_empty(struct log *l, int64_t offset)
     atomic_store_explicit(&l->recovery_point, offset, memory_order_release);
     l->epochs.dirty = l->epochs.dirty || l->epochs.count > 0;
     l->epochs.count = 0;
+    log_age_on_restart(l);
     l->stray_snapshot = -1;
     log_forget_producers(l, -1);
     log_unlock(l);

@@ -13,6 +13,7 @@
 struct tier_retention {
     int64_t retention_ms, retention_bytes; /* -1: no limit */
     int64_t now_ms;
+    int64_t aged_offset;  /* the records from here on have not been in the cluster for that long */
     int64_t size_bytes;   /* of all that has not been dropped */
     int64_t start_offset; /* at first the committed one */
 };
@@ -22,7 +23,8 @@ struct tier_retention {
 static inline bool tier_retention_drops(struct tier_retention *r, const struct tier_entry *piece)
 {
     bool is_deleted = piece->end_offset <= r->start_offset;
-    bool is_old = r->retention_ms >= 0 && r->now_ms - piece->youngest_ms > r->retention_ms;
+    bool is_old = r->retention_ms >= 0 && r->now_ms - piece->youngest_ms > r->retention_ms &&
+                  piece->end_offset <= r->aged_offset; /* AG1 */
     bool is_surplus =
         r->retention_bytes >= 0 && r->size_bytes - piece->size_bytes >= r->retention_bytes;
 

@@ -275,6 +275,22 @@ static void read_format(struct log_dir_facts *f, struct env *env, struct verify_
     free(p);
 }
 
+static void read_ages(const struct log_dir_facts *f, struct env *env, struct verify_report *r)
+{
+    char path[VERIFY_PATH_MAX];
+    size_t size = 0;
+
+    path_in(f->path, FILE_AGES, path);
+
+    uint8_t *p = slurp(env, path, &size, r);
+
+    if (p != NULL && ages_file_open((struct bytes){p, (int32_t)size}).failed)
+        verify_report_add(r, FINDING_CHECKPOINT, FINDING_NOTE, path, 0, -1, -1,
+                          "the file has an invalid header or CRC, so the retention time of this "
+                          "directory's records begins again at the next start");
+    free(p);
+}
+
 static void read_clean_state(struct log_dir_facts *f, struct env *env, struct verify_report *r)
 {
     char path[VERIFY_PATH_MAX];
@@ -354,10 +370,10 @@ static const char *stray_reason(const struct dir_entry *e)
         return NULL; /* the quorum's: whoever knows it looks at it */
 
     static const char *const files[] = {
-        "meta.properties",  ".lock",          ".kafka_cleanshutdown", "fluxmq-clean-state",
-        "fluxmq-format",    "fluxmq-adopted", "bootstrap.checkpoint", FILE_STORAGE_LIFE,
-        FILE_DISK_LIFE,     FILE_PUBLISHED,   FILE_RESERVE,           FILE_JOURNAL,
-        FILE_JOURNAL_MARKER};
+        "meta.properties",   ".lock",          ".kafka_cleanshutdown", "fluxmq-clean-state",
+        "fluxmq-format",     "fluxmq-adopted", "bootstrap.checkpoint", FILE_STORAGE_LIFE,
+        FILE_DISK_LIFE,      FILE_PUBLISHED,   FILE_RESERVE,           FILE_JOURNAL,
+        FILE_JOURNAL_MARKER, FILE_AGES};
 
     if (ends_with(e->name, "-delete"))
         return "old segments or a deleted replica, which the node removes when it runs";
@@ -419,6 +435,7 @@ void log_dir_facts_read(struct log_dir_facts *f, struct env *env, const char *pa
     read_meta(f, env, r);
     read_marker(f, env, r);
     read_format(f, env, r);
+    read_ages(f, env, r);
     for (int i = 0; i < CHECKPOINT_FILES; i++) {
         read_checkpoint(&f->checkpoints[i], env, path, checkpoint_names[i], r);
         f->is_log_dir = f->is_log_dir || f->checkpoints[i].present;

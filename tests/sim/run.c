@@ -25,6 +25,7 @@
 #include "tests/sim/tier/tiered.h"
 #include "tests/sim/undo/undo.h"
 #include "tests/sim/acks_one.h"
+#include "tests/sim/aging.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/demotions.h"
 #include "tests/sim/checkers/group_positions.h"
@@ -905,6 +906,8 @@ static void start_work(struct run *r, struct client *c)
         rot_run(c);
     if (plan_has_outages(&r->plan, EXTRA_ACKS_ONE) && r->tiered == NULL)
         acks_one_run(c);
+    if (plan_has_outages(&r->plan, EXTRA_AGING))
+        aging_run(c);
     if ((r->plan.extras & 1u << EXTRA_JOURNAL) != 0 && r->node_count == 1 && r->tiered == NULL)
         journal_drill_run(c);
     if ((r->plan.extras & 1u << EXTRA_UNDO) != 0)
@@ -1177,10 +1180,14 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
     }
     if ((p->extras & 1u << EXTRA_UNDO) != 0)
         undo_adapt_plan(&r->plan);
+    if ((p->extras & 1u << EXTRA_AGING) != 0)
+        aging_adapt_plan(&r->plan);
     drills_adapt_plan(&r->plan);
     (void)net_new(r->sim);
     drills_prepare_network(r);
     r->oracle = oracle_new(r->sim, count_nodes(p));
+    if (!run_has_workload(r, WORKLOAD_UPGRADE))
+        oracle_count_from_arrival(r->oracle);
     if (p->tier_kinds != 0)
         r->tiered = tiered_new(r);
     make_machines(r);

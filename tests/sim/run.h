@@ -123,7 +123,8 @@ const char *fault_name(enum fault_kind f);
     X(SYNCED, "the default of flush.messages") /* with any number of nodes */                      \
     X(MIXED_SYNCS, "only some nodes that opt out of synced writes")                                \
     X(ACKS_ONE, "acks=1 during failures, handovers and stalls")                                    \
-    X(JOURNAL, "a drill of the journal") /* with one node only */
+    X(JOURNAL, "a drill of the journal")             /* with one node only */                      \
+    X(AGING, "old timestamps, a move and a restart") /* only if the plan names it */
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,

@@ -107,6 +107,12 @@ def test_seeds_with_acks_one(extras):
     assert subprocess.call([SIMULATOR, "--seeds", "4", "--first", "1", "--plan", plan]) == 0
 
 
+@pytest.mark.parametrize("tiers", ["", ",b=1"], ids=["local", "tiered"])
+def test_seeds_with_old_timestamps(tiers):
+    plan = f"n=3,w=1,f=1,s=1,e=2000000{tiers}"
+    assert subprocess.call([SIMULATOR, "--seeds", "4", "--first", "1", "--plan", plan]) == 0
+
+
 def test_seeds_with_healing():
     plan = "n=5,w=405,f=180013,s=10000,e=80000"
     assert subprocess.call([SIMULATOR, "--seeds", "6", "--first", "1", "--plan", plan]) == 0

@@ -168,6 +168,7 @@ MUTANTS = {
           "a_subscription_gains_only_recent_topics_from_their_start"),
     936: ("a leader removes a fresh commit", "group_positions", "an_offset_goes_only_below_the_start_of_its_log"),
     937: ("an eviction takes all unused groups", "group_positions", "the_longest_unused_groups_are_evicted_first"),
+    943: ("other records take a stored age", "log_age", "a_stored_age_does_not_pass_to_other_records"),
     834: ("a longer log that was passed over counts as compared", "fsm_log_loss",
           "an_election_that_passes_over_a_longer_log_is_lossy"),
 }

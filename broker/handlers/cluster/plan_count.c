@@ -15,6 +15,7 @@
 #include "storage/cleaner/cleaner.h"
 #include "storage/cleaner/cleaner_preview.h"
 #include "storage/dir/log_dir_salvage.h"
+#include "storage/log/log_age.h"
 #include "storage/log/log_preview.h"
 #include "storage/log/log_upload.h"
 #include "storage/tier/tier_retention.h"
@@ -158,7 +159,8 @@ static struct rules_change change_of(const struct plan_call *c, const struct top
     const struct log_config *old = &x.before.log, *new = &x.after.log;
 
     x.shortens = is_lower(old->retention_ms, new->retention_ms) ||
-                 is_lower(old->retention_bytes, new->retention_bytes);
+                 is_lower(old->retention_bytes, new->retention_bytes) ||
+                 (old->counts_arrival && !new->counts_arrival &&new->retention_ms >= 0);
     x.compacts =
         x.after.is_compacting &&
         (!x.before.is_compacting || new->min_compaction_lag_ms < old->min_compaction_lag_ms ||
@@ -247,9 +249,13 @@ static bool count_tiered_retention(struct plan_call *c, const struct rules_chang
 {
     struct log_piece *pieces = NULL;
     size_t count = log_upload_pieces(p->log, tier_partition_limit(&p->tier.state), &pieces);
+    int64_t aged_offset = x->after.log.counts_arrival
+                              ? log_age_end(p->log, x->after.log.retention_ms - LOG_AGE_SLACK_MS)
+                              : INT64_MAX;
     struct object_walk w = {.retention = {.retention_ms = x->after.log.retention_ms,
                                           .retention_bytes = x->after.log.retention_bytes,
                                           .now_ms = p->now_ms,
+                                          .aged_offset = aged_offset,
                                           .size_bytes = p->tier.state.size_bytes,
                                           .start_offset = p->tier.state.start_offset}};
 

@@ -9,6 +9,7 @@
 #include "protocol/wire/fetch_tags.h"
 #include "broker/replicas/scrubber.h"
 #include "replication/replica_traffic.h"
+#include "storage/log/log_age.h"
 #include "storage/log/log_keep.h"
 
 /* Once a response has this many bytes of producer snapshots, it gets no further one. */
@@ -68,6 +69,25 @@ static bool fill_keep_order(struct request *r, const struct fetch_item *item,
            fetch_tags_set_keep_order(&r->arena, out, &order);
 }
 
+/* AG3. A follower whose log begins anew also needs the ages of what the bucket has. */
+static bool fill_ages(struct request *r, struct fetch *s, const struct fetch_item *item,
+                      struct fetch_response_partition_data *out)
+{
+    bool has_earlier = fetch_tags_producers(out) != NULL;
+    struct buffer claims;
+
+    if (item->read.data.bytes == 0 && !has_earlier)
+        return true;
+    buffer_init(&claims, LOG_AGE_OFFER_BYTES_MAX);
+    log_age_offer(replica_log(item->replica), item->at->fetch_offset, has_earlier, &claims);
+
+    bool whole = fetch_tags_set_ages(&r->arena, out, buffer_bytes(&claims));
+
+    s->producers_bytes += claims.size;
+    buffer_deinit(&claims);
+    return whole;
+}
+
 static bool fill_partition(struct request *r, struct fetch *s, struct fetch_item *item,
                            struct fetch_response_partition_data *out)
 {
@@ -91,7 +111,9 @@ static bool fill_partition(struct request *r, struct fetch *s, struct fetch_item
         return false;
     if (s->follower && whole &&
         (!fetch_tags_set_leader_cleaning(&r->arena, out, &item->read.cleaning) ||
-         !fill_keep_order(r, item, out)))
+         !fill_keep_order(r, item, out) ||
+         ((item->at->fetch_offset < item->read.high_watermark || item->tells_producers) &&
+          !fill_ages(r, s, item, out))))
         return false;
     return fill_aborted(r, s, item, out);
 }

@@ -39,7 +39,7 @@ OPTIONS = {"seed": Option(1, "the first seed"),
            "kafka_broker": KAFKA_BROKER}
 BROKER = {**EAGER_BROKER, "log.retention.check.interval.ms": 100, "log.initial.task.delay.ms": 100,
           "group.initial.rebalance.delay.ms": 0, "offsets.topic.num.partitions": 1,
-          "transaction.state.log.num.partitions": 1}
+          "transaction.state.log.num.partitions": 1, "log.retention.counts.from.arrival": "false"}
 FROZEN = {"log.cleaner.enable": "false", "log.retention.check.interval.ms": 3_600_000,
           "log.initial.task.delay.ms": 3_600_000}
 CLIENTS_AT_A_TIME = 4

@@ -70,7 +70,7 @@ FILES = [
     ("partition.metadata", 6, "partition.metadata"), ("checkpoint", 9, "*-checkpoint"),
     ("clean marker", 6, ".kafka_cleanshutdown"), ("clean state", 6, "fluxmq-clean-state"),
     ("directory", 5, "meta.properties"), ("directory", 5, "fluxmq-format"),
-    ("life", 3, "*-life"), ("life", 3, "published-offsets"),
+    ("life", 3, "*-life"), ("life", 3, "published-offsets"), ("life", 3, "fluxmq-ages"),
 ]
 RAFT_WEIGHT = 8
 

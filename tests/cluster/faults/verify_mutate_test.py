@@ -164,6 +164,8 @@ def harmless(change, data):
             return "epoch that has no records" if ends_at(change.path, int(last[1])) else None
     if name in ("storage-life", "disk-life", "published-offsets"):
         return "what vouches for the page cache"
+    if name == "fluxmq-ages":
+        return "the records' ages"  # only a note, because the node then keeps them longer
     if name == ".kafka_cleanshutdown":
         return "empty marker" if change.kind == "cut" and change.at == 0 else "marker's broker epoch"
     if name == "meta.properties":

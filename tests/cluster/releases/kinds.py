@@ -8,7 +8,7 @@ KINDS = (copies.Salvage, logs.Topics, logs.Records, logs.Deleted, logs.Measured,
          logs.Producers, logs.Transactions, members.Classic, members.Consumer, members.Exported, members.Share,
          members.Drops, members.Streams, copies.Link, copies.Queue, copies.Borrowed, copies.Tiered, settings.Brokers,
          settings.Users, settings.KeyStore, settings.Schemas, settings.Policy, settings.Events, settings.Maintenance,
-         copies.Backup, healing.Move, healing.Cordon)
+         copies.Backup, healing.Move, healing.Cordon, logs.Backfilled)
 
 
 def states(deployment, notes, phases=PHASES):

@@ -101,6 +101,23 @@ class Deleted(State):
         assert self.values(self.name + "-back") == [b"first"]
 
 
+class Backfilled(State):
+    """The log directories know that a record with an old timestamp is new."""
+
+    level = 22
+
+    def read(self):
+        return self.log(self.name)
+
+    def write(self):
+        self.cluster.create(self.name, configs={"retention.ms": DAY_MS})
+        self.d.produce(self.name, b"old", timestamp_ms=1)
+
+    def use(self):
+        plan = self.d.json("config", "set", "--topic", self.name, f"retention.ms={DAY_MS // 2}", "--dry-run")
+        assert plan["loss"]["records"] == 0
+
+
 class Measured(State):
     """The metadata has the offsets that the leaders of a deleted topic have reported."""
 

@@ -12,6 +12,7 @@ from tests.cluster.tier.faulty_store import FaultyStore
 from tests.cluster.tier.reading import epoch_end
 from tests.cluster.tier.scripted_server import Reply, Request
 from tests.cluster.tier.tiered_cluster import BATCHES_IN_A_MIB, RECORDS_IN_A_BATCH, TieredCluster, filled_batch
+from tests.support.harness.cluster import BY_TIMESTAMPS
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -54,7 +55,7 @@ def upload_all(c: TieredCluster, topic: str, mib: float, **options: int) -> int:
 def test_a_copy_that_is_behind_refuses_writes_and_keeps_its_retention_back(tiered: TieredCluster, bucket: FaultyStore,
                                                                           tmp_path: Path) -> None:
     c = tiered
-    c.create_tiered("t", configs=KEEPS_ALL | {"retention.ms": DAY_MS})
+    c.create_tiered("t", configs=KEEPS_ALL | BY_TIMESTAMPS | {"retention.ms": DAY_MS})
     c.create_tiered("current", configs=KEEPS_ALL)
     upload_all(c, "current", 0.1)
     back_up(c, tmp_path)

@@ -8,6 +8,7 @@ from tests.cluster.monitoring.odd_offsets_test import EXPIRING
 from tests.cluster.monitoring.offsets import commit
 from tests.cluster.monitoring.unknown_values_test import by_group, expect
 from tests.cluster.tier.commands import await_uploads
+from tests.support.harness.cluster import BY_TIMESTAMPS
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -37,7 +38,7 @@ def upload(c, hours):
 
 def test_records_in_the_bucket(tiered, bucket):
     c = tiered
-    c.create_tiered("t", configs={"retention.ms": 108 * HOUR_MS, "local.retention.ms": 100})
+    c.create_tiered("t", configs=BY_TIMESTAMPS | {"retention.ms": 108 * HOUR_MS, "local.retention.ms": 100})
     oldest, older, _ = (upload(c, hours) for hours in (99, 95, 0))
     commit(c, "behind", {("t", 0): 1})
     commit(c, "halfway", {("t", 0): oldest})
@@ -64,7 +65,7 @@ def test_records_in_the_bucket(tiered, bucket):
 
 def test_records_that_wait_for_their_upload(tiered):
     c = tiered
-    c.create_tiered("t", configs={"retention.ms": 100 * HOUR_MS})
+    c.create_tiered("t", configs=BY_TIMESTAMPS | {"retention.ms": 100 * HOUR_MS})
     end = c.fill("t", 0.25, timestamp_ms=hours_ago(95))
     commit(c, "behind", {("t", 0): 1})
     expect_expiring(c, {"behind": end - 1}, "the active segment counts")

@@ -8,6 +8,7 @@ import pytest
 
 from tests.cluster.tier.scripted_server import error
 from tests.cluster.tier.tiered_cluster import EARLIEST_LOCAL, LATEST_TIERED, MIB
+from tests.support.harness.cluster import BY_TIMESTAMPS
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -108,7 +109,7 @@ def test_orphans_of_an_idle_partition_are_collected(start_tiered, bucket):
 
 def test_retention_frees_the_bucket_after_the_delay(start_tiered, bucket):
     cluster = start_tiered(properties={DELAY: 3_600_000})
-    cluster.create_tiered("t", configs={"local.retention.ms": 1})
+    cluster.create_tiered("t", configs=BY_TIMESTAMPS | {"local.retention.ms": 1})
     ends = []
     for age_days in (3, 2, 0):
         ends.append(cluster.fill("t", mib=0.25, timestamp_ms=int(1000 * (time.time() - age_days * 86400 - 1))))

@@ -7,6 +7,7 @@ from pathlib import Path
 from tests.cluster.links.commands_test import login
 from tests.cluster.operations.tool import Tool
 from tests.cluster.tier.tiered_cluster import EARLIEST_LOCAL, LATEST_TIERED, MIB
+from tests.support.harness.cluster import BY_TIMESTAMPS
 from tests.support.harness.proxy import METADATA, Policy, Proxy
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
@@ -82,7 +83,7 @@ def test_a_key_without_effect_is_named(tiered):
 def test_retention_on_the_disks(start_tiered):
     c = start_tiered(3)
     t = tool(c)
-    c.create("t", replicas=[[1], [2], [3]], configs=FOR_EVER)
+    c.create("t", replicas=[[1], [2], [3]], configs=FOR_EVER | BY_TIMESTAMPS)
     for partition in (0, 1, 2):
         c.fill("t", 1.2, partition, LONG_AGO_MS)
         c.fill("t", 1, partition)
@@ -154,7 +155,7 @@ def test_resuming_asks_only_if_records_would_go(tiered):
     assert b"No record would go now." in t.out(*RESUME)
 
     t.out("config", "set", "--cluster", "log.cleanup.paused=true")
-    c.create("ledger", replication_factor=1)
+    c.create("ledger", replication_factor=1, configs=BY_TIMESTAMPS)
     end = c.fill("ledger", 0.2, timestamp_ms=LONG_AGO_MS)
     for resume in (RESUME, ("config", "set", "log.cleanup.paused=false"),
                    ("config", "set", "--broker", "1", "log.cleanup.paused=false")):
@@ -182,7 +183,7 @@ def test_more_topics_than_fit_a_page(tiered):
 
 def test_records_in_the_bucket(tiered):
     c, t = tiered, tool(tiered)
-    c.create_tiered("t", configs={"retention.ms": -1})
+    c.create_tiered("t", configs=BY_TIMESTAMPS | {"retention.ms": -1})
     c.fill("t", 2.2, timestamp_ms=LONG_AGO_MS)
     c.wait_offloaded("t")  # So an object has only old records.
     end = c.fill("t", 2)

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.tier.tiered_cluster import BATCHES_IN_A_MIB, LATEST_TIERED, TieredCluster, filled_batch
+from tests.support.harness.cluster import BY_TIMESTAMPS
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
@@ -82,7 +83,7 @@ def test_requests_for_quiet_uploads(start_tiered, bucket, record_property) -> No
 def test_an_expiry_shares_the_manifest_of_a_near_upload(tiered: TieredCluster) -> None:
     """The next upload is due in ten minutes, which is within a hundredth of retention.ms."""
     day_ms, expiry_s = 86_400_000, time.time() + 8
-    tiered.create_tiered("t", configs={"retention.ms": day_ms, "local.retention.ms": 600_000})
+    tiered.create_tiered("t", configs=BY_TIMESTAMPS | {"retention.ms": day_ms, "local.retention.ms": 600_000})
     old_end = tiered.fill("t", mib=15 / BATCHES_IN_A_MIB, timestamp_ms=int(expiry_s * 1000) - day_ms)
     tiered.fill("t", mib=0)
     patiently(lambda: tiered.store.keys("/heads/"), what="the first upload")

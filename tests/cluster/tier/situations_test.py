@@ -1,5 +1,6 @@
 """Situations in which tiering meets another feature, an unusual topic or an unusual size."""
 
+import json
 import threading
 import time
 from collections.abc import Callable
@@ -30,6 +31,7 @@ from tests.cluster.tier.tiered_cluster import (
     TieredCluster,
     filled_batch,
 )
+from tests.support.harness.cluster import BY_TIMESTAMPS
 from tests.support.harness.wait import eventually, patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import schema, txn
@@ -109,7 +111,7 @@ def test_a_new_leader_counts_no_byte_twice(start_tiered: Start) -> None:
 def test_retention_frees_the_disk_without_the_store(tiered: TieredCluster, limit: dict[str, int],
                                                     has_objects: bool) -> None:
     c, then = tiered, now_ms() - 2 * HOUR_MS
-    c.create_tiered("t", configs={"retention.ms": -1})
+    c.create_tiered("t", configs=BY_TIMESTAMPS | {"retention.ms": -1})
     if has_objects:
         c.fill("t", mib=1.2, timestamp_ms=then)
         offload(c)
@@ -132,7 +134,7 @@ def test_retention_frees_the_disk_without_the_store(tiered: TieredCluster, limit
 
 def test_disabled_copying_keeps_the_records_and_their_retention(tiered: TieredCluster) -> None:
     c = tiered
-    c.create_tiered("t", configs={"retention.ms": -1})
+    c.create_tiered("t", configs=BY_TIMESTAMPS | {"retention.ms": -1})
     old_end = c.fill("t", mib=1.2, timestamp_ms=now_ms() - 2 * HOUR_MS)
     local_start = offload(c)
     configure(c, {"remote.log.copy.disable": "true", "local.retention.bytes": -2})
@@ -172,6 +174,22 @@ def test_retention_passes_a_transaction_that_holds_up_the_uploads(start_tiered: 
         c.wait_offloaded("t", above=end)
         c.check_readable("t", start=start)
         assert [t["ProducerId"] for t in fetch(conn, end, IsolationLevel=1)["AbortedTransactions"]] == [producer.id]
+
+
+def test_a_backfill_leaves_the_disk_and_stays_in_the_bucket(start_tiered: Start) -> None:
+    c = start_tiered(3)
+    c.create_tiered("t", configs={"retention.ms": HOUR_MS, "local.retention.ms": 1}, replicas=[[1]])
+    end = c.fill("t", mib=1.2, timestamp_ms=now_ms() - 2 * HOUR_MS)
+    c.wait_offloaded("t", above=end - 1)
+    time.sleep(9)
+    c.ask(lambda conn: [wire.alter_reassignments(conn, {("t", 0): [2]})])
+    patiently(lambda: list(c.partitions(["t"])["t", 0].replicas) == [2], what="the move")
+    c.check_readable("t")
+    time.sleep(1.5)  # The new replica's next tick dates the records. It has had them for less than 8 s.
+    plan = c.cli("config", "set", "--topic", "t", "retention.ms=8000", "--dry-run", "--json")
+    assert json.loads(plan.stdout)["loss"]["records"] == end
+    configure(c, {"retention.ms": 8000})
+    wait_for_start(c, end)
 
 
 def test_records_without_timestamps_age_from_their_upload(tiered: TieredCluster) -> None:
@@ -345,7 +363,7 @@ def test_a_topic_is_created_again_and_gets_more_partitions(tiered: TieredCluster
 
 def test_the_copy_quota_delays_neither_retention_nor_a_stop(start_tiered: Start) -> None:
     c = start_tiered(properties={COPY_QUOTA: 1, COPY_WINDOW: 3600})
-    c.create_tiered("t", configs={"retention.ms": -1})
+    c.create_tiered("t", configs=BY_TIMESTAMPS | {"retention.ms": -1})
     c.fill("t", mib=1.2, timestamp_ms=now_ms() - 2 * HOUR_MS)
     local_start = offload(c)
     c.fill("t", mib=1)

@@ -684,10 +684,15 @@ uint64_t oracle_values_new(struct oracle *o, int32_t count)
     return first;
 }
 
+void oracle_count_from_arrival(struct oracle *o)
+{
+    o->counts_arrival = true;
+}
+
 void oracle_record_made(struct oracle *o, uint64_t value, int64_t age_ms)
 {
     CHECK(value < o->sent_count);
-    o->sent[value].born_ns = (int64_t)sim_now(o->sim) - age_ms * 1000000;
+    o->sent[value].born_ns = (int64_t)sim_now(o->sim) - (o->counts_arrival ? 0 : age_ms * 1000000);
 }
 
 struct oracle_mark oracle_sending(struct oracle *o, const struct oracle_batch *b, int node)
@@ -864,20 +869,21 @@ static void check_expired(struct oracle *o, int topic, int32_t partition, int64_
     const struct topic *t = topic_at(o, topic);
     struct part *p = part_at(o, topic, partition);
 
-    if (excused(o->sim, EXCUSE_WRONG_CLOCK, o->clock_moved) || p->deletions_open > 0 ||
-        t->retentions_by_bytes > p->retentions_over ||
+    if (excused(o->sim, EXCUSE_WRONG_CLOCK, o->clock_moved && !o->counts_arrival) ||
+        p->deletions_open > 0 || t->retentions_by_bytes > p->retentions_over ||
         excused(o->sim, EXCUSE_AT_RISK, oracle_is_at_risk(o, topic, partition)))
         return;
     for (int64_t i = MAX(p->delete_asked, p->expired_end); i < MIN(start, p->entry_count); i++) {
         const struct entry *e = &p->entries[i];
+        const char *rule = o->counts_arrival ? "AG1" : "H48h";
         int64_t age_ns;
 
         if (e->value == 0 || e->cuts != p->cut_count)
             continue;
         age_ns = (int64_t)sim_now(o->sim) - o->sent[e->value].born_ns;
-        sim_checked(o->sim, "H48h");
+        sim_checked(o->sim, rule);
         if (age_ns < ORACLE_RETENTION_MS * INT64_C(1000000))
-            sim_violation(o->sim, "H48h",
+            sim_violation(o->sim, rule,
                           "%s-%d: the log starts at %lld, and the record at offset %lld is %lld ms "
                           "old; retention.ms is %d",
                           t->name, partition, (long long)start, (long long)i,

@@ -154,6 +154,8 @@ struct oracle_mark oracle_mark(struct oracle *o, int topic, int32_t partition, i
 /* Values of one batch follow each other. */
 uint64_t oracle_values_new(struct oracle *o, int32_t count);
 
+/* All nodes follow AG1 from the start, so neither timestamps nor wall clocks age a record. */
+void oracle_count_from_arrival(struct oracle *o);
 /* The timestamp of a record is `age_ms` before now. */
 void oracle_record_made(struct oracle *o, uint64_t value, int64_t age_ms);
 

@@ -405,6 +405,18 @@ static void retention_takes_a_young_record(void **state)
     assert_breaks(f, "H48h", list_start(f, 2));
 }
 
+static void retention_takes_a_new_record_with_an_old_timestamp(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_holds(f);
+    oracle_count_from_arrival(f->o);
+    oracle_clock_moved(f->o);
+    oracle_setting_changing(f->o, f->topic, SETTING_RETENTION_MS, true);
+    oracle_record_made(f->o, send_acked(f, 1, 0).first_value, ORACLE_RETENTION_MS);
+    assert_breaks(f, "AG1", list_start(f, 1));
+}
+
 static void a_skipped_batch(void **state)
 {
     struct fixture *f = *state;
@@ -662,6 +674,7 @@ int main(void)
         test(records_go_after_all_were_deleted),
         test(records_go_after_retention_was_turned_off),
         test(retention_takes_a_young_record),
+        test(retention_takes_a_new_record_with_an_old_timestamp),
         test(a_skipped_batch),
         test(damage_excuses_no_garbage),
         test(an_unclean_election_excuses_no_garbage),

@@ -107,7 +107,7 @@ struct topic {
 struct sent {
     int64_t producer_id;
     int64_t offset;  /* -1: not known */
-    int64_t born_ns; /* its timestamp, as virtual time */
+    int64_t born_ns; /* from when retention may count, as virtual time */
     int32_t offset_cuts;
     int32_t topic, partition;
     int32_t sequence;
@@ -130,6 +130,7 @@ struct oracle {
     bool disk_failing[ORACLE_NODES_MAX + 1], sync_failing[ORACLE_NODES_MAX + 1];
     bool has_lost_disks[ORACLE_NODES_MAX + 1]; /* ever, or one of two log directories */
     uint64_t disturbed_ns;                     /* until when; UINT64_MAX: it is being disturbed */
+    bool counts_arrival;                       /* AG1 holds */
     bool clock_moved;                          /* ever */
     bool final;
     int64_t *producer_ids;

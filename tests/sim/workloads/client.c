@@ -581,7 +581,8 @@ struct iobuf *client_make_batch(struct client *c, const struct oracle_batch *b,
     for (int32_t i = 0; i < b->count; i++) {
         uint64_t value = b->first_value + (uint64_t)i;
         uint32_t length = content_length(c, value);
-        int64_t age_ms = (int64_t)(mix(value) % 5000), timestamp = client_unix_ms(c) - age_ms;
+        int64_t age_ms = (int64_t)(mix(value) % 5000) + c->backfill_ms;
+        int64_t timestamp = client_unix_ms(c) - age_ms;
         uint8_t key[8], header[8];
         struct record_header headers[2];
 

@@ -65,6 +65,7 @@ struct client {
     enum client_age age;
     struct link links[NODES_MAX + 1]; /* [i]: to node i; [0]: to any */
     struct link *link;                /* the one that requests and answers go over */
+    int64_t backfill_ms;              /* its records' timestamps are older by this much */
     int shunned;                      /* a node that is known to be down; 0: none */
     struct place *places;
     int place_count;

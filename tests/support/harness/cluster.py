@@ -21,6 +21,7 @@ SECRET = "not-so-secret-but-long"
 PATIENCE = 60.0
 UNSYNCED = {"flush.messages": str(2**63 - 1)}  # the configs of a topic that opts out of synced writes
 LEADER_ACKS = {"acks.one.waits.for.isr": "false"}  # the leader alone acknowledges acks=1, as in Kafka
+BY_TIMESTAMPS = {"retention.counts.from.arrival": "false"}  # old timestamps expire at once, as in Kafka
 UNSYNCED_NODE = {"log.flush.interval.messages": str(2**63 - 1)}
 TOPIC_ALREADY_EXISTS = 36
 CREATE_AGAIN = {7, 14, 41}  # REQUEST_TIMED_OUT, COORDINATOR_LOAD_IN_PROGRESS, NOT_CONTROLLER

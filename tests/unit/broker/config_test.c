@@ -1674,7 +1674,9 @@ static void keys_for_schemas_need_their_level_and_must_agree(void **state)
             const char *value = k->default_value != NULL ? k->default_value : "full";
             int needed = strcmp(k->name, "healing.pinned") == 0           ? HEALING_LEVEL
                          : strcmp(k->name, "acks.one.waits.for.isr") == 0 ? ACKS_ONE_LEVEL
-                                                                          : SCHEMAS_LEVEL;
+                         : strcmp(k->name, "retention.counts.from.arrival") == 0
+                             ? ARRIVAL_RETENTION_LEVEL
+                             : SCHEMAS_LEVEL;
 
             assert_int_equal(check_schema_keys(i, k->name, value, NULL, NULL),
                              k->ours && level < needed ? ERR_INVALID_CONFIG : ERR_NONE);
@@ -1750,6 +1752,34 @@ static void acks_one_waits_from_its_level_unless_it_is_turned_off(void **state)
     assert_false(acks_one_waits(c, i));
     put(i, CONFIG_TOPIC, "t", "acks.one.waits.for.isr", "true");
     assert_true(acks_one_waits(as_kafka, i));
+    image_unref(i);
+    config_free(as_kafka);
+    config_free(c);
+}
+
+static bool counts_arrival(const struct config *c, const struct image *i)
+{
+    struct topic_settings s;
+
+    config_topic_settings(c, i, STR_LIT("t"), &s);
+    return s.log.counts_arrival;
+}
+
+static void retention_counts_from_arrival_unless_it_is_turned_off(void **state)
+{
+    struct config *c = load_ok("");
+    struct config *as_kafka = load_ok("log.retention.counts.from.arrival=false\n");
+    struct image *i = image_new();
+
+    (void)state;
+    put_topic(i, "t");
+    image_put_feature(i, STR_LIT("fluxmq.version"), ARRIVAL_RETENTION_LEVEL - 1);
+    assert_false(counts_arrival(c, i));
+    image_put_feature(i, STR_LIT("fluxmq.version"), ARRIVAL_RETENTION_LEVEL);
+    assert_true(counts_arrival(c, i));
+    assert_false(counts_arrival(as_kafka, i));
+    put(i, CONFIG_TOPIC, "t", "retention.counts.from.arrival", "true");
+    assert_true(counts_arrival(as_kafka, i));
     image_unref(i);
     config_free(as_kafka);
     config_free(c);
@@ -2384,6 +2414,7 @@ int main(int argc, char **argv)
                                         alter_teardown),
         cmocka_unit_test(keys_for_schemas_need_their_level_and_must_agree),
         cmocka_unit_test(acks_one_waits_from_its_level_unless_it_is_turned_off),
+        cmocka_unit_test(retention_counts_from_arrival_unless_it_is_turned_off),
         cmocka_unit_test(a_mode_alone_turns_validation_on),
         cmocka_unit_test(topic_settings_come_from_the_nearest_level),
         cmocka_unit_test(throttled_replicas_are_those_of_this_node),

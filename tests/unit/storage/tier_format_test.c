@@ -305,6 +305,9 @@ static void retention_keeps_its_promise(UNUSED void **state)
     r.now_ms = 1500;
     assert_false(tier_retention_drops(&r, &piece));
     r.now_ms++;
+    r.aged_offset = 19; /* AG1 */
+    assert_false(tier_retention_drops(&r, &piece));
+    r.aged_offset++;
     assert_true(tier_retention_drops(&r, &piece));
     assert_int_equal(r.start_offset, 20);
 
