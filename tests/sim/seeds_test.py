@@ -71,6 +71,11 @@ def test_seeds_with_a_share_group(plan):
     assert subprocess.call([SIMULATOR, "--seeds", "3", "--first", "1", "--plan", plan]) == 0
 
 
+@pytest.mark.parametrize("plan", ["n=3,w=1,f=7,s=8000,q=28495", "d=3,q=20081"], ids=["faults", "disasters"])
+def test_seeds_with_a_share_group_without_configs(plan):
+    assert subprocess.call([SIMULATOR, "--seeds", "2", "--first", "1", "--plan", plan]) == 0
+
+
 @pytest.mark.parametrize(
     "plan", ["n=1,w=1,f=4,s=10000,q=c001", "n=3,w=1,f=4,s=3000,q=c801"], ids=["power_failures", "unclean_elections"]
 )
