@@ -636,7 +636,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("offsets.retention.check.interval.ms", LONG, "600000", "[1,]", NULL, 0,
           "How often the coordinator removes expired offsets."),
     WORKS("offsets.retention.minutes", INT, "10080", "[1,]", NULL, 0,
-          "How long offsets of an empty group are kept."),
+          "How long offsets of an empty group are kept. Unless it is set, an offset also stays "
+          "while its partition still has that position."),
     ACCEPTED("offsets.topic.compression.codec", INT, "0", "", NULL, 0,
              "Codec of Kafka's offsets topic; fluxmq keeps offsets in the metadata quorum."),
     ACCEPTED("offsets.topic.num.partitions", INT, "50", "[1,]", NULL, 0,
