@@ -193,7 +193,7 @@ static void run_load(struct load *x, bool is_follower)
     if (x->was_warm)
         return;
     if (is_follower)
-        log_read_turn_await(log_directory(x->log), x->expected_bytes);
+        log_read_turn_await(x->log, x->offset, x->expected_bytes);
 
     enum err e = x->consumer.search != NULL ? log_consumer_load(x->log, &x->consumer)
                                             : log_load(x->log, x->offset, x->bytes);

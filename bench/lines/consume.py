@@ -9,7 +9,7 @@ from functools import partial
 
 from bench.runner import machine
 from bench.runner.clients import Failed
-from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, Cases, Figures
+from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.servers import Server, Topic
 from bench.runner.session import Parts, Session, figures_of, latency_of
 
@@ -41,7 +41,7 @@ def catch_up(session: Session, is_cold: bool) -> Cases:
         return figures
 
     with ExitStack() as stack:
-        servers = session.single_nodes(FLUXMQ, KAFKA, FLOOR)
+        servers = session.single_nodes(FLUXMQ, KAFKA, FLOOR, *([BASELINE] if is_cold else []))
         cases = {s.name: partial(case, s, stack.enter_context(backlog(session, s))) for s in servers}
         return session.in_turns(cases)
 

@@ -67,7 +67,8 @@ LINES = {
         partial(consume.catch_up, is_cold=False), LONG, BY_BYTES, [KAFKAS_RATE]),
     "cold": shared(
         "Consume a backlog from the disk", BACKLOG,
-        partial(consume.catch_up, is_cold=True), LONG, BY_BYTES, [KAFKAS_RATE, Target("cpu_per_gb", KAFKA, 1)]),
+        partial(consume.catch_up, is_cold=True), LONG, BY_BYTES,
+        [KAFKAS_RATE, Target("cpu_per_gb", KAFKA, 1), Target("cpu_per_gb", BASELINE, 1.1)], release=21),
     "beside-cold": shared(
         "To a consumer: 1,000 records of 1 KB per second, beside a reader of the disk", ON_SCHEDULE,
         consume.tail_beside_cold, LONG, PACED, [KAFKAS_PACE, Target("p99", ALONE, 2)]),

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "protocol/base/descriptors.h"
+#include "storage/format/loans.h"
 #include "storage/os/disk_posix.h"
 
 #define IOVECS_MAX       64
@@ -122,11 +123,13 @@ static size_t warm_bytes(struct uv_stream *s, const struct ioslice *sl)
     struct file *f = sl->buf->file;
     uint64_t from = sl->buf->file_offset + sl->offset, now_ns = loop_now_ns(s->stream.loop);
     size_t size = MIN(sl->len, (size_t)SENDFILE_BYTES_MAX);
+    bool is_trusted = loans_state(sl->buf) == LOAN_TRUSTED;
 
-    if (f == s->warm.file && from >= s->warm.from && from < s->warm.to && now_ns < s->warm.until_ns)
+    if (is_trusted && f == s->warm.file && from >= s->warm.from && from < s->warm.to &&
+        now_ns < s->warm.until_ns)
         return MIN(size, (size_t)(s->warm.to - from));
 
-    bool is_resident = file_resident(f, from, size);
+    bool is_resident = is_trusted && file_resident(f, from, size);
 
     s->warm.file = f;
     s->warm.from = from;
@@ -135,12 +138,12 @@ static size_t warm_bytes(struct uv_stream *s, const struct ioslice *sl)
     return is_resident ? size : 0;
 }
 
-/* On the pool. If it fails, so does the send that follows. */
+/* On the pool. */
 static void load(struct job *j)
 {
     const struct uv_stream *s = CONTAINER_OF(j, struct uv_stream, load);
 
-    (void)!file_load(s->loading->file, s->warm.from, (size_t)(s->warm.to - s->warm.from));
+    loans_load(s->loading, s->warm.from, (size_t)(s->warm.to - s->warm.from));
 }
 
 static void on_loaded(struct job *j)
@@ -240,6 +243,10 @@ static ssize_t send_file(struct uv_stream *s, const struct ioslice *sl)
 {
     size_t size = warm_bytes(s, sl);
 
+    if (size == 0 && loans_state(sl->buf) == LOAN_DAMAGED) {
+        errno = EIO;
+        return -1;
+    }
     if (size == 0) {
         begin_load(s, sl);
         errno = EAGAIN;

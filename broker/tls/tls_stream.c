@@ -5,6 +5,7 @@
 
 #include "broker/os/env_uv.h"
 #include "broker/tls/tls_kernel.h"
+#include "storage/format/loans.h"
 #include "storage/os/disk_posix.h"
 
 /* How much more than its caller asks for a read may take from the socket. */
@@ -396,14 +397,12 @@ static void on_loaded(struct message *m)
     update_interest(t);
 }
 
-/* On a helper loop. If it fails, so does the read that follows. */
+/* On a helper loop. */
 static void load(struct message *m)
 {
     struct tls_stream *t = CONTAINER_OF(m, struct tls_stream, errand);
-    enum err ignored =
-        file_load(t->cold.buf->file, t->cold.buf->file_offset + t->cold.offset, t->cold.len);
 
-    (void)ignored;
+    loans_load(t->cold.buf, t->cold.buf->file_offset + t->cold.offset, t->cold.len);
     tls_stream_return(t, on_loaded);
 }
 
@@ -416,7 +415,10 @@ static enum err copy_slice(struct tls_stream *t, const struct ioslice *slice, ui
 
     if (b->ptr != NULL)
         return disk_posix_copy(to, b->ptr + slice->offset, size) ? ERR_NONE : ERR_CLOSED;
-    if (!t->was_loaded && !file_resident(b->file, b->file_offset + slice->offset, size)) {
+    if (loans_state(b) == LOAN_DAMAGED)
+        return ERR_CLOSED;
+    if (loans_state(b) == LOAN_UNCHECKED ||
+        (!t->was_loaded && !file_resident(b->file, b->file_offset + slice->offset, size))) {
         t->cold =
             (struct ioslice){iobuf_ref(slice->buf), slice->offset, MIN(slice->len, LOAD_BYTES_MAX)};
         tls_stream_send_away(t, t->handshakes->disk, load);

@@ -183,6 +183,7 @@ enum err cleaned_segment_finish(struct cleaned_segment *c, struct errmsg *why)
 
     segment_seal(s);
     checked_add(&s->checked, 0, s->size_bytes, s->next_offset); /* S12 */
+    segment_distrust(s, 0, s->size_bytes); /* its front may have been written long ago */
     if (e == ERR_NONE)
         e = store_indexes(c, why);
     if (e == ERR_NONE)

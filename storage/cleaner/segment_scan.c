@@ -66,18 +66,9 @@ static enum err read_large(struct segment_scan *s, struct record_batch *b, struc
     return ERR_CORRUPT;
 }
 
-static bool is_buffered(const struct batch_reader *r)
-{
-    uint64_t at = r->position - r->buffer_position;
-
-    return r->position >= r->buffer_position && at + RECORD_BATCH_HEADER_SIZE <= r->buffer_have &&
-           at + RECORD_BATCH_PREFIX_SIZE + load_be32(r->buffer + at + RECORD_BATCH_LENGTH_AT) <=
-               r->buffer_have;
-}
-
 static enum err read_batch(struct segment_scan *s, struct record_batch *b, struct errmsg *why)
 {
-    int slot = is_buffered(&s->reader) ? -1 : log_dir_io_begin(s->log->dir);
+    int slot = batch_reader_has_next_buffered(&s->reader) ? -1 : log_dir_io_begin(s->log->dir);
     enum err e = batch_reader_next(&s->reader, !MUTANT(83), b, why);
 
     if (e == ERR_NONE && b->ptr == NULL)

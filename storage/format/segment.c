@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/mutant.h"
 #include "protocol/records/crc32c.h"
 
 struct segment *segment_new(struct env *env, int64_t base_offset)
@@ -42,6 +43,7 @@ void segment_unref(struct segment *s)
     if (s->loans != NULL)
         loans_unref(s->loans);
     free(s->checked.v);
+    trusted_ranges_deinit(&s->trusted);
     free(s);
 }
 
@@ -192,6 +194,20 @@ bool checked_covers(const struct checked_ranges *c, uint64_t from, uint64_t to)
     const struct checked_range *r = checked_at(c, from);
 
     return to <= from || (r != NULL && r->to >= to);
+}
+
+void segment_distrust(struct segment *s, uint64_t from, uint64_t to)
+{
+    uint64_t ahead = MUTANT(961) ? 0 : TRUSTED_READ_AHEAD_BYTES;
+
+    trusted_ranges_remove(&s->trusted, from, MIN(to + ahead, s->size_bytes));
+}
+
+void segment_age_trust(struct segment *s)
+{
+    if (!MUTANT(960) && trusted_ranges_tick(&s->trusted, s->size_bytes) && s->loans != NULL &&
+        loans_age(s->loans))
+        segment_distrust(s, 0, s->size_bytes);
 }
 
 /* ---- views ---- */
@@ -347,6 +363,7 @@ void batch_reader_init(struct batch_reader *r, struct file *f, uint64_t position
         .file = f,
         .position = position,
         .end = end,
+        .wanted_end = end,
         .buffer = buffer,
         .buffer_size = buffer_size,
     };
@@ -361,6 +378,9 @@ static enum err fill(struct batch_reader *r, uint64_t position, size_t size, con
     if (position < r->buffer_position || position + size > r->buffer_position + r->buffer_have) {
         size_t want = (size_t)MIN((uint64_t)r->buffer_size, r->end - position), kept = 0, n = 0;
 
+        if (position + want > r->wanted_end)
+            want = (size_t)MIN(want,
+                               MAX(r->wanted_end, position + size + BATCH_READER_SMALL) - position);
         if (position >= r->buffer_position && position < r->buffer_position + r->buffer_have) {
             kept = (size_t)(r->buffer_position + r->buffer_have - position);
             memmove(r->buffer, r->buffer + (position - r->buffer_position), kept);
@@ -467,6 +487,15 @@ enum err batch_reader_next(struct batch_reader *r, bool check_crc, struct record
     if (e == ERR_NONE)
         r->position += (uint64_t)size;
     return e;
+}
+
+bool batch_reader_has_next_buffered(const struct batch_reader *r)
+{
+    uint64_t at = r->position - r->buffer_position;
+
+    return r->position >= r->buffer_position && at + RECORD_BATCH_HEADER_SIZE <= r->buffer_have &&
+           at + RECORD_BATCH_PREFIX_SIZE + load_be32(r->buffer + at + RECORD_BATCH_LENGTH_AT) <=
+               r->buffer_have;
 }
 
 enum err file_rest_is_zero(struct file *f, uint64_t from, uint64_t end, bool *zero)

@@ -16,6 +16,7 @@
 #include "protocol/records/record_batch.h"
 #include "storage/format/index.h"
 #include "storage/format/loans.h"
+#include "storage/format/trusted_ranges.h"
 #include "storage/format/txn_index.h"
 
 #define SEGMENT_NAME_SIZE  40
@@ -64,6 +65,7 @@ struct segment {
     struct index offsets, times;
     struct txn_index *aborted; /* NULL: none */
     struct checked_ranges checked;
+    struct trusted_ranges trusted; /* bytes are sent only if they are in both */
 };
 
 struct segment *segment_new(struct env *env, int64_t base_offset);
@@ -95,6 +97,11 @@ void checked_add(struct checked_ranges *c, uint64_t from, uint64_t to, int64_t n
 bool checked_covers(const struct checked_ranges *c, uint64_t from, uint64_t to);
 /* The range that holds the byte at `position`, or ends there; NULL: none. */
 const struct checked_range *checked_at(const struct checked_ranges *c, uint64_t position);
+/* The bytes may have left the page cache, so they need another check. Those after them do too,
+ * because the kernel's read-ahead may bring them back unseen. */
+void segment_distrust(struct segment *s, uint64_t from, uint64_t to);
+/* Once a second, while the file is open. */
+void segment_age_trust(struct segment *s);
 
 /* ---- views ---- */
 
@@ -138,6 +145,7 @@ MUST_USE enum err segment_locate_load(const struct segment_view *v, int64_t offs
 struct batch_reader {
     struct file *file;
     uint64_t position, end; /* of the next batch; of the bytes that may be read */
+    uint64_t wanted_end;    /* beyond it, only what a batch needs is read; at first `end` */
     uint8_t *buffer;        /* the caller's */
     size_t buffer_size;
     uint64_t buffer_position;
@@ -153,6 +161,8 @@ void batch_reader_init(struct batch_reader *r, struct file *f, uint64_t position
  * ERR_IO. After an error the position has not moved. */
 MUST_USE enum err batch_reader_next(struct batch_reader *r, bool check_crc,
                                     struct record_batch *out, struct errmsg *why);
+/* Whether the next batch needs no read. */
+bool batch_reader_has_next_buffered(const struct batch_reader *r);
 /* Whether [from, end) holds nothing but zeros: preallocated, never written. */
 MUST_USE enum err file_rest_is_zero(struct file *f, uint64_t from, uint64_t end, bool *zero);
 

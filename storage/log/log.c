@@ -903,6 +903,7 @@ struct read_plan {
     int64_t offset, limit;
     uint64_t start, limit_position; /* valid when known */
     bool start_known, limit_known;
+    bool follows_gap; /* only the batch before `start` can prove that `offset` is missing */
 };
 
 /* ERR_NOT_FOUND: nothing to read, which is no error. */
@@ -964,6 +965,7 @@ static enum err find_start(struct read_plan *p)
 
     p->start = at.position;
     p->start_known = e == ERR_NONE;
+    p->follows_gap = e == ERR_NONE && at.position > 0 && at.batch.base_offset > p->offset;
     return e;
 }
 
@@ -1035,13 +1037,15 @@ static int64_t offset_behind(const struct read_plan *p, uint64_t end)
 
 /* Whether this process knows the bytes to be right (S12); then the place where they end is
  * remembered: the reader will be back for what follows. The bytes hold no offset at or above
- * *end_offset. */
+ * *end_offset, which is -1 if only their own headers can tell. */
 static bool is_checked(struct log *l, const struct read_plan *p, uint64_t end, int64_t next,
                        int64_t *end_offset)
 {
     mutex_lock(&l->lock);
     const struct checked_range *range = checked_at(&p->view.segment->checked, end);
-    bool checked = checked_covers(&p->view.segment->checked, p->start, end);
+    const struct trusted_ranges *trusted = &p->view.segment->trusted;
+    uint64_t from = p->start - (p->follows_gap && !MUTANT(968));
+    bool checked = range != NULL && range->from <= from && trusted_ranges_cover(trusted, from, end);
 
     if (checked) /* they are handed out while the view is held */
         segment_hand_out(p->view.segment, end);
@@ -1050,8 +1054,20 @@ static bool is_checked(struct log *l, const struct read_plan *p, uint64_t end, i
     *end_offset = MIN(p->limit, p->view.next_offset);
     if (range != NULL) /* the next batch's base offset counts only if that batch was checked too */
         *end_offset = MIN(*end_offset, range->to > end && next >= 0 ? next : range->next_offset);
+    if (next < 0 || (checked && range->to > end && !trusted_ranges_cover(trusted, end, end + 1)))
+        *end_offset = -1;
     log_unlock(l);
     return checked;
+}
+
+/* Any read brings cold bytes back from the disk, and they then look warm. */
+static void distrust_cold(struct log *l, const struct read_plan *p, struct iobuf *loan)
+{
+    loans_distrust(loan);
+    mutex_lock(&l->lock);
+    if (!MUTANT(965))
+        segment_distrust(p->view.segment, p->start, p->start + loan->len);
+    log_unlock(l);
 }
 
 /* What was found where the bytes are not known to be right says nothing yet. */
@@ -1129,7 +1145,7 @@ static enum err read_planned(struct log *l, const struct log_read_options *o, st
 
     if (!is_checked(l, p, end, next, &end_offset))
         e = ERR_AGAIN;
-    else if (o->need_aborted && next < 0)
+    else if (o->need_aborted && end_offset < 0)
         e = find_end_offset(p, end, &end_offset);
     if (e == ERR_AGAIN)
         out->load_bytes = size;
@@ -1146,7 +1162,10 @@ static enum err read_planned(struct log *l, const struct log_read_options *o, st
     out->next_offset = MAX(next, (int64_t)0);
     if (end == p->view.size_bytes && p->limit > p->view.next_offset)
         out->next_segment_offset = p->view.next_offset;
-    ioqueue_push(&out->data, loans_lend(p->view.segment->loans, view), 0, size);
+    view = loans_lend(p->view.segment->loans, view);
+    if (out->cold)
+        distrust_cold(l, p, view);
+    ioqueue_push(&out->data, view, 0, size);
     return ERR_NONE;
 }
 

@@ -1,6 +1,7 @@
 /* Nothing is served that this process does not know: bytes below the recovery point, and all bytes
  * after a clean stop, were written by an earlier life, and a disk may have changed them since. Each
- * is checked once, when somebody first asks for it.
+ * is checked when somebody first asks for it. A disk may also change what this process has written
+ * or checked, so each load checks its range again (trusted_ranges.h).
  *
  * A check goes from one place whose offset is known by two witnesses to another: the front of the
  * segment, a batch whose index entry names its last offset, the end of a range that was checked,
@@ -9,9 +10,12 @@
  * fault: then the whole segment is walked from its front, and either the log is corrupt or the
  * indexes are made anew.
  */
+#include "storage/log/log_check.h"
+
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/log_locks.h"
 #include "storage/log/log_stamp.h"
@@ -43,7 +47,8 @@ static enum err contradiction(struct errmsg *why, uint64_t position, const char 
 static enum err check_next(struct check *c, struct record_batch *b, struct errmsg *why)
 {
     uint64_t position = c->reader.position;
-    int slot = log_dir_io_begin(c->dir); /* a whole segment takes longer than a disk may */
+    /* A whole segment takes longer than a disk may. */
+    int slot = batch_reader_has_next_buffered(&c->reader) ? -1 : log_dir_io_begin(c->dir);
     enum err e = batch_reader_next(&c->reader, true, b, why);
 
     log_dir_io_end(c->dir, slot);
@@ -89,16 +94,26 @@ static void note_checked(struct log *l, struct segment *s, uint64_t from, const 
 {
     mutex_lock(&l->lock);
     checked_add(&s->checked, from, c->reader.position, c->next_offset);
+    trusted_ranges_add(&s->trusted, from, c->reader.position);
     log_unlock(l);
 }
 
 /* ---- a piece ---- */
 
+struct piece {
+    uint64_t from, to; /* the walk widens it to its anchors */
+    bool is_again;     /* it skips nothing that was checked before */
+    struct check check;
+    struct record_batch first, last; /* ptr is not valid; size_bytes 0: the piece is empty */
+};
+
 /* Where a check of [from, ...) begins; *key is the last offset that the batch there must have, -1
  * when nothing is said of it. */
-static uint64_t begin_check(struct log *l, struct segment *s, struct check *c,
-                            struct index_cursor *index, uint64_t from, int64_t *key)
+static uint64_t begin_check(struct log *l, struct segment *s, struct piece *p,
+                            struct index_cursor *index, int64_t *key)
 {
+    struct check *c = &p->check;
+    uint64_t from = p->from;
     const struct index_entry *e;
     struct index_entry before;
     uint64_t begin = 0;
@@ -107,7 +122,7 @@ static uint64_t begin_check(struct log *l, struct segment *s, struct check *c,
     mutex_lock(&l->lock);
     const struct checked_range *r = checked_at(&s->checked, from);
 
-    if (r != NULL) {
+    if (r != NULL && !p->is_again) {
         begin = r->to;
         c->next_offset = r->next_offset;
     }
@@ -140,40 +155,60 @@ static enum err check_entry(struct index_cursor *index, uint64_t position,
     return ERR_NONE;
 }
 
-/* Checks what is not known of [from, to), as far as the next anchor. */
-static enum err check_piece(struct log *l, struct segment *s, const struct segment_view *v,
-                            uint64_t from, uint64_t to, struct errmsg *why)
+static enum err walk_piece(struct log *l, struct segment *s, const struct segment_view *v,
+                           struct piece *p, struct errmsg *why)
 {
     uint8_t *buffer = xmalloc(BATCH_READER_LARGE);
     struct index_cursor index;
     struct record_batch b;
-    struct check c;
+    struct check *c = &p->check;
     bool anchored = true;
     int64_t key;
     enum err e = ERR_NONE;
 
-    check_init(&c, l, v, 0, buffer);
+    check_init(c, l, v, 0, buffer);
+    c->reader.position = p->from = begin_check(l, s, p, &index, &key);
+    c->reader.wanted_end = p->to;
+    while (e == ERR_NONE && (c->reader.position < p->to || !anchored)) {
+        uint64_t position = c->reader.position;
 
-    uint64_t begin = begin_check(l, s, &c, &index, from, &key);
-
-    c.reader.position = begin;
-    while (e == ERR_NONE && (c.reader.position < to || !anchored)) {
-        uint64_t position = c.reader.position;
-
-        e = check_next(&c, &b, why);
-        if (e == ERR_NONE && key >= 0 && record_batch_last_offset(&b) != key)
+        e = check_next(c, &b, why);
+        if (e != ERR_NONE)
+            break;
+        if (key >= 0 && record_batch_last_offset(&b) != key)
             e = contradiction(why, position, "last offset", record_batch_last_offset(&b), key);
-        else if (e == ERR_NONE && key >= 0)
-            anchored = true;
-        else if (e == ERR_NONE)
+        else if (key < 0)
             e = check_entry(&index, position, &b, &anchored, why);
         key = -1;
+        if (position == p->from)
+            p->first = b;
+        p->last = b;
     }
-    if (e == ERR_NOT_FOUND)
-        e = ERR_NONE;
-    if (e == ERR_NONE)
-        note_checked(l, s, begin, &c);
+    p->to = c->reader.position;
     free(buffer);
+    return e == ERR_NOT_FOUND ? ERR_NONE : e;
+}
+
+static bool has_unexpected_epoch(const struct log *l, const struct record_batch *b)
+{
+    int32_t expected = b->size_bytes > 0 ? log_leader_epoch_at(l, record_batch_last_offset(b)) : -1;
+
+    return expected >= 0 && expected != b->partition_leader_epoch && !MUTANT(963);
+}
+
+/* Checks [from, to), as far as the next anchor. The index confirms the offsets at both ends, but
+ * not the leader epochs. If the epoch cache disagrees with those, the neighbours decide. */
+static enum err check_piece(struct log *l, struct segment *s, const struct segment_view *v,
+                            struct piece p, struct errmsg *why)
+{
+    enum err e = walk_piece(l, s, v, &p, why);
+
+    if (e == ERR_NONE && (has_unexpected_epoch(l, &p.first) || has_unexpected_epoch(l, &p.last))) {
+        p = (struct piece){.from = p.from - (p.from > 0), .to = p.to + 1, .is_again = true};
+        e = walk_piece(l, s, v, &p, why);
+    }
+    if (e == ERR_NONE)
+        note_checked(l, s, p.from, &p.check);
     return e;
 }
 
@@ -362,31 +397,64 @@ bool log_check_end(struct log *l, struct segment *s, const struct segment_view *
     bool known = checked_covers(&s->checked, from, v->size_bytes);
 
     log_unlock(l);
-    return known || check_piece(l, s, v, from, v->size_bytes, &ignored) == ERR_NONE;
+    return known || check_piece(l, s, v, (struct piece){.from = from, .to = v->size_bytes},
+                                &ignored) == ERR_NONE;
 }
 
-enum err log_check(struct log *l, struct segment *s, const struct segment_view *v, uint64_t from,
-                   uint64_t to, struct errmsg *why)
+static enum err check_range(struct log *l, struct segment *s, const struct segment_view *v,
+                            struct piece p, struct errmsg *why)
 {
     struct errmsg what = {""};
 
-    to = MIN(to, v->size_bytes);
+    p.to = MIN(p.to, v->size_bytes);
     mutex_lock(&l->lock);
-    const struct checked_range *r = checked_at(&s->checked, from);
-    bool known = checked_covers(&s->checked, from, to);
-    bool goes_on = r != NULL || from == 0;
+    bool known = checked_covers(&s->checked, p.from, p.to);
+    bool goes_on = checked_at(&s->checked, p.from) != NULL || p.from == 0;
 
     log_unlock(l);
-    if (known)
+    if (known && !p.is_again)
         return ERR_NONE;
-    if (goes_on)
-        to = MIN(to + CHECK_AHEAD_BYTES, v->size_bytes);
+    if (!known && goes_on)
+        p.to = MIN(p.to + CHECK_AHEAD_BYTES, v->size_bytes);
 
-    enum err e = check_piece(l, s, v, from, to, &what);
+    enum err e = check_piece(l, s, v, p, &what);
 
     if (e == ERR_CORRUPT)
         return log_judge(l, s, why);
     if (e != ERR_NONE && why->text[0] == '\0')
         errmsg_set(why, "%020lld.log: cannot be read", (long long)v->base_offset);
     return e;
+}
+
+enum err log_check(struct log *l, struct segment *s, const struct segment_view *v, uint64_t from,
+                   uint64_t to, struct errmsg *why)
+{
+    return check_range(l, s, v, (struct piece){.from = from, .to = to}, why);
+}
+
+/* A read of [from, to) makes the kernel read ahead, and trusted bytes that were evicted would then
+ * look as if they had stayed. If trusted bytes need a load at all, an eviction is likely. */
+static void distrust_read_ahead(struct log *l, struct segment *s, const struct segment_view *v,
+                                uint64_t from, uint64_t to)
+{
+    mutex_lock(&l->lock);
+    bool was_trusted = trusted_ranges_cover(&s->trusted, from, to);
+    uint64_t next = trusted_ranges_next(&s->trusted, to);
+    uint64_t end = trusted_ranges_end(&s->trusted, next);
+
+    log_unlock(l);
+    end = MIN(end, MIN(to + TRUSTED_READ_AHEAD_BYTES, v->size_bytes));
+    if (next >= end || MUTANT(964) ||
+        (!was_trusted && file_resident(v->file, next, (size_t)(end - next))))
+        return;
+    mutex_lock(&l->lock);
+    segment_distrust(s, to, to);
+    log_unlock(l);
+}
+
+enum err log_check_again(struct log *l, struct segment *s, const struct segment_view *v,
+                         uint64_t from, uint64_t to, struct errmsg *why)
+{
+    distrust_read_ahead(l, s, v, from, to);
+    return check_range(l, s, v, (struct piece){.from = from, .to = to, .is_again = true}, why);
 }

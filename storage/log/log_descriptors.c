@@ -111,6 +111,8 @@ void log_descriptors_tick(struct log *l, bool are_short)
     for (int i = 0; i < l->segment_count; i++) {
         struct segment *s = l->segments[i];
 
+        if (s->file != NULL)
+            segment_age_trust(s);
         if (!s->sealed || count_open(s) == 0 || is_in_use(l, s))
             continue;
         if (s->idle_ticks < IDLE_TICKS_MAX && !are_short)

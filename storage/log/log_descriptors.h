@@ -61,7 +61,7 @@ bool log_descriptors_may_send(struct log *l, const struct segment *s);
 /* Closes the files of a rolled segment, as far as they are not in use. */
 void log_descriptors_close(struct log *l, struct segment *s);
 /* Once a second. Closes the rolled segments that were not read for 30 s, or all unused ones if
- * descriptors are short. */
+ * descriptors are short. It also ages the trust in the bytes of open segments (S12). */
 void log_descriptors_tick(struct log *l, bool are_short);
 
 /* After recovery has added a segment. If the log has many, it syncs and closes an earlier one. */

@@ -2,7 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/mutant.h"
 #include "protocol/records/crc32c.h"
+#include "storage/log/log_check.h"
 #include "storage/log/log_internal.h"
 
 #define CHECK_STEP_BYTES ((uint64_t)1 << 20)
@@ -101,10 +103,15 @@ static enum err load(struct log *l, struct segment *s, int64_t offset, size_t by
             e = log_judge(l, s, why);
     }
     if (e == ERR_NONE && offset < v.next_offset) {
-        bytes = MAX(bytes, (size_t)at.batch.size_bytes);
-        e = log_check(l, s, &v, at.position, at.position + bytes, why);
+        uint64_t end =
+            at.position + MIN(MAX(bytes, (size_t)at.batch.size_bytes), v.size_bytes - at.position);
+        /* A damaged base offset in the batch before it would look like a gap. */
+        bool follows_gap = at.position > 0 && at.batch.base_offset > offset && !MUTANT(968);
+
+        e = log_check_again(l, s, &v, at.position - follows_gap, end, why);
+        atomic_fetch_add(&l->dir->work_bytes, end - at.position);
         if (e == ERR_NONE) /* and what a walk to its end reads */
-            e = load_bytes(l, &v, at.position, (uint64_t)bytes + 2 * BATCH_READER_SMALL);
+            e = load_bytes(l, &v, end - 1, 1 + 2 * BATCH_READER_SMALL);
     }
     if (e != ERR_NONE && why->text[0] == '\0')
         errmsg_set(why, "%020lld.log: offset %lld cannot be read", (long long)v.base_offset,

@@ -12,6 +12,13 @@ enum err log_read_waiting(struct log *l, const struct log_read_options *o,
 {
     enum err e = log_read(l, o, out);
 
+    if (e == ERR_NONE && out->cold) { /* the load checks it */
+        ioqueue_deinit(&out->data);
+        free(out->aborted);
+        *out = (struct log_read_result){.load_bytes = out->bytes};
+        ioqueue_init(&out->data);
+        e = ERR_AGAIN;
+    }
     for (int loads = 0; e == ERR_AGAIN && loads < LOADS_MAX; loads++) {
         e = log_load(l, o->offset, out->load_bytes);
         if (e == ERR_NONE)

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "protocol/base/elapsed.h"
+#include "protocol/base/mutant.h"
 #include "storage/format/gaps_state.h"
 #include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
@@ -147,6 +148,8 @@ static enum err open_closed(struct log *l, struct segment *s, struct errmsg *why
     if (e == ERR_NONE) {
         struct file **places[3] = {&s->file, &s->offsets.file, &s->times.file};
 
+        if (s->file == NULL && !MUTANT(966)) /* the trust in a closed segment does not age */
+            segment_distrust(s, 0, s->size_bytes);
         for (int i = 0; i < 3; i++) {
             if (spare[i] == NULL || *places[i] != NULL)
                 continue;

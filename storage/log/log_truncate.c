@@ -274,6 +274,8 @@ static void keep_checked(struct log *l, struct segment *s, const struct segment 
             checked_add(&s->checked, r->from, MIN(r->to, s->size_bytes),
                         r->to < s->size_bytes ? r->next_offset : s->next_offset);
     }
+    if (!MUTANT(967))
+        trusted_ranges_inherit(&s->trusted, &old->trusted, s->size_bytes);
     log_unlock(l);
 }
 

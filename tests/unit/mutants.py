@@ -171,6 +171,15 @@ MUTANTS = {
     943: ("other records take a stored age", "log_age", "a_stored_age_does_not_pass_to_other_records"),
     834: ("a longer log that was passed over counts as compared", "fsm_log_loss",
           "an_election_that_passes_over_a_longer_log_is_lossy"),
+    960: ("bytes are trusted for ever", "log_trust", "old_bytes_are_checked_although_they_look_warm"),
+    961: ("the kernel's read-ahead is ignored", "log_trust", "a_load_ends_the_trust_in_what_it_reads_ahead"),
+    962: ("a stream checks no CRC", "log_trust", "damage_in_a_response_reaches_no_later_one"),
+    963: ("the epoch of a load's first batch is believed", "log_trust", "a_lower_epoch_is_found"),
+    964: ("a load ignores evicted bytes after it", "log_trust", "a_load_ends_the_trust_in_what_it_reads_ahead"),
+    965: ("cold bytes stay trusted", "log_trust", "a_cold_read_ends_the_trust_in_what_follows"),
+    966: ("a closed segment stays trusted", "log_trust", "a_reopened_segment_is_not_trusted"),
+    967: ("a truncation renews the trust", "log_trust", "a_truncation_renews_no_trust"),
+    968: ("a damaged offset passes for a gap", "log_trust", "a_lower_offset_is_no_gap_before_trusted_bytes"),
 }
 
 

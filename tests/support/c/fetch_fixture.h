@@ -35,9 +35,10 @@ void client_quota_charge_time(struct request *r, uint64_t took_ns)
 }
 
 /* The stand-in logs have no backlog. */
-void log_read_turn_await(struct log_dir *d, size_t bytes)
+void log_read_turn_await(struct log *l, int64_t offset, size_t bytes)
 {
-    (void)d;
+    (void)l;
+    (void)offset;
     (void)bytes;
 }
 
