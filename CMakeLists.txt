@@ -313,6 +313,7 @@ if(FLUXMQ_TESTS AND (found_cmocka_FOUND OR NOT CMAKE_BUILD_TYPE STREQUAL Release
             -Wl,--wrap=offsets_expire,--wrap=abandoned_find_passed
             -Wl,--wrap=fsm_tier_adopt,--wrap=fsm_alter_reassignments,--wrap=fsm_set_configs
             -Wl,--wrap=fsm_change_subject,--wrap=fsm_split_schema_settings,--wrap=image_slot_publish
+            -Wl,--wrap=image_default_replication_factor
             -Wl,--wrap=healing_round_decide,--wrap=tier_sizes_block_bytes,--wrap=tier_sizes_page_entries)
         add_executable(sim_oracle_check tests/sim/checkers/oracle_check.c tests/sim/checkers/oracle.c
             tests/sim/checkers/oracle_topic.c)

@@ -184,9 +184,10 @@ const struct config_key config_broker_keys[] = {
     REFUSED("create.topic.policy.class.name", CLASS, NULL, "", NULL, 0,
             "A Java class that may veto the creation of topics; fluxmq cannot load Java classes. "
             "Use the topic.policy keys instead."),
-    WORKS("default.replication.factor", INT, "0", "[0,32767]", NULL, DEVIATES,
-          "The replication factor of topics that are created without one. If it is not set or 0, "
-          "it is the number of brokers, and at most 3. Kafka's default is 1."),
+    WORKS(
+        "default.replication.factor", INT, "0", "[0,32767]", NULL, DEVIATES,
+        "The replication factor of topics that are created without one. If it is not set or 0, "
+        "it is the number of brokers up to 3, and grows when brokers join. Kafka's default is 1."),
     ACCEPTED("delegation.token.expiry.check.interval.ms", LONG, "3600000", "[1,]", NULL, 0,
              "How often expired delegation tokens are removed."),
     ACCEPTED("delegation.token.expiry.time.ms", LONG, "86400000", "[1,]", NULL, 0,
@@ -1019,7 +1020,7 @@ const struct config_key config_broker_keys[] = {
           "The number of partitions with which __share_group_state is created."),
     WORKS("share.coordinator.state.topic.replication.factor", SHORT, "3", "[1,]", NULL, 0,
           "The replication factor with which __share_group_state is created. If there are fewer "
-          "brokers, it gets one replica on each."),
+          "brokers, it gets one replica on each, and up to three when brokers join."),
     WORKS("share.coordinator.state.topic.segment.bytes", INT, "8388608", "[1,]", NULL, DEVIATES,
           "The segment.bytes with which __share_group_state is created. Small segments shorten a "
           "failover. Kafka's default is 104857600."),

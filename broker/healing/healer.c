@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/config/config_controller.h"
 #include "broker/config/config_keys.h"
 #include "broker/events/recorder.h"
 #include "broker/healing/metrics.h"
@@ -48,6 +49,9 @@ static struct healing_settings settings_of(const struct config *c, const struct 
     return (struct healing_settings){
         .mode = healing_mode_of(i, config_value(c, i, HEALING_KEY)),
         .is_on_by_file = healing_mode_of(i, config_value(c, NULL, HEALING_KEY)) == HEALING_ON,
+        .default_factor = config_controller_replicas(c, i),
+        .share_factor =
+            (int32_t)config_number(c, NULL, "share.coordinator.state.topic.replication.factor"),
         .broker_timeout_ms = config_number(c, i, HEALING_TIMEOUT_KEY),
         .interval_ms = config_number(c, i, HEALING_INTERVAL_KEY),
         .throttle_window_ms = MIN(samples, (int64_t)THROTTLE_SAMPLES_MAX) * sample_ms};

@@ -116,7 +116,7 @@ static bool must_cancel(struct healing_round *r, const struct healing_survey *s,
     const struct layout *l = &s->layout;
     const struct layout_partition *at = m->partition;
 
-    if (r->settings.mode != HEALING_ON || m->lacks_space ||
+    if (!healing_mode_allows(r->settings.mode, (int)m->reason) || m->lacks_space ||
         !healing_may_go_on(r->image, image_topic_by_id(r->image, &l->topics[at->topic].id), p))
         return true;
     for (int32_t k = 0; k < m->copying.n; k++) {
@@ -170,15 +170,42 @@ static void count_as_running(struct healing_survey *s, const struct healing_move
 static bool may_start(const struct healing_round *r, const struct healing_survey *s,
                       enum move_reason reason)
 {
-    return r->settings.mode == HEALING_ON &&
+    return healing_mode_allows(r->settings.mode, (int)reason) &&
            (s->wait == HEALING_GOES_ON ||
             (s->wait == HEALING_ONLY_RELIEVES && reason == MOVE_FOR_FULL_DISK));
+}
+
+/* Returns false if the move must wait. */
+static bool start(struct healing_round *r, struct healing_survey *s, const struct healing_move *m)
+{
+    if (!may_start(r, s, m->reason) || !pace_admits(s, m) || !add_item(r, &s->layout, m, false))
+        return false;
+    if (m->copying.n > 0)
+        count_as_running(s, m);
+    return true;
+}
+
+/* A round starts moves of one reason. Growth comes after the urgent ones, and before balancing. */
+static void grow_factors(struct healing_round *r, struct healing_survey *s)
+{
+    struct plan plan;
+
+    if (r->command != NULL || s->has_operator_move)
+        return;
+    plan_grow(&plan, &s->layout);
+    for (int32_t k = 0; k < plan.step_count; k++) {
+        struct healing_move m = move_of(r, &plan.steps[k]);
+
+        (void)start(r, s, &m);
+    }
+    plan_deinit(&plan);
 }
 
 static void plan_moves(struct healing_round *r, struct healing_survey *s)
 {
     struct plan plan;
     int32_t later_count = 0;
+    bool has_grown = false;
 
     if (s->wait != HEALING_GOES_ON)
         r->report.waits = s->wait_cause;
@@ -194,12 +221,15 @@ static void plan_moves(struct healing_round *r, struct healing_survey *s)
 
         if (s->has_operator_move && !move_reason_is_urgent((int)m.reason))
             continue;
-        if (!may_start(r, s, m.reason) || !pace_admits(s, &m) ||
-            !add_item(r, &s->layout, &m, false))
+        if (!has_grown && !move_reason_is_urgent((int)m.reason)) {
+            grow_factors(r, s);
+            has_grown = true;
+        }
+        if (!start(r, s, &m))
             later[later_count++] = m;
-        else if (m.copying.n > 0)
-            count_as_running(s, &m);
     }
+    if (!has_grown)
+        grow_factors(r, s);
     healing_report_running(r, s);
     for (int32_t k = 0; k < later_count; k++)
         healing_report_planned(r, s, &later[k]);

@@ -23,6 +23,8 @@
 struct healing_settings {
     enum healing_mode mode;
     bool is_on_by_file;
+    /* default.replication.factor or 0, and the factor for the state of share groups */
+    int32_t default_factor, share_factor;
     int64_t broker_timeout_ms, interval_ms;
     int64_t throttle_window_ms; /* for so long, a throttle can stop all copying */
 };

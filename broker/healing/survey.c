@@ -6,11 +6,14 @@
 #include "broker/healing/judge.h"
 #include "broker/planner/headroom.h"
 #include "broker/planner/loads.h"
+#include "protocol/base/export_topic_id.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/demotion.h"
+#include "raft-meta/fsm/factor_growth.h"
 #include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/kept_table.h"
 #include "raft-meta/transport/peer_frame.h"
+#include "storage/format/share_topic_id.h"
 
 void *healing_array(struct healing_round *r, int64_t count, size_t size)
 {
@@ -98,6 +101,21 @@ static void add_partition(struct healing_round *r, struct healing_survey *s,
             .copying = healing_ids_without(r, out->adding, out->isr)};
 }
 
+/* A default that was set after the topic's creation is a choice too (FG2). */
+static int32_t wanted_factor(const struct healing_round *r, const struct topic_image *t)
+{
+    bool is_share_state = share_topic_id_matches(&t->id);
+
+    if (t->grows_to == GROWTH_UNMARKED && !is_share_state && !export_topic_id_matches(&t->id) &&
+        !MUTANT(972))
+        return 0;
+
+    int32_t limit = factor_growth_limit(r->image, t);
+    int32_t chosen = is_share_state ? r->settings.share_factor : r->settings.default_factor;
+
+    return chosen > 0 ? MIN(limit, chosen) : limit;
+}
+
 static void read_image(struct healing_round *r, struct healing_survey *s)
 {
     struct layout *l = &s->layout;
@@ -114,6 +132,7 @@ static void read_image(struct healing_round *r, struct healing_survey *s)
             (struct layout_topic){.name = t->name,
                                   .id = t->id,
                                   .min_isr = topic_partition(t, 0)->effective_min_isr,
+                                  .wanted_factor = wanted_factor(r, t),
                                   .pinned = healing_is_pinned(r->image, t->name)};
         for (int32_t index = 0; index < t->partition_count; index++)
             add_partition(r, s, t, index);

@@ -79,9 +79,10 @@ static void tally_deinit(struct balance_tally *t)
     free(t->of_node);
 }
 
-static void tally_add(struct balance *b, struct balance_tally *t, int32_t slot, int32_t change)
+static void tally_add(struct balance *b, struct balance_tally *t, struct balance_slot slot,
+                      int32_t change)
 {
-    int32_t p = b->slots[slot].partition, node = b->slots[slot].node;
+    int32_t p = slot.partition, node = slot.node;
     int64_t weight = balance_weight(b, t, p);
     double swing = t == &b->leaders ? RATE_SWING * (double)weight
                                     : (double)b->layout->partitions[p].swing_bytes;
@@ -113,9 +114,9 @@ static void tally_set_limits(struct balance_tally *t, const struct layout *l, in
 
 static void count_slot(struct balance *b, int32_t slot, int32_t change)
 {
-    tally_add(b, &b->replicas, slot, change);
+    tally_add(b, &b->replicas, b->slots[slot], change);
     if (slot == b->first[b->slots[slot].partition])
-        tally_add(b, &b->leaders, slot, change);
+        tally_add(b, &b->leaders, b->slots[slot], change);
 }
 
 /* A node whose capacity is unknown counts as one of the mean size. */
@@ -231,10 +232,10 @@ static void note_change(struct balance *b, int32_t p)
         b->slots[s].open = false;
 }
 
-static void count_space(struct balance *b, int32_t slot, int32_t change)
+static void count_space(struct balance *b, struct balance_slot slot, int32_t change)
 {
-    const struct layout_partition *p = &b->layout->partitions[b->slots[slot].partition];
-    struct headroom *h = &b->headroom[b->slots[slot].node];
+    const struct layout_partition *p = &b->layout->partitions[slot.partition];
+    struct headroom *h = &b->headroom[slot.node];
 
     if (!layout_holds(p->replicas, h->node->id)) {
         h->arriving_bytes += change * p->bytes;
@@ -248,10 +249,10 @@ static void count_space(struct balance *b, int32_t slot, int32_t change)
 void balance_assign(struct balance *b, int32_t slot, int32_t node)
 {
     count_slot(b, slot, -1);
-    count_space(b, slot, -1);
+    count_space(b, b->slots[slot], -1);
     b->slots[slot].node = node;
     count_slot(b, slot, 1);
-    count_space(b, slot, 1);
+    count_space(b, b->slots[slot], 1);
     note_change(b, b->slots[slot].partition);
 }
 
@@ -260,11 +261,11 @@ void balance_reorder(struct balance *b, int32_t from_slot, int32_t to_slot)
     struct balance_slot moved = b->slots[from_slot];
     int32_t step = from_slot < to_slot ? 1 : -1;
 
-    tally_add(b, &b->leaders, b->first[moved.partition], -1);
+    tally_add(b, &b->leaders, b->slots[b->first[moved.partition]], -1);
     for (int32_t s = from_slot; s != to_slot; s += step)
         b->slots[s] = b->slots[s + step];
     b->slots[to_slot] = moved;
-    tally_add(b, &b->leaders, b->first[moved.partition], 1);
+    tally_add(b, &b->leaders, b->slots[b->first[moved.partition]], 1);
     note_change(b, moved.partition);
 }
 
@@ -278,13 +279,19 @@ int32_t balance_slot_on(const struct balance *b, int32_t partition, int32_t node
     return -1;
 }
 
-int32_t balance_neighbours(const struct balance *b, int32_t slot, int32_t node)
+/* `slot` is left out, and may be -1. */
+static int32_t count_in_rack(const struct balance *b, int32_t p, int32_t slot, int32_t node)
 {
-    int32_t p = b->slots[slot].partition, count = 0;
+    int32_t count = 0;
 
     for (int32_t s = b->first[p]; s < b->first[p + 1]; s++)
         count += s != slot && b->rack[b->slots[s].node] == b->rack[node];
     return count;
+}
+
+int32_t balance_neighbours(const struct balance *b, int32_t slot, int32_t node)
+{
+    return count_in_rack(b, b->slots[slot].partition, slot, node);
 }
 
 /* ---- targets ---- */
@@ -299,8 +306,9 @@ int64_t balance_room(const struct balance *b, const struct layout_partition *p, 
     p = p != NULL ? p : &idle;
     if (!b->is_unattended || is_needed || (replaces && MUTANT(660)))
         return headroom_safely(h, p);
-    return headroom_for_runway(
-        h, p, replaces || b->reason == MOVE_FOR_RACKS ? RUNWAY_OF_REPAIR : b->runway);
+    if (replaces || b->reason == MOVE_FOR_RACKS || b->reason == MOVE_FOR_FACTOR)
+        return headroom_for_runway(h, p, RUNWAY_OF_REPAIR);
+    return headroom_for_runway(h, p, b->runway);
 }
 
 bool balance_fits(const struct balance *b, int32_t partition, int32_t node)
@@ -366,13 +374,14 @@ static int64_t cost_of(enum squeeze squeeze, int32_t neighbours)
            2 * (int64_t)neighbours;
 }
 
-int32_t balance_best_node(const struct balance *b, int32_t slot)
+/* `slot` is the one that leaves its node, or -1. */
+static int32_t best_node(const struct balance *b, int32_t p, int32_t slot)
 {
-    int32_t p = b->slots[slot].partition, best = -1;
+    int32_t best = -1;
     int64_t lowest = INT64_MAX;
 
     for (int32_t n = 0; n < b->layout->node_count; n++) {
-        int32_t neighbours = balance_neighbours(b, slot, n);
+        int32_t neighbours = count_in_rack(b, p, slot, n);
 
         if (cost_of(SQUEEZE_NONE, neighbours) > lowest || !balance_takes_replicas(b, n) ||
             balance_slot_on(b, p, n) >= 0 ||
@@ -390,6 +399,22 @@ int32_t balance_best_node(const struct balance *b, int32_t slot)
         }
     }
     return best;
+}
+
+int32_t balance_best_node(const struct balance *b, int32_t slot)
+{
+    return best_node(b, b->slots[slot].partition, slot);
+}
+
+int32_t balance_place_further(struct balance *b, int32_t partition)
+{
+    struct balance_slot further = {.partition = partition, .node = best_node(b, partition, -1)};
+
+    if (further.node >= 0) {
+        tally_add(b, &b->replicas, further, 1);
+        count_space(b, further, 1);
+    }
+    return further.node;
 }
 
 /* HR2: relief may have narrowed the spread, so the target must be far from needing relief. */

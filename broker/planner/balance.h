@@ -100,6 +100,9 @@ bool balance_risks_sole_copy(const struct balance *b, int32_t slot, int32_t node
  * is the emptiest one in the rack that has the fewest replicas of the partition. A command may get
  * a node without space, so that its plan says what is missing. -1: no node can take it. */
 int32_t balance_best_node(const struct balance *b, int32_t slot);
+/* The same choice for a further replica of the partition. The replica gets no slot, but it counts
+ * in the node's sums from now on. */
+int32_t balance_place_further(struct balance *b, int32_t partition);
 void balance_assign(struct balance *b, int32_t slot, int32_t node);
 /* Moves a slot within its partition. The others keep their order. */
 void balance_reorder(struct balance *b, int32_t from_slot, int32_t to_slot);

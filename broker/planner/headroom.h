@@ -7,8 +7,9 @@
  * HR2  A move that only evens out cannot reverse one that has relieved a disk.
  * HR3  If the controller moves a replica for relief or for balance, the target keeps at least the
  *      shortest runway that any broker had. So the move brings no full disk and no eviction nearer.
- * HR4  If the controller restores a lost replica or the spread over racks, all replicas of the
- *      target can still grow by a third. A partition below its min ISR is the exception.
+ * HR4  If the controller adds a replica, or restores a lost one or the spread over racks, all
+ *      replicas of the target can still grow by a third. A partition below its min ISR is the
+ *      exception.
  *
  * A *share* is a fraction of the node's capacity.
  *

@@ -37,6 +37,7 @@ struct layout_node {
 struct layout_topic {
     struct str name;
     int32_t min_isr;
+    int32_t wanted_factor; /* plan_grow() adds replicas up to it */
     struct uuid id;
     bool pinned; /* plan_heal() and plan_rebalance() do not change its replicas */
     bool elects_uncleanly;

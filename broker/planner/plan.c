@@ -601,18 +601,23 @@ static void find_narrow(struct planning *g)
     free(brokers);
 }
 
+static void begin_unattended(struct planning *g, struct plan *out, const struct layout *l)
+{
+    begin(g, out, l);
+    g->b.is_unattended = true;
+    for (int32_t n = 0; n < l->node_count; n++) /* PH2 */
+        g->b.receives[n] = balance_takes_replicas(&g->b, n) && !l->nodes[n].demoted &&
+                           !l->nodes[n].gone && !l->nodes[n].avoided &&
+                           space_is_known(&l->nodes[n].space);
+}
+
 void plan_heal(struct plan *out, const struct layout *l)
 {
     size_t count = (size_t)l->partition_count;
     struct planning g;
 
-    begin(&g, out, l);
-    g.b.is_unattended = true;
+    begin_unattended(&g, out, l);
     g.order = xcalloc(count + 1, sizeof *g.order);
-    for (int32_t n = 0; n < l->node_count; n++) /* PH2 */
-        g.b.receives[n] = balance_takes_replicas(&g.b, n) && !l->nodes[n].demoted &&
-                          !l->nodes[n].gone && !l->nodes[n].avoided &&
-                          space_is_known(&l->nodes[n].space);
     /* The partitions with the fewest copies get the space and the first steps. */
     for (int32_t p = 0; p < l->partition_count; p++) {
         open_for_healing(&g, p);
@@ -639,6 +644,48 @@ void plan_heal(struct plan *out, const struct layout *l)
         g.order[p] = (struct urgency){.partition = p, .rank = g.b.changes[p].number};
     }
     qsort(g.order, count, sizeof *g.order, by_urgency);
+    finish(&g);
+}
+
+static void grow(struct planning *g, int32_t partition)
+{
+    const struct layout_partition *p = &g->layout->partitions[partition];
+
+    open_for_healing(g, partition);
+
+    int32_t node = g->b.open_leader[partition] ? balance_place_further(&g->b, partition) : -1;
+
+    if (node < 0)
+        return;
+
+    struct int32_array to = {xcalloc((size_t)p->replicas.n + 1, sizeof *to.v), p->replicas.n + 1};
+
+    memcpy(to.v, p->replicas.v, (size_t)p->replicas.n * sizeof *to.v);
+    to.v[p->replicas.n] = g->layout->nodes[node].id;
+    g->plan->steps[g->plan->step_count++] = (struct plan_step){
+        .action = PLAN_MOVE, .reason = MOVE_FOR_FACTOR, .partition = p, .replicas = to};
+}
+
+void plan_grow(struct plan *out, const struct layout *l)
+{
+    struct planning g;
+    int32_t most = 0;
+
+    *out = (struct plan){.layout = l};
+    for (const struct layout_partition *p = l->partitions; p < l->partitions + l->partition_count;
+         p++)
+        if (p->replicas.n < l->topics[p->topic].wanted_factor)
+            most = MAX(most, l->topics[p->topic].wanted_factor);
+    if (most == 0)
+        return;
+    begin_unattended(&g, out, l);
+    spare_sources(&g);
+    g.b.reason = MOVE_FOR_FACTOR;
+    for (int32_t have = 1; have < most; have++)
+        for (int32_t p = 0; p < l->partition_count; p++)
+            if (l->partitions[p].replicas.n == have &&
+                have < l->topics[l->partitions[p].topic].wanted_factor)
+                grow(&g, p);
     finish(&g);
 }
 

@@ -1,9 +1,9 @@
 /* broker/planner/plan.h -- what `node decommission`, `node maintenance` and `cluster rebalance`
  * will do, and what stands in their way.
  *
- * Only plan_assign() changes a replication factor. The cluster drops a replica only after its
- * successor is in sync, so no other move shrinks an ISR. A running reassignment counts as done,
- * which makes a plan that follows an interrupted one continue it.
+ * Only plan_assign() and plan_grow() change a replication factor. The cluster drops a replica only
+ * after its successor is in sync, so no other move shrinks an ISR. A running reassignment counts as
+ * done, which makes a plan that follows an interrupted one continue it.
  *
  * A node in maintenance counts as stopped in every check, and gets no replicas and no leaders.
  *
@@ -111,6 +111,10 @@ void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node
  * partition whose replica on `node` cannot be replaced. With PLAN_REPLICA_DOWN, the replacement
  * waits because `node` leads and has not reported its load. */
 void plan_heal(struct plan *out, const struct layout *l);
+/* The controller's plan for the partitions that are below their topic's `wanted_factor`, and whose
+ * replicas are all in sync. Each gets one more replica, and those with the fewest come first. It
+ * keeps PH1, PH2 and PH4, and has no findings. */
+void plan_grow(struct plan *out, const struct layout *l);
 void plan_deinit(struct plan *p);
 
 static inline bool plan_problem_refuses(enum plan_problem problem)

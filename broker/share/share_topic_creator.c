@@ -61,17 +61,15 @@ static void on_outcome(struct proposal *p)
 
 /* A broker that is down counts, and so does a voter that has not registered yet. Otherwise an
  * outage or the cluster's first start would leave the topic with too few replicas. */
-static int32_t replication_factor(const struct config *config, const struct image *i)
+static int32_t replication_factor(int32_t wanted, const struct image *i)
 {
-    int64_t wanted =
-        config_number(config, NULL, "share.coordinator.state.topic.replication.factor");
     int32_t brokers = 0;
 
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id))
         brokers += !b->controller_only;
     brokers = MAX(brokers, image_default_replication_factor(i, image_voter_count(i)));
-    return (int32_t)MIN(wanted, (int64_t)brokers);
+    return MIN(wanted, brokers);
 }
 
 static void fill_topic(struct attempt *a, const struct node *n, const struct image *i)
@@ -85,7 +83,9 @@ static void fill_topic(struct attempt *a, const struct node *n, const struct ima
     a->id = share_topic_id_from(env_random_u64(n->env));
     t->topic_id = binary_of(&a->id);
     t->num_partitions = (int32_t)MIN(partitions, (int64_t)SHARE_TOPIC_PARTITIONS_MAX);
-    t->replication_factor = replication_factor(n->config, i);
+    t->wanted_replicas =
+        (int32_t)config_number(n->config, NULL, "share.coordinator.state.topic.replication.factor");
+    t->replication_factor = replication_factor(t->wanted_replicas, i);
     t->configs = a->entry_list;
     share_topic_configs(
         config_number(n->config, NULL, "share.coordinator.state.topic.segment.bytes"),

@@ -5,7 +5,8 @@
 
 #include <stdbool.h>
 
-/* The most urgent first. Commands, snapshots and reports store these numbers. */
+/* The most urgent first, apart from the last. Commands, snapshots and reports store these numbers.
+ */
 enum move_reason {
     MOVE_BY_OPERATOR = 0,
     MOVE_FOR_GONE_BROKER = 1,
@@ -15,6 +16,7 @@ enum move_reason {
     MOVE_FOR_BYTES = 5,
     MOVE_FOR_TRAFFIC = 6,
     MOVE_FOR_COUNTS = 7,
+    MOVE_FOR_FACTOR = 8, /* raft-meta/fsm/factor_growth.h */
     MOVE_REASONS
 };
 

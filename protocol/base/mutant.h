@@ -246,6 +246,8 @@
     X(955, "n=1,w=1,f=1,s=1000,q=28001",                                                           \
       "a share group skips the start of a topic that it waits for")                                \
     X(940, "n=3,w=1,f=1,s=1,e=2000000", "retention goes by timestamps alone")                      \
+    X(970, "n=3,w=1,f=0,s=2000,e=80000", "an automatic factor counts as chosen")                   \
+    X(972, "n=3,w=1,f=0,s=2000,e=80000", "a chosen factor grows")                                  \
     X(941, "n=3,w=1,f=1,s=1,e=2000000", "a start dates records by their timestamps")               \
     X(942, "n=3,w=1,f=1,s=1,e=2000000", "a new replica begins the retention again")                \
     X(944, "n=3,w=1,f=1,s=1,e=2000000,b=1", "the bucket expires by timestamps alone")              \

@@ -13,6 +13,7 @@
  * While it goes on, neither who comes nor who goes raises the effective min ISR: no acks=all write
  * is refused because replicas move.
  */
+#include "raft-meta/fsm/factor_growth.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/healing.h"
 #include "raft-meta/fsm/topic_policy.h"
@@ -195,7 +196,13 @@ static void alter_reassignment(struct fsm_step *s, const MetaAlterReassignments_
 
         plan(s->after, p, back.replicas, back.replica_count, &to);
     }
+
+    bool chooses_factor = c->healing == NULL && !in->cancel &&
+                          in->n_replicas != (size_t)partition_replication_factor(p);
+
     (void)partition_apply(s, t, in->partition, &change);
+    if (chooses_factor)
+        factor_growth_end(s->after, &id);
 }
 
 MetaOutcome *fsm_alter_reassignments(struct fsm_step *s, const MetaAlterReassignments *c)

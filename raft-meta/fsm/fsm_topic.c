@@ -3,6 +3,7 @@
  *
  * Placement was decided by the controller and is in the command; here it is only checked.
  */
+#include "raft-meta/fsm/factor_growth.h"
 #include "raft-meta/fsm/fsm_internal.h"
 
 #include <stdlib.h>
@@ -362,8 +363,9 @@ static int64_t new_topic_usage(const struct image *image, const MetaCreateTopics
                         : 0);
 }
 
-static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
-                         const struct topic_readers *readers, MetaItemOutcome *item)
+static void create_topic(struct fsm_step *s, const MetaCreateTopics *c,
+                         const MetaCreateTopics__Topic *t, const struct topic_readers *readers,
+                         MetaItemOutcome *item)
 {
     struct str name = proto_view(t->name);
     size_t partitions = t->n_manual > 0 ? t->n_manual : t->n_assignments;
@@ -403,6 +405,7 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
         return;
 
     image_put_topic(s->after, &id, name, s->index);
+    image_set_topic_growth(s->after, &id, factor_growth_of_new_topic(s->after, c, t, factor));
     step_topic_changed(s, &id);
     for (size_t i = 0; i < t->n_configs; i++)
         image_put_config(s->after, CONFIG_TOPIC, name, proto_view(t->configs[i]->key),
@@ -448,7 +451,7 @@ MetaOutcome *fsm_create_topics(struct fsm_step *s, const MetaCreateTopics *c)
     o = outcome_new(ERR_NONE, NULL);
     outcome_set_items(o, c->n_topics);
     for (size_t i = 0; i < c->n_topics; i++)
-        create_topic(s, c->topics[i], readers, o->items[i]);
+        create_topic(s, c, c->topics[i], readers, o->items[i]);
     topic_readers_free(readers);
     return o;
 }

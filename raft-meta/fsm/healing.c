@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/factor_growth.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/image/kept_table.h"
@@ -20,6 +21,7 @@ static const struct {
     [MOVE_FOR_BYTES] = {"bytes", "to even out the disks"},
     [MOVE_FOR_TRAFFIC] = {"traffic", "to even out the leaders' traffic"},
     [MOVE_FOR_COUNTS] = {"counts", "to even out the numbers of replicas and leaders"},
+    [MOVE_FOR_FACTOR] = {"factor", "to raise a replication factor that nobody chose"},
 };
 
 const char *move_reason_name(int reason)
@@ -58,6 +60,11 @@ enum healing_mode healing_mode_of(const struct image *i, struct str value)
     if (image_feature(i, "fluxmq.version") < HEALING_LEVEL || str_eq_lit(value, "off"))
         return HEALING_OFF;
     return str_eq_lit(value, "on") ? HEALING_ON : HEALING_REPORT;
+}
+
+bool healing_mode_allows(enum healing_mode mode, int reason)
+{
+    return mode == HEALING_ON || (mode == HEALING_REPORT && reason == MOVE_FOR_FACTOR);
 }
 
 bool healing_is_stopped(const struct image *before, const struct image *after)
@@ -294,12 +301,13 @@ bool healing_may_go_on(const struct image *i, const struct topic_image *t,
 bool healing_admits_command(const struct image *i, const MetaHealing *h, struct errmsg *why)
 {
     struct str value = cluster_value(i, HEALING_KEY);
+    bool is_on = value.len > 0 ? str_eq_lit(value, "on") : h->is_on_by_file;
 
     if (h->reason == MOVE_BY_OPERATOR)
         return true;
     if (h->reason >= MOVE_REASONS || h->broker_timeout_ms < 0)
         errmsg_set(why, "the reason or the timeout is invalid");
-    else if (value.len > 0 ? !str_eq_lit(value, "on") : !h->is_on_by_file)
+    else if (!healing_mode_allows(is_on ? HEALING_ON : healing_mode_of(i, value), (int)h->reason))
         errmsg_set(why, HEALING_KEY " is not on");
     else
         return !healing_must_wait(i, h->broker_timeout_ms, why);
@@ -314,7 +322,8 @@ static const char *refuses_target(const struct image *i, const struct partition_
     bool has_probation = image_feature(i, "fluxmq.version") >= PROBATION_LEVEL;
     bool replaces = h->reason <= MOVE_FOR_LOST_REPLICA;
 
-    if (has_probation && !replaces && moves_onto_probation(i, p, in, h->broker_timeout_ms))
+    if (has_probation && !replaces && h->reason != MOVE_FOR_FACTOR &&
+        moves_onto_probation(i, p, in, h->broker_timeout_ms))
         return "All replicas would be on brokers that have only just started.";
     for (int16_t k = 0; k < count; k++)
         if (!contains(p->replicas, p->replica_count, in->replicas[k]) &&
@@ -352,7 +361,10 @@ const char *healing_refuses_item(const struct image *i, const struct topic_image
         return "The topic is pinned.";
     if (p->leader < 0 || p->leader_recovery != LEADER_RECOVERED)
         return "The partition has no leader.";
-    if (in->n_replicas != (size_t)partition_replication_factor(p))
+    if (h->reason != MOVE_FOR_FACTOR && in->n_replicas != (size_t)partition_replication_factor(p))
         return "The replication factor would change.";
-    return refuses_target(i, p, in, h);
+
+    const char *refusal = h->reason == MOVE_FOR_FACTOR ? factor_growth_refuses(i, t, in) : NULL;
+
+    return refusal != NULL ? refusal : refuses_target(i, p, in, h);
 }

@@ -4,8 +4,8 @@
  * have been deposed by then. So the state machine checks each move again.
  *
  * Invariants, from HEALING_LEVEL on
- *  HL1  Neither the start nor the cancellation of a healing move shrinks an ISR, changes the
- *       replication factor or elects a leader from outside the ISR.
+ *  HL1  Neither the start nor the cancellation of a healing move shrinks an ISR, or elects a leader
+ *       from outside the ISR. Only a growth (factor_growth.h) changes the replication factor.
  *  HL2  Healing changes no pinned topic and no move of an operator. It neither adds nor removes a
  *       replica on a node in maintenance.
  *  HL3  No healing move starts during a restore, or after a rack or many brokers have vanished.
@@ -55,6 +55,9 @@ bool healing_is_mass_failure(const struct image *i, const struct healing_absence
  * a new cluster, none is safer than another, and none is on probation. */
 bool healing_is_on_probation(const struct image *i, int32_t node, int64_t now_ms,
                              int64_t timeout_ms);
+/* Whether a move for this reason may start or go on. A growth needs only that healing is not off.
+ */
+bool healing_mode_allows(enum healing_mode mode, int reason);
 /* HL1. Whether `p` has a healing move whose new replicas have nothing that others may lack. */
 bool healing_may_cancel(const struct partition_image *p);
 

@@ -8,6 +8,7 @@
 #include "meta_snapshot.pb-c.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/demotion.h"
+#include "raft-meta/fsm/factor_growth.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/fsm_log_loss.h"
 #include "raft-meta/fsm/snapshot_kept.h"
@@ -281,6 +282,7 @@ static void put_topics(struct encoder *e, const struct image *i)
         m.id = view(t->id.b, sizeof t->id.b);
         m.name = proto_str(t->name);
         m.created_index = t->created_index;
+        m.grows_to = t->grows_to;
         m.created_ms = t->created_ms;
         r.body_case = META_SNAPSHOT_RECORD__BODY_TOPIC;
         r.topic = &m;
@@ -716,7 +718,10 @@ static bool take_topic(struct snapshot_records *d, const MetaSnapshotTopic *m)
         return bad(d, "a topic's id is invalid");
     if (topic_name_is_bad(name, &why) || image_topic(d->image, name) != NULL)
         return bad(d, "a topic's name is invalid");
+    if (m->grows_to > GROWTH_FACTOR_MAX)
+        return bad(d, "a topic's wanted replication factor is invalid");
     image_put_topic(d->image, &d->topic, name, m->created_index);
+    image_set_topic_growth(d->image, &d->topic, (uint8_t)m->grows_to);
     image_set_topic_time(d->image, &d->topic, MAX(m->created_ms, INT64_C(0)));
     d->has_topic = true;
     return true;

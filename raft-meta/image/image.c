@@ -698,6 +698,12 @@ void image_set_topic_time(struct image *i, const struct uuid *id, int64_t create
     topic_modify(i, id)->pub.created_ms = created_ms;
 }
 
+void image_set_topic_growth(struct image *i, const struct uuid *id, uint8_t grows_to)
+{
+    if (image_topic_by_id(i, id)->grows_to != grows_to)
+        topic_modify(i, id)->pub.grows_to = grows_to;
+}
+
 void image_add_partition(struct image *i, const struct uuid *id, const struct partition_image *p)
 {
     struct topic_item *t = topic_modify(i, id);

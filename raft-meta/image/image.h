@@ -208,6 +208,7 @@ struct topic_image {
     struct uuid id;
     struct str name;
     int32_t partition_count;
+    uint8_t grows_to; /* see raft-meta/fsm/factor_growth.h */
     uint64_t created_index;
     int64_t created_ms; /* cluster time; 0 if it was restored, or created below level 22 */
 };

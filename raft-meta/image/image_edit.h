@@ -31,6 +31,7 @@ void image_set_voters_epoch(struct image *i, uint64_t epoch);
 void image_put_topic(struct image *i, const struct uuid *id, struct str name,
                      uint64_t created_index);
 void image_set_topic_time(struct image *i, const struct uuid *id, int64_t created_ms);
+void image_set_topic_growth(struct image *i, const struct uuid *id, uint8_t grows_to);
 void image_remove_topic(struct image *i, const struct uuid *id);
 void image_add_deleted_topic(struct image *i, const struct uuid *id);
 /* The name that would be the same if '.' were '_' (Kafka's metric names), or the null string. */

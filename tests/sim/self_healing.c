@@ -6,6 +6,7 @@
 #include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/healing_rules.h"
 #include "tests/sim/checkers/watch.h"
+#include "tests/sim/early_topic.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/outage.h"
 #include "tests/sim/world/disk_sim.h"
@@ -398,5 +399,7 @@ void self_healing_settle(struct run *r)
         fiber_sleep(r->sim, STEADY_NS);
     }
     sim_checked(r->sim, "HL7");
+    set(r, HEALING_KEY, NULL);
+    early_topic_drill(r);
     set(r, HEALING_KEY, "off");
 }

@@ -9,7 +9,7 @@
 
 /* Turns healing on, and lets brokers vanish in an otherwise healthy cluster. */
 void self_healing_begin(struct run *r);
-/* HL7, after the clients have finished. It then turns healing off. */
+/* HL7, after the clients have finished. It then lets an early topic grow, and turns healing off. */
 void self_healing_settle(struct run *r);
 
 #endif

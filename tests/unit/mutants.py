@@ -51,6 +51,7 @@ MUTANTS = {
     927: ("a frame of another journal counts", "log_journal", "a_frame_of_another_generation_is_ignored"),
     928: ("a replay is not synced", "log_journal", "the_journal_stays_until_its_replay_is_synced"),
     929: ("an offline log pins the journal", "log_journal", "an_offline_log_takes_its_runs_with_it"),
+    971: ("an operator's factor grows again", "healing", "an_operators_factor_ends_the_growth"),
     235: ("a lost segment counts as a gap", "recovery_gaps", "a_copy_of_kafkas_log_ends_at_the_loss"),
     236: ("the cleaner blocks appends while it syncs", "log_locks", "appends_pass_the_cleaners_syncs"),
     351: ("a loaded partition stays cold", "fetch", "a_follower_loads_on_threads_of_its_own"),

@@ -157,11 +157,16 @@ static void check_start(const struct image *i, const struct topic_image *t, int3
     uint32_t proven = serving_since(i, image_time_ms(i) - HEALING_TIMEOUT_MS);
     bool has_probation = image_feature(i, "fluxmq.version") >= PROBATION_LEVEL;
 
-    if (has_probation && !is_replacement(reason) && changed != 0 && proven != 0)
+    if (reason == MOVE_FOR_FACTOR)
+        require(__builtin_popcount(changed) == 1 && (changed & target_of(was)) == 0 &&
+                    now->replica_count <= 3 && now->replicas[0] == was->replicas[0],
+                "FG1", t, index, "does more than add one of three replicas");
+    else if (has_probation && !is_replacement(reason) && changed != 0 && proven != 0)
         require((target_of(now) & proven) != 0, "HL9", t, index,
                 "leaves all replicas on brokers that have only just started");
-    require(has_config(i, STR_EMPTY, HEALING_KEY, "on"), "HL5", t, index,
-            "moves although it is off");
+    require(reason == MOVE_FOR_FACTOR ? !has_config(i, STR_EMPTY, HEALING_KEY, "off")
+                                      : has_config(i, STR_EMPTY, HEALING_KEY, "on"),
+            "HL5", t, index, "moves although it is off");
     require(!has_config(i, t->name, HEALING_PINNED_KEY, "true"), "HL2", t, index,
             "moves a pinned topic");
     require(!two_have_vanished(i) && !has_config(i, STR_EMPTY, "log.cleanup.paused", "true"), "HL3",
@@ -185,8 +190,11 @@ static void check_copies(const struct topic_image *t, int32_t index,
 
     require(now->isr_count >= MIN((int32_t)was->isr_count, partition_replication_factor(was)),
             "HL1", t, index, "has lowered the number of in-sync replicas");
-    require(partition_replication_factor(now) == partition_replication_factor(was), "HL1", t, index,
-            "has changed the replication factor");
+    require(
+        partition_replication_factor(now) == partition_replication_factor(was) ||
+            now->move_reason == MOVE_FOR_FACTOR ||
+            (was->move_reason == MOVE_FOR_FACTOR && now->replica_count == partition_factor(was)),
+        "HL1", t, index, "has changed the replication factor");
     require(contains(was->isr, was->isr_count, now->leader), "HL1", t, index,
             "has left no leader that was in sync");
     require(was->adding_count + was->removing_count == 0 || was->move_reason != MOVE_BY_OPERATOR,

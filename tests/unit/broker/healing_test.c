@@ -4,7 +4,9 @@
 
 #include "broker/healing/pace.h"
 #include "raft-meta/fsm/demotion.h"
+#include "raft-meta/fsm/factor_growth.h"
 #include "raft-meta/fsm/maintenance.h"
+#include "storage/format/share_topic_id.h"
 
 #define NODES      6
 #define TIMEOUT_MS 60000
@@ -17,6 +19,7 @@ struct fixture {
     struct healing_round round;
     struct healing_memory memory;
     enum healing_mode mode;
+    int32_t default_factor;
     int64_t free_bytes[NODES + 1], write_rate; /* a broker with -1 free bytes does not respond */
     int32_t disk_wait_ms;
     int32_t unmeasured; /* this broker does not know the size of its disk */
@@ -114,6 +117,7 @@ static bool decide(struct fixture *f)
         healing_round_deinit(&f->round);
     healing_round_init(&f->round, image_ref(f->m->image),
                        &(struct healing_settings){.mode = f->mode,
+                                                  .default_factor = f->default_factor,
                                                   .broker_timeout_ms = TIMEOUT_MS,
                                                   .throttle_window_ms = WINDOW_MS},
                        f->m->now_ms);
@@ -688,6 +692,144 @@ static void a_broker_on_probation_gets_no_sole_copy(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* ---- growth (FG1, FG2) ---- */
+
+/* Topic t is made anew in a cluster of one broker, which the others then join. */
+static void create_early(struct fixture *f, MetaCommand *create, int16_t level)
+{
+    meta_free(f->m);
+    healing_memory_clear(&f->memory);
+    f->m = meta_new(1);
+    f->mode = HEALING_REPORT;
+
+    int16_t level_of_brokers = image_feature(f->m->image, "fluxmq.version");
+
+    set_level(f, level);
+    assert_int_equal(meta_do(f->m, create), ERR_NONE);
+    set_level(f, level_of_brokers);
+    for (int32_t node = 2; node <= NODES; node++) {
+        assert_int_equal(meta_do(f->m, register_broker(node, 1)), ERR_NONE);
+        start(f, node);
+    }
+    set_level(f, GROWING_FACTOR_LEVEL);
+    assert_int_equal(now(f)->replica_count, 1);
+}
+
+static void grow_to_two(struct fixture *f)
+{
+    step(f);
+    assert_int_equal(now(f)->move_reason, MOVE_FOR_FACTOR);
+    assert_int_equal(now(f)->adding_count, 1);
+    assert_int_equal(f->round.report.throttles.n, 1);
+    assert_false(decide(f));
+    SET_ISR(f, 2, 1, now(f)->replicas[1]);
+    assert_int_equal(now(f)->adding_count, 0);
+}
+
+static void an_automatic_factor_grows_to_three(void **state)
+{
+    struct fixture *f = *state;
+
+    create_early(f, create_topic("t", 1, -1), GROWING_FACTOR_LEVEL);
+    grow_to_two(f);
+    step(f);
+    SET_ISR(f, 3, 1, now(f)->replicas[1], now(f)->replicas[2]);
+    assert_int_equal(now(f)->replica_count, 3);
+    assert_int_equal(now(f)->replicas[0], 1);
+    assert_false(acts_within(f, 2 * TIMEOUT_MS));
+}
+
+static void a_chosen_factor_stays(void **state)
+{
+    struct fixture *f = *state;
+    MetaCommand *by_default = create_topic("t", 1, -1);
+
+    by_default->create_topics->default_replication_factor = 1;
+    create_early(f, by_default, GROWING_FACTOR_LEVEL);
+    assert_false(decide(f));
+    create_early(f, create_topic("t", 1, 1), GROWING_FACTOR_LEVEL);
+    assert_false(decide(f));
+    create_early(f, create_topic("t", 1, -1), GROWING_FACTOR_LEVEL - 1);
+    assert_false(decide(f));
+
+    create_early(f, create_topic("t", 1, -1), GROWING_FACTOR_LEVEL);
+    f->default_factor = 1;
+    assert_false(decide(f));
+    f->default_factor = 0;
+    f->mode = HEALING_OFF;
+    assert_false(decide(f));
+    f->mode = HEALING_REPORT;
+    assert_true(decide(f));
+    set(f, "", HEALING_KEY, "off");
+    assert_int_equal(apply(f), ERR_POLICY_VIOLATION);
+    set(f, "t", HEALING_PINNED_KEY, "true");
+    assert_false(decide(f));
+}
+
+static void an_operators_factor_ends_the_growth(void **state)
+{
+    struct fixture *f = *state;
+
+    create_early(f, create_topic("t", 1, -1), GROWING_FACTOR_LEVEL);
+    grow_to_two(f);
+    assert_true(decide(f));
+
+    MetaAlterReassignments *c = f->round.command->alter_reassignments;
+    MetaHealing *healing = c->healing;
+
+    c->healing = NULL;
+    c->items[0]->n_replicas = 1;
+    assert_int_equal(apply(f), ERR_NONE);
+    assert_int_equal(now(f)->replica_count, 1);
+    c->healing = healing;
+    c->items[0]->n_replicas = 2;
+    c->items[0]->partition_epoch = now(f)->partition_epoch;
+    assert_int_equal(apply(f), ERR_POLICY_VIOLATION);
+    assert_false(decide(f));
+}
+
+static void a_growth_needs_space_and_gives_a_dead_target_up(void **state)
+{
+    struct fixture *f = *state;
+
+    create_early(f, create_topic("t", 1, -1), GROWING_FACTOR_LEVEL);
+    for (int n = 2; n <= NODES; n++)
+        f->free_bytes[n] = 5 * GIB;
+    assert_false(decide(f));
+    f->free_bytes[4] = 90 * GIB;
+    step(f);
+    assert_int_equal(now(f)->adding[0], 4);
+    stop(f, 4);
+    f->free_bytes[5] = 90 * GIB;
+    assert_true(acts_within(f, 3 * TIMEOUT_MS));
+    assert_int_equal(apply(f), ERR_NONE);
+    assert_int_equal(now(f)->replica_count, 1);
+    step(f);
+    assert_int_equal(now(f)->adding[0], 5);
+}
+
+static MetaCommand *create_internal(int32_t wanted_replicas)
+{
+    MetaCommand *c = create_topic("t", 1, 1);
+    struct uuid id = share_topic_id_from(7);
+
+    proto_set_bytes(&c->create_topics->topics[0]->topic_id, id.b, sizeof id.b);
+    c->create_topics->topics[0]->wanted_replicas = wanted_replicas;
+    return c;
+}
+
+static void an_internal_topic_grows_to_what_its_creator_wanted(void **state)
+{
+    struct fixture *f = *state;
+
+    create_early(f, create_internal(2), GROWING_FACTOR_LEVEL);
+    grow_to_two(f);
+    assert_false(decide(f));
+    create_early(f, create_internal(0), GROWING_FACTOR_LEVEL - 1);
+    grow_to_two(f);
+    assert_true(decide(f));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -718,7 +860,13 @@ int main(void)
         TEST(a_move_is_given_up_only_if_it_copies_nothing),
         TEST(the_only_target_is_tried_again_ever_later),
         TEST(a_broker_on_probation_gets_no_sole_copy),
+        TEST(an_automatic_factor_grows_to_three),
+        TEST(a_chosen_factor_stays),
+        TEST(an_operators_factor_ends_the_growth),
+        TEST(a_growth_needs_space_and_gives_a_dead_target_up),
+        TEST(an_internal_topic_grows_to_what_its_creator_wanted),
     };
 
+    cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -407,7 +407,7 @@ static void no_fault_makes_a_plan_break_its_rules(void **state)
             reasons |= 1U << reason;
         }
     }
-    assert_int_equal(reasons, (1U << MOVE_REASONS) - (1U << MOVE_FOR_GONE_BROKER));
+    assert_int_equal(reasons, (1U << (MOVE_FOR_COUNTS + 1)) - (1U << MOVE_FOR_GONE_BROKER));
 }
 
 /* ---- healing never loses to doing nothing ---- */
