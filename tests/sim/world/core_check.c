@@ -27,6 +27,7 @@
 #include "tests/sim/world/machine.h"
 #include "tests/sim/world/name_server.h"
 #include "tests/sim/world/net.h"
+#include "tests/sim/world/replay_model.h"
 #include "tests/sim/world/sim.h"
 
 #define SEEDS_TWICE 6
@@ -392,6 +393,40 @@ static bool check_power_failures(void)
     printf("power failures: %d seeds, outcomes seen: %x of %x\n", SEEDS_DISK, seen,
            (unsigned)SEEN_ALL);
     return seen == SEEN_ALL;
+}
+
+/* The third batch has kept its length, and lost its base offset. */
+static void replay_torn_header(uint64_t seed, const void *arg, struct result *r)
+{
+    static const uint64_t base_offsets[] = {0, 1, 0};
+    struct stage s = {.result = r};
+    uint8_t batch[100] = {0};
+
+    (void)arg;
+    set_stage(&s, &(struct sim_options){.seed = seed});
+
+    struct inode *folder = volume_find(disk_volume(s.disk), "/d");
+    struct inode *segment = dir_make(folder, "00000000000000000000.log", false);
+
+    dir_make(folder, "partition.metadata", false)->size = 1;
+    for (size_t k = 0; k < ARRAY_COUNT(base_offsets); k++) {
+        store_be64(batch, base_offsets[k]);
+        store_be32(batch + 8, sizeof batch - 12);
+        inode_write(segment, segment->size, batch, sizeof batch);
+        segment->size += sizeof batch;
+    }
+    volume_commit(disk_volume(s.disk));
+    for (int look = 0; look < 2; look++)
+        CHECK(replay_model_end(folder, NULL, 0) == 2);
+}
+
+static bool check_replay_model(void)
+{
+    struct result r = {0};
+    bool holds = run_forked(&(struct child){.run = replay_torn_header}, 1, &r);
+
+    printf("the model of a replay %s at a torn header\n", holds ? "stops" : "does not stop");
+    return holds;
 }
 
 /* ---- connections that a node makes ---- */
@@ -797,7 +832,8 @@ int main(int argc, char **argv)
     (void)signal(SIGPIPE, SIG_IGN);
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     if (argc < 2)
-        return check_same_trace() && check_power_failures() && check_calls() && check_breaches()
+        return check_same_trace() && check_power_failures() && check_replay_model() &&
+                       check_calls() && check_breaches()
                    ? 0
                    : 1;
     if (strcmp(argv[1], "--seeds") == 0 && argc == 3)

@@ -68,12 +68,15 @@ static uint64_t read_batch(const struct inode *file, uint64_t position, int64_t 
 static void walk_batches(struct inode *file, struct reach *r)
 {
     uint64_t end = inode_durable_prefix(file), size;
-    int64_t next_offset;
+    int64_t next_offset, walked_offset = r->segment_base;
 
     if (read_batch(file, file->last_batch, &next_offset) + file->last_batch > end)
         file->last_batch = 0;
     for (uint64_t at = file->last_batch;
          (size = read_batch(file, at, &next_offset)) > 0 && at + size <= end; at += size) {
+        if (next_offset <= walked_offset)
+            break; /* a power failure has torn its header, so no later walk may begin here */
+        walked_offset = next_offset;
         file->last_batch = at;
         r->position = at + size;
         r->offset = MAX(r->offset, next_offset);
