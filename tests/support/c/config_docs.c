@@ -213,9 +213,11 @@ static void write_kafkas_default(FILE *out, const struct config_key *k)
 
 static void write_deviations(FILE *out)
 {
-    fputs(
-        "\n## Defaults that differ from Kafka's\n\n| Key | fluxmq | Kafka |\n| --- | --- | --- |\n",
-        out);
+    fputs("\n## Defaults that differ from Kafka's\n\n"
+          "To get Kafka's behaviour, set a key to the value in the last column. No key turns off\n"
+          "the check of CRCs on reads, or a group's start at the first record of a new partition.\n"
+          "\n| Key | fluxmq | Kafka |\n| --- | --- | --- |\n",
+          out);
     for (int i = 0; i < config_broker_key_count; i++) {
         const struct config_key *k = &config_broker_keys[i];
 
@@ -227,6 +229,11 @@ static void write_deviations(FILE *out)
         write_kafkas_default(out, k);
         fputs(" |\n", out);
     }
+    /* Kafka lacks the first two keys, and the third differs only while it is not set. */
+    fputs("| `acks.one.waits.for.isr` | `true` | `false` |\n"
+          "| `log.retention.counts.from.arrival` | `true` | `false` |\n"
+          "| `offsets.retention.minutes` | while the log has the position | `10080` |\n",
+          out);
 }
 
 static void write_risks_of(FILE *out, const char *owner, const struct config_key *keys, int count)
