@@ -8,6 +8,7 @@
 #include "broker/network/client_quota.h"
 #include "broker/network/conn.h"
 #include "replication/fetch_loads.h"
+#include "storage/log/log_age.h"
 #include "storage/log/log_read_turn.h"
 #include "tests/support/c/handler_fixture.h"
 
@@ -32,6 +33,15 @@ void client_quota_charge_time(struct request *r, uint64_t took_ns)
 {
     (void)r;
     connection.charged_ns += took_ns;
+}
+
+/* The stand-in logs know no ages. */
+void log_age_offer(struct log *l, int64_t fetch_offset, bool has_earlier, struct buffer *out)
+{
+    (void)l;
+    (void)fetch_offset;
+    (void)has_earlier;
+    (void)out;
 }
 
 /* The stand-in logs have no backlog. */
