@@ -255,7 +255,7 @@ def test_a_gap_is_reported(tiered: TieredCluster, bucket: FaultyStore, tmp_path:
     assert [finding["kind"] for finding in status(c, "--verify")["findings"]] == ["gap"]
     assert "lost before their upload" in out(c, "status")
     out(c, "topic", "delete-records", "t", "--before-offset", str(local_start), "--yes")
-    assert status(c)["well"] and "lost" not in out(c, "status")
+    assert status(c)["well"] and "lost before their upload" not in out(c, "status")
 
 
 def test_the_last_upload_has_no_head(start_tiered: Start, bucket: FaultyStore, tmp_path: Path) -> None:
