@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/grow.h"
 #include "protocol/base/heap.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/groups/group.h"
@@ -112,8 +113,7 @@ struct passed_offsets abandoned_find_passed(const struct image *i, const struct 
 
         if (start < 0 || (o.offset >= start && !MUTANT(935)))
             continue;
-        if ((count & (count - 1)) == 0) /* the list is full at each power of two */
-            out.log_starts = xrealloc(out.log_starts, (2 * count + 1) * sizeof *out.log_starts);
+        out.log_starts = grow_by_one(out.log_starts, count, sizeof *out.log_starts);
         out.log_starts[count] = start;
         partition_set_add(&out.partitions, &at); /* They come in the set's order. */
     }
