@@ -77,7 +77,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("cluster.healing", STRING, "report", "in:off|report|on", NULL,
           OURS | DYNAMIC | CLUSTER_ONLY,
           "With on, the controller replaces lost replicas and balances the brokers. With report, "
-          "`fluxmq status` says what it would do."),
+          "`fluxmq status` says what it would do. With both, an automatic replication factor "
+          "grows when brokers join."),
     WORKS("cluster.healing.broker.timeout.ms", LONG, "900000", "[1000,]", NULL,
           OURS | DYNAMIC | CLUSTER_ONLY,
           "How long a replica must be out of sync before healing replaces it."),

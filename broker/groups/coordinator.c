@@ -1102,7 +1102,7 @@ static void expire(struct coordinator *c, const struct image *i, const struct gr
     group_batch_add(c->batch, &f->ticket);
 }
 
-/* Only a partition's leader knows where its log starts, so it does this, whoever coordinates. */
+/* Only a partition's leader knows where its log starts, so it does this for every group. */
 static void expire_passed(struct coordinator *c, const struct image *i, const struct group_image *g,
                           int64_t cutoff_ms)
 {

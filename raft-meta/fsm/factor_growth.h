@@ -2,7 +2,7 @@
  *
  * A topic that is created without a replication factor gets one replica for each broker. If its
  * application has started before the other brokers, that leaves it on one disk. So the topic
- * remembers in `grows_to` that nobody chose its factor, and healing adds the missing replicas.
+ * remembers in `grows_to` that its factor was automatic, and healing adds the missing replicas.
  *
  * Invariants, from GROWING_FACTOR_LEVEL on
  *  FG1  A growth adds one replica, and removes and reorders none. It ends at GROWTH_FACTOR_MAX.

@@ -236,7 +236,7 @@
 #define ARRIVAL_RETENTION_LEVEL 22
 /* A share group without configs loses no job, and runs no aborted one. */
 #define SAFE_QUEUE_LEVEL 22
-/* A replication factor that nobody chose grows to three. */
+/* An automatic replication factor grows to three when brokers join. */
 #define GROWING_FACTOR_LEVEL 22
 
 #endif

@@ -21,7 +21,7 @@ static const struct {
     [MOVE_FOR_BYTES] = {"bytes", "to even out the disks"},
     [MOVE_FOR_TRAFFIC] = {"traffic", "to even out the leaders' traffic"},
     [MOVE_FOR_COUNTS] = {"counts", "to even out the numbers of replicas and leaders"},
-    [MOVE_FOR_FACTOR] = {"factor", "to raise a replication factor that nobody chose"},
+    [MOVE_FOR_FACTOR] = {"factor", "to raise an automatic replication factor"},
 };
 
 const char *move_reason_name(int reason)

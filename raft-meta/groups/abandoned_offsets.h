@@ -1,5 +1,5 @@
-/* raft-meta/groups/abandoned_offsets.h -- the offsets that are kept although nobody uses them
- * (GR7).
+/* raft-meta/groups/abandoned_offsets.h -- the offsets that are kept although their group no
+ * longer reads the topic (GR7).
  *
  * A group has *abandoned* a topic if no member subscribes to it, and Kafka would have expired all
  * the group's offsets in it. Those raise no alerts. They go when their logs have passed them, or

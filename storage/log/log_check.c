@@ -1,6 +1,6 @@
 /* Nothing is served that this process does not know: bytes below the recovery point, and all bytes
  * after a clean stop, were written by an earlier life, and a disk may have changed them since. Each
- * is checked when somebody first asks for it. A disk may also change what this process has written
+ * is checked when a reader first asks for it. A disk may also change what this process has written
  * or checked, so each load checks its range again (trusted_ranges.h).
  *
  * A check goes from one place whose offset is known by two witnesses to another: the front of the

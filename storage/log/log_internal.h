@@ -651,7 +651,7 @@ int64_t log_tier_wait_ms(const struct log_config *c, const struct segment *s);
 
 /* Marks the records that have arrived since the last call. */
 void log_age_note(struct log *l) REQUIRES(l->lock);
-/* For a log whose arrivals nobody has noted. It counts them from their timestamps. */
+/* For a log without stored arrival times. It counts them from their timestamps. */
 void log_age_by_timestamps(struct log *l);
 void log_age_on_start(struct log *l) REQUIRES(l->lock);      /* the log start offset has risen */
 void log_age_on_truncation(struct log *l) REQUIRES(l->lock); /* the log end offset has fallen */

@@ -83,7 +83,7 @@ void early_topic_drill(struct run *r)
 
     for (deadline_ns = sim_now(r->sim) + BOUND_NS;
          !has_replicas(r, "early", MIN(r->node_count, 3));)
-        wait_a_little(r, deadline_ns, "FG1", "a factor that nobody chose does not grow to three");
+        wait_a_little(r, deadline_ns, "FG1", "an automatic factor does not grow to three");
     sim_checked(r->sim, "FG1");
     while (!has_replicas(r, "chosen", 1))
         wait_a_little(r, deadline_ns, "FG2", "a chosen factor has grown");

@@ -1,4 +1,4 @@
-"""A replication factor that nobody chose grows to three when brokers join, with default settings."""
+"""An automatic replication factor grows to three when brokers join, with default settings."""
 
 from tests.cluster.operations.tool import Tool
 from tests.support.harness.cluster import Cluster
@@ -27,7 +27,7 @@ def test_an_early_topic_gets_three_replicas(fluxmq):
         for topic in ("early", "implied", "__share_group_state"):
             patiently(lambda topic=topic: in_sync(topic) == {3}, 2 * c.patience, what=f"three replicas of {topic}")
         assert in_sync("chosen") == {1}
-        assert b"to raise a replication factor that nobody chose" in tool.out("events", "--kind", "move_started")
+        assert b"to raise an automatic replication factor" in tool.out("events", "--kind", "move_started")
 
         others = [node for node in c.partitions(["implied"], by=1)["implied", 0].replicas if node != 1]
         tool.out("partition", "move", "implied", "--partition", "0", "--replicas", ",".join(map(str, others)), "--yes")
