@@ -7,9 +7,7 @@
 #include "broker/config/config_keys.h"
 #include "broker/config/config_streams.h"
 #include "broker/context/node_context.h"
-#include "broker/events/recorder.h"
-#include "broker/groups/group_metrics.h"
-#include "broker/groups/group_retention.h"
+#include "broker/groups/group_expiry.h"
 #include "broker/network/worker.h"
 #include "broker/groups/topic_search.h"
 #include "protocol/base/elapsed.h"
@@ -17,16 +15,12 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/feature_levels.h"
-#include "raft-meta/fsm/fsm_group.h"
-#include "raft-meta/groups/abandoned_offsets.h"
 #include "raft-meta/groups/group_parts.h"
 #include "raft-meta/groups/group_running.h"
-#include "raft-meta/groups/offset_expiry.h"
 
 #define OWNER_SEED        0x6f776e6572ull
 #define WALK_STEP         500 /* groups that are looked at in one turn */
-#define EXPIRY_STEP       50  /* with their offsets */
-#define WARNINGS_MAX      20  /* in one look; the metric tells of all */
+#define WARNINGS_MAX      20  /* of group_warn(), in WARNINGS_WINDOW_NS */
 #define REFRESH_NS        (1000ull * 1000 * 1000)
 #define REFRESH_FAILED_NS (60 * REFRESH_NS)
 /* So long after a linearizable check heartbeats are answered without another [H7]. A coordinator
@@ -40,7 +34,6 @@
 #define DESCRIBED_NS_PER_BYTE 4 /* 250 MB a second */
 #define DESCRIBED_BURST_NS    (1000ull * 1000 * 1000)
 #define REFUSALS_LOGGED_NS    (1000ull * 1000 * 1000) /* at most one line in this time */
-#define MS_PER_DAY            (24ll * 3600 * 1000)
 #define WARNINGS_WINDOW_NS    (60ull * 1000 * 1000 * 1000)
 
 struct coordinator {
@@ -60,15 +53,8 @@ struct coordinator {
     int64_t warning_count;
     char *walked; /* the last id */
     int32_t walked_size;
-    bool expiring; /* this look is for offsets that nobody needs any more, too */
-    int warned;    /* in it, of what retention takes from groups */
-    struct offset_retention retention; /* of this look */
-    int64_t look_ms;                   /* when it began, in cluster time */
-    struct eviction_survey *survey;    /* it runs before the look; NULL: there is none */
-    int64_t evict_until_ms;            /* its result, for this look */
-    int32_t evicting, evicted;         /* groups on their way, and those that no event has named */
-    int64_t evicted_since_ms;          /* the latest use of one of those */
-    struct loop_timer expiry;
+    struct group_expiry *expiry;
+    struct loop_timer expiry_timer;
     struct group_options defaults; /* of a group without configs */
     uint64_t defaults_index;       /* their image_configs_index(), or 0 */
 };
@@ -957,215 +943,20 @@ struct classic_output *group_output(struct live_group *g)
 
 /* ---- coordination comes and goes ---- */
 
-/* Offsets that are given up, on their way. */
-struct forgetting {
-    struct group_ticket ticket;
-    MetaGroupChange forget;
-    MetaCommitOffsets body;
-    MetaCommitOffsets__Removed *removed, **list;
-    int32_t *partitions;
-    int64_t *log_starts;
-    struct coordinator *evictor;
-    struct partition_set due;
-    char *group;
-};
-
-static void on_forgotten(struct group_ticket *t, enum err e)
-{
-    struct forgetting *f = CONTAINER_OF(t, struct forgetting, ticket);
-
-    (void)e; /* what failed is found again */
-    partition_set_clear(&f->due);
-    free(f->removed);
-    free(f->list);
-    free(f->partitions);
-    free(f->log_starts);
-    free(f->group);
-    free(f);
-}
-
-static void list_removed(struct forgetting *f)
-{
-    const struct partition_set *s = &f->due;
-
-    f->removed = xcalloc((size_t)s->n, sizeof *f->removed);
-    f->list = xcalloc((size_t)s->n, sizeof *f->list);
-    f->partitions = xcalloc((size_t)s->n, sizeof *f->partitions);
-    for (int32_t i = 0; i < s->n; i++) {
-        MetaCommitOffsets__Removed *r = &f->removed[f->body.n_removed];
-
-        if (i == 0 || !uuid_eq(&s->v[i].topic, &s->v[i - 1].topic)) {
-            meta_commit_offsets__removed__init(r);
-            r->topic_id = (ProtobufCBinaryData){.len = 16, .data = s->v[i].topic.b};
-            r->partitions = &f->partitions[i];
-            f->list[f->body.n_removed++] = r;
-        }
-        r = f->list[f->body.n_removed - 1];
-        r->partitions[r->n_partitions++] = s->v[i].partition;
-    }
-    f->body.removed = f->list;
-}
-
-/* Takes over `due`. */
-static struct forgetting *forgetting_new(const struct image *i, const struct group_image *g,
-                                         struct partition_set due, bool is_whole)
-{
-    struct forgetting *f = xcalloc(1, sizeof *f);
-    struct str id = group_image_id(g);
-
-    f->due = due;
-    f->group = xcalloc(1, (size_t)id.len + 1);
-    memcpy(f->group, id.ptr, (size_t)id.len);
-    f->ticket.done = on_forgotten;
-    if (is_whole) {
-        meta_group_change__init(&f->forget);
-        f->forget.group = f->group;
-        f->forget.coordinator_epoch = image_groups(i)->shards[group_shard_of(id)].epoch;
-        f->forget.forget = true;
-        f->forget.only_if_unused = group_stored_kind(g) == GROUP_SHARE;
-        group_ticket_change(&f->ticket, &f->forget);
-    } else {
-        meta_commit_offsets__init(&f->body);
-        f->body.group = f->group;
-        f->body.coordinator_epoch = image_groups(i)->shards[group_shard_of(id)].epoch;
-        list_removed(f);
-        group_ticket_commit(&f->ticket, &f->body);
-    }
-    return f;
-}
-
-/* One event for all that a look has evicted. */
-static void report_evictions(struct coordinator *c)
-{
-    struct node *n = c->worker->node;
-
-    if (c->evicted == 0 || c->evicting > 0 || c->expiring)
-        return;
-    recorder_observe(
-        n->recorder, (struct event){.kind = EVENT_GROUPS_EVICTED, .node = n->config->node_id},
-        "node %d deleted %d group%s that had been unused for at least %lld days, because the "
-        "metadata is near its size limit; the node's log names each group",
-        n->config->node_id, c->evicted, c->evicted == 1 ? "" : "s",
-        (long long)((cluster_now_ms(c) - c->evicted_since_ms) / MS_PER_DAY));
-    c->evicted = 0;
-    c->evicted_since_ms = 0;
-}
-
-static void on_evicted(struct group_ticket *t, enum err e)
-{
-    struct forgetting *f = CONTAINER_OF(t, struct forgetting, ticket);
-    struct coordinator *c = f->evictor;
-
-    c->evicting--;
-    if (e == ERR_NONE) {
-        c->evicted++;
-        log_info(c->worker->node->logger, "group",
-                 "%s: the unused group is deleted, because the metadata is near its size limit",
-                 f->group);
-    }
-    on_forgotten(t, e);
-    report_evictions(c);
-}
-
-static void evict(struct coordinator *c, const struct image *i, const struct group_image *g)
-{
-    struct forgetting *f = forgetting_new(i, g, (struct partition_set){.v = NULL}, true);
-
-    f->ticket.done = on_evicted;
-    f->evictor = c;
-    c->evicting++;
-    c->evicted_since_ms = MAX(c->evicted_since_ms, c->evict_until_ms);
-    group_batch_add(c->batch, &f->ticket);
-}
-
-static void expire(struct coordinator *c, const struct image *i, const struct group_image *g,
-                   int64_t now_ms)
-{
-    struct str id = group_image_id(g);
-    const struct live_group *live = find(c, id);
-    struct expired_offsets expired;
-    struct forgetting *f;
-
-    if (group_batch_concerns(c->batch, id)) /* a commit may be among it: next time */
-        return;
-    if (live == NULL && eviction_takes(g, c->evict_until_ms)) {
-        evict(c, i, g);
-        return;
-    }
-    offsets_expire(i, g, live != NULL ? &live->core : NULL, now_ms, c->retention, &expired);
-    expired.group_is_over = expired.group_is_over && live == NULL;
-    if (expired.due.n == 0 && !expired.group_is_over)
-        return;
-    f = forgetting_new(i, g, expired.due, expired.group_is_over);
-    log_info(c->worker->node->logger, "group", "%s: %d committed offsets have expired%s", f->group,
-             f->due.n, expired.group_is_over ? ", and the empty group is deleted" : "");
-    group_batch_add(c->batch, &f->ticket);
-}
-
-/* Only a partition's leader knows where its log starts, so it does this for every group. */
-static void expire_passed(struct coordinator *c, const struct image *i, const struct group_image *g,
-                          int64_t cutoff_ms)
-{
-    struct passed_offsets passed =
-        abandoned_find_passed(i, g, cutoff_ms, group_retention_log_start, c->worker->node);
-
-    if (passed.partitions.n == 0)
-        return;
-
-    struct forgetting *f = forgetting_new(i, g, passed.partitions, false);
-
-    f->log_starts = passed.log_starts;
-    f->body.by_leader = true;
-    for (size_t k = 0; k < f->body.n_removed; k++) {
-        f->removed[k].n_log_starts = f->removed[k].n_partitions;
-        f->removed[k].log_starts = f->log_starts + (f->removed[k].partitions - f->partitions);
-    }
-    log_info(c->worker->node->logger, "group",
-             "%s: %d unused offsets have expired, because the records there have been deleted",
-             f->group, f->due.n);
-    group_batch_add(c->batch, &f->ticket);
-}
-
-/* By the leaders of what is unread: told by one worker of each node, whoever coordinates. */
-static void warn_of_unread(struct coordinator *c, const struct image *i,
-                           const struct group_image *g)
-{
-    int64_t records = group_expiring_records(c->worker->node, i, g, c->look_ms - c->retention.ms);
-
-    if (records == 0 || c->warned++ >= WARNINGS_MAX)
-        return;
-    log_warn(c->worker->node->logger, "group",
-             "%.*s: retention will soon delete %lld records that the group has not committed; "
-             "speed up its consumers or extend the retention of their topics",
-             STR_ARG(group_image_id(g)), (long long)records);
-}
-
-/* Returns whether the survey needs another turn. */
-static bool survey(struct coordinator *c)
-{
-    for (int steps = 0; !c->closing && eviction_survey_step(c->survey); steps++) {
-        if (steps == EXPIRY_STEP || worker_turn_is_long(c->worker))
-            return true;
-    }
-    c->evict_until_ms = c->closing ? INT64_MIN : eviction_survey_until_ms(c->survey);
-    eviction_survey_free(c->survey);
-    c->survey = NULL;
-    return false;
-}
-
 /* Groups with members that are this worker's, some at a time. */
 static void on_walk(struct message *m)
 {
     struct coordinator *c = CONTAINER_OF(m, struct coordinator, walk);
     const struct image *i = worker_image(c->worker);
     const struct group_image *g = NULL;
+    const bool expiring = group_expiry_is_looking(c->expiry);
 
-    c->walking = c->survey != NULL && survey(c);
+    c->walking = !c->closing && group_expiry_survey(c->expiry);
     if (c->walking) {
         loop_post(c->worker->loop, &c->walk);
         return;
     }
-    for (int steps = 0; steps < (c->expiring ? EXPIRY_STEP : WALK_STEP) && !c->closing &&
+    for (int steps = 0; steps < (expiring ? GROUP_EXPIRY_STEP : WALK_STEP) && !c->closing &&
                         (steps == 0 || !worker_turn_is_long(c->worker));
          steps++) {
         struct str after = c->walked != NULL ? (struct str){c->walked, c->walked_size} : STR_NULL;
@@ -1180,22 +971,22 @@ static void on_walk(struct message *m)
         c->walked_size = id.len;
         if (owner_of(c->worker->node, id) != c)
             continue;
-        if (c->expiring)
-            warn_of_unread(c, i, g);
-        if (c->expiring && c->retention.keeps_positions)
-            expire_passed(c, i, g, c->look_ms - c->retention.ms);
+        if (expiring)
+            group_expiry_visit_as_leader(c->expiry, i, g);
         if (!coordinates(c, i, group_shard_of(id)))
             continue;
-        if (find(c, id) == NULL && group_stored_member_count(g) > 0)
-            (void)bring_to_life(c, i, id);
-        if (c->expiring)
-            expire(c, i, g, c->look_ms);
+
+        const struct live_group *live = find(c, id);
+
+        if (live == NULL && group_stored_member_count(g) > 0)
+            live = bring_to_life(c, i, id);
+        if (expiring)
+            group_expiry_visit_as_coordinator(c->expiry, i, g, live != NULL ? &live->core : NULL);
     }
     if (g == NULL || c->closing) {
         free(c->walked);
         c->walked = NULL;
-        c->expiring = false;
-        report_evictions(c);
+        group_expiry_end(c->expiry);
         return;
     }
     c->walking = true;
@@ -1215,24 +1006,16 @@ static void set_expiry(struct coordinator *c)
     int64_t interval_ms =
         config_number(c->worker->node->config, NULL, "offsets.retention.check.interval.ms");
 
-    loop_timer_set(&c->expiry, after_ms(env_now_ns(c->worker->node->env), interval_ms));
+    loop_timer_set(&c->expiry_timer, after_ms(env_now_ns(c->worker->node->env), interval_ms));
 }
 
 static void on_expiry(struct loop_timer *t)
 {
-    struct coordinator *c = CONTAINER_OF(t, struct coordinator, expiry);
-    const struct image *i = worker_image(c->worker);
-    int64_t excess_bytes = fsm_groups_excess_bytes(i);
+    struct coordinator *c = CONTAINER_OF(t, struct coordinator, expiry_timer);
 
-    if (!c->expiring) { /* A look that began again each time might never reach the last groups. */
-        c->expiring = true;
-        c->warned = 0;
-        c->retention = group_retention_of(c->worker->node, i);
-        c->look_ms =
-            cluster_time_now_ms(&c->worker->node->images.time, loop_now_ns(c->worker->loop));
-        c->evict_until_ms = INT64_MIN;
-        if (c->retention.keeps_positions && excess_bytes > 0)
-            c->survey = eviction_survey_new(i, c->look_ms - c->retention.ms, excess_bytes);
+    /* A look that began again each time might never reach the last groups. */
+    if (!group_expiry_is_looking(c->expiry)) {
+        group_expiry_begin(c->expiry);
         begin_walk(c);
     }
     set_expiry(c);
@@ -1261,7 +1044,7 @@ static void on_moved(struct message *m)
     if (!gained || c->closing)
         return;
     begin_walk(c);
-    if (!loop_timer_is_set(&c->expiry))
+    if (!loop_timer_is_set(&c->expiry_timer))
         set_expiry(c);
 }
 
@@ -1282,6 +1065,7 @@ struct coordinator *coordinator_new(struct worker *w)
 
     c->worker = w;
     c->batch = group_batch_new(w);
+    c->expiry = group_expiry_new(w, c->batch);
     hmap_init(&c->groups, w->seed);
     list_init(&c->all);
     c->moved.run = on_moved;
@@ -1291,12 +1075,12 @@ struct coordinator *coordinator_new(struct worker *w)
 
 void coordinator_start(struct coordinator *c)
 {
-    loop_timer_init(&c->expiry, c->worker->loop, on_expiry);
+    loop_timer_init(&c->expiry_timer, c->worker->loop, on_expiry);
 }
 
 void coordinator_close(struct coordinator *c)
 {
-    loop_timer_stop(&c->expiry);
+    loop_timer_stop(&c->expiry_timer);
     c->closing = true;
     list_for_each_safe (n, &c->all)
         drop(list_entry(n, struct live_group, node), ERR_NOT_COORDINATOR);
@@ -1311,7 +1095,7 @@ void coordinator_free(struct coordinator *c)
 {
     hmap_deinit(&c->groups);
     group_batch_free(c->batch);
-    eviction_survey_free(c->survey);
+    group_expiry_free(c->expiry);
     free(c->walked);
     free(c);
 }
