@@ -4,10 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/text/words.h"
 #include "protocol/base/late_directory.h"
 
 /* A voter that had everything less than this before the leader's last word keeps up. */
 #define VOTER_LAG_MS 5000
+/* A node's problems of these kinds do not explain why its replica is out of sync. */
+#define UNRELATED_KINDS                                                                            \
+    "losing_ground config_conflict config_risk recent_loss failing_records dropped_records"
 
 static const struct status_node *find_node(const struct cluster_status *s, int32_t id)
 {
@@ -153,12 +157,7 @@ static bool directory_is_gone(const struct cluster_status *s, const struct statu
 static const struct status_problem *find_problem(const struct cluster_status *s, int32_t node)
 {
     for (int32_t i = 0; i < s->problem_count; i++)
-        if (s->problems[i].node == node && !str_eq_lit(s->problems[i].kind, "losing_ground") &&
-            !str_eq_lit(s->problems[i].kind, "config_conflict") &&
-            !str_eq_lit(s->problems[i].kind, "config_risk") &&
-            !str_eq_lit(s->problems[i].kind, "recent_loss") &&
-            !str_eq_lit(s->problems[i].kind, "failing_records") &&
-            !str_eq_lit(s->problems[i].kind, "dropped_records"))
+        if (s->problems[i].node == node && !words_have(UNRELATED_KINDS, s->problems[i].kind))
             return &s->problems[i];
     return NULL;
 }

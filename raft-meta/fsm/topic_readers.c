@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/grow.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
@@ -108,9 +109,8 @@ static void add_reader(void *ctx, struct str name)
 
     if (t->count > 0 && t->readers[t->count - 1] == r->visited)
         return;
-    if ((t->count & (t->count - 1)) == 0) /* the list is full at each power of two */
-        t->readers = (const struct group_image **)xrealloc((void *)t->readers,
-                                                           (2 * t->count + 1) * sizeof *t->readers);
+    t->readers =
+        (const struct group_image **)grow_by_one((void *)t->readers, t->count, sizeof *t->readers);
     t->readers[t->count++] = r->visited;
 }
 
