@@ -358,11 +358,12 @@ static void add_problems(struct request *r, const struct quorum_contact *c, stru
     add_drops(r, v);
     if (!knows_later_notes(r))
         return;
+    /* The notes on followers and configs can fill the report, so they come last. */
+    add_failing_records(r, v);
+    add_recent_losses(r, v);
     add_losing_followers(r, v);
     add_config_conflicts(r, v);
     add_config_risks(r, v);
-    add_recent_losses(r, v);
-    add_failing_records(r, v);
 }
 
 bool node_view_add(struct request *r)

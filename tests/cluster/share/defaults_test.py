@@ -1,9 +1,11 @@
 """A share group without configs skips no job, drops none and runs no aborted one (SH12 and SH13)."""
 
+import itertools
 import json
 
 import pytest
 
+from tests.cluster.operations.controller_keys_test import start
 from tests.cluster.operations.tool import Tool
 from tests.cluster.share import offsets
 from tests.cluster.share.dead_letters_test import OPT_IN, TOPIC_NAME, letters_in
@@ -11,6 +13,7 @@ from tests.cluster.share.offsets import offsets_of, produce
 from tests.cluster.share.recovery_test import roll
 from tests.cluster.transactions import asking
 from tests.support.harness.cluster import Cluster
+from tests.support.harness.separate_roles import SeparateRoles
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import share, txn
 
@@ -102,6 +105,26 @@ def test_a_failing_job_is_named_by_each_leader_until_it_has_a_dead_letter(fluxmq
         assert {letter["offset"] for letter in cluster.ask(lambda conn: letters_in(conn, "dlq.jobs"),
                                                            [cluster.leader("dlq.jobs")])} == {"7"}
         patiently(lambda: not findings(t), what="the end of the report")
+
+
+def test_notes_do_not_hide_a_failing_job(fluxmq):
+    """A node reports at most 16 problems, and this broker's file differs from the controller's in 18 keys."""
+    with SeparateRoles(1, 1, properties=SMALL, fluxmq=fluxmq) as cluster:
+        for node, kind, key in itertools.product(cluster.nodes, ("consumer", "share", "streams"),
+                                                 ("session.timeout", "heartbeat.interval", "assignment.interval")):
+            cluster.nodes[node].properties |= {f"group.{kind}.min.{key}.ms": node,
+                                               f"group.{kind}.max.{key}.ms": 100000 + node}
+        start(cluster, list(cluster.nodes))
+        t = Tool(fluxmq, cluster.bootstrap)
+        patiently(lambda: t.run("status", "--limit", "20").stdout.count(b"but controller 1 has") == 16, pause=0.2,
+                  what="a report that is full of notes")
+        cluster.create("jobs", replication_factor=1)
+        configure(cluster, QUICK)
+        produce(cluster, "jobs", 1)
+        with share.Consumer(cluster, "g", "jobs") as consumer:
+            work_until(consumer, lambda _: True, lambda _, last: any(r.count == 5 for r in last))
+        assert t.run("status").returncode == 1
+        assert len(findings(t)) == 1
 
 
 @pytest.mark.old_release(21)
